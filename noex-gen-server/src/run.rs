@@ -46,7 +46,8 @@ pub(crate) fn serve<S: GenServer>(
         let state = match S::init(args, &mut cx).await {
             Ok(state) => state,
             Err(reason) => {
-                ready.send(Err(NodeLocal((StartError::Init(reason.clone()), None))));
+                let error = StartError::Init(reason.clone());
+                ready.send(Err(NodeLocal(Box::new((error, None)))));
                 return Err(reason);
             }
         };
@@ -169,7 +170,7 @@ fn register<S: GenServer>(
     for name in names {
         if let Err(error) = name.register(cx.node(), cx.pid()) {
             let error = StartError::of_name(&error, cx.pid());
-            ready.send(Err(NodeLocal((error, Some(name)))));
+            ready.send(Err(NodeLocal(Box::new((error, Some(name))))));
             return None;
         }
     }

@@ -83,7 +83,8 @@ pub struct Start<S: GenServer> {
 }
 
 /// Why a server did not start, with the name that was not registered, if that is the reason.
-pub(crate) type FailedStart = NodeLocal<(StartError, Option<Box<dyn Name>>)>;
+/// Boxed, so that the reply of a successful start is small enough to need no allocation.
+pub(crate) type FailedStart = NodeLocal<Box<(StartError, Option<Box<dyn Name>>)>>;
 
 struct StartOptions<S: GenServer> {
     args: S::Args,
@@ -231,7 +232,7 @@ impl<S: GenServer> Starting<S> {
             Err(error) => StartError::Init(ExitReason::error(error)),
         };
         self.kill();
-        Poll::Ready(Err(NodeLocal((error, None))))
+        Poll::Ready(Err(NodeLocal(Box::new((error, None)))))
     }
 }
 
@@ -254,7 +255,8 @@ impl<S: GenServer> Future for Start<S> {
             this.starting = None;
             match outcome {
                 Ok(()) => return Poll::Ready(Ok(ServerRef::local(process))),
-                Err(NodeLocal((error, refused_name))) => {
+                Err(NodeLocal(failed)) => {
+                    let (error, refused_name) = *failed;
                     this.failed = Some((error, process.ended()));
                     this.refused_name = refused_name.map(|name| (process.node().clone(), name));
                 }

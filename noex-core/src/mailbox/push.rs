@@ -124,7 +124,10 @@ impl<M> Mailbox<M> {
             state.rest.push_with(make);
         }
         let waiting = saturating_u32(self.waiting(&state));
-        state.high_water = state.high_water.max(waiting);
+        // Skip stores that change nothing: the receiver reads the same cache line for each message.
+        if waiting > state.high_water {
+            state.high_water = waiting;
+        }
         if self.wake_on_push.load(Ordering::Relaxed) {
             self.wake(state);
         }

@@ -39,30 +39,38 @@ pub fn run_as<T>(
         Scope::Process,
     );
     let (outcome, unanswered) = scope.run(|| catch(work));
-    (outcome, DroppedReplies(unanswered.unwrap_or_default()))
+    (outcome, DroppedReplies(unanswered.map(Box::new)))
 }
 
 /// Reply handles that were dropped without a reply. Dropping this fails their calls: inside a
 /// process when it receives its next message or the current poll is over, elsewhere at once.
 #[must_use = "drop it in the process whose code dropped the handles"]
-pub struct DroppedReplies(Vec<Unanswered>);
+#[expect(
+    clippy::box_collection,
+    reason = "every server has space for this, so it takes one word instead of three"
+)]
+pub struct DroppedReplies(Option<Box<Vec<Unanswered>>>);
 
 impl DroppedReplies {
     /// Takes the handles that the current process has dropped since its last receive, so that their
     /// calls don't fail yet.
     pub fn take() -> Self {
-        Self(take_unanswered())
+        let calls = take_unanswered();
+        Self((!calls.is_empty()).then(|| Box::new(calls)))
     }
 }
 
 impl Drop for DroppedReplies {
     fn drop(&mut self) {
-        self.0.drain(..).for_each(fail_unanswered);
+        if let Some(calls) = self.0.take() {
+            calls.into_iter().for_each(fail_unanswered);
+        }
     }
 }
 
 impl fmt::Debug for DroppedReplies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "DroppedReplies({})", self.0.len())
+        let count = self.0.as_ref().map_or(0, |calls| calls.len());
+        write!(f, "DroppedReplies({count})")
     }
 }
