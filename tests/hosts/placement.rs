@@ -1,13 +1,14 @@
 //! Children of a distributed supervisor while the network between their hosts fails. All hosts run
 //! the same program, and call all children by name.
 
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use tokio::time::{sleep, timeout};
 
 use crate::hosts::{DETECTION, INTERVAL, THRESHOLD};
 use crate::network::{HOSTS, Network, address};
-use crate::places::{Places, agreed_places, count};
+use crate::places::{Places, agreed_places, check_time, count, is_long};
 use crate::splits::{MINORITY, apart};
 use crate::support::{NodeProcess, Plan, TIMEOUT};
 
@@ -15,6 +16,10 @@ const WORKERS: usize = 20;
 
 /// Starts `tests/processes/workers.rs` on each host.
 async fn start() -> Option<(Network, Vec<NodeProcess>)> {
+    start_with(|_host, plan| plan).await
+}
+
+async fn start_with(change: impl Fn(usize, Plan) -> Plan) -> Option<(Network, Vec<NodeProcess>)> {
     let network = Network::new()?;
     let starts = (0..HOSTS).map(|host| {
         let command = network.enter(host);
@@ -36,6 +41,7 @@ async fn start() -> Option<(Network, Vec<NodeProcess>)> {
             .variable("TEST_CALLS", &50);
         let seeds = (0..HOSTS).map(|host| format!("{}:4369", address(host)));
         let plan = seeds.fold(plan, |plan, seed| plan.seed(&seed));
+        let plan = change(host, plan);
         std::thread::spawn(|| plan.start())
     });
     let starts: Vec<_> = starts.collect();
@@ -61,7 +67,7 @@ async fn heal(network: &Network, nodes: &[NodeProcess]) -> Places {
     };
     let places = timeout(TIMEOUT, settled).await;
     let places = places.expect("there is one copy of each worker in time");
-    println!("one copy of each worker after {:?}", healed.elapsed());
+    check_time("one copy", healed.elapsed(), Duration::from_secs(2));
     places
 }
 
@@ -80,17 +86,46 @@ fn on(hosts: &[usize], places: &Places) -> Places {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c64_after_a_split_the_children_of_the_larger_side_stay() {
-    let Some((network, nodes)) = start().await else {
-        return;
+    if let Some((network, nodes)) = start().await {
+        split_and_heal(network, nodes).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn contract_c64_the_larger_side_also_wins_if_the_clocks_are_an_hour_apart() {
+    let print_library = ["-m", "now", "printenv", "LD_PRELOAD"];
+    let Ok(library) = Command::new("faketime").args(print_library).output() else {
+        return eprintln!("NOT RUN: this test needs the program faketime");
     };
+    let library = String::from_utf8(library.stdout).unwrap();
+    // By the wall clock, the claims of the smaller side are the older ones.
+    let slow_clock = |host, plan: Plan| {
+        plan.variable("LD_PRELOAD", library.trim())
+            .variable("DONT_FAKE_MONOTONIC", "1")
+            .variable(
+                "FAKETIME",
+                if MINORITY.contains(&host) {
+                    "-1h"
+                } else {
+                    "+0"
+                },
+            )
+    };
+    if let Some((network, nodes)) = start_with(slow_clock).await {
+        let hour = |host: usize| nodes[host].log()[0].split(':').next().map(str::to_owned);
+        assert_ne!(hour(0), hour(4), "the clocks were not changed");
+        split_and_heal(network, nodes).await;
+    }
+}
+
+async fn split_and_heal(network: Network, nodes: Vec<NodeProcess>) {
     let before = agreed_places(&nodes, WORKERS, &Places::new()).await;
     network.set_bridge_rules(&apart());
     let (minority, majority) = nodes.split_at(MINORITY.len());
     let lost = on(&[2, 3, 4], &before);
     let small = agreed_places(minority, WORKERS, &lost).await;
     let large = agreed_places(majority, WORKERS, &on(&MINORITY, &before)).await;
-    let is_long = std::env::var_os("NOEX_LONG_TESTS").is_some();
-    sleep(if is_long {
+    sleep(if is_long() {
         Duration::from_secs(20)
     } else {
         DETECTION

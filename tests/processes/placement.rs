@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use tokio::time::sleep;
 
 use crate::first_line::start_together;
-use crate::places::{Places, agreed_places, count, places_of};
+use crate::places::{Places, agreed_places, check_time, count, is_long, places_of};
 use crate::support::{
     INTERVAL, NodeProcess, Plan, THRESHOLD, TIMEOUT, config, eventually, free_port,
 };
@@ -95,7 +95,7 @@ impl Cluster {
             assert!(node.ended(TIMEOUT), "the exit code of {} is not 0", node.id);
             calls.add(&node);
         }
-        println!("{calls:?}");
+        println!("measured: {calls:?}");
         calls
     }
 }
@@ -119,18 +119,14 @@ impl Calls {
                     let slowest = Duration::from_millis(slowest.parse().unwrap());
                     self.slowest = self.slowest.max(slowest);
                 }
-                ["failed", _, error, ..] => {
+                ["failed", _, ref error @ .., "after", _] => {
                     self.failed += 1;
-                    *self.errors.entry(error.to_owned()).or_default() += 1;
+                    *self.errors.entry(error.join(" ")).or_default() += 1;
                 }
                 _ => {}
             }
         }
     }
-}
-
-fn is_long() -> bool {
-    std::env::var_os("NOEX_LONG_TESTS").is_some()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -149,11 +145,10 @@ async fn contract_c62_nodes_that_are_restarted_in_turn_fail_no_call_and_restart_
 async fn contract_c53_only_calls_in_flight_to_a_killed_node_fail_and_only_its_children_move() {
     let mut cluster = Cluster::start(4, WORKERS, &[]);
     let calls = cluster.restart_each(NodeProcess::kill).await;
-    for line in cluster.running.iter().flat_map(NodeProcess::lines_so_far) {
-        let is_expected = !line.starts_with("failed") || line.contains("sent: true");
-        assert!(is_expected, "{line}");
-    }
-    cluster.stop(calls);
+    let calls = cluster.stop(calls);
+    let mut errors = calls.errors.keys();
+    assert!(errors.all(|error| error == "NoConnection { sent: true }"));
+    check_time("slowest call", calls.slowest, Duration::from_millis(250));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -194,6 +189,7 @@ async fn contract_c53_a_child_that_always_fails_is_restarted_less_and_less_often
     sleep(Duration::from_secs(seconds)).await;
     assert_eq!(cluster.places(&Places::new()).await, before);
     let restarts = count(&cluster.running, "started ") - before.len();
+    println!("measured: {restarts} starts");
     assert!((3..=20).contains(&restarts), "{restarts} starts");
     assert_eq!(cluster.stop(Calls::default()).failed, 0);
 }
@@ -239,17 +235,13 @@ async fn contract_c53_hundreds_of_children_answer_soon_after_their_node_was_kill
     cluster.running[1].kill();
     let killed = Instant::now();
     let calls: Vec<_> = (0..many).map(|worker| noex::spawn(find(worker))).collect();
-    let mut failed = 0;
-    for call in calls {
+    for (worker, call) in calls.into_iter().enumerate() {
         let (place, _) = call.await.unwrap();
         if let Err(error) = place {
             assert_eq!(error, CallError::NoConnection { sent: true });
-            failed += 1;
+            find(worker).await.0.unwrap();
         }
     }
-    println!(
-        "{many} workers: {failed} calls failed, the others took {:?}",
-        killed.elapsed()
-    );
+    check_time("all answer", killed.elapsed(), Duration::from_secs(1));
     node.stop().await;
 }

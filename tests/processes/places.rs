@@ -1,6 +1,7 @@
 //! Where the workers of a test cluster run, according to the programs that call them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::support::{NodeProcess, eventually};
 
@@ -33,4 +34,16 @@ pub(crate) fn places_of(node: &NodeProcess) -> Places {
 pub(crate) fn count(nodes: &[NodeProcess], word: &str) -> usize {
     let lines = nodes.iter().flat_map(NodeProcess::lines_so_far);
     lines.filter(|line| line.starts_with(word)).count()
+}
+
+/// Whether the tests run in their long form, as `scripts/placement_table.sh` runs them.
+pub(crate) fn is_long() -> bool {
+    std::env::var_os("NOEX_LONG_TESTS").is_some()
+}
+
+/// Prints how long something took. The goal is only checked in the long form, because it needs an
+/// optimized build and a machine that does nothing else.
+pub(crate) fn check_time(what: &str, took: Duration, goal: Duration) {
+    println!("measured: {what}: {} ms", took.as_millis());
+    assert!(took <= goal || !is_long(), "the goal is {goal:?}");
 }
