@@ -37,6 +37,11 @@ impl Counter {
     }
 
     #[cast]
+    fn finish(&self) -> Flow {
+        Flow::Stop(ExitReason::Normal)
+    }
+
+    #[cast]
     fn crash(&self) {
         panic!("this server was asked to crash");
     }
@@ -61,6 +66,7 @@ async fn supervise_some(net: &TestCluster, node: &str, children: usize) {
         ChildSpec::new(name(child), move || {
             Counter::start(()).name(Global(name(child)))
         })
+        .restart(Restart::Transient)
     };
     let supervisor = DistributedSupervisor::builder("counters");
     let supervisor = supervisor.min_hosts(3).children((0..children).map(child));
@@ -247,6 +253,53 @@ async fn a_frozen_node_loses_its_children_to_the_others() {
     assert!(during.values().all(|(node, _)| node != "c"));
     sleep(Duration::from_secs(10)).await;
     assert_eq!(places(&net, "a").await, during);
+}
+
+#[tokio::test(start_paused = true)]
+async fn children_that_were_replaced_during_a_freeze_answer_no_further_call() {
+    let net = started(3).await;
+    let (child, _) = child_on(&net, "c").await;
+    net.freeze("c", Duration::from_secs(15));
+    sleep(Duration::from_secs(14)).await;
+    // The call waits in the mailbox of the old copy when the node runs again.
+    let _inside = net.node("c").enter();
+    let answer = Global(name(child)).place().await;
+    let is_refused = matches!(answer, Err(CallError::Exited(ExitReason::NameConflict(_))));
+    assert!(is_refused, "{answer:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn children_continue_after_a_freeze_that_other_nodes_have_not_noticed() {
+    let net = started(3).await;
+    let before = places(&net, "a").await;
+    net.freeze("c", Duration::from_secs(2));
+    assert_eq!(places(&net, "a").await, before);
+}
+
+/// Returns a child that runs on `node`.
+async fn child_on(net: &TestCluster, node: &str) -> (usize, Place) {
+    let mut places = places(net, node).await.into_iter();
+    places.find(|(_, place)| place.0 == node).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_to_a_finished_child_fail_at_once_and_no_other_node_starts_it() {
+    let net = started(4).await;
+    let (child, _) = child_on(&net, "d").await;
+    let child = Global(format!("counters/{}", name(child)));
+    net.run_on("d", async { child.finish() }).await.unwrap();
+    let is_finished = async || {
+        sleep(Duration::from_secs(2)).await;
+        let answer = net.run_on("a", child.place()).await;
+        assert_eq!(answer, Err(CallError::NoProcess));
+    };
+    is_finished().await;
+    net.stop("d").await;
+    is_finished().await;
+    for node in ["c", "b"] {
+        net.kill(node);
+        is_finished().await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

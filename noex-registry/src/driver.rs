@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, PeerEvent, Pid, Target};
@@ -57,15 +58,28 @@ impl Driver {
         node: &LocalNode,
         published: &Published,
     ) -> Option<Pid> {
+        let uptime = node.uptime();
         self.log_pause(node);
         self.replica.handle_input(input, now(node));
-        self.perform(node, published)
+        let refused_by = self.perform(node, published);
+        self.renew_lease(node, uptime);
+        refused_by
     }
 
     pub(crate) fn handle_timeout(&mut self, node: &LocalNode, published: &Published) {
+        let uptime = node.uptime();
         self.log_pause(node);
         self.replica.handle_timeout(now(node));
         self.perform(node, published);
+        self.renew_lease(node, uptime);
+    }
+
+    /// Renews the lease of the servers of items. `uptime` must be read before the replica checks
+    /// for a pause, because the node can be paused between that check and this call.
+    fn renew_lease(&self, node: &LocalNode, uptime: Duration) {
+        if let Some(lease) = self.replica.lease() {
+            node.renew_lease(uptime + lease);
+        }
     }
 
     /// Records that another node is up or down, because the rank of this node depends on that. Must
@@ -156,6 +170,7 @@ impl Driver {
                 }
                 Output::Unwatch { pid } => published.unwatch(pid),
                 Output::Evict { name, pid, winner } => evict(node, &name, pid, winner),
+                Output::EvictServer { pid, winner } => end_loser(node, pid, winner),
                 Output::Flood { to, message } => flood(node, &to, &message),
                 Output::Send { to, message } => send(node, to, message),
             }
@@ -184,6 +199,10 @@ fn evict(node: &LocalNode, name: &str, pid: Pid, winner: Pid) {
         name, %pid, %winner, winner_node = node_id(node, winner.creation()),
         "global name conflict: stopping the local holder"
     );
+    end_loser(node, pid, winner);
+}
+
+fn end_loser(node: &LocalNode, pid: Pid, winner: Pid) {
     if let Err(error) = node.exit(node.pid(), pid, ExitReason::NameConflict(winner)) {
         tracing::debug!(%pid, %error, "could not stop the process that lost its name");
     }

@@ -122,9 +122,12 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
         if *error != CallError::Draining && !found.is_item && !found.is_awaited {
             return None;
         }
+        if *error == CallError::NoProcess && found.is_finished() {
+            return None;
+        }
         let can_reconnect = matches!(error, CallError::NoConnection { .. });
         Some(Box::pin(async move {
-            let next = registry.wait_for_holder(&name, refused_by);
+            let next = registry.holder_change(&name, refused_by);
             if can_reconnect {
                 // If only the connection was lost, the holder stays the same. Then call it again
                 // after the delay.

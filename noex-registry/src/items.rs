@@ -70,6 +70,11 @@ impl Registry {
         .await;
     }
 
+    /// Records that the server of an item of this node has ended, and is not restarted.
+    pub fn finish_item(&self, item: Arc<str>) {
+        self.handle_now(Input::FinishItem { item });
+    }
+
     /// Releases an item of this node.
     pub fn release_item(&self, item: Arc<str>) {
         self.handle_now(Input::ReleaseItem { item });
@@ -85,6 +90,7 @@ pub struct Item(pub Arc<str>);
 impl Name for Item {
     fn register(&self, node: &LocalNode, pid: Pid) -> Result<(), NameError> {
         let registry = registry_of(node).ok_or(NameError::NoProcess)?;
+        node.require_lease(pid);
         registry.run_item(&self.0, pid)
     }
 }

@@ -35,6 +35,13 @@ pub(crate) struct PublishedName {
     pub(crate) is_awaited: bool,
 }
 
+impl PublishedName {
+    /// Returns `true` if the name belongs to an item that has no server, and gets none.
+    pub(crate) const fn is_finished(&self) -> bool {
+        self.is_item && self.holder.is_none() && !self.is_awaited
+    }
+}
+
 /// Users choose the names, so the hash must be of high quality.
 type Table<V> = DashMap<Arc<str>, V, foldhash::quality::RandomState>;
 
@@ -46,6 +53,7 @@ impl Published {
 
     pub(crate) fn set_awaited(&self, name: &Arc<str>, is_awaited: bool) {
         self.change(name, |name| name.is_awaited = is_awaited);
+        self.name_waiters.notify(name);
     }
 
     fn change(&self, name: &Arc<str>, change: impl FnOnce(&mut PublishedName)) {
@@ -82,6 +90,12 @@ impl Published {
     ) -> T {
         let find = || find(self.holder(name));
         self.name_waiters.wait_for(name, find).await
+    }
+
+    /// Waits until the name belongs to an item that is not restarted.
+    pub(crate) async fn finished(&self, name: &str) {
+        let find = || self.find(name).is_finished().then_some(());
+        self.name_waiters.wait_for(name, find).await;
     }
 
     /// Waits until a group has at least `count` members, and returns all of them.

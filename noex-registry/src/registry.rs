@@ -257,6 +257,15 @@ impl Registry {
         self.published.wait_for_holder(name, find).await
     }
 
+    /// Waits until a process other than `except` holds the name, or it is certain that none will.
+    pub(crate) async fn holder_change(&self, name: &str, except: Option<Pid>) {
+        tokio::select! {
+            biased;
+            _ = self.wait_for_holder(name, except) => {}
+            () = self.published.finished(name) => {}
+        }
+    }
+
     /// Waits until the group has at least `count` members.
     pub(crate) async fn wait_for_members(&self, group: &str, count: usize) -> Vec<Pid> {
         self.published.wait_for_members(group, count).await

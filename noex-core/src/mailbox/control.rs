@@ -25,6 +25,9 @@ pub(crate) const UNBOUND: u8 = 16;
 /// reply.
 pub(crate) const UNANSWERED: u8 = 32;
 
+/// Control flag: the process takes messages only while its node has a lease.
+pub(crate) const LEASED: u8 = 64;
+
 /// Wakers that are called when this is dropped.
 struct Wakers(Vec<Waker>);
 
@@ -253,6 +256,10 @@ impl<M> Mailbox<M> {
         } else {
             self.set_control_flags(0, TRACED)
         }
+    }
+
+    pub(crate) fn require_lease(&self) {
+        self.set_control_flags(LEASED, 0);
     }
 
     pub(crate) fn is_exiting(&self) -> bool {

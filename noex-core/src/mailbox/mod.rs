@@ -15,4 +15,4 @@ pub use queue::Overflow;
 pub use queue::{CAPACITY_DEFAULT, Mailbox, PushError};
 
 pub(crate) use batch::Batch;
-pub(crate) use control::{DESCRIBE, EXIT, Observers, SUSPENDED, UNANSWERED, UNBOUND};
+pub(crate) use control::{DESCRIBE, EXIT, LEASED, Observers, SUSPENDED, UNANSWERED, UNBOUND};

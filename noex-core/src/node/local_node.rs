@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::dropped_casts::DroppedCasts;
+use super::lease::Lease;
 use super::observe::Observers;
 use super::peer_quotas::PeerQuotas;
 use super::peers::PeerTable;
@@ -70,6 +71,7 @@ pub(super) struct Inner {
     pub(super) dropped_casts: Mutex<DroppedCasts>,
     /// Whether new calls from other nodes are refused.
     pub(super) draining: AtomicBool,
+    pub(super) lease: Lease,
     skipped: SkipCounters,
     pub(super) extensions: Extensions,
     exit_hook: OnceLock<ExitHook>,
@@ -128,6 +130,7 @@ impl LocalNode {
             dead_letters: AtomicU64::new(0),
             dropped_casts: Mutex::default(),
             draining: AtomicBool::new(false),
+            lease: Lease::new(),
             skipped: SkipCounters::default(),
             extensions: Extensions::default(),
             exit_hook: OnceLock::new(),

@@ -4,6 +4,7 @@ mod peer_quotas;
 mod calls;
 mod deliver;
 mod dropped_casts;
+mod lease;
 mod local_node;
 mod names;
 mod observe;

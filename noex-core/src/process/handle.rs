@@ -147,6 +147,7 @@ pub(crate) trait AnyProcess: Inspectable + Any + Send + Sync {
     /// already have been removed from the node's table.
     fn end(&self, reason: &ExitReason) -> Observers;
     fn request_exit(&self, reason: ExitReason);
+    fn require_lease(&self);
     /// Returns the flags of the pending control requests.
     fn control_flags(&self) -> u8;
     fn take_exit(&self) -> Option<ExitReason>;
@@ -200,6 +201,10 @@ impl<M: Send + 'static> AnyProcess for Process<M> {
 
     fn request_exit(&self, reason: ExitReason) {
         self.mailbox.request_exit(reason);
+    }
+
+    fn require_lease(&self) {
+        self.mailbox.require_lease();
     }
 
     fn control_flags(&self) -> u8 {

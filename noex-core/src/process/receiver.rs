@@ -13,7 +13,7 @@ use super::scope::{begin_time_slice, take_unanswered, time_slice_began};
 use super::time_slice::TimeSlice;
 use crate::id::Pid;
 use crate::inspect::{MessageKind, trace_taken};
-use crate::mailbox::{Batch, DESCRIBE, EXIT, Incoming, SUSPENDED, UNANSWERED};
+use crate::mailbox::{Batch, DESCRIBE, EXIT, Incoming, LEASED, SUSPENDED, UNANSWERED};
 use crate::node::LocalNode;
 
 /// Receives the messages of a process.
@@ -282,7 +282,7 @@ fn trace<M: Send + 'static>(process: &Process<M>, taken: &Incoming<M>) {
 }
 
 /// Returns the next request that bypasses the queue and must be answered by the handler, if there
-/// is one. Returns `Pending` while the process exits or is suspended.
+/// is one. Returns `Pending` while the process exits, is suspended or waits for a lease.
 fn poll_control<M: Send + 'static>(
     process: &Process<M>,
     cx: &Context<'_>,
@@ -306,6 +306,14 @@ fn poll_control<M: Send + 'static>(
     if flags & SUSPENDED != 0 {
         // `resume` wakes the task.
         return Poll::Pending;
+    }
+    if flags & LEASED != 0 {
+        ready!(process.node().poll_lease(process.pid(), cx));
+        // A process that was replaced is asked to exit just before the lease is renewed. The
+        // request has woken the task.
+        if mailbox.is_exiting() {
+            return Poll::Pending;
+        }
     }
     Poll::Ready(None)
 }

@@ -119,6 +119,9 @@ pub struct Claim {
     /// The process that holds the item (its host), if the name belongs to an item.
     #[serde(default)]
     pub(crate) host: Option<Pid>,
+    /// The server of the item has ended, and is not restarted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_finished: bool,
 }
 
 impl Claim {
@@ -128,6 +131,7 @@ impl Claim {
             history: ClaimHistory::new(since, pid.creation()),
             is_draining: false,
             host: None,
+            is_finished: false,
         }
     }
 
@@ -138,6 +142,7 @@ impl Claim {
             history,
             is_draining: false,
             host: Some(host),
+            is_finished: false,
         }
     }
 
@@ -150,6 +155,14 @@ impl Claim {
     pub(crate) const fn draining(self, is_draining: bool) -> Self {
         Self {
             is_draining,
+            ..self
+        }
+    }
+
+    /// Returns the same claim for an item that is not restarted.
+    pub(crate) const fn finished(self) -> Self {
+        Self {
+            is_finished: true,
             ..self
         }
     }

@@ -47,6 +47,8 @@ pub enum Input {
     ClaimItems { items: Vec<Arc<str>>, host: Pid },
     /// A process of this node is now the server of an item that this node holds.
     RunItem { item: Arc<str>, pid: Pid },
+    /// The server of an item that this node holds has ended, and is not restarted.
+    FinishItem { item: Arc<str> },
     /// A host releases an item that it holds.
     ReleaseItem { item: Arc<str> },
     /// Items of this node are about to be handed over. The nodes `asked` have to confirm that they
@@ -129,6 +131,8 @@ pub enum Output {
         pid: Pid,
         winner: Pid,
     },
+    /// End the server of an item that this node has lost, before it takes another message.
+    EvictServer { pid: Pid, winner: Pid },
     /// Send a message to several nodes, mostly the neighbours.
     Flood { to: Vec<Creation>, message: Message },
     /// Send a message to one node.

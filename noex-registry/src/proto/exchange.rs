@@ -190,7 +190,7 @@ impl Machine {
     }
 
     /// Answers a fetch, unless the requested entries are unknown here.
-    fn send_state(&mut self, to: Creation, origin: Creation, after: Option<Key>) {
+    pub(super) fn send_state(&mut self, to: Creation, origin: Creation, after: Option<Key>) {
         let Some((_, version)) = self.versions().find(|(known, _)| *known == origin) else {
             return;
         };

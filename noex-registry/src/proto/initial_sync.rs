@@ -42,7 +42,8 @@ impl Machine {
 
     /// Fetches what this node missed during a pause, before it claims any items.
     pub(super) fn sync_after_pause(&mut self) {
-        if self.initial_sync.is_some() || self.origins.versions().next().is_none() {
+        let is_starting = self.initial_sync.is_some() && !self.is_syncing_after_pause();
+        if is_starting || self.origins.versions().next().is_none() {
             return;
         }
         self.initial_sync = Some(InitialSync {
@@ -53,6 +54,11 @@ impl Machine {
         for neighbour in self.neighbours.except(None) {
             self.send_summary(neighbour);
         }
+    }
+
+    pub(super) fn is_syncing_after_pause(&self) -> bool {
+        let sync = self.initial_sync.as_ref();
+        sync.is_some_and(|sync| sync.was_paused)
     }
 
     /// Records the versions that another node knows, if an initial synchronisation is in progress.

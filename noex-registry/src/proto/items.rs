@@ -23,13 +23,19 @@ pub struct ItemHolder {
     pub node: Creation,
     /// Whether the node is handing the item over to another one.
     pub is_draining: bool,
+    /// Whether the server of the item has ended, and is not restarted.
+    pub is_finished: bool,
 }
 
 impl ItemHolder {
     /// Creates the holder on `node`.
     #[must_use]
     pub const fn new(node: Creation, is_draining: bool) -> Self {
-        Self { node, is_draining }
+        Self {
+            node,
+            is_draining,
+            is_finished: false,
+        }
     }
 }
 
@@ -87,6 +93,11 @@ impl Items {
         holders
             .map(|(item, holder)| (Arc::clone(item), *holder))
             .collect()
+    }
+
+    /// Returns `true` if this node holds an item.
+    pub(crate) fn has_local(&self) -> bool {
+        !self.local.is_empty()
     }
 
     /// Returns `true` if the process is a host or runs an item.
@@ -192,6 +203,13 @@ impl Machine {
         self.unwatch(pid);
     }
 
+    /// Marks an item as finished, so that calls by its names fail instead of waiting for a restart.
+    pub(super) fn finish_item(&mut self, item: &Arc<str>) {
+        for name in self.items.names_of(item) {
+            self.change_item_claim(name, Claim::finished);
+        }
+    }
+
     /// Marks items as being handed over, so that callers wait for the next holder. Asks the nodes
     /// `asked` to confirm that they know about this.
     pub(super) fn announce_handover(
@@ -246,6 +264,10 @@ impl Machine {
             was_handed_over: winner.history.continues(&lost.history),
         };
         self.outputs.push_back(Output::NotifyHost { host, event });
+        if let Some(pid) = lost.process() {
+            let winner = winner.pid;
+            self.outputs.push_back(Output::EvictServer { pid, winner });
+        }
     }
 
     /// Notifies the hosts of this node if the name belongs to an item with a new holder.
@@ -255,6 +277,7 @@ impl Machine {
         let holder = winner.map(|claim| ItemHolder {
             node: claim.origin(),
             is_draining: claim.is_draining(),
+            is_finished: claim.is_finished,
         });
         let before = match holder {
             Some(holder) => self.items.holders.insert(Arc::clone(name), holder),

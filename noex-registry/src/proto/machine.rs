@@ -93,6 +93,7 @@ impl Machine {
                 items.for_each(|item| self.claim_item(item, host, None, now));
             }
             Input::RunItem { item, pid } => self.run_item(item, pid),
+            Input::FinishItem { item } => self.finish_item(&item),
             Input::ReleaseItem { item } => self.release_item(item),
             Input::AnnounceHandover {
                 items,
@@ -101,7 +102,10 @@ impl Machine {
             } => self.announce_handover(&items, asked, request),
             Input::WatchItems { host } => self.watch_items(host),
             Input::SetRank { rank } => self.set_rank(rank),
-            Input::Paused => self.sync_after_pause(),
+            Input::Paused => {
+                self.sync_after_pause();
+                self.compare_soon(now);
+            }
             Input::ReleaseAll => self.release_all(),
             Input::BeginInitialSync => self.begin_initial_sync(),
             Input::Connected => {
@@ -114,16 +118,10 @@ impl Machine {
                 self.watch(watcher);
                 self.watchers.add(&group, watcher);
             }
-            Input::UnwatchGroup { group, watcher } => {
-                let is_watching = self.watchers.is_watching(watcher);
-                self.watchers.remove(&group, watcher);
-                if is_watching {
-                    self.unwatch(watcher);
-                }
-            }
+            Input::UnwatchGroup { group, watcher } => self.unwatch_group(&group, watcher),
             Input::ProcessEnded { pid } => self.process_ended(pid),
             Input::NodeUp { node } => self.node_up(node, now),
-            Input::NodeDown { node } => self.node_down(node),
+            Input::NodeDown { node } => self.node_down(node, now),
             Input::Neighbours {
                 nodes,
                 message_size_max,
@@ -131,11 +129,11 @@ impl Machine {
             } => {
                 self.budget = MessageBudget::of(message_size_max);
                 for added in self.neighbours.replace(nodes) {
-                    self.send_summary(added);
+                    self.compare_with_new_neighbour(added);
                 }
             }
             Input::Reconnected { node } if self.neighbours.contains(node) => {
-                self.send_summary(node);
+                self.compare_with_new_neighbour(node);
             }
             Input::Reconnected { .. } => {}
             Input::Message { from, message } => self.handle_message(from, message, now),
@@ -286,6 +284,14 @@ impl Machine {
         }
     }
 
+    fn unwatch_group(&mut self, group: &Arc<str>, watcher: Pid) {
+        let is_watching = self.watchers.is_watching(watcher);
+        self.watchers.remove(group, watcher);
+        if is_watching {
+            self.unwatch(watcher);
+        }
+    }
+
     fn process_ended(&mut self, pid: Pid) {
         let is_watching = self.watchers.is_watching(pid);
         self.watchers.forget(pid);
@@ -301,17 +307,32 @@ impl Machine {
             return;
         }
         self.origins.up(node, now.at);
-        self.compare_at = self.compare_at.min(now.at + COMPARE_DELAY);
+        self.compare_soon(now);
         if self.neighbours.contains(node) {
-            self.send_summary(node);
+            self.compare_with_new_neighbour(node);
         }
     }
 
-    fn node_down(&mut self, node: Creation) {
+    fn compare_soon(&mut self, now: Now) {
+        self.compare_at = self.compare_at.min(now.at + COMPARE_DELAY);
+    }
+
+    /// Compares versions with a neighbour that may have missed entries of this node. If the
+    /// neighbour needs them to place items, they are sent at once, which saves three messages: it
+    /// may run copies of this node's items, and it claims none before it knows a new node.
+    fn compare_with_new_neighbour(&mut self, node: Creation) {
+        let has_come_up = self.origins.version(node) == Some(0);
+        if self.initial_sync.is_some() || (has_come_up && self.items.has_local()) {
+            self.send_state(node, self.me, None);
+        }
+        self.send_summary(node);
+    }
+
+    fn node_down(&mut self, node: Creation, now: Now) {
         if node == self.me {
             return;
         }
-        self.origins.down(node);
+        self.origins.down(node, now.at);
         self.stop_waiting_for(node);
         for key in self.table.keys_of(node) {
             self.remove(&key, node);
@@ -373,7 +394,8 @@ impl Machine {
         // Mark the name as awaited before it is published without a holder. Otherwise, calls by
         // this name would fail. If the name belongs to an item, another host will soon start the
         // item's server.
-        let is_awaited = holder.is_none() && (winner.is_some() || was_item);
+        let is_finished = winner.is_some_and(|claim| claim.is_finished);
+        let is_awaited = holder.is_none() && (winner.is_some() || was_item) && !is_finished;
         if is_awaited && self.name_handoff.holder_draining(name) {
             self.set_awaited(name, true);
         }
@@ -385,7 +407,7 @@ impl Machine {
             holder,
             is_item: winner.is_some_and(|claim| claim.host.is_some()),
         });
-        if holder.is_some() && self.name_handoff.holder_found(name) {
+        if (holder.is_some() || is_finished) && self.name_handoff.holder_found(name) {
             self.set_awaited(name, false);
         }
     }

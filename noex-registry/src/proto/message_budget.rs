@@ -7,7 +7,7 @@ use super::message::Change;
 pub(crate) const PART_SIZE: usize = 4_096;
 
 /// The maximum encoded size of an entry or a change, in bytes, without its name.
-const OVERHEAD_MAX: usize = 250;
+const OVERHEAD_MAX: usize = 265;
 
 /// Half of the smallest message limit that can be configured.
 const BYTES_DEFAULT: usize = 32 << 10;

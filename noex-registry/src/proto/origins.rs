@@ -59,6 +59,8 @@ struct PendingFetch {
     timeout: Duration,
     /// The number of requests sent so far.
     attempts: u32,
+    /// Whether the last request went to a node that has announced these entries.
+    has_source: bool,
 }
 
 impl Origins {
@@ -80,9 +82,14 @@ impl Origins {
         })
     }
 
-    pub(crate) fn down(&mut self, origin: Creation) {
+    /// Forgets a node. Requests for the entries of other nodes are repeated at once, because they
+    /// may have been sent to this one.
+    pub(crate) fn down(&mut self, origin: Creation, now: Instant) {
         self.known.remove(&origin);
         self.fetches.remove(&origin);
+        for fetch in self.fetches.values_mut().filter(|fetch| fetch.attempts > 0) {
+            (fetch.deadline, fetch.timeout) = (now, RETRY_MIN);
+        }
     }
 
     /// Records that the entries of `origin` were requested. The request is repeated until they
@@ -92,6 +99,7 @@ impl Origins {
             deadline: now + RETRY_MIN,
             timeout: RETRY_MIN * 2,
             attempts: 1,
+            has_source: true,
         };
         self.fetches.insert(origin, fetch);
     }
@@ -123,6 +131,7 @@ impl Origins {
                 deadline: now + GAP_TIMEOUT,
                 timeout: RETRY_MIN,
                 attempts: 0,
+                has_source: false,
             });
         }
         ready
@@ -202,6 +211,7 @@ impl Origins {
         due.map(|(origin, fetch)| {
             fetch.deadline = now + fetch.timeout;
             fetch.timeout = RETRY_MAX.min(fetch.timeout * 2);
+            fetch.has_source = false;
             let attempts = fetch.attempts;
             fetch.attempts = attempts.saturating_add(1);
             (*origin, attempts)
@@ -213,8 +223,12 @@ impl Origins {
         self.fetches.values().map(|fetch| fetch.deadline).min()
     }
 
+    /// Returns `true` if the entries of a node were requested from a node that has them, or if only
+    /// a late delta is missing. A retry does not count, because it may go to an unreachable node.
     pub(crate) fn is_fetching(&self, origin: Creation) -> bool {
-        self.fetches.contains_key(&origin)
+        let fetch = self.fetches.get(&origin);
+        let is_known = self.version(origin) != Some(0);
+        fetch.is_some_and(|fetch| fetch.has_source || (is_known && fetch.attempts == 0))
     }
 
     /// Returns the known version of a node's entries, if the node is up.

@@ -79,6 +79,11 @@ impl Rank {
         }
     }
 
+    /// Keeps a lowered rank low, because this node still waits for the claims of others.
+    pub(crate) fn delay_recovery(&mut self, now: Instant) {
+        self.disturbed = self.disturbed.map(|_| now);
+    }
+
     /// Calculates the current rank, and returns it.
     pub(crate) fn update(&mut self, now: Instant) -> u32 {
         let seen = self.up.len() + 1;

@@ -57,6 +57,14 @@ impl Replica {
         (pause > self.pause_max).then_some(pause)
     }
 
+    /// Returns for how long after the last input or time-out the servers of this node's items may
+    /// handle messages. Returns `None` after a pause, until this node knows whether other nodes have
+    /// replaced these servers.
+    #[must_use]
+    pub fn lease(&self) -> Option<Duration> {
+        (!self.machine.is_syncing_after_pause()).then_some(self.pause_max)
+    }
+
     /// Handles an input.
     pub fn handle_input(&mut self, input: Input, now: Now) {
         if matches!(input, Input::EndInitialSync) {
@@ -148,6 +156,9 @@ impl Replica {
     }
 
     fn update_rank(&mut self, now: Now) {
+        if self.machine.is_syncing_after_pause() {
+            self.rank.delay_recovery(now.at);
+        }
         let rank = self.rank.update(now.at);
         if rank != self.last_rank {
             self.last_rank = rank;

@@ -1383,6 +1383,7 @@ fn item_events(outputs: &[Output]) -> Vec<ItemEvent> {
 
 fn changed(item: &str, holder: Option<(u64, bool)>) -> ItemEvent {
     let holder = holder.map(|(node, is_draining)| ItemHolder {
+        is_finished: false,
         node: creation(node),
         is_draining,
     });
@@ -1678,7 +1679,7 @@ impl Simulation {
                     }
                 }
                 Output::Send { to, message } => self.send(at, to.bits(), message),
-                Output::Evict { pid, .. } => {
+                Output::Evict { pid, .. } | Output::EvictServer { pid, .. } => {
                     self.alive.remove(&pid);
                 }
                 Output::Publish { .. }

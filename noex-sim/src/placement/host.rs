@@ -137,7 +137,8 @@ impl World {
                 | RegistryOutput::SetAwaited { .. }
                 | RegistryOutput::Watch { .. }
                 | RegistryOutput::Unwatch { .. }
-                | RegistryOutput::Evict { .. } => {}
+                | RegistryOutput::Evict { .. }
+                | RegistryOutput::EvictServer { .. } => {}
             }
         }
     }
@@ -199,6 +200,7 @@ impl World {
                 });
                 self.place(node, Input::Claimed { item, is_held });
             }
+            Output::Finish(item) => self.input(node, RegistryInput::FinishItem { item }),
             Output::Release(item) => self.input(node, RegistryInput::ReleaseItem { item }),
             Output::Pull { items, from } => {
                 self.send(node, from, Content::Host(HostMessage::Pull(items)));

@@ -134,13 +134,13 @@ pub static SCENARIOS: &[Scenario] = &[
             plan.add(10_000 * place + 3_000, Fault::Start(site));
         }
     }),
-    scenario("freeze-0.9", 5, goal(5_100, 500, 150), |plan| {
+    scenario("freeze-0.9", 5, goal(5_100, 330, 150), |plan| {
         plan.freeze(0.9);
     }),
-    scenario("freeze-1.1", 5, goal(5_100, 500, 150), |plan| {
+    scenario("freeze-1.1", 5, goal(5_100, 330, 150), |plan| {
         plan.freeze(1.1);
     }),
-    scenario("freeze-3", 5, goal(5_100, 1_300, 150), |plan| {
+    scenario("freeze-3", 5, goal(5_100, 1_130, 150), |plan| {
         plan.freeze(3.0);
     }),
     // The only other node is lost while this one is frozen.
@@ -192,7 +192,7 @@ pub static SCENARIOS: &[Scenario] = &[
         plan.add(1_000, Fault::Stop(plan.sites[0]));
         plan.add(30_000, Fault::Heal);
     }),
-    scenario("cold-start", 5, goal(2_100, 60, 150), |plan| {
+    scenario("cold-start", 5, goal(1_000, 60, 150), |plan| {
         plan.start_within(3_000);
     }),
     scenario("start-together", 20, goal(1_100, 50, 150), |plan| {

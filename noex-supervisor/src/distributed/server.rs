@@ -10,7 +10,7 @@ use noex_gen_server::task::Task;
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, StartError};
 use noex_registry::{ClaimHistory, GroupEvent, Item, ItemEvent, Registry};
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::builder::DistributedSupervisorBuilder;
 use super::client::{DistributedChildInfo, DistributedSupervisorCall};
@@ -31,6 +31,9 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How many ids of children a log line contains at most.
 const LOGGED_IDS_MAX: usize = 20;
+
+/// The children that are taken over within this time share a log line.
+const TAKEOVER_LOG_DELAY: Duration = Duration::from_millis(100);
 
 /// Runs children on many nodes. Each child runs on one node at a time.
 ///
@@ -102,6 +105,8 @@ pub struct DistributedSupervisor {
     tasks: Tasks,
     /// The pending replies to callers that wait until all children of this node are handed over.
     handed_over: Vec<ReplyTo<()>>,
+    /// The items that were taken over from other nodes, and are not logged yet.
+    taken_over: Vec<ItemId>,
 }
 
 /// The arguments of a [`DistributedSupervisor`]. Created by its
@@ -164,6 +169,9 @@ struct Started {
 /// Posted to the supervisor when the callers of these items wait for the next holder.
 struct HandoverAnnounced(Vec<ItemId>);
 
+/// Posted to the supervisor when it is time to log the children that it has taken over.
+struct LogTakeovers;
+
 /// Lists the first ids for a log line, because there can be thousands.
 fn first_ids(ids: &[&str]) -> String {
     match ids.get(..LOGGED_IDS_MAX) {
@@ -215,7 +223,9 @@ impl DistributedSupervisor {
                     let Offer { from, history, .. } = offer;
                     let host = cx.pid();
                     let is_held = self.registry.take_over_item(&item, host, from, history);
-                    if !is_held {
+                    if is_held {
+                        self.log_takeover_soon(&item, cx);
+                    } else {
                         self.refuse(Arc::clone(&item), offer, cx);
                     }
                     let input = Input::Claimed { item, is_held };
@@ -223,6 +233,7 @@ impl DistributedSupervisor {
                 }
                 Output::Refuse { item, offer } => self.refuse(item, offer, cx),
                 Output::Start(item) => self.start_server(item, cx),
+                Output::Finish(item) => self.registry.finish_item(item),
                 Output::StopInOrder(item) => self.end_server(&item, End::InOrder, cx),
                 Output::Evict { item, winner } => {
                     self.end_server(&item, End::Evicted(winner), cx);
@@ -417,6 +428,26 @@ impl DistributedSupervisor {
         });
     }
 
+    fn log_takeover_soon(&mut self, item: &ItemId, cx: &Context<Self>) {
+        if self.taken_over.is_empty() {
+            let (node, host) = (cx.node().clone(), cx.pid());
+            self.tasks.spawn(async move {
+                sleep(TAKEOVER_LOG_DELAY).await;
+                node.post(host, Info::Other(Box::new(LogTakeovers)));
+            });
+        }
+        self.taken_over.push(Arc::clone(item));
+    }
+
+    fn log_takeovers(&mut self) {
+        let items = std::mem::take(&mut self.taken_over);
+        let children: Vec<&str> = items.iter().map(|item| self.child_id(item)).collect();
+        tracing::info!(
+            supervisor = %self.name, count = items.len(), children = first_ids(&children),
+            "took over children from another node"
+        );
+    }
+
     fn offer(&self, item: ItemId, to: Creation, attempt: u32, cx: &Context<Self>) {
         // If this node has no claim any more, another node has taken the item. The placement will
         // soon be notified of that, so there is nothing to do here.
@@ -554,6 +585,7 @@ impl GenServer for DistributedSupervisor {
             lists: BTreeMap::new(),
             tasks: Tasks::default(),
             handed_over: Vec::new(),
+            taken_over: Vec::new(),
             name,
             registry,
         };
@@ -671,6 +703,7 @@ impl GenServer for DistributedSupervisor {
                 self.placement.handle_timeout(now());
                 self.perform(cx);
             }
+            Err(posted) if posted.is::<LogTakeovers>() => self.log_takeovers(),
             Err(_unknown) => {}
         }
         Flow::Continue

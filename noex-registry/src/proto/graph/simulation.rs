@@ -215,7 +215,8 @@ impl Graph {
                 | Output::Refused { .. }
                 | Output::Watch { .. }
                 | Output::Unwatch { .. }
-                | Output::Evict { .. } => {}
+                | Output::Evict { .. }
+                | Output::EvictServer { .. } => {}
             }
         }
         self.timeouts[at] = self.machines[at].poll_timeout();

@@ -38,6 +38,9 @@ const RELEASED_DELAY: Duration = Duration::from_millis(200);
 /// How long a new host claims no items, so that hosts that start at the same time share the items.
 const START_DELAY: Duration = Duration::from_millis(500);
 
+/// Replaces [`START_DELAY`] if other hosts already hold items. They only have to learn of this one.
+const JOIN_DELAY: Duration = Duration::from_millis(150);
+
 /// How long a host waits for the other hosts that [`Settings::min_hosts`] requires.
 const MIN_HOSTS_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -128,6 +131,8 @@ pub enum Output {
     Refuse { item: ItemId, offer: Offer },
     /// Start the server of an item that this host holds.
     Start(ItemId),
+    /// Tell all nodes that the server of an item that this host holds is not restarted.
+    Finish(ItemId),
     /// Stop a server gracefully: it first handles the messages in its mailbox.
     StopInOrder(ItemId),
     /// Stop a server at once, because another node holds the item. The process `winner` now has the
@@ -159,6 +164,9 @@ struct Item {
     server: Server,
     /// The number of restarts since the server ran for [`GOOD_RUN`].
     restarts: u32,
+    /// Whether the server has ended on any host, and is not restarted. The item still has a holder,
+    /// so that hosts that join later learn of this.
+    is_finished: bool,
 }
 
 /// The server of an item on this host. A new server does not start before the previous one has
@@ -243,6 +251,7 @@ impl Placement {
                     state: State::Elsewhere,
                     server: Server::Ended,
                     restarts: 0,
+                    is_finished: false,
                 };
                 (id, item)
             })
@@ -418,9 +427,12 @@ impl Placement {
             return;
         };
         let before = std::mem::replace(&mut known.holder, holder);
-        if holder.is_some() {
-            self.has_begun = true;
+        if let Some(holder) = holder {
+            known.is_finished |= holder.is_finished;
             self.free.remove(&item);
+            if !std::mem::replace(&mut self.has_begun, true) {
+                self.look_for_free_items(now);
+            }
             return;
         }
         let was_draining = before.is_some_and(|before| before.is_draining);
@@ -441,7 +453,9 @@ impl Placement {
 
     /// Returns the time before which this host claims no items.
     fn waits_until(&self) -> Instant {
-        if self.has_begun || self.hosts.len() >= self.settings.min_hosts {
+        if self.has_begun {
+            self.started + JOIN_DELAY
+        } else if self.hosts.len() >= self.settings.min_hosts {
             self.started + START_DELAY
         } else {
             self.started + MIN_HOSTS_TIMEOUT
@@ -510,9 +524,14 @@ impl Placement {
 
     // ---- servers of this host ----
 
-    /// Starts the server of an item, unless an earlier server of this item is still running.
+    /// Starts the server of an item, unless the item is finished or an earlier server of it is still
+    /// running.
     fn start(&mut self, id: ItemId, now: Instant) {
         if let Some(item) = self.items.get_mut(&id) {
+            if item.is_finished {
+                item.state = State::Waiting;
+                return self.outputs.push_back(Output::Finish(id));
+            }
             item.state = State::Running { since: now };
             if item.server == Server::Ended {
                 item.server = Server::Started;
@@ -535,6 +554,8 @@ impl Placement {
                 if is_restarted {
                     let wait = self.restart_delay(item, now.saturating_duration_since(since));
                     self.schedule.set(Arc::clone(item), now + wait);
+                } else {
+                    self.outputs.push_back(Output::Finish(Arc::clone(item)));
                 }
             }
             Some(State::Announced { to } | State::Stopping { to }) => {

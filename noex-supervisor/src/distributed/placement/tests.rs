@@ -167,6 +167,7 @@ fn text(output: Output) -> String {
         Output::TakeOver { item, .. } => format!("take over {item}"),
         Output::Refuse { item, .. } => format!("refuse {item}"),
         Output::Start(item) => format!("start {item}"),
+        Output::Finish(item) => format!("finish {item}"),
         Output::StopInOrder(item) => format!("stop {item}"),
         Output::Evict { item, .. } => format!("evict {item}"),
         Output::AnnounceHandover(items) => format!("announce {}", items.join(" ")),
@@ -196,7 +197,7 @@ fn a_host_that_has_its_share_claims_after_the_others() {
     rig.run(&items[0]);
     rig.run(&items[1]);
     rig.hold(&items[2], 2);
-    assert_eq!(rig.next(), (1_500, format!("claim {}", items[3])));
+    assert_eq!(rig.next(), (1_150, format!("claim {}", items[3])));
 }
 
 #[test]
@@ -260,7 +261,7 @@ fn the_first_item_waits_for_enough_hosts_or_30_s() {
     // Another host already runs an item, so this host does not wait for more hosts.
     let mut rig = Rig::new(2, &items, settings);
     rig.hold(&items[0], 2);
-    assert_eq!(rig.next(), (500, format!("claim {}", items[1])));
+    assert_eq!(rig.next(), (150, format!("claim {}", items[1])));
 }
 
 #[test]
@@ -289,7 +290,7 @@ fn a_server_that_is_not_restarted_keeps_its_item() {
         item: id,
         is_restarted,
     };
-    assert_eq!(rig.put(ended), "");
+    assert_eq!(rig.put(ended), format!("finish {item}"));
     assert_eq!(rig.placement.poll_timeout(), None);
 }
 
