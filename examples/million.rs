@@ -8,6 +8,7 @@
 use std::error::Error;
 use std::fs;
 
+use noex::observe::SortBy;
 use noex::prelude::*;
 use tokio::time::Instant;
 
@@ -57,6 +58,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
     };
     let live = count_live();
     println!("{live} live at once");
+
+    let (observer, began) = (node.observer().await, Instant::now());
+    let page = observer.local().processes(SortBy::Mailbox, 0..20).await?;
+    println!(
+        "{} sorted by mailbox in {:.1?}",
+        page.total,
+        began.elapsed()
+    );
+    let began = Instant::now();
+    let lines = observer.metrics().await.lines().count();
+    println!("{lines} lines of metrics in {:.1?}", began.elapsed());
 
     let began = Instant::now();
     let shares = servers

@@ -29,3 +29,6 @@ mod looking_inside {}
 
 #[doc = include_str!("../docs/guide/coming-from-elixir.md")]
 mod coming_from_elixir {}
+
+#[doc = include_str!("../docs/guide/in-production.md")]
+mod in_production {}

@@ -74,10 +74,12 @@ mod application;
 mod guide;
 mod local_call;
 #[cfg(feature = "logging")]
-mod logging;
+pub mod logging;
 #[cfg(not(feature = "cluster"))]
 mod no_cluster;
 mod node;
+#[cfg(feature = "observe")]
+pub mod observe;
 mod private;
 #[cfg(doctest)]
 mod readme;
@@ -377,7 +379,7 @@ pub mod cluster {
     pub use noex_cluster::{
         Advertise, BindError, Cluster, ClusterConfig, ClusterEvent, ConfigError, Discovery,
         DiscoveryError, Dns, Events, Jitter, Missed, NodeInfo, NodeStatus, Preset, Secret,
-        SecretError, Snapshot, StaticList, Status,
+        SecretError, SessionStats, Snapshot, StaticList, Status,
     };
 }
 

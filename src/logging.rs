@@ -2,45 +2,130 @@
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::env;
+use std::fmt;
 use std::io::{IsTerminal, stderr};
 use std::panic::PanicHookInfo;
+use std::sync::{Arc, OnceLock};
 
-use noex_core::{LocalNode, Panic, current_pid};
-use tracing::Level;
+use noex_core::process::current_server;
+use noex_core::{LocalNode, Panic, TraceParent, current_pid};
 use tracing::field::display;
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::format::{Format, Json, Writer};
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::prelude::*;
+use tracing_subscriber::registry::LookupSpan;
 
 /// Writes log lines to standard error, unless the program has set up its own logging. Lines that
 /// can't be written, for example because the disk is full, are lost.
 ///
 /// `RUST_LOG` sets the filter, which is `info` by default. `NOEX_LOG=json` makes each line a JSON
 /// object. Panics are logged too, whatever the filter is.
-pub(crate) fn init() {
+pub(crate) fn init(node: Arc<OnceLock<LocalNode>>) {
     let filter = env::var("RUST_LOG")
         .ok()
         .and_then(|filter| filter.parse().ok());
     let filter = filter
         .unwrap_or_else(|| Targets::new().with_default(Level::INFO))
-        .with_target(TARGET, Level::ERROR);
-    let lines = tracing_subscriber::fmt::layer()
-        .with_writer(stderr)
-        // Otherwise a failed write is reported on standard error, where the report fails, too, and
-        // panics. A full disk or a closed pipe must not stop the node, so such lines are dropped.
-        .log_internal_errors(false)
-        .with_ansi(stderr().is_terminal());
-    let json = env::var("NOEX_LOG").is_ok_and(|format| format == "json");
-    let all = tracing_subscriber::registry().with(filter);
-    let set = if json {
-        all.with(lines.json()).try_init()
-    } else {
-        all.with(lines).try_init()
-    };
+        .with_target(TARGET, Level::ERROR)
+        .with_target(TraceParent::TARGET, Level::ERROR);
+    let set = tracing_subscriber::registry()
+        .with(filter)
+        .with(layer_of(node))
+        .try_init();
     match set {
         Ok(()) => std::panic::set_hook(Box::new(log_panic)),
         Err(error) => {
             tracing::debug!(%error, "the program has set up its own logging: keeping it");
         }
+    }
+}
+
+/// Returns the layer with which [`#[noex::main]`](crate::main) logs, for programs that set up
+/// `tracing` themselves.
+///
+/// It writes to standard error: JSON if `NOEX_LOG=json` is set, and text otherwise. Each line has
+/// the current node. A line of a process also has its pid and the type of its server.
+#[must_use]
+pub fn layer<S: Subscriber + for<'a> LookupSpan<'a>>() -> impl Layer<S> {
+    layer_of(Arc::default())
+}
+
+fn layer_of<S: Subscriber + for<'a> LookupSpan<'a>>(
+    node: Arc<OnceLock<LocalNode>>,
+) -> impl Layer<S> {
+    let origin = Origin { default_node: node };
+    let lines = tracing_subscriber::fmt::layer()
+        .with_writer(stderr)
+        // Otherwise a failed write is reported on standard error, where the report fails, too, and
+        // panics. A full disk or a closed pipe must not stop the node, so such lines are dropped.
+        .log_internal_errors(false);
+    if env::var("NOEX_LOG").is_ok_and(|format| format == "json") {
+        lines
+            .json()
+            .map_event_format(|format| JsonWithOrigin { format, origin })
+            .boxed()
+    } else {
+        lines
+            .with_ansi(stderr().is_terminal())
+            .with_timer(origin)
+            .boxed()
+    }
+}
+
+/// Finds the node and the process that write a log line.
+struct Origin {
+    /// The node of threads that the program has started itself.
+    default_node: Arc<OnceLock<LocalNode>>,
+}
+
+impl Origin {
+    fn fields(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let node = LocalNode::current().or_else(|| self.default_node.get().cloned());
+        let node = node.map(|node| ("node", node.id().to_string()));
+        let pid = current_pid().map(|pid| ("pid", pid.to_string()));
+        let server = current_server().map(|server| ("server", server.to_owned()));
+        [node, pid, server].into_iter().flatten()
+    }
+}
+
+/// In a line of text, the origin follows the time.
+impl FormatTime for Origin {
+    fn format_time(&self, line: &mut Writer<'_>) -> fmt::Result {
+        SystemTime.format_time(line)?;
+        self.fields()
+            .try_for_each(|(_, value)| write!(line, " {value}"))
+    }
+}
+
+/// Adds the origin to the JSON object of each line.
+struct JsonWithOrigin {
+    format: Format<Json>,
+    origin: Origin,
+}
+
+impl<S, N> FormatEvent<S, N> for JsonWithOrigin
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(
+        &self,
+        cx: &FmtContext<'_, S, N>,
+        mut line: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        let mut object = String::new();
+        self.format
+            .format_event(cx, Writer::new(&mut object), event)?;
+        line.write_str(object.strip_suffix("}\n").ok_or(fmt::Error)?)?;
+        for (name, value) in self.origin.fields() {
+            write!(line, ",\"{name}\":{}", serde_json::Value::from(value))?;
+        }
+        line.write_str("}\n")
     }
 }
 

@@ -10,6 +10,8 @@ use noex_cluster::{BindError, Cluster, ClusterConfig};
 use noex_core::process::EnterGuard;
 use noex_core::{ExitReason, LocalNode, NodeId};
 use noex_gen_server::ServerRef;
+#[cfg(feature = "observe")]
+use noex_observe::Observer;
 use noex_registry::Registry;
 use noex_supervisor::distributed::hand_over_children;
 use noex_supervisor::{ApplicationServer, Spawner};
@@ -94,6 +96,8 @@ struct Inner {
     local: LocalNode,
     cluster: Cluster,
     registry: Arc<Registry>,
+    #[cfg(feature = "observe")]
+    observer: tokio::sync::OnceCell<Observer>,
     stopping: Mutex<bool>,
 }
 
@@ -142,6 +146,8 @@ impl Node {
             local,
             cluster,
             registry,
+            #[cfg(feature = "observe")]
+            observer: tokio::sync::OnceCell::new(),
             stopping: Mutex::new(false),
         });
         let weak = WeakNode(Arc::downgrade(&inner));
@@ -186,6 +192,19 @@ impl Node {
     #[must_use]
     pub fn registry(&self) -> &Registry {
         &self.0.registry
+    }
+
+    /// Returns the observer of this node, which has its health checks and metrics. The first call
+    /// starts it. From then on, calls are counted, and trouble such as slow handlers is logged.
+    ///
+    /// # Panics
+    /// If the node already has an observer that was started with [`Observer::start`], or if the
+    /// operating system can't start a thread.
+    #[cfg(feature = "observe")]
+    pub async fn observer(&self) -> Observer {
+        let start = || Observer::start(self.local(), self.cluster().clone());
+        let observer = self.0.observer.get_or_try_init(start).await;
+        observer.expect("the node has no other observer").clone()
     }
 
     /// Waits until the node has joined its cluster, or runs alone.

@@ -61,12 +61,12 @@ where
     B: FnOnce() -> F,
     F: Future<Output: Termination>,
 {
-    init_logging();
+    let node = Arc::new(OnceLock::new());
+    init_logging(Arc::clone(&node));
     let root_failure = Arc::new(RootFailure::default());
     if let Err(error) = stopping::exit_after(EXIT_TIMEOUT, Arc::clone(&root_failure)) {
         return refuse(&format!("cannot start the shutdown timer: {error}"));
     }
-    let node = Arc::new(OnceLock::new());
     let runtime = match runtime(worker_threads, &node) {
         Ok(runtime) => runtime,
         Err(error) => return refuse(&format!("cannot start the runtime: {error}")),
@@ -112,6 +112,13 @@ where
     };
     if bound.set(node.local().clone()).is_err() {
         return refuse("this runtime already has a node");
+    }
+    if let Some(address) = std::env::var_os("NOEX_HTTP").filter(|it| !it.is_empty())
+        && let Err(error) = serve_http(&node, &address.to_string_lossy()).await
+    {
+        let code = refuse(&format!("NOEX_HTTP `{}`: {error}", address.display()));
+        node.stop().await;
+        return code;
     }
     node.local().extend(Arc::clone(&root_failure));
     let mut body = pin!(async {
@@ -164,9 +171,23 @@ async fn start_node() -> Result<Node, std::convert::Infallible> {
     Ok(Node::start_local().await)
 }
 
+#[cfg(feature = "observe")]
+async fn serve_http(node: &Node, address: &str) -> Result<(), Box<dyn std::error::Error>> {
+    let address = crate::observe::parse_address(address)?;
+    node.observer().await.listen(address)?;
+    Ok(())
+}
+
+#[cfg(not(feature = "observe"))]
+fn serve_http(_node: &Node, _address: &str) -> std::future::Ready<Result<(), &'static str>> {
+    std::future::ready(Err(
+        "the program was built without the feature `observe` of noex",
+    ))
+}
+
 /// Without the feature `logging`, the program sets up its own logging.
 #[cfg(not(feature = "logging"))]
-const fn init_logging() {}
+fn init_logging(_node: Arc<OnceLock<LocalNode>>) {}
 
 fn refuse(message: &str) -> ExitCode {
     if tracing::enabled!(tracing::Level::ERROR) {

@@ -16,7 +16,7 @@ use crate::event::{ClusterEvent, Events, Subscription};
 use crate::net::{
     Command, Identity, InitialSync, Limits, SecretWatch, Thread, ThreadParts, log_start, log_status,
 };
-use crate::node_info::{NodeInfo, Snapshot, Stats};
+use crate::node_info::{NodeInfo, SessionStats, Snapshot, Stats};
 use crate::node_info_server::{self, NodeInfoServer};
 use crate::proto::membership::Status;
 use crate::router::ClusterRouter;
@@ -330,6 +330,20 @@ impl Cluster {
     #[must_use]
     pub fn stats(&self) -> Stats {
         self.0.view.stats()
+    }
+
+    /// The traffic of the open sessions.
+    #[must_use]
+    pub fn sessions(&self) -> Vec<SessionStats> {
+        let peers = self
+            .0
+            .node
+            .upgrade()
+            .into_iter()
+            .flat_map(|node| node.peers());
+        peers
+            .filter_map(|peer| self.0.view.router.session_stats(peer))
+            .collect()
     }
 
     /// A stream of the events from now on.

@@ -138,7 +138,7 @@ pub fn hello(bytes: &[u8]) {
 /// Decodes frames and the signals in them. Each decoded frame must survive a round trip.
 pub fn frames(bytes: &[u8]) {
     let (local, remote) = (OWN, PEER);
-    let reader = FrameReader::new(FRAME_SIZE_MAX, SessionEnds { local, remote });
+    let mut reader = FrameReader::new(FRAME_SIZE_MAX, SessionEnds { local, remote });
     let mut plain = BytesMut::from(bytes);
     while let Ok(Some(frame)) = reader.next(&mut plain) {
         if matches!(frame, Frame::Unknown { .. }) {

@@ -38,7 +38,7 @@ pub use config::{
 pub use discovery::{Discovery, DiscoveryError, Dns, StaticList};
 pub use event::Subscription;
 pub use event::{ClusterEvent, Events, Missed};
-pub use node_info::{NodeInfo, NodeStatus, Snapshot, Stats};
+pub use node_info::{NodeInfo, NodeStatus, SessionStats, Snapshot, Stats};
 #[doc(hidden)]
 pub use proto::handshake::NextVersion;
 pub use proto::membership::Status;

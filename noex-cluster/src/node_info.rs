@@ -4,11 +4,12 @@ use std::fmt;
 use std::time::Duration;
 
 use noex_core::NodeId;
+use serde::{Deserialize, Serialize};
 
 use crate::proto::membership::Status;
 
 /// What a node knows about another one.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeInfo {
     /// The id of the node.
@@ -25,7 +26,7 @@ pub struct NodeInfo {
 }
 
 /// What a node knows about its cluster at one moment.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Snapshot {
     /// The status of this node.
@@ -48,7 +49,7 @@ impl Snapshot {
 }
 
 /// Whether a node is up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum NodeStatus {
     /// The node is a member. A session with it is opened when one is needed.
@@ -79,4 +80,18 @@ pub struct Stats {
     pub pending_dials: usize,
     /// How many other members are remembered, up or not.
     pub known_members: usize,
+}
+
+/// The traffic of an open session, without heartbeats and gossip.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SessionStats {
+    /// The other node.
+    pub peer: NodeId,
+    /// The bytes that were sent since the session was opened.
+    pub sent_bytes: u64,
+    /// The bytes that were received since the session was opened.
+    pub received_bytes: u64,
+    /// The bytes that wait to be sent.
+    pub queued_bytes: usize,
 }

@@ -31,6 +31,7 @@
 
 pub mod call;
 pub mod codec;
+pub mod event;
 pub mod exit;
 pub mod id;
 pub mod inspect;
@@ -47,13 +48,16 @@ pub mod testing;
 #[path = "no_testing.rs"]
 mod testing;
 mod timer;
+mod trace_parent;
 
 pub use call::ReplyTo;
 pub use call::{CallError, ReplyAddress};
 pub use codec::{NodeLocal, Wire};
+pub use event::{Event, EventKind};
 pub use exit::{ExitReason, Panic};
 pub use id::{CallRef, Creation, MonitorRef, NodeId, NodeIdError, Pid, TimerRef};
 pub use node::{LocalNode, NameError, NodeDownReason, Peer, PeerEvent, WeakNode};
 pub use process::current_pid;
 pub use router::{NoRouter, RouteError, Router};
 pub use signal::{Encoded, Signal, Target};
+pub use trace_parent::{TraceParent, TraceParentError, Traced};

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::TraceParent;
 use crate::call::{CallError, ReplyAddress};
 use crate::exit::ExitReason;
 use crate::id::{CallRef, Creation, MonitorRef, Pid};
@@ -167,6 +168,8 @@ pub struct Encoded {
     pub replies: Vec<ReplyAddress>,
     /// The encoded message.
     pub payload: Bytes,
+    /// The trace to which a call belongs.
+    pub trace: Option<Box<TraceParent>>,
 }
 
 impl Encoded {
@@ -185,6 +188,7 @@ impl Encoded {
             remaining,
             replies,
             payload,
+            trace: None,
         }
     }
 }

@@ -54,8 +54,13 @@ pub fn spawn<F>(node: &LocalNode, future: F) -> JoinHandle<F::Output>
 where
     F: Future<Output: Send> + Send + 'static,
 {
+    node.spawn_task(Box::pin(within(node, future)))
+}
+
+/// Makes `node` the current node whenever `future` is polled.
+pub fn within<F: Future>(node: &LocalNode, future: F) -> impl Future<Output = F::Output> + use<F> {
     let scope = Scope::Node(node.clone());
-    node.spawn_task(Box::pin(Within { scope, future }))
+    Within { scope, future }
 }
 
 pin_project! {

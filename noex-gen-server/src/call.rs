@@ -13,6 +13,7 @@ use noex_core::process::{Process, current_pid};
 use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Target, Wire, codec};
 use tokio::time::Instant;
 
+use crate::call_stats::Meter;
 use crate::handover_retry::HandoverRetry;
 use crate::request::protocol_of;
 use crate::{Address, Dest, GenServer, Request};
@@ -41,6 +42,7 @@ pub struct Call<S: GenServer, R: Send + 'static, D, F> {
     parked: Option<Box<Parked<S>>>,
     /// Only used if the address is a name that can move to another node.
     handover: Option<Box<HandoverRetry<R>>>,
+    meter: Meter,
 }
 
 struct Parked<S: GenServer> {
@@ -66,6 +68,7 @@ where
             reply: None,
             parked: None,
             handover: None,
+            meter: Meter::OFF,
         }
     }
 
@@ -106,17 +109,47 @@ where
     D: Dest<S>,
     F: FnOnce(ReplyTo<R>) -> S::Call,
 {
+    #[inline]
+    fn poll_call(&mut self, cx: &mut Context<'_>) -> Poll<Result<R, CallError>> {
+        if self.handover.is_none()
+            && let Some(make) = self.make.take()
+        {
+            if let Err(error) = self.send(make, cx) {
+                return Poll::Ready(Err(error));
+            }
+            if self.parked.is_none() && self.handover.is_none() {
+                // If the reply has already arrived, it has woken the task, which then polls again.
+                return Poll::Pending;
+            }
+        }
+        if self.handover.is_some() {
+            return self.poll_handover(cx);
+        }
+        let Some(parked) = self.parked.take() else {
+            return self.poll_reply(cx);
+        };
+        match ready!(self.poll_parked(*parked, cx)) {
+            Err(error) if self.parked.is_some() => {
+                self.wait(error, cx)?;
+                self.poll_handover(cx)
+            }
+            outcome => Poll::Ready(outcome),
+        }
+    }
+
     /// Sends the request that `make` builds. The reply will wake the task of `cx`.
     fn send(&mut self, make: F, cx: &Context<'_>) -> Result<(), CallError> {
         self.options.begin()?;
         let caller = cx.waker();
         if let Some(process) = self.to.as_local() {
             let (reply, parked) = (&mut self.reply, &mut self.parked);
+            let make = self.meter.wrap::<S, _, _>(make, S::call_name);
             return push(process, make, &self.options, caller, reply, parked);
         }
         match self.to.resolve() {
             Ok(Address::Local(process)) => {
                 let (reply, parked) = (&mut self.reply, &mut self.parked);
+                let make = self.meter.wrap::<S, _, _>(make, S::call_name);
                 match push(&process, make, &self.options, caller, reply, parked) {
                     Ok(()) => Ok(()),
                     Err(error) => self.wait(error, cx),
@@ -140,7 +173,8 @@ where
     ) -> Result<(), CallError> {
         let (reply, reply_to, _guard) = self.options.open(CallEdge::none(), node, cx.waker());
         self.reply = Some(reply);
-        self.encode_and_send(node, target, &make(reply_to), cx)
+        let call = self.meter.wrap::<S, _, _>(make, S::call_name)(reply_to);
+        self.encode_and_send(node, target, &call, cx)
     }
 
     fn encode_and_send(
@@ -249,6 +283,9 @@ where
             (Address::Remote { node, target }, Request::Call(call, _guard)) => {
                 self.encode_and_send(&node, &target, &call, cx)
             }
+            (Address::Remote { node, target }, Request::TracedCall(traced)) => {
+                self.encode_and_send(&node, &target, &traced.0, cx)
+            }
             (Address::Remote { .. }, Request::Cast(_)) => Err(CallError::NoProcess),
         }
     }
@@ -307,7 +344,7 @@ fn push<S: GenServer, R: Wire>(
     let (reply, reply_to, guard) = options.open(edge, process.node(), caller);
     let call = make(reply_to);
     *waiting = Some(reply);
-    let (request, outcome) = match process.mailbox().push_with(|| Request::Call(call, guard)) {
+    let (request, outcome) = match process.mailbox().push_with(|| Request::call(call, guard)) {
         Ok(()) => return Ok(()),
         Err(PushError::Full(request)) => (request, Ok(())),
         Err(PushError::Closed(request)) => (request, Err(CallError::NoProcess)),
@@ -328,30 +365,11 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        if this.handover.is_none()
-            && let Some(make) = this.make.take()
-        {
-            if let Err(error) = this.send(make, cx) {
-                return Poll::Ready(Err(error));
-            }
-            if this.parked.is_none() && this.handover.is_none() {
-                // If the reply has already arrived, it has woken the task, which then polls again.
-                return Poll::Pending;
-            }
+        let polled = this.poll_call(cx);
+        if let Poll::Ready(outcome) = &polled {
+            this.meter.end::<S>(outcome.as_ref().err());
         }
-        if this.handover.is_some() {
-            return this.poll_handover(cx);
-        }
-        let Some(parked) = this.parked.take() else {
-            return this.poll_reply(cx);
-        };
-        match ready!(this.poll_parked(*parked, cx)) {
-            Err(error) if this.parked.is_some() => {
-                this.wait(error, cx)?;
-                this.poll_handover(cx)
-            }
-            outcome => Poll::Ready(outcome),
-        }
+        polled
     }
 }
 

@@ -10,6 +10,7 @@ use noex_core::mailbox::PushError;
 use noex_core::process::{Process, current_pid};
 use noex_core::{CallError, Encoded, LocalNode, Target, codec};
 
+use crate::call_stats::count_refused_cast;
 use crate::request::protocol_of;
 use crate::{Address, CastError, Dest, GenServer, Request};
 
@@ -25,6 +26,9 @@ pub(crate) fn send<S: GenServer, D: Dest<S>>(
         Ok(Address::Local(process)) => push(&process, message),
         Ok(Address::Remote { node, target }) => {
             let sent = send_encoded::<S>(&node, &target, &message);
+            if sent == Err(CallError::Full) {
+                count_refused_cast::<S>();
+            }
             sent.map_err(|error| CastError::of(message, error))
         }
         Err(error) => Err(CastError::of(message, error)),
@@ -39,7 +43,10 @@ fn push<S: GenServer>(
         .mailbox()
         .push_with(|| Request::Cast(message))
         .map_err(|refused| match refused {
-            PushError::Full(request) => CastError::Full(into_cast(request)),
+            PushError::Full(request) => {
+                count_refused_cast::<S>();
+                CastError::Full(into_cast(request))
+            }
             PushError::Closed(request) => CastError::NoProcess(into_cast(request)),
         })
 }
@@ -57,7 +64,9 @@ fn send_encoded<S: GenServer>(
 pub(crate) fn into_cast<S: GenServer>(request: Request<S>) -> S::Cast {
     match request {
         Request::Cast(message) => message,
-        Request::Call(..) => unreachable!("a mailbox returns the request that it refused"),
+        Request::Call(..) | Request::TracedCall(_) => {
+            unreachable!("a mailbox returns the request that it refused")
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Inspection of running servers, with methods of [`ServerRef`].
 
-use std::any::{Any, type_name};
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
@@ -123,12 +123,12 @@ impl<S: GenServer> fmt::Debug for Inspect<'_, S> {
 
 /// Returns the process type that inspection shows for servers of type `S`.
 pub(crate) const fn process_type<S: GenServer>() -> &'static ProcessType {
-    const { &ProcessType::server(type_name::<S>, kind_of::<S>) }
+    const { &ProcessType::server::<S>(kind_of::<S>) }
 }
 
 fn kind_of<S: GenServer>(message: &dyn Any) -> MessageKind {
     match message.downcast_ref() {
-        Some(Request::<S>::Call(..)) => MessageKind::Call,
+        Some(Request::<S>::Call(..) | Request::<S>::TracedCall(_)) => MessageKind::Call,
         Some(Request::<S>::Cast(_)) => MessageKind::Cast,
         None => MessageKind::Message,
     }

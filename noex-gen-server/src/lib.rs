@@ -21,6 +21,7 @@ mod at;
 pub mod blocking;
 mod call;
 mod call_many;
+pub mod call_stats;
 mod cast;
 mod context;
 mod dest;

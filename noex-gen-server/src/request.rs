@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::fmt;
 
+use noex_core::TraceParent;
 use noex_core::call::CallGuard;
 
 use crate::GenServer;
@@ -14,12 +15,25 @@ pub enum Request<S: GenServer> {
     Call(S::Call, CallGuard),
     /// A cast.
     Cast(S::Cast),
+    /// A call that belongs to a trace. Boxed, so that other requests don't grow.
+    TracedCall(Box<(S::Call, CallGuard, TraceParent)>),
+}
+
+impl<S: GenServer> Request<S> {
+    /// Creates a call that belongs to the current trace, if there is one.
+    #[inline(always)]
+    pub(crate) fn call(call: S::Call, guard: CallGuard) -> Self {
+        match TraceParent::current() {
+            None => Self::Call(call, guard),
+            Some(trace) => Self::TracedCall(Box::new((call, guard, trace))),
+        }
+    }
 }
 
 impl<S: GenServer> fmt::Debug for Request<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Call(..) => "Call",
+            Self::Call(..) | Self::TracedCall(_) => "Call",
             Self::Cast(_) => "Cast",
         })
     }

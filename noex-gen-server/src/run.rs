@@ -9,7 +9,7 @@ use noex_core::call::{CallGuard, Inbound, ReplyTo};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::{DroppedReplies, Inbox, Receiver, catch};
-use noex_core::{CallError, ExitReason, NodeLocal, Panic, Pid};
+use noex_core::{CallError, ExitReason, NodeLocal, Panic, Pid, TraceParent, Traced};
 use pin_project_lite::pin_project;
 use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
@@ -126,6 +126,9 @@ fn run_loop<S: GenServer>(
                         Action::Call(call) => {
                             HandlerFuture::of_call(state.handle_call(call, &mut server.cx))
                         }
+                        Action::TracedCall(call, trace) => {
+                            HandlerFuture::traced(state.handle_call(call, &mut server.cx), trace)
+                        }
                         Action::Cast(cast) => {
                             HandlerFuture::of_cast(state.handle_cast(cast, &mut server.cx))
                         }
@@ -194,6 +197,7 @@ fn admit<S: GenServer>(guard: CallGuard, cx: &mut Context<S>) -> bool {
 /// What to do with an incoming message.
 enum Action<S: GenServer> {
     Call(S::Call),
+    TracedCall(S::Call, TraceParent),
     Cast(S::Cast),
     Info(Info),
     /// Send a description of the state.
@@ -210,6 +214,10 @@ fn into_action<S: GenServer>(incoming: Incoming<Request<S>>, cx: &mut Context<S>
         // the rest of their dispatch.
         Incoming::Message(Request::Call(call, _)) => Action::Call(call),
         Incoming::Message(Request::Cast(cast)) => Action::Cast(cast),
+        Incoming::Message(Request::TracedCall(traced)) => match *traced {
+            (call, guard, trace) if admit(guard, cx) => Action::TracedCall(call, trace),
+            _skipped => Action::Nothing,
+        },
         Incoming::Encoded(inbound) => {
             cx.process().note_kind(MessageKind::of_encoded(&inbound));
             decode(*inbound, cx)
@@ -261,7 +269,11 @@ fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
     let from = inbound.from();
     let decoded = if inbound.is_call() {
         cx.set_deadline(Deadline::from(inbound.deadline()));
-        decoder.call(inbound).map(Action::Call)
+        let trace = inbound.trace();
+        decoder.call(inbound).map(|call| match trace {
+            None => Action::Call(call),
+            Some(trace) => Action::TracedCall(call, trace),
+        })
     } else {
         decoder.cast(inbound).map(Action::Cast)
     };
@@ -289,6 +301,7 @@ pin_project! {
     #[project = Running]
     pub(crate) enum HandlerFuture<C, T, I, V, D> {
         Call { #[pin] call: C },
+        TracedCall { call: Pin<Box<Traced<C>>> },
         Cast { #[pin] cast: T },
         Info { #[pin] info: I },
         Continue { #[pin] value: V },
@@ -300,6 +313,16 @@ pin_project! {
 impl<C, T, I, V, D> HandlerFuture<C, T, I, V, D> {
     pub(crate) const fn of_call(call: C) -> Self {
         Self::Call { call }
+    }
+
+    #[cold]
+    fn traced(call: C, trace: TraceParent) -> Self
+    where
+        C: Future,
+    {
+        Self::TracedCall {
+            call: Box::pin(trace.scope(call)),
+        }
     }
 
     pub(crate) const fn of_cast(cast: T) -> Self {
@@ -338,6 +361,7 @@ where
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let polled = catch(|| match self.project() {
             Running::Call { call } => call.poll(cx),
+            Running::TracedCall { call } => call.as_mut().poll(cx),
             Running::Cast { cast } => cast.poll(cx),
             Running::Info { info } => info.poll(cx),
             Running::Continue { value } => value.poll(cx),

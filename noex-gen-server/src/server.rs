@@ -7,6 +7,7 @@ use noex_core::mailbox::Info;
 use noex_core::process::catch;
 use noex_core::{ExitReason, ReplyTo, Wire};
 
+use crate::call_stats::variant_name;
 use crate::{Accepted, At, Call, CallMany, CastError, CastWait, Context, Dest, Start, Stop, cast};
 
 /// A server: a process that owns a state and handles one message after the other.
@@ -175,6 +176,13 @@ pub trait GenServer: Sized + Send + 'static {
     #[must_use]
     fn protocol() -> &'static str {
         type_name::<Self>()
+    }
+
+    /// Returns the name of a call in the metrics. It is asked for once for each variant of the enum.
+    /// The default is the name that `Serialize` gives to the variant or struct.
+    #[must_use]
+    fn call_name(call: &Self::Call) -> &'static str {
+        variant_name(call)
     }
 
     /// The protocols that the server [accepts](crate::Accepts) in addition to its own messages.

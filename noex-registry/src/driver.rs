@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
-use noex_core::{CallError, Creation, ExitReason, LocalNode, PeerEvent, Pid, Target};
+use noex_core::{
+    CallError, Creation, EventKind, ExitReason, LocalNode, PeerEvent, Pid, Target, report,
+};
 use noex_gen_server::{Address, CastError, Dest, GenServer};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -95,7 +97,10 @@ impl Driver {
 
     fn log_pause(&self, node: &LocalNode) {
         if let Some(pause) = self.replica.pause(now(node).at) {
-            tracing::warn!(
+            report!(
+                warn,
+                node,
+                EventKind::NodePaused,
                 ?pause,
                 "this node did nothing for a while: comparing names with the other nodes"
             );
@@ -195,8 +200,9 @@ pub(crate) fn node_id(node: &LocalNode, peer: Creation) -> Option<impl Value> {
 }
 
 fn evict(node: &LocalNode, name: &str, pid: Pid, winner: Pid) {
-    tracing::warn!(
-        name, %pid, %winner, winner_node = node_id(node, winner.creation()),
+    let winner_node = node.node_of(winner.creation());
+    report!(
+        warn, node, EventKind::NameConflict, name, %pid, %winner, winner_node?,
         "global name conflict: stopping the local holder"
     );
     end_loser(node, pid, winner);

@@ -1,6 +1,6 @@
 //! `RootFailure`: reports that a supervisor without a parent gave up.
 
-use noex_core::{ExitReason, LocalNode, Pid};
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use tokio::sync::SetOnce;
 
 /// Reports that a root supervisor of a node gave up: it restarted its children too often, stopped
@@ -26,15 +26,21 @@ impl RootFailure {
 pub(crate) fn gave_up(node: &LocalNode, supervisor: Pid, reason: &ExitReason) {
     let info = node.process_info(supervisor);
     if info.is_none_or(|info| info.started_linked) {
-        tracing::warn!(
-            %supervisor, %reason,
+        report!(
+            warn, node, EventKind::SupervisorGaveUp, %supervisor, %reason,
             "supervisor gave up and stopped its children: its parent decides what to do"
         );
     } else if let Some(failure) = node.extension::<RootFailure>() {
-        tracing::error!(%supervisor, %reason, "root supervisor gave up: ending the program");
+        report!(
+            error, node, EventKind::SupervisorGaveUp, %supervisor, %reason,
+            "root supervisor gave up: ending the program"
+        );
         // `set` fails if another root supervisor gave up earlier. This was already reported then.
         let _is_first = failure.0.set(());
     } else {
-        tracing::error!(%supervisor, %reason, "root supervisor gave up: its children stay stopped");
+        report!(
+            error, node, EventKind::SupervisorGaveUp, %supervisor, %reason,
+            "root supervisor gave up: its children stay stopped"
+        );
     }
 }

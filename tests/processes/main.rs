@@ -36,6 +36,7 @@ mod shutdown;
 mod main_function;
 mod application;
 mod calls;
+mod observing;
 mod order;
 mod overload;
 mod panics;

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use noex_core::task::spawn_on;
+use noex_core::{EventKind, LocalNode, report};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -120,9 +121,10 @@ impl Source {
                         source = %self.label, %error,
                         "node discovery still fails, will retry"
                     );
-                } else {
-                    tracing::warn!(
-                        source = %self.label, %error,
+                } else if let Some(node) = LocalNode::current() {
+                    let source = &self.label;
+                    report!(
+                        warn, node, EventKind::DiscoveryFailed, %source, %error,
                         "node discovery failed, will retry; if the source is a host name, check \
                          its spelling and whether this machine can resolve it"
                     );

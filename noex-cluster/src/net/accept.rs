@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use noex_core::task::spawn_on;
-use noex_core::{NodeId, Peer};
+use noex_core::{EventKind, NodeId, Peer, report};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
@@ -235,8 +235,8 @@ impl Acceptor {
             | HandshakeError::Incompatible { .. } => {}
         }
         match error {
-            HandshakeError::WrongSecret => tracing::warn!(
-                %address,
+            HandshakeError::WrongSecret => report!(
+                warn, self.identity.local, EventKind::WrongSecret, %address,
                 "peer refused: it has another secret or another cluster name; compare its \
                  configuration with this one"
             ),

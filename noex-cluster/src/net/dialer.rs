@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::NodeId;
+use noex_core::{EventKind, report};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -34,6 +35,7 @@ pub(super) struct Dialer {
     pub(super) events: mpsc::Sender<DriverEvent>,
     /// Limits warnings about failed dials.
     pub(super) warnings: RateLimiter<SocketAddr>,
+    pub(super) unreachable_seeds: RateLimiter<SocketAddr>,
     /// Limits warnings about sessions that broke. Shared with the acceptor.
     pub(super) broken: Arc<RateLimiter<NodeId>>,
     pub(super) key_memory: KeyMemory,
@@ -61,8 +63,36 @@ impl Dialer {
             Ok(None) => {}
             Err(how) => {
                 tracing::debug!(%to, ?how, "dial failed");
+                if let Endpoint::Address(address) = to {
+                    self.log_unreachable_seed(address, &how);
+                }
                 self.report(DriverEvent::DialFailed { dial, how }).await;
             }
+        }
+    }
+
+    /// Reports a seed that does not answer. Other failures of a dial have log lines of their own.
+    fn log_unreachable_seed(&self, address: SocketAddr, how: &DialFailure) {
+        let cause = match how {
+            DialFailure::Refused => "connection refused: no node listens on this port",
+            DialFailure::NoAnswer => "no answer: the host is down, or a firewall drops the packets",
+            DialFailure::Reset | DialFailure::Lost | DialFailure::Declined(_) => return,
+        };
+        let own = &self.identity.local;
+        if !self.unreachable_seeds.is_due(address) {
+            return;
+        }
+        if own.peers().is_empty() {
+            report!(
+                warn, own, EventKind::SeedUnreachable, %address, cause,
+                "seed does not answer: trying again; if its node is running, check the address, \
+                 the port and the firewall"
+            );
+        } else {
+            report!(
+                info, own, EventKind::SeedUnreachable, %address, cause,
+                "seed does not answer: staying in the cluster through other nodes"
+            );
         }
     }
 
@@ -154,8 +184,8 @@ impl Dialer {
             }
         }
         if is_refused && self.warnings.is_due(address) {
-            tracing::warn!(
-                %address,
+            report!(
+                warn, self.identity.local, EventKind::WrongSecret, %address,
                 "handshake rejected by the peer: it probably has another secret or another \
                  cluster name; compare the two configurations"
             );

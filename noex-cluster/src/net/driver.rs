@@ -297,7 +297,7 @@ impl Driver {
                 }
                 Output::EndLane { session } => self.close_idle(session),
                 Output::CloseSession { session } => self.close(session),
-                Output::Notice(notice) => self.notices.log(&self.identity.node, &notice),
+                Output::Notice(notice) => self.notices.log(&self.node, &notice),
                 change @ (Output::PeerUp { .. }
                 | Output::SessionOpened { .. }
                 | Output::SessionLost { .. }
@@ -445,7 +445,7 @@ impl Driver {
     pub(super) fn report(&mut self, output: Output) {
         match output {
             Output::PeerUp { peer } => {
-                operator_log::log_up(&peer);
+                operator_log::log_up(&self.node, &peer);
                 self.view.router.up(peer.creation);
                 self.node.peer_up(&peer);
                 self.view.up(&peer, self.claimed_stats(peer.creation));
@@ -457,7 +457,7 @@ impl Driver {
                 // When this node leaves, all members are reported as down, but they are still
                 // running.
                 if !(self.machine.is_leaving() && reason == NodeDownReason::GracefulShutdown) {
-                    operator_log::log_down(&peer, reason);
+                    operator_log::log_down(&self.node, &peer, reason);
                 }
                 self.view.router.remove(peer.creation);
                 self.node.peer_down(&peer, reason);

@@ -2,7 +2,7 @@
 
 use std::net::{SocketAddr, TcpListener};
 
-use noex_core::{NodeDownReason, NodeId, Peer};
+use noex_core::{EventKind, LocalNode, NodeDownReason, NodeId, Peer, report};
 
 use super::rate_limiter::RateLimiter;
 use crate::config::ValidConfig;
@@ -19,7 +19,7 @@ pub(super) struct OperatorLog {
 
 impl OperatorLog {
     /// Logs a notice, unless the same one was logged less than a minute ago.
-    pub(super) fn log(&self, own: &NodeId, notice: &Notice) {
+    pub(super) fn log(&self, own: &LocalNode, notice: &Notice) {
         if self.is_due(notice) {
             log_notice(own, notice);
         }
@@ -67,7 +67,7 @@ pub(crate) fn log_start(node: &NodeId, listener: &TcpListener, config: &ValidCon
     }
 }
 
-fn log_notice(own: &NodeId, notice: &Notice) {
+fn log_notice(own: &LocalNode, notice: &Notice) {
     match notice {
         Notice::SeedNameMismatch {
             address,
@@ -80,8 +80,12 @@ fn log_notice(own: &NodeId, notice: &Notice) {
             "peer refused: its public key changed without a restart; another program may be \
              impersonating it"
         ),
-        Notice::DuplicatePeer { peer } => tracing::warn!(
-            node = %peer.id, creation = %peer.creation,
+        Notice::DuplicatePeer {
+            peer: Peer {
+                id: node, creation, ..
+            },
+        } => report!(
+            warn, own, EventKind::DuplicateNode, %node, %creation,
             "peer refused: another live node has the same name, host and port; rename one of the \
              two, or wait if the peer was just restarted"
         ),
@@ -93,7 +97,7 @@ fn log_notice(own: &NodeId, notice: &Notice) {
         }
         Notice::Paused => {
             tracing::debug!(
-                node = %own,
+                node = %own.id(),
                 "this process was paused: giving peers more time before they count as down"
             );
         }
@@ -101,11 +105,14 @@ fn log_notice(own: &NodeId, notice: &Notice) {
             peer,
             silence,
             detection_time,
-        } => tracing::info!(
-            node = %peer.id, silent_for = %format_args!("{silence:.1?}"), ?detection_time,
-            "no heartbeats from this node: it is declared down if it stays silent for \
-             detection_time, unless other nodes still hear from it"
-        ),
+        } => {
+            let (node, silent_for) = (&peer.id, format!("{silence:.1?}"));
+            report!(
+                info, own, EventKind::NodeSuspected, %node, %silent_for, ?detection_time,
+                "no heartbeats from this node: it is declared down if it stays silent for \
+                 detection_time, unless other nodes still hear from it"
+            );
+        }
         Notice::HeardAgain { peer } => {
             tracing::info!(node = %peer.id, "node sends heartbeats again: it stays up");
         }
@@ -114,16 +121,17 @@ fn log_notice(own: &NodeId, notice: &Notice) {
 
 /// Logs that another live node has the id of this one. `is_member`: this node has a session with at
 /// least one other node.
-fn log_name_taken(own: &NodeId, is_member: bool) {
+fn log_name_taken(own: &LocalNode, is_member: bool) {
+    let node = own.id();
     if is_member {
-        tracing::error!(
-            node = %own,
+        report!(
+            error, own, EventKind::DuplicateNode, %node,
             "some nodes refuse this one: another live node has the same name, host and port; \
              rename one of the two"
         );
     } else {
-        tracing::error!(
-            node = %own,
+        report!(
+            error, own, EventKind::DuplicateNode, %node,
             "cannot join: another live node has the same name, host and port; rename one of the \
              two, or wait if this node was just restarted"
         );
@@ -137,8 +145,9 @@ fn log_other_name(address: SocketAddr, expected: &str, found: &NodeId) {
     );
 }
 
-pub(super) fn log_up(peer: &Peer) {
-    tracing::info!(node = %peer.id, creation = %peer.creation, "node up");
+pub(super) fn log_up(own: &LocalNode, peer: &Peer) {
+    let (node, creation) = (&peer.id, peer.creation);
+    report!(info, own, EventKind::NodeUp, %node, %creation, "node up");
 }
 
 /// Logs that the session with a node was lost and replaced while the node stayed up.
@@ -157,20 +166,19 @@ pub(super) fn log_lost(peer: &Peer) {
     );
 }
 
-pub(super) fn log_down(peer: &Peer, reason: NodeDownReason) {
-    let next = match reason {
-        NodeDownReason::GracefulShutdown => "it can join again after a restart",
-        NodeDownReason::HeartbeatTimeout | NodeDownReason::ConnectionClosed => {
-            "the cluster keeps trying to reconnect"
-        }
-        _ => "",
-    };
+pub(super) fn log_down(own: &LocalNode, peer: &Peer, reason: NodeDownReason) {
     let (node, creation) = (&peer.id, peer.creation);
     if reason == NodeDownReason::GracefulShutdown {
-        tracing::info!(%node, %creation, %reason, next, "node down");
-    } else {
-        tracing::warn!(%node, %creation, %reason, next, "node down");
+        let next = "it can join again after a restart";
+        report!(info, own, EventKind::NodeLeft, %node, %creation, %reason, next, "node down");
+        return;
     }
+    let kind = match reason {
+        NodeDownReason::HeartbeatTimeout => EventKind::NodeTimedOut,
+        _ => EventKind::NodeCrashed,
+    };
+    let next = "the cluster keeps trying to reconnect";
+    report!(warn, own, kind, %node, %creation, %reason, next, "node down");
 }
 
 pub(crate) fn log_status(own: &NodeId, status: Status) {

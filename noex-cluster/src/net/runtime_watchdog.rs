@@ -6,6 +6,7 @@
 use std::time::{Duration, Instant};
 
 use noex_core::task::spawn_on;
+use noex_core::{EventKind, report};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep_until, timeout_at};
@@ -93,8 +94,9 @@ impl Driver {
             tracing::debug!(%node, "runtime shut down: closing all sessions");
             return false;
         }
-        tracing::warn!(
-            %node, waited = ?self.watchdog.timeout,
+        let waited = self.watchdog.timeout;
+        report!(
+            warn, self.node, EventKind::RuntimeBlocked, %node, ?waited,
             "runtime blocked: no heartbeats are sent until it runs tasks again, and other nodes \
              may declare this one down; move blocking code to a `BlockingServer` or \
              `spawn_blocking`"

@@ -51,6 +51,8 @@ pub(super) struct SecureReader {
     opener: Opener,
     wire: BytesMut,
     plain: BytesMut,
+    /// The number of bytes that were decrypted so far.
+    pub(super) received_bytes: u64,
     frames: FrameReader,
     origin: Origin,
     ending: Ending,
@@ -187,6 +189,7 @@ impl PlainStream {
                 opener,
                 wire: self.wire,
                 plain: BytesMut::new(),
+                received_bytes: 0,
                 frames,
                 origin,
                 ending: ending.clone(),
@@ -284,7 +287,9 @@ impl SecureReader {
 
     /// Decrypts the data that has been read.
     pub(super) fn open(&mut self) -> Result<(), StreamError> {
+        let before = self.plain.len();
         let opened = self.opener.open(&mut self.wire, &mut self.plain);
+        self.received_bytes += self.plain.len().saturating_sub(before) as u64;
         opened.map_err(|error| self.origin.record_error(error))?;
         Ok(())
     }

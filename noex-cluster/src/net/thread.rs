@@ -104,6 +104,8 @@ impl Thread {
 
 /// The main function of the thread. All its tasks end with its runtime.
 fn run(parts: ThreadParts, commands: Commands) {
+    // The log lines of this thread belong to the node.
+    let _inside = parts.node.enter();
     let _detach_on_drop = DetachOnDrop {
         node: parts.node.clone(),
         view: Arc::clone(&parts.view),
@@ -147,14 +149,14 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         initial_sync,
     } = parts;
     let (events_tx, events) = mpsc::channel(EVENTS_MAX);
-    let broken = Arc::new(RateLimiter::default());
     let rules = rules_of(&config);
     let detection = rules.detection_time();
     let dialer = Arc::new(Dialer {
         identity: Arc::clone(&identity),
         events: events_tx.clone(),
         warnings: RateLimiter::default(),
-        broken: Arc::clone(&broken),
+        unreachable_seeds: RateLimiter::default(),
+        broken: Arc::default(),
         key_memory: KeyMemory::default(),
         answer_timeout: (detection / 2).clamp(ANSWER_TIMEOUT_MIN, HANDSHAKE_TIMEOUT),
         handshake_timeout: HANDSHAKE_TIMEOUT,
@@ -165,7 +167,7 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         events: events_tx,
         handshake_limiter: HandshakeLimiter::default(),
         unauthenticated: RateLimiter::default(),
-        broken,
+        broken: Arc::clone(&dialer.broken),
         handshake_timeout: HANDSHAKE_TIMEOUT,
         frame_size_max: frame_size_max(config.message_size_max),
     });

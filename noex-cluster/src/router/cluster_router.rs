@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dashmap::DashMap;
-use noex_core::{Creation, RouteError, Router, Signal, Target};
+use noex_core::{Creation, Peer, RouteError, Router, Signal, Target};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::SessionStats;
 use crate::net::{LaneQueue, Limits};
 use crate::proto::wire::SessionEnds;
 
@@ -167,6 +168,14 @@ impl ClusterRouter {
         });
         self.route_changed.notify_waiters();
         self.set_neighbours(Vec::new());
+    }
+
+    /// Returns the traffic of the session with a member, if one is open.
+    pub(crate) fn session_stats(&self, peer: Peer) -> Option<SessionStats> {
+        let Route::Queue(queue) = &*self.routes.get(&peer.creation)? else {
+            return None;
+        };
+        Some(queue.stats(peer.id))
     }
 
     /// Sets the nodes that [`Router::neighbours`] returns.

@@ -94,6 +94,29 @@ pub enum CallError {
 }
 
 impl CallError {
+    /// Returns the name of the variant in snake case, as in the metrics.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Timeout => "timeout",
+            Self::DeadlineInherited => "deadline_inherited",
+            Self::Deadlock => "deadlock",
+            Self::NoProcess => "no_process",
+            Self::Exited(_) => "exited",
+            Self::NoConnection { .. } => "no_connection",
+            Self::Full => "full",
+            Self::ReplyDropped => "reply_dropped",
+            Self::ReplyQueueFull => "reply_queue_full",
+            Self::CallingSelf => "calling_self",
+            Self::WrongServer => "wrong_server",
+            Self::LocalOnly => "local_only",
+            Self::Codec(_) => "codec",
+            Self::TooLarge { .. } => "too_large",
+            Self::Draining => "draining",
+            Self::NoNode => "no_node",
+        }
+    }
+
     /// Returns `true` if the server certainly did not handle the call. Otherwise it may have.
     #[must_use]
     pub const fn is_not_executed(&self) -> bool {

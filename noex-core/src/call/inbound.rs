@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::{CallError, ReplyAddress, SkipReason, deadline_after};
+use crate::TraceParent;
 use crate::codec::{self, Wire};
 use crate::id::{Creation, Pid};
 use crate::node::LocalNode;
@@ -70,6 +71,12 @@ impl Inbound {
     #[must_use]
     pub const fn protocol(&self) -> u64 {
         self.message.protocol
+    }
+
+    /// Returns the trace to which the message belongs.
+    #[must_use]
+    pub fn trace(&self) -> Option<TraceParent> {
+        self.message.trace.as_deref().copied()
     }
 
     /// Returns the time at which the caller stops waiting, or `None` for a cast.

@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use serde::{Deserialize, Serialize};
+
 use crate::node::LocalNode;
 use crate::process::Process;
 
@@ -19,7 +21,7 @@ pub enum SkipReason {
 }
 
 /// The number of calls that were skipped, because the caller no longer waited.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SkippedCalls {
     /// Calls that timed out.

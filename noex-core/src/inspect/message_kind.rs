@@ -3,11 +3,13 @@
 use std::fmt;
 use std::sync::atomic::{AtomicU8, Ordering};
 
+use serde::{Deserialize, Serialize};
+
 use crate::call::Inbound;
 use crate::mailbox::{Incoming, Info};
 
 /// The kind of a message that a process took out of its mailbox.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum MessageKind {
     /// A message to a process that is not a server.

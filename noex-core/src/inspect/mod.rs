@@ -4,12 +4,14 @@
 
 mod message_kind;
 mod process_info;
+mod summary;
 mod control;
 
 pub use message_kind::MessageKind;
 pub use process_info::ProcessState;
 pub use process_info::ProcessType;
 pub use process_info::{MailboxInfo, ProcessInfo, Status};
+pub use summary::ProcessSummary;
 
 pub(crate) use control::{trace_ended, trace_taken};
 pub(crate) use message_kind::LastKind;

@@ -1,16 +1,17 @@
 //! `ProcessInfo`: a snapshot of a process, taken from outside.
 
-use std::any::Any;
+use std::any::{Any, type_name};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::MessageKind;
 use crate::call::{CallError, ReplyFuture, ReplyTo, SkippedCalls};
 use crate::id::Pid;
-use crate::mailbox::Mailbox;
 use crate::node::LocalNode;
 use crate::process::{Process, SpawnOptions, current_pid};
 
@@ -53,7 +54,7 @@ pub struct ProcessInfo {
 }
 
 /// What a process is doing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Status {
     /// The process is waiting for a message.
@@ -68,11 +69,14 @@ pub enum Status {
 }
 
 /// The state of a mailbox.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct MailboxInfo {
     /// The number of waiting messages.
     pub len: usize,
+    /// The size of the waiting messages. For messages of this node, it does not include memory that
+    /// they own, such as the contents of a `String`.
+    pub bytes: usize,
     /// The largest number of messages that have waited at the same time.
     pub high_water: usize,
     /// The maximum number of messages that may wait, or `None` if there is no limit.
@@ -143,6 +147,7 @@ pub(crate) trait Inspectable {
     fn status(&self) -> Status;
     fn last_message(&self) -> Option<MessageKind>;
     fn mailbox_info(&self) -> MailboxInfo;
+    fn mark_handler(&self) -> bool;
     fn is_traced(&self) -> bool;
     /// Requests the state of the process, which is sent to `reply`. This method and the ones below
     /// return `false` if the process has ended.
@@ -179,7 +184,11 @@ impl<M: Send + 'static> Inspectable for Process<M> {
     }
 
     fn mailbox_info(&self) -> MailboxInfo {
-        mailbox_info(self.mailbox())
+        self.mailbox().info()
+    }
+
+    fn mark_handler(&self) -> bool {
+        self.mailbox().mark_handler()
     }
 
     fn is_traced(&self) -> bool {
@@ -200,17 +209,6 @@ impl<M: Send + 'static> Inspectable for Process<M> {
 
     fn trace(&self, on: bool) -> bool {
         self.mailbox().trace(on)
-    }
-}
-
-fn mailbox_info<M>(mailbox: &Mailbox<M>) -> MailboxInfo {
-    MailboxInfo {
-        len: mailbox.len(),
-        high_water: mailbox.high_water(),
-        capacity: mailbox.capacity(),
-        dropped: mailbox.dropped(),
-        handled: mailbox.handled(),
-        skipped_calls: mailbox.skipped_calls(),
     }
 }
 
@@ -319,6 +317,7 @@ impl Future for ProcessState {
 pub struct ProcessType {
     server: Option<fn() -> &'static str>,
     kind: fn(&dyn Any) -> MessageKind,
+    pub(super) state_size: usize,
 }
 
 impl ProcessType {
@@ -326,19 +325,21 @@ impl ProcessType {
     pub const PLAIN: Self = Self {
         server: None,
         kind: plain,
+        state_size: 0,
     };
 
-    /// A server of the type that `name` returns. `kind` returns the kind of a message, and is only
+    /// A server with the state `S`. `kind` returns the kind of a message, and is only
     /// called with messages of the type that the process takes.
     #[must_use]
-    pub const fn server(name: fn() -> &'static str, kind: fn(&dyn Any) -> MessageKind) -> Self {
+    pub const fn server<S>(kind: fn(&dyn Any) -> MessageKind) -> Self {
         Self {
-            server: Some(name),
+            server: Some(type_name::<S>),
+            state_size: size_of::<S>(),
             kind,
         }
     }
 
-    pub(super) fn server_type(&self) -> Option<&'static str> {
+    pub(crate) fn server_type(&self) -> Option<&'static str> {
         self.server.map(|name| name())
     }
 

@@ -28,6 +28,9 @@ pub(crate) const UNANSWERED: u8 = 32;
 /// Control flag: the process takes messages only while its node has a lease.
 pub(crate) const LEASED: u8 = 64;
 
+/// Control flag: an observer has found the process in a handler. The next receive clears the flag.
+pub(crate) const MARKED: u8 = 128;
+
 /// Wakers that are called when this is dropped.
 struct Wakers(Vec<Waker>);
 
@@ -69,7 +72,7 @@ pub(super) struct MailboxExtras {
     /// Number of messages that were dropped because the mailbox was full.
     pub(super) dropped: u64,
     /// Calls that were skipped instead of handled.
-    skipped: SkippedCalls,
+    pub(super) skipped: SkippedCalls,
     /// The process with which this one was linked when it was started, if that is on another node.
     remote_parent: Option<Pid>,
 }
@@ -289,8 +292,15 @@ impl<M> Mailbox<M> {
         self.with_control(|control, _| control.extras().skipped.count(why));
     }
 
-    pub(crate) fn skipped_calls(&self) -> SkippedCalls {
-        self.with_extras(|extras| extras.skipped)
+    /// Marks the handler that is running. Returns `true` if it was already marked.
+    pub(crate) fn mark_handler(&self) -> bool {
+        self.last_kind().is_handling()
+            && self.control_flags.fetch_or(MARKED, Ordering::Relaxed) & MARKED != 0
+    }
+
+    pub(crate) fn clear_mark(&self) {
+        self.control_flags.fetch_and(!MARKED, Ordering::Relaxed);
+        self.last_kind().set_idle();
     }
 
     /// Takes the next request for the state of the process.

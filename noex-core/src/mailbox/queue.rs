@@ -7,7 +7,7 @@ use std::task::Waker;
 
 use super::control::{Control, MailboxExtras, UNBOUND};
 use super::{Batch, Incoming};
-use crate::inspect::LastKind;
+use crate::inspect::{LastKind, MailboxInfo};
 use crate::sync::{AtomicBool, AtomicU8, AtomicU32, Mutex, Ordering};
 
 /// The default capacity of a mailbox, in messages.
@@ -149,6 +149,23 @@ impl<M> Mailbox<M> {
         self.with_extras(|extras| extras.dropped)
     }
 
+    /// Returns the state of the mailbox at one moment.
+    pub(crate) fn info(&self) -> MailboxInfo {
+        let state = self.state.lock();
+        let extras = state.control.as_deref().and_then(Control::existing_extras);
+        let len = self.waiting(&state);
+        let encoded_bytes = self.encoded_bytes.load(Ordering::Relaxed) as usize;
+        MailboxInfo {
+            len,
+            bytes: len * size_of::<Incoming<M>>() + encoded_bytes,
+            high_water: state.high_water as usize,
+            capacity: self.capacity(),
+            dropped: extras.map_or(0, |extras| extras.dropped),
+            handled: state.received - u64::from(self.taken.load(Ordering::Relaxed)),
+            skipped_calls: extras.map(|extras| extras.skipped).unwrap_or_default(),
+        }
+    }
+
     /// Runs `f` with the [`MailboxExtras`], or returns the default value if there are none.
     pub(super) fn with_extras<R: Default>(&self, f: impl FnOnce(&MailboxExtras) -> R) -> R {
         let state = self.state.lock();
@@ -180,9 +197,7 @@ impl<M> Mailbox<M> {
     /// few messages while the process is busy.
     #[must_use]
     pub fn handled(&self) -> u64 {
-        let state = self.state.lock();
-        // Read `taken` under the lock, so that both values belong to the same batch.
-        state.received - u64::from(self.taken.load(Ordering::Relaxed))
+        self.info().handled
     }
 
     /// Returns `true` if the process has ended.

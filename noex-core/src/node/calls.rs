@@ -1,6 +1,7 @@
 //! Calls between nodes.
 
 use super::LocalNode;
+use crate::TraceParent;
 use crate::call::{
     Answer, CallError, LocalReplier, ReplyAddress, ReplyHandleOwner, Step, StepOutcome,
 };
@@ -14,7 +15,10 @@ impl LocalNode {
     /// [`CallError::NoProcess`] if the node of the process has restarted, otherwise the error that
     /// corresponds to the [`RouteError`](crate::RouteError). The calls that are answered by the
     /// reply handles in the message fail with the same error.
-    pub fn send_message(&self, target: &Target, message: Encoded) -> Result<(), CallError> {
+    pub fn send_message(&self, target: &Target, mut message: Encoded) -> Result<(), CallError> {
+        if message.remaining.is_some() {
+            message.trace = TraceParent::current().map(Box::new);
+        }
         let replies = message.replies.clone();
         let Err(error) = self.send(target, Signal::Message(message)) else {
             return Ok(());

@@ -4,8 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tracing::field::display;
-
 use super::observe::missing_pid;
 use super::peer_quotas::Admission;
 use super::{LocalNode, WeakNode};
@@ -15,6 +13,7 @@ use crate::id::{Creation, MonitorRef, Pid};
 use crate::mailbox::{Down, Exit, Info, PushError};
 use crate::process::{AnyProcess, ExitEffect};
 use crate::signal::{Encoded, Signal, Target};
+use crate::{EventKind, report};
 
 /// The delay before the first log line about dropped casts, so that it covers a whole burst.
 const FIRST_REPORT_DELAY: Duration = Duration::from_secs(1);
@@ -230,15 +229,18 @@ async fn report_dropped_casts(node: WeakNode) {
         };
         for ((to, from), dropped) in counts {
             let (pid, name) = match &to {
-                Target::Process(pid) => (Some(display(pid)), None),
+                Target::Process(pid) => (Some(pid), None),
                 Target::Named { name, .. } => (None, Some(&**name)),
                 Target::Node(_) => (None, None),
             };
             let node = own.node_of(from);
-            tracing::warn!(
-                pid,
-                name,
-                node = node.as_ref().map(display),
+            report!(
+                warn,
+                own,
+                EventKind::MailboxFull,
+                pid?,
+                name?,
+                node?,
                 dropped,
                 "casts from another node dropped: the mailbox is full, because the server is \
                  slower than its senders"

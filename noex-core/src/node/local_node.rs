@@ -22,6 +22,7 @@ use super::peer_quotas::PeerQuotas;
 use super::peers::PeerTable;
 use super::runtimes;
 use crate::call::{Deadlines, DeadlockReports, InboundCalls, PendingCalls, SkipCounters};
+use crate::event::EventLog;
 use crate::exit::ExitReason;
 use crate::id::{Creation, NodeId, Pid};
 use crate::inspect::trace_ended;
@@ -72,6 +73,7 @@ pub(super) struct Inner {
     /// Whether new calls from other nodes are refused.
     pub(super) draining: AtomicBool,
     pub(super) lease: Lease,
+    event_log: EventLog,
     skipped: SkipCounters,
     pub(super) extensions: Extensions,
     exit_hook: OnceLock<ExitHook>,
@@ -131,6 +133,7 @@ impl LocalNode {
             dropped_casts: Mutex::default(),
             draining: AtomicBool::new(false),
             lease: Lease::new(),
+            event_log: EventLog::default(),
             skipped: SkipCounters::default(),
             extensions: Extensions::default(),
             exit_hook: OnceLock::new(),
@@ -367,6 +370,10 @@ impl LocalNode {
 
     pub(crate) fn inbound_calls(&self) -> &InboundCalls {
         &self.0.inbound
+    }
+
+    pub(crate) fn event_log(&self) -> &EventLog {
+        &self.0.event_log
     }
 
     pub(crate) fn skip_counters(&self) -> &SkipCounters {

@@ -13,7 +13,7 @@ use super::scope::{begin_time_slice, take_unanswered, time_slice_began};
 use super::time_slice::TimeSlice;
 use crate::id::Pid;
 use crate::inspect::{MessageKind, trace_taken};
-use crate::mailbox::{Batch, DESCRIBE, EXIT, Incoming, LEASED, SUSPENDED, UNANSWERED};
+use crate::mailbox::{Batch, DESCRIBE, EXIT, Incoming, LEASED, MARKED, SUSPENDED, UNANSWERED};
 use crate::node::LocalNode;
 
 /// Receives the messages of a process.
@@ -293,6 +293,9 @@ fn poll_control<M: Send + 'static>(
         // The task handles the exit request before it polls the process again.
         cx.waker().wake_by_ref();
         return Poll::Pending;
+    }
+    if flags & MARKED != 0 {
+        mailbox.clear_mark();
     }
     if flags & UNANSWERED != 0 {
         mailbox.clear_unanswered();

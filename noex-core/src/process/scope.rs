@@ -154,6 +154,16 @@ pub fn current_pid() -> Option<Pid> {
     pid.unwrap_or_default()
 }
 
+/// Returns the type of the server that the running code belongs to, if any.
+#[must_use]
+pub fn current_server() -> Option<&'static str> {
+    let server = CURRENT.try_with(|current| match &current.borrow().scope {
+        Scope::Process(process) => process.origin().process_type().server_type(),
+        Scope::Node(_) | Scope::None => None,
+    });
+    server.unwrap_or_default()
+}
+
 /// The address of the current process, or 0 if there is none. This is cheaper than its pid.
 #[inline]
 pub(crate) fn current_process_addr() -> usize {

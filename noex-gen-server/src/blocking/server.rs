@@ -6,7 +6,7 @@ use std::panic::resume_unwind;
 
 use crossbeam_channel::Sender;
 use noex_core::mailbox::Info;
-use noex_core::{ExitReason, Panic, ReplyTo};
+use noex_core::{ExitReason, Panic, ReplyTo, TraceParent};
 use tokio::sync::oneshot;
 
 use super::thread::{Job, JobResult, QueuedJob, start};
@@ -63,7 +63,8 @@ impl<B: BlockingServer> GenServer for OnThread<B> {
     }
 
     async fn handle_call(&mut self, call: B::Call, cx: &mut BlockingContext<B>) -> Flow {
-        self.perform(Job::Call(call, cx.stored_deadline())).await
+        let job = Job::Call(call, cx.stored_deadline(), TraceParent::current());
+        self.perform(job).await
     }
 
     async fn handle_cast(&mut self, cast: B::Cast, _cx: &mut BlockingContext<B>) -> Flow {

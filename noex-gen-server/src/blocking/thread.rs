@@ -7,7 +7,7 @@ use std::thread;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use noex_core::mailbox::Info;
 use noex_core::process::{DroppedReplies, run_as};
-use noex_core::{ExitReason, LocalNode, Panic, Pid, ReplyTo};
+use noex_core::{ExitReason, LocalNode, Panic, Pid, ReplyTo, TraceParent};
 use tokio::sync::oneshot;
 
 use super::{BlockingContext, BlockingServer};
@@ -17,7 +17,7 @@ use crate::context::Deadline;
 /// A job for the thread.
 pub(super) enum Job<B: BlockingServer> {
     Init(B::Args),
-    Call(B::Call, Deadline),
+    Call(B::Call, Deadline, Option<TraceParent>),
     Cast(B::Cast),
     Info(Info),
     Continue(Box<dyn Any + Send>),
@@ -111,9 +111,12 @@ fn perform<B: BlockingServer>(
         };
     };
     match job {
-        Job::Call(call, deadline) => {
+        Job::Call(call, deadline, trace) => {
             cx.set_deadline(deadline);
-            let flow = server.handle_call(call, cx);
+            let flow = match trace {
+                None => server.handle_call(call, cx),
+                Some(trace) => trace.sync_scope(|| server.handle_call(call, cx)),
+            };
             cx.set_deadline(Deadline::None);
             flow
         }

@@ -15,6 +15,7 @@ use super::protocol_ref::ProtocolAddress;
 use super::protocol_target::{ParkedRequest, ProtocolTarget};
 use super::{Protocol, ProtocolRef};
 use crate::call::CallOptions;
+use crate::call_stats::{Meter, variant_name};
 
 /// A call to a server that accepts the protocol `P`. Created by [`ProtocolRef::call`]. The request
 /// is sent when the future is first polled.
@@ -48,6 +49,7 @@ pub struct ProtocolCall<'a, P: Protocol + ?Sized, R, F> {
     to: &'a ProtocolRef<P>,
     state: State<P, R, F>,
     options: CallOptions,
+    meter: Meter,
 }
 
 /// The state of a protocol call.
@@ -81,6 +83,7 @@ where
             to,
             state: State::Made(make),
             options: CallOptions::DEFAULT,
+            meter: Meter::OFF,
         }
     }
 
@@ -102,6 +105,50 @@ where
         self
     }
 
+    #[inline]
+    fn poll_call(&mut self, cx: &mut Context<'_>) -> Poll<Result<R, CallError>>
+    where
+        R: Wire,
+    {
+        // In most polls, the request has already been sent. Poll the reply in place then, because
+        // moving the state takes time.
+        if let State::Sent(reply) = &mut self.state {
+            return self.options.map_timeout(Pin::new(reply).poll(cx));
+        }
+        let state = match std::mem::replace(&mut self.state, State::Done) {
+            State::Made(make) => self.send(make, cx.waker())?,
+            state => state,
+        };
+        let (target, mut request, mut reply) = match state {
+            State::Parked {
+                target,
+                request,
+                reply,
+            } => (target, request, reply),
+            sent @ State::Sent(_) => {
+                // If the reply has already arrived, it has woken the task, which then polls again.
+                self.state = sent;
+                return Poll::Pending;
+            }
+            State::Made(_) | State::Done => return Poll::Ready(Err(CallError::ReplyDropped)),
+        };
+        let queued = target.poll_parked(&mut request, cx)?;
+        let polled = Pin::new(&mut reply).poll(cx);
+        if queued.is_ready() {
+            self.state = State::Sent(reply);
+            return self.options.map_timeout(polled);
+        }
+        if polled.is_ready() {
+            return Poll::Ready(Err(CallError::Full));
+        }
+        self.state = State::Parked {
+            target,
+            request,
+            reply,
+        };
+        Poll::Pending
+    }
+
     /// Sends the request that `make` builds. The reply will wake `caller`.
     fn send(&mut self, make: F, caller: &Waker) -> Result<State<P, R, F>, CallError> {
         self.options.begin()?;
@@ -112,7 +159,7 @@ where
             ProtocolAddress::Local(target) => self.push(&target, make, caller),
             ProtocolAddress::Remote(node) => {
                 let (reply, reply_to, _guard) = self.options.open(CallEdge::none(), &node, caller);
-                let call = make(reply_to);
+                let call = self.meter.wrap::<P, _, _>(make, variant_name)(reply_to);
                 self.to
                     .send_encoded(&node, &call, Some(self.options.timeout()))?;
                 Ok(State::Sent(reply))
@@ -121,7 +168,7 @@ where
     }
 
     fn push(
-        &self,
+        &mut self,
         target: &Arc<dyn ProtocolTarget<P>>,
         make: F,
         caller: &Waker,
@@ -131,7 +178,8 @@ where
             return Err(CallError::CallingSelf);
         }
         let (reply, reply_to, guard) = self.options.open(edge, target.node(), caller);
-        Ok(match target.call(make(reply_to), guard)? {
+        let call = self.meter.wrap::<P, _, _>(make, variant_name)(reply_to);
+        Ok(match target.call(call, guard)? {
             None => State::Sent(reply),
             Some(request) => State::Parked {
                 target: Arc::clone(target),
@@ -152,43 +200,11 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        // In most polls, the request has already been sent. Poll the reply in place then, because
-        // moving the state takes time.
-        if let State::Sent(reply) = &mut this.state {
-            return this.options.map_timeout(Pin::new(reply).poll(cx));
+        let polled = this.poll_call(cx);
+        if let Poll::Ready(outcome) = &polled {
+            this.meter.end::<P>(outcome.as_ref().err());
         }
-        let state = match std::mem::replace(&mut this.state, State::Done) {
-            State::Made(make) => this.send(make, cx.waker())?,
-            state => state,
-        };
-        let (target, mut request, mut reply) = match state {
-            State::Parked {
-                target,
-                request,
-                reply,
-            } => (target, request, reply),
-            sent @ State::Sent(_) => {
-                // If the reply has already arrived, it has woken the task, which then polls again.
-                this.state = sent;
-                return Poll::Pending;
-            }
-            State::Made(_) | State::Done => return Poll::Ready(Err(CallError::ReplyDropped)),
-        };
-        let queued = target.poll_parked(&mut request, cx)?;
-        let polled = Pin::new(&mut reply).poll(cx);
-        if queued.is_ready() {
-            this.state = State::Sent(reply);
-            return this.options.map_timeout(polled);
-        }
-        if polled.is_ready() {
-            return Poll::Ready(Err(CallError::Full));
-        }
-        this.state = State::Parked {
-            target,
-            request,
-            reply,
-        };
-        Poll::Pending
+        polled
     }
 }
 

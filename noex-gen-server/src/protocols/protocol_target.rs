@@ -12,6 +12,7 @@ use noex_core::{CallError, LocalNode, Pid};
 use parking_lot::RwLock;
 
 use super::{Accepts, Protocol};
+use crate::call_stats::count_refused_cast;
 use crate::{CastError, Request};
 
 /// A server of this node that accepts the protocol `P`, independent of its type. Messages are
@@ -48,7 +49,7 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
     fn call(&self, call: P::Call, guard: CallGuard) -> Result<Option<ParkedRequest>, CallError> {
         match self
             .mailbox()
-            .push(Request::Call(S::wrap_call(call), guard))
+            .push(Request::call(S::wrap_call(call), guard))
         {
             Ok(()) => Ok(None),
             Err(PushError::Full(request)) => Ok(Some(ParkedRequest(Box::new(Some(request))))),
@@ -79,7 +80,10 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
     fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
         let pushed = self.mailbox().push(Request::Cast(S::wrap_cast(cast)));
         pushed.map_err(|refused| match refused {
-            PushError::Full(request) => CastError::Full(into_cast::<P, S>(request)),
+            PushError::Full(request) => {
+                count_refused_cast::<S>();
+                CastError::Full(into_cast::<P, S>(request))
+            }
             PushError::Closed(request) => CastError::NoProcess(into_cast::<P, S>(request)),
         })
     }
@@ -88,7 +92,7 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
 fn into_cast<P: Protocol + ?Sized, S: Accepts<P>>(request: Request<S>) -> P::Cast {
     let cast = match request {
         Request::Cast(cast) => S::unwrap_cast(cast),
-        Request::Call(..) => None,
+        Request::Call(..) | Request::TracedCall(_) => None,
     };
     cast.expect("unwrap_cast reverses wrap_cast")
 }

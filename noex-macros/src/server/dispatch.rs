@@ -27,6 +27,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         describe(server).unwrap_or_default(),
         protocol(server).unwrap_or_default(),
         protocols(server),
+        call_name(server),
     ];
     let allow_attribute = Server::allow_attribute();
     quote! {
@@ -143,6 +144,21 @@ fn handle_messages(server: &Server, kind: Kind) -> TokenStream {
             use ::noex::__private::NoMessage as _;
             #checks
             match #message { #(#arms)* #never }
+        }
+    }
+}
+
+/// Generates `call_name`, so that the metrics show the names of the methods.
+fn call_name(server: &Server) -> TokenStream {
+    let (call, enumeration) = (local("call"), server.messages(Kind::Call));
+    let arms = server.handlers(Kind::Call).map(|handler| {
+        let (variant, cfgs, name) = (&handler.variant, &handler.cfgs, handler.name.to_string());
+        quote! { #(#cfgs)* #enumeration::#variant { .. } => #name, }
+    });
+    let never = unused_arm(server, Kind::Call);
+    quote! {
+        fn call_name(#call: &Self::Call) -> &'static ::core::primitive::str {
+            match *#call { #(#arms)* #never }
         }
     }
 }

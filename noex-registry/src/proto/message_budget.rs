@@ -90,7 +90,7 @@ mod tests {
         let pid = Pid::new(Creation::from_bits(u64::MAX), u64::MAX);
         let wall = Duration::from_millis(u64::MAX);
         let history = ClaimHistory::new(Clock::default().tick(wall), pid.creation());
-        let claim = Claim::of_host(pid, history).draining(true);
+        let claim = Claim::of_host(pid, history).draining(true).finished();
         let name: std::sync::Arc<str> = "n".repeat(255).into();
         let entry = Entry::Claim {
             name: name.clone(),
@@ -117,7 +117,7 @@ mod tests {
             (0..).take_while(|_| budget.takes("a")).count()
         };
         assert_eq!(fitting(0), 1);
-        assert_eq!(fitting(64 << 10), (32 << 10) / 251);
+        assert_eq!(fitting(64 << 10), (32 << 10) / (OVERHEAD_MAX + 1));
         assert_eq!(fitting(16 << 20), PART_SIZE);
         assert_eq!(fitting(usize::MAX), PART_SIZE);
     }

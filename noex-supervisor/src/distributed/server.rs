@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
-use noex_core::{Creation, ExitReason, LocalNode, Pid, ReplyTo, Signal, Target};
+use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, Signal, Target, report};
 use noex_gen_server::task::Task;
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, StartError};
 use noex_registry::{ClaimHistory, GroupEvent, Item, ItemEvent, Registry};
@@ -187,14 +187,8 @@ pub(super) fn local_name(name: &str) -> String {
 /// Hands over the children of all distributed supervisors of `node` to other nodes. Returns when
 /// this is done, or after `limit`. Children that no other node can run stay on `node`.
 pub async fn hand_over_children(node: &LocalNode, limit: Duration) {
-    let hosts: Vec<ServerRef<DistributedSupervisor>> = {
-        // The caller can be outside of the node.
-        let _inside = node.enter();
-        let names = node.names().into_iter();
-        let hosts = names.filter(|(name, _)| name.starts_with(LOCAL_NAMES));
-        hosts.map(|(_, pid)| ServerRef::from_pid(pid)).collect()
-    };
-    let calls = DistributedSupervisor::call_many(&hosts, DistributedSupervisorCall::HandOver);
+    let hosts = DistributedSupervisor::all(node).into_values();
+    let calls = DistributedSupervisor::call_many(hosts, DistributedSupervisorCall::HandOver);
     for (_, error) in calls.timeout(limit).await.failures {
         tracing::warn!(
             node = %node.id(), %error,
@@ -207,6 +201,20 @@ impl DistributedSupervisor {
     /// Returns a builder for a supervisor without children. `name` must be the same on all nodes.
     pub fn builder(name: impl Into<Arc<str>>) -> DistributedSupervisorBuilder {
         DistributedSupervisorBuilder::new(name.into())
+    }
+
+    /// Returns the distributed supervisors that run on `node`, by their names.
+    #[must_use]
+    pub fn all(node: &LocalNode) -> BTreeMap<String, ServerRef<Self>> {
+        // The caller can be outside of the node.
+        let _inside = node.enter();
+        let supervisors = node.names().into_iter().filter_map(|(name, pid)| {
+            Some((
+                name.strip_prefix(LOCAL_NAMES)?.to_owned(),
+                ServerRef::from_pid(pid),
+            ))
+        });
+        supervisors.collect()
     }
 
     fn handle(&mut self, input: Input, cx: &Context<Self>) {
@@ -331,9 +339,11 @@ impl DistributedSupervisor {
                 self.server_ended(Arc::clone(&item), !is_ignored, cx);
                 if !is_ignored && end.is_none() {
                     let error = error.to_string();
-                    let restart_in = self.restart_in(&item).map(tracing::field::debug);
-                    tracing::warn!(
-                        supervisor = %self.name, child, error, restart_in,
+                    let restart_in = self.restart_in(&item).map(|time| format!("{time:?}"));
+                    let supervisor = &self.name;
+                    report!(
+                        warn, cx.node(), EventKind::ChildFailed,
+                        %supervisor, child, error, restart_in?,
                         "child failed to start"
                     );
                 }
@@ -358,9 +368,10 @@ impl DistributedSupervisor {
         self.server_ended(Arc::clone(&item), is_restarted, cx);
         let (child, restart_in) = (self.child_id(&item), self.restart_in(&item));
         if let Some(restart_in) = restart_in {
-            let reason = reason.to_string();
-            tracing::warn!(
-                supervisor = %self.name, child, %pid, reason, ?restart_in,
+            let (supervisor, reason) = (&self.name, reason.to_string());
+            report!(
+                warn, cx.node(), EventKind::ChildBacksOff,
+                %supervisor, child, %pid, reason, ?restart_in,
                 "child ended: restarting it on this node"
             );
         } else {
@@ -429,6 +440,8 @@ impl DistributedSupervisor {
     }
 
     fn log_takeover_soon(&mut self, item: &ItemId, cx: &Context<Self>) {
+        let (supervisor, child) = (&self.name, self.child_id(item));
+        report!(debug, cx.node(), EventKind::ChildMoved, %supervisor, child, "took over a child");
         if self.taken_over.is_empty() {
             let (node, host) = (cx.node().clone(), cx.pid());
             self.tasks.spawn(async move {
@@ -523,9 +536,10 @@ impl DistributedSupervisor {
             } => {
                 if !was_handed_over {
                     let winner_node = cx.node().node_of(winner.creation());
-                    let winner_node = winner_node.as_ref().map(tracing::field::display);
-                    tracing::warn!(
-                        supervisor = %self.name, child = self.child_id(&item), %winner, winner_node,
+                    let (supervisor, child) = (&self.name, self.child_id(&item));
+                    report!(
+                        warn, cx.node(), EventKind::NameConflict,
+                        %supervisor, child, %winner, winner_node?,
                         "child also runs on another node: stopping it here"
                     );
                 }

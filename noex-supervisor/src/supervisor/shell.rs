@@ -1,11 +1,12 @@
 //! `Shell`: performs the outputs of a supervisor's machine.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::future::Future;
 use std::sync::Arc;
 
 use noex_core::mailbox::Info;
-use noex_core::{ExitReason, LocalNode, Pid};
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::{Context, Flow, GenServer, StartError};
 use tokio::time::Instant;
 
@@ -122,7 +123,7 @@ impl Shell {
             .handle_input(Input::Exited { pid, reason }, now);
         if let Some(child) = child {
             let next = self.machine.after_exit(&child, now);
-            log_exit(self.pid, &child, pid, &exited, next);
+            log_exit(&self.node, self.pid, &child, pid, &exited, next);
         } else {
             tracing::debug!(supervisor = %self.pid, %pid, reason = %exited, "linked process ended");
         }
@@ -208,7 +209,7 @@ impl Shell {
     /// Starts a child. Returns the input that tells the machine the result. The future must be
     /// `Send`, so it can't borrow the machine, which is not `Sync`.
     fn start_child(&self, child: ChildId) -> impl Future<Output = Input> + Send + use<> {
-        let supervisor = self.pid;
+        let (node, supervisor) = (self.node.clone(), self.pid);
         let stood_by = self.standbys.contains_key(&child);
         let start = self
             .children()
@@ -233,10 +234,7 @@ impl Shell {
                     Input::StartIgnored
                 }
                 Err(FailedStart::Other(error)) => {
-                    tracing::warn!(
-                        %supervisor, %child, error = error.to_string(),
-                        "child failed to start: {next}"
-                    );
+                    log_failed_start(&node, supervisor, &child, &error, next);
                     Input::StartFailed(error)
                 }
             }
@@ -244,15 +242,43 @@ impl Shell {
     }
 }
 
+fn log_failed_start(
+    node: &LocalNode,
+    supervisor: Pid,
+    child: &str,
+    error: &StartError,
+    next: impl Display,
+) {
+    let error = error.to_string();
+    report!(
+        warn, node, EventKind::ChildFailed, %supervisor, %child, error,
+        "child failed to start: {next}"
+    );
+}
+
 /// Logs the end of a child, and what happens next.
-fn log_exit(supervisor: Pid, child: &str, pid: Pid, reason: &ExitReason, next: AfterExit) {
+fn log_exit(
+    node: &LocalNode,
+    supervisor: Pid,
+    child: &str,
+    pid: Pid,
+    reason: &ExitReason,
+    next: AfterExit,
+) {
     if reason.is_orderly() && next == AfterExit::NotRestarted {
         tracing::debug!(%supervisor, child, %pid, %reason, "child ended: {next}");
     } else {
         // The message of a panic can have several lines. If it is logged as a string, the line
         // breaks are escaped.
         let reason = reason.to_string();
-        tracing::warn!(%supervisor, child, %pid, reason, "child ended: {next}");
+        let kind = match next {
+            AfterExit::Restarted { .. } => EventKind::ChildRestarted,
+            AfterExit::RestartedAfter(_) => EventKind::ChildBacksOff,
+            AfterExit::NotRestarted | AfterExit::StandsBy | AfterExit::GivenUp => {
+                EventKind::ChildFailed
+            }
+        };
+        report!(warn, node, kind, %supervisor, child, %pid, reason, "child ended: {next}");
     }
 }
 

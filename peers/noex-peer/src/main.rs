@@ -4,6 +4,8 @@ use std::sync::OnceLock;
 use std::time::Instant;
 
 use harness::{Local, local_main, tokio_rt};
+use noex::cluster::Cluster;
+use noex::observe::Observer;
 use noex::prelude::*;
 use noex::process::LocalNode;
 use tokio::sync::{mpsc, watch};
@@ -174,6 +176,10 @@ impl Local for P {
         runtime.block_on(async move {
             let id = "peer@127.0.0.1:1".parse().expect("it is an id");
             let _ = NODE.set(LocalNode::start(id));
+            let _observer = match std::env::var_os("PEERS_METRICS") {
+                Some(_) => Some(Observer::start(node(), Cluster::alone(node())).await),
+                None => None,
+            };
             tokio::spawn(work).await.expect("it ends");
         });
         runtime.shutdown_background();

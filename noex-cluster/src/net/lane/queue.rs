@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
-use noex_core::{RouteError, Signal, Target};
+use noex_core::{NodeId, RouteError, Signal, Target};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::SessionStats;
 use crate::proto::wire::{EncodeError, SessionEnds, encode_signal, message_size};
 
 /// How many times the limit for messages other signals may take. If they need more, the peer reads
@@ -64,6 +65,8 @@ struct State {
     is_ending: bool,
     /// How often something was queued, or came over the lane.
     uses: u64,
+    sent_bytes: u64,
+    received_bytes: u64,
 }
 
 /// What the writer is to do.
@@ -121,9 +124,22 @@ impl LaneQueue {
         Ok(())
     }
 
-    /// Something came over the lane.
-    pub(super) fn used(&self) {
-        self.state.lock().uses += 1;
+    /// Records a read, after which `total` bytes have been received over the lane.
+    pub(super) fn received(&self, total: u64) {
+        let mut state = self.state.lock();
+        state.uses += 1;
+        state.received_bytes = total;
+    }
+
+    /// Returns the counters of the lane, which leads to `peer`.
+    pub(crate) fn stats(&self, peer: NodeId) -> SessionStats {
+        let state = self.state.lock();
+        SessionStats {
+            peer,
+            sent_bytes: state.sent_bytes,
+            received_bytes: state.received_bytes,
+            queued_bytes: state.waiting.iter().sum(),
+        }
     }
 
     /// How often something was queued, or came over the lane.
@@ -163,6 +179,7 @@ impl LaneQueue {
         let mut state = self.state.lock();
         std::mem::swap(&mut state.frames, frames);
         let written = state.writing;
+        state.sent_bytes += written.iter().sum::<usize>() as u64;
         for (waiting, written) in state.waiting.iter_mut().zip(written) {
             *waiting -= written;
         }

@@ -92,7 +92,7 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
     match ended {
         Ok(()) => {}
         Err(error @ StreamError::Overflow) => {
-            tracing::warn!(peer = %context.ends.remote, %error, "the session is given up");
+            tracing::warn!(peer = %context.ends.remote, %error, "closing session");
         }
         Err(error) => tracing::debug!(peer = %context.ends.remote, %error, "lane closed"),
     }
@@ -178,7 +178,7 @@ async fn read_to_end(
 ) -> Result<(), StreamError> {
     reader.open()?;
     loop {
-        queue.used();
+        queue.received(reader.received_bytes);
         if deliver(&mut reader, gate, context)? {
             let session = context.session;
             report(&context.events, DriverEvent::LaneEnded { session }).await;

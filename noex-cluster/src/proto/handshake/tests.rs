@@ -379,7 +379,7 @@ fn contract_c11_the_version_of_the_handshake_is_bound_to_it() {
 }
 
 /// Reads frames as a connection does, from a stream that was split at arbitrary positions.
-fn receive(opener: &mut Opener, reader: &FrameReader, pieces: &[&[u8]]) -> Vec<Frame> {
+fn receive(opener: &mut Opener, reader: &mut FrameReader, pieces: &[&[u8]]) -> Vec<Frame> {
     let (mut wire, mut plain, mut frames) = (BytesMut::new(), BytesMut::new(), Vec::new());
     for piece in pieces {
         wire.extend_from_slice(piece);
@@ -412,7 +412,7 @@ fn frames_arrive_whole_and_in_order_however_the_stream_is_cut() {
         )
         .unwrap();
     }
-    let reader = FrameReader::new(
+    let mut reader = FrameReader::new(
         1 << 20,
         SessionEnds {
             local: two,
@@ -423,7 +423,7 @@ fn frames_arrive_whole_and_in_order_however_the_stream_is_cut() {
         let wire = seal(&mut dialled.channel.sealer, &plain);
         let pieces: Vec<_> = wire.chunks(size).collect();
         assert_eq!(
-            receive(&mut accepted.channel.opener, &reader, &pieces),
+            receive(&mut accepted.channel.opener, &mut reader, &pieces),
             sent
         );
     }

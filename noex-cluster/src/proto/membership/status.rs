@@ -2,13 +2,15 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 /// The phase of this node in the cluster.
 ///
 /// ```text
 /// Starting ──joined a cluster, no seeds, or join_timeout──▶ Running ──stop──▶ Stopping ──▶ Stopped
 ///     └───────────────────────────stop──────────────────────────────────────────▲
 /// ```
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Status {
     /// Looking for a cluster, or fetching what its nodes know.

@@ -5,7 +5,7 @@ use noex_core::{Encoded, Signal, Target};
 
 use super::address::{SessionEnds, put_creation, put_sender, put_target};
 use super::error::EncodeError;
-use super::frame::put_frame;
+use super::frame::{TRACE, put_frame};
 use super::limits::REPLIES_MAX;
 use super::msgpack::{put_call_error, put_reason};
 use super::varint::put_varint;
@@ -43,10 +43,20 @@ pub(crate) fn encode_signal(
     out: &mut BytesMut,
 ) -> Result<(), EncodeError> {
     let kind = kind_of(signal).ok_or(EncodeError::Unsupported)?;
+    let start = out.len();
+    if let Signal::Message(message) = signal
+        && let Some(trace) = &message.trace
+    {
+        put_frame(TRACE, out, |out| {
+            out.put_slice(trace.to_string().as_bytes());
+            Ok(())
+        })?;
+    }
     put_frame(kind, out, |out| {
         put_target(out, to, ends)?;
         put_signal(signal, ends, out)
     })
+    .inspect_err(|_| out.truncate(start))
 }
 
 fn kind_of(signal: &Signal) -> Option<u8> {

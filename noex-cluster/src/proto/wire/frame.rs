@@ -1,7 +1,7 @@
 //! Pure: `Frame`, and how frames are read from the plaintext and written to it.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use noex_core::{Signal, Target};
+use noex_core::{Signal, Target, TraceParent};
 
 use super::address::SessionEnds;
 use super::body::Body;
@@ -18,6 +18,8 @@ const LANE_END: u8 = 3;
 const GOODBYE: u8 = 4;
 /// The first optional kind. A reader skips unknown optional kinds.
 const OPTIONAL: u8 = 128;
+/// The `traceparent` of the call in the next frame.
+pub(super) const TRACE: u8 = 128;
 
 /// One frame of a connection.
 #[derive(Debug, Clone, PartialEq)]
@@ -48,12 +50,18 @@ pub(crate) enum Frame {
 pub(crate) struct FrameReader {
     limit: usize,
     ends: SessionEnds,
+    /// The trace of the next frame.
+    trace: Option<TraceParent>,
 }
 
 impl FrameReader {
     /// Creates a reader that refuses frames of more than `limit` bytes.
     pub(crate) const fn new(limit: usize, ends: SessionEnds) -> Self {
-        Self { limit, ends }
+        Self {
+            limit,
+            ends,
+            trace: None,
+        }
     }
 
     /// Removes the next frame from `plain` and returns it, or `None` if it is incomplete. The
@@ -62,7 +70,20 @@ impl FrameReader {
     /// # Errors
     /// [`WireError`] if the frame is invalid. A length over the limit is refused before any memory
     /// is reserved for it.
-    pub(crate) fn next(&self, plain: &mut BytesMut) -> Result<Option<Frame>, WireError> {
+    pub(crate) fn next(&mut self, plain: &mut BytesMut) -> Result<Option<Frame>, WireError> {
+        while let Some(mut body) = self.next_body(plain)? {
+            let kind = body.take_u8()?;
+            if kind != TRACE {
+                return self.decode(kind, body).map(Some);
+            }
+            // An invalid trace is ignored, as W3C Trace Context demands.
+            let text = body.into_rest();
+            self.trace = str::from_utf8(&text).ok().and_then(|it| it.parse().ok());
+        }
+        Ok(None)
+    }
+
+    fn next_body(&self, plain: &mut BytesMut) -> Result<Option<Body>, WireError> {
         let Some(length) = plain.first_chunk::<LENGTH_SIZE>() else {
             return Ok(None);
         };
@@ -74,19 +95,21 @@ impl FrameReader {
             _ if plain.len() - LENGTH_SIZE < size => return Ok(None),
             _ => plain.advance(LENGTH_SIZE),
         }
-        let mut body = Body::new(plain.split_to(size).freeze());
-        let kind = body.take_u8()?;
-        self.decode(kind, body).map(Some)
+        Ok(Some(Body::new(plain.split_to(size).freeze())))
     }
 
-    fn decode(&self, kind: u8, body: Body) -> Result<Frame, WireError> {
+    fn decode(&mut self, kind: u8, body: Body) -> Result<Frame, WireError> {
+        let trace = self.trace.take();
         match kind {
             VERDICT => take_verdict(body).map(Frame::Verdict),
             CONTROL => Ok(Frame::Control(body.into_rest())),
             LANE_END => body.finish().map(|()| Frame::LaneEnd),
             GOODBYE => body.finish().map(|()| Frame::Goodbye),
             _ if is_signal(kind) => {
-                let (to, signal) = decode_signal(kind, body, self.ends)?;
+                let (to, mut signal) = decode_signal(kind, body, self.ends)?;
+                if let Signal::Message(message) = &mut signal {
+                    message.trace = trace.map(Box::new);
+                }
                 Ok(Frame::Signal { to, signal })
             }
             OPTIONAL.. => Ok(Frame::Unknown { kind }),

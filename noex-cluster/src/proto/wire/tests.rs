@@ -60,6 +60,22 @@ fn encode_error(to: &Target, signal: &Signal) -> EncodeError {
 }
 
 #[test]
+fn a_trace_is_an_optional_frame_that_belongs_to_the_next_call_only() {
+    let mut call = Encoded::new(None, 1, Some(Duration::ZERO), Vec::new(), Bytes::new());
+    let untraced = to_reader(Signal::Message(call.clone()));
+    let trace = format!("00-{:032}-{:016}-01", 1, 2);
+    call.trace = Some(Box::new(trace.parse().unwrap()));
+    let traced = to_reader(Signal::Message(call));
+    let parts = [raw(128, trace.as_bytes()), write(&untraced)];
+    assert_eq!(write(&traced), parts.concat());
+
+    let mut reader = FrameReader::new(LIMIT, AT_READER);
+    let parts = parts.into_iter().chain([write(&untraced)]);
+    let read: Vec<_> = parts.map(|mut it| reader.next(&mut it).unwrap()).collect();
+    assert_eq!(read, [None, Some(traced), Some(untraced)]);
+}
+
+#[test]
 fn a_common_call_has_a_header_of_at_most_32_bytes() {
     let call = Encoded::new(
         Some(Pid::new(WRITER, 100_000)),
@@ -120,7 +136,7 @@ fn a_payload_is_cut_out_without_copying() {
 
 #[test]
 fn an_unknown_kind_is_skipped_only_if_it_is_optional() {
-    for kind in 128..=u8::MAX {
+    for kind in 129..=u8::MAX {
         let mut plain = raw(kind, b"whatever");
         plain.unsplit(write(&Frame::Goodbye));
         assert_eq!(read(&mut plain), Ok(Some(Frame::Unknown { kind })));

@@ -13,6 +13,7 @@ use crate::call::call_edge::CallEdge;
 use crate::call::cell::{Generation, ReplyCell};
 use crate::call::pool;
 use crate::node::{LocalNode, WeakNode};
+use crate::{EventKind, report};
 
 /// Checks the calls of a node for deadlocks.
 #[derive(Debug)]
@@ -110,8 +111,9 @@ fn report(node: &LocalNode, deadlocks: &[Cycle<WaitingCall>]) {
             continue;
         };
         let deadlock = Deadlock::new(chain);
-        tracing::warn!(
-            chain = %deadlock,
+        let chain = &deadlock;
+        report!(
+            warn, node, EventKind::Deadlock, %chain,
             "deadlock: these processes wait for each other until one of their calls ends"
         );
         node.deadlock_reports().publish(deadlock);

@@ -235,7 +235,7 @@ fn read_frames(
     opener: &mut Opener,
     ends: SessionEnds,
 ) {
-    let reader = FrameReader::new(1 << 10, ends);
+    let mut reader = FrameReader::new(1 << 10, ends);
     for (name, frame) in frames {
         let mut record = BytesMut::from(&*lines[&*format!("{side}.{name}.record")]);
         let mut plain = BytesMut::new();

@@ -1,0 +1,240 @@
+//! Events: things that have happened on a node, and that an operator should know about.
+//!
+//! [`report!`](crate::report) logs an event, counts it, and keeps it for observers. So the log, the
+//! metrics and the list of events use the same names.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt::{self, Write};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::SystemTime;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use crate::node::LocalNode;
+
+/// How many events of each kind are kept. Frequent events thus don't displace rare ones.
+const KEPT_MAX: usize = 64;
+
+/// The maximum length of the text of an event, in bytes.
+const TEXT_SIZE_MAX: usize = 1_024;
+
+macro_rules! kinds {
+    ($($(#[$doc:meta])* $kind:ident = $name:literal,)*) => {
+        /// What has happened.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[non_exhaustive]
+        pub enum EventKind {
+            $($(#[$doc])* #[serde(rename = $name)] $kind,)*
+        }
+
+        impl EventKind {
+            /// All kinds.
+            pub const ALL: &[Self] = &[$(Self::$kind),*];
+
+            /// Returns the value of the field `event` in the log, and of the label in the metrics.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$kind => $name,)*
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    /// Another node has joined the cluster, or is back.
+    NodeUp = "node_up",
+    /// Another node has left the cluster gracefully.
+    NodeLeft = "node_left",
+    /// Another node is down, because its connections were closed.
+    NodeCrashed = "node_crashed",
+    /// Another node is down, because it sent no heartbeats.
+    NodeTimedOut = "node_timed_out",
+    /// The heartbeats of another node are missing, but it is not down yet.
+    NodeSuspected = "node_suspected",
+    /// This node did nothing for a while.
+    NodePaused = "node_paused",
+    /// Tasks of this node wait for a long time before they run.
+    RuntimeOverloaded = "runtime_overloaded",
+    /// This node runs no tasks, and has stopped sending heartbeats.
+    RuntimeBlocked = "runtime_blocked",
+    /// The addresses of a seed could not be looked up.
+    DiscoveryFailed = "discovery_failed",
+    /// No node answers at the address of a seed.
+    SeedUnreachable = "seed_unreachable",
+    /// A peer has another secret or another cluster name.
+    WrongSecret = "wrong_secret",
+    /// Two live nodes have the same name, host and port.
+    DuplicateNode = "duplicate_node",
+    /// A server has been busy with one message for a long time.
+    SlowHandler = "slow_handler",
+    /// A process gets more messages than it handles.
+    MailboxGrowing = "mailbox_growing",
+    /// A mailbox refuses messages.
+    MailboxFull = "mailbox_full",
+    /// Several calls of the same kind have timed out in a row.
+    CallsTimeOut = "calls_time_out",
+    /// Processes wait for each other's replies.
+    Deadlock = "deadlock",
+    /// A child has ended, and is restarted at once.
+    ChildRestarted = "child_restarted",
+    /// A child has ended, and is restarted after a delay.
+    ChildBacksOff = "child_backs_off",
+    /// A child has failed to start, or has failed and is not restarted.
+    ChildFailed = "child_failed",
+    /// This node has taken over a child that another node has handed over.
+    ChildMoved = "child_moved",
+    /// A supervisor has reached its restart limit.
+    SupervisorGaveUp = "supervisor_gave_up",
+    /// A process of this node has lost its cluster-wide name to another process.
+    NameConflict = "name_conflict",
+}
+
+/// Something that has happened on a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Event {
+    /// When it happened, by the wall clock of the node.
+    pub time: SystemTime,
+    /// What has happened.
+    pub kind: EventKind,
+    /// The message and the fields of the log line.
+    pub text: String,
+}
+
+/// The events of a node.
+#[derive(Debug, Default)]
+pub(crate) struct EventLog {
+    counts: [AtomicU64; EventKind::ALL.len()],
+    /// Not set until [`LocalNode::keep_events`] is called.
+    kept: OnceLock<Mutex<BTreeMap<EventKind, VecDeque<Event>>>>,
+}
+
+impl LocalNode {
+    /// Makes the node keep its latest [events](Self::events). Until then, they are only logged and
+    /// counted.
+    pub fn keep_events(&self) {
+        self.event_log().kept.get_or_init(Mutex::default);
+    }
+
+    /// Returns the latest 64 events of each kind, the oldest first.
+    #[must_use]
+    pub fn events(&self) -> Vec<Event> {
+        let Some(kept) = self.event_log().kept.get() else {
+            return Vec::new();
+        };
+        let mut events: Vec<Event> = kept.lock().values().flatten().cloned().collect();
+        events.sort_by_key(|event| event.time);
+        events
+    }
+
+    /// Returns how many events of this kind have happened since the node started.
+    #[must_use]
+    pub fn event_count(&self, kind: EventKind) -> u64 {
+        self.event_log().counts[kind as usize].load(Ordering::Relaxed)
+    }
+
+    /// Counts and keeps an event. Called by [`report!`](crate::report).
+    #[doc(hidden)]
+    pub fn record_event(
+        &self,
+        kind: EventKind,
+        message: fmt::Arguments<'_>,
+        fields: &[(&str, Option<&dyn fmt::Display>)],
+    ) {
+        let log = self.event_log();
+        log.counts[kind as usize].fetch_add(1, Ordering::Relaxed);
+        let Some(kept) = log.kept.get() else {
+            return;
+        };
+        let mut text = message.to_string();
+        for (name, value) in fields {
+            if let Some(value) = value {
+                // If a value fails to format, the rest of the text is still useful.
+                let _incomplete = write!(text, " {name}={value}");
+            }
+        }
+        text.truncate(text.floor_char_boundary(TEXT_SIZE_MAX));
+        text.shrink_to(TEXT_SIZE_MAX);
+        let time = SystemTime::UNIX_EPOCH + self.wall_clock();
+        let mut kept = kept.lock();
+        let events = kept.entry(kind).or_default();
+        if events.len() == KEPT_MAX {
+            events.pop_front();
+        }
+        events.push_back(Event { time, kind, text });
+    }
+}
+
+/// Logs an event of a node, counts it, and keeps it for observers.
+///
+/// The arguments are the level, the node, the [`EventKind`], the fields and the message. Each field
+/// is a variable: `name`, `%name` and `?name` work as in `tracing`, and `name?` is an `Option` that
+/// is left out if it is `None`.
+///
+/// # Examples
+/// ```
+/// use noex_core::{EventKind, LocalNode, report};
+///
+/// # #[tokio::main(flavor = "current_thread")] async fn main() {
+/// let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
+/// node.keep_events();
+/// let (queued, name) = (7, Some("till"));
+/// report!(warn, node, EventKind::MailboxFull, queued, name?, "mailbox full");
+/// assert_eq!(node.events()[0].text, "mailbox full queued=7 name=till");
+/// # }
+/// ```
+#[macro_export]
+macro_rules! report {
+    ($level:ident, $node:expr, $kind:expr, $($rest:tt)*) => {
+        $crate::report!(@ ($level, $node, $kind) [] $($rest)*)
+    };
+    // Each of these rules converts one field into its name, its value for `tracing`, and its text.
+    (@ $head:tt [$($done:tt)*] %$it:ident, $($rest:tt)*) => {
+        $crate::report!(@ $head [$($done)* ($it, tracing::field::display(&$it), Some(&$it))] $($rest)*)
+    };
+    (@ $head:tt [$($done:tt)*] ?$it:ident, $($rest:tt)*) => {
+        $crate::report!(@ $head [
+            $($done)* ($it, tracing::field::debug(&$it), Some(&format_args!("{:?}", $it)))
+        ] $($rest)*)
+    };
+    (@ $head:tt [$($done:tt)*] $it:ident?, $($rest:tt)*) => {
+        $crate::report!(@ $head [
+            $($done)* ($it, $it.as_ref().map(tracing::field::display), $it.as_ref().map(|it| it as _))
+        ] $($rest)*)
+    };
+    (@ $head:tt [$($done:tt)*] $it:ident, $($rest:tt)*) => {
+        $crate::report!(@ $head [$($done)* ($it, $it, Some(&$it))] $($rest)*)
+    };
+    (
+        @ ($level:ident, $node:expr, $kind:expr)
+        [$(($name:ident, $value:expr, $text:expr))*] $message:literal
+    ) => {{
+        let kind: $crate::EventKind = $kind;
+        $node.record_event(kind, format_args!($message), &[$((stringify!($name), $text)),*]);
+        tracing::$level!($($name = $value,)* event = %kind.name(), $message);
+    }};
+}
+
+#[cfg(all(test, not(noex_loom)))]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn frequent_and_long_events_are_limited_and_displace_no_others() {
+        let node = LocalNode::start("a@127.0.0.1:1".parse().unwrap());
+        node.keep_events();
+        report!(warn, node, EventKind::Deadlock, "rare");
+        let reason = "é".repeat(TEXT_SIZE_MAX);
+        for _ in 0..1_000 {
+            report!(warn, node, EventKind::ChildRestarted, reason, "often");
+        }
+        let events = node.events();
+        assert_eq!((events.len(), &*events[0].text), (1 + KEPT_MAX, "rare"));
+        assert!(events[1].text.len() <= TEXT_SIZE_MAX);
+        assert_eq!(node.event_count(EventKind::ChildRestarted), 1_000);
+    }
+}

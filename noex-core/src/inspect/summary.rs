@@ -1,0 +1,59 @@
+//! `ProcessSummary`: the facts about a process that are cheap enough to read for all processes.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{MailboxInfo, MessageKind, Status};
+use crate::id::Pid;
+use crate::node::LocalNode;
+
+/// The part of a [`ProcessInfo`](super::ProcessInfo) that has a fixed size.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ProcessSummary {
+    /// The pid of the process.
+    pub pid: Pid,
+    /// The type of the server, or `None` if the process is not a server.
+    pub server: Option<Cow<'static, str>>,
+    /// What the process is doing.
+    pub status: Status,
+    /// The kind of the message that the process is handling, or that it handled last.
+    pub last_message: Option<MessageKind>,
+    /// The state of the mailbox.
+    pub mailbox: MailboxInfo,
+    /// A lower bound for the memory of the process, in bytes: the size of its state's type and of
+    /// its mailbox. Memory that the state owns, such as the contents of a `Vec`, is not included.
+    pub memory: usize,
+    /// The process with which this one was linked when it was started, such as its supervisor.
+    pub parent: Option<Pid>,
+    /// How long the process has been running.
+    pub uptime: Duration,
+}
+
+impl LocalNode {
+    /// Returns a summary of `pid`, a process of this node, or `None` if it is not running.
+    #[must_use]
+    pub fn process_summary(&self, pid: Pid) -> Option<ProcessSummary> {
+        let process = self.process(pid)?;
+        let (origin, mailbox) = (process.origin(), process.mailbox_info());
+        Some(ProcessSummary {
+            pid,
+            server: origin.process_type().server_type().map(Cow::Borrowed),
+            status: process.status(),
+            last_message: process.last_message(),
+            mailbox,
+            memory: size_of_val(&*process) + origin.process_type().state_size + mailbox.bytes,
+            parent: process.parent(),
+            uptime: origin.age(self),
+        })
+    }
+
+    /// Marks the message that `pid` is handling. Returns `true` if an earlier call has marked the
+    /// same message. This finds slow handlers without reading the clock for each message.
+    #[must_use]
+    pub fn mark_handler(&self, pid: Pid) -> bool {
+        self.process(pid).is_some_and(|it| it.mark_handler())
+    }
+}

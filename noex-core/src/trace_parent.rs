@@ -1,0 +1,150 @@
+//! `TraceParent`: identifies the request to which a call belongs, as in W3C Trace Context.
+
+use std::fmt;
+use std::future::Future;
+use std::str::FromStr;
+
+use tokio::task::futures::TaskLocalFuture;
+use tracing::instrument::Instrumented;
+use tracing::{Instrument, Span};
+
+use crate::id::Creation;
+
+tokio::task_local! {
+    static CURRENT: TraceParent;
+}
+
+/// The value of a [`traceparent`](https://www.w3.org/TR/trace-context/) header.
+///
+/// Calls that are made within its [`scope`](Self::scope) carry it, on this node and to other
+/// nodes, and their handlers run within its scope too. All log lines of a request thus have the
+/// same `trace_id`. Casts, timers and spawned tasks don't carry it.
+///
+/// noex passes the value on unchanged, because it exports no spans of its own.
+///
+/// # Examples
+/// ```
+/// # use noex_core::TraceParent;
+/// # #[tokio::main(flavor = "current_thread")] async fn main() {
+/// let header = "00-0123456789abcdef0123456789abcdef-0123456789abcdef-01";
+/// let trace: TraceParent = header.parse().unwrap();
+/// let inside = trace.scope(async { TraceParent::current() }).await;
+/// assert_eq!(inside.unwrap().to_string(), header);
+/// # }
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TraceParent {
+    trace_id: [u8; 16],
+    parent_id: [u8; 8],
+    flags: u8,
+}
+
+/// A future that runs within the [scope](TraceParent::scope) of a trace.
+pub type Traced<F> = Instrumented<TaskLocalFuture<TraceParent, F>>;
+
+/// A text is not a valid `traceparent`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("a traceparent has the form 00-<32 hex digits>-<16 hex digits>-<2 hex digits>")]
+#[non_exhaustive]
+pub struct TraceParentError;
+
+impl TraceParent {
+    /// The `tracing` target of the span in which traced code runs.
+    pub const TARGET: &str = "noex::request";
+
+    /// Begins a new trace.
+    #[must_use]
+    pub fn random() -> Self {
+        let random = || Creation::random().bits().max(1);
+        Self {
+            trace_id: (u128::from(random()) << 64 | u128::from(random())).to_be_bytes(),
+            parent_id: random().to_be_bytes(),
+            flags: 0,
+        }
+    }
+
+    /// Returns the trace to which the running code belongs.
+    #[must_use]
+    #[inline]
+    pub fn current() -> Option<Self> {
+        CURRENT.try_with(|trace| *trace).ok()
+    }
+
+    /// Runs `future` as part of this trace, in a `tracing` span with the field `trace_id`.
+    pub fn scope<F: Future>(self, future: F) -> Traced<F> {
+        CURRENT.scope(self, future).instrument(self.span())
+    }
+
+    /// Like [`scope`](Self::scope), for code that is not async.
+    pub fn sync_scope<T>(self, work: impl FnOnce() -> T) -> T {
+        self.span().in_scope(|| CURRENT.sync_scope(self, work))
+    }
+
+    fn span(self) -> Span {
+        let id = u128::from_be_bytes(self.trace_id);
+        // With this level, the span is enabled whenever any log line is.
+        tracing::error_span!(target: TraceParent::TARGET, "request", trace_id = %format_args!("{id:032x}"))
+    }
+}
+
+impl FromStr for TraceParent {
+    type Err = TraceParentError;
+
+    fn from_str(text: &str) -> Result<Self, TraceParentError> {
+        let mut parts = text.split('-');
+        let [version] = hex(parts.next())?;
+        let (trace_id, parent_id) = (hex(parts.next())?, hex(parts.next())?);
+        let [flags] = hex(parts.next())?;
+        // Later versions may append parts.
+        let is_too_long = version == 0 && parts.next().is_some();
+        if version == 0xff || is_too_long || trace_id == [0; 16] || parent_id == [0; 8] {
+            return Err(TraceParentError);
+        }
+        Ok(Self {
+            trace_id,
+            parent_id,
+            flags,
+        })
+    }
+}
+
+/// Parses exactly `N` bytes, written as lower-case hexadecimal digits.
+fn hex<const N: usize>(text: Option<&str>) -> Result<[u8; N], TraceParentError> {
+    let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    text.filter(|text| text.len() == 2 * N && text.bytes().all(is_digit))
+        .and_then(|text| u128::from_str_radix(text, 16).ok())
+        .and_then(|value| value.to_be_bytes().last_chunk().copied())
+        .ok_or(TraceParentError)
+}
+
+impl fmt::Display for TraceParent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let trace = u128::from_be_bytes(self.trace_id);
+        let parent = u64::from_be_bytes(self.parent_id);
+        write!(f, "00-{trace:032x}-{parent:016x}-{:02x}", self.flags)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_valid_headers_are_accepted() {
+        let (trace, parent) = ("a1".repeat(16), "b2".repeat(8));
+        for (text, is_valid) in [
+            (format!("00-{trace}-{parent}-01"), true),
+            (format!("01-{trace}-{parent}-01-later"), true),
+            (format!("00-{trace}-{parent}-01-later"), false),
+            (format!("ff-{trace}-{parent}-01"), false),
+            (format!("00-{trace}-{parent}-+1"), false),
+            (format!("00-{trace}-{parent}-0A"), false),
+            (format!("00-{trace}-{:016}-01", 0), false),
+            (format!("00-{:032}-{parent}-01", 0), false),
+            (format!("00-{parent}-{parent}-01"), false),
+            (String::new(), false),
+        ] {
+            assert_eq!(text.parse::<TraceParent>().is_ok(), is_valid, "{text}");
+        }
+    }
+}

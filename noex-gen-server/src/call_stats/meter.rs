@@ -1,0 +1,119 @@
+//! `Meter`: counts and times one call.
+
+use std::any::{TypeId, type_name};
+use std::hash::{Hash, Hasher};
+use std::mem::discriminant;
+
+use noex_core::CallError;
+use tokio::time::Instant;
+
+use super::counters::{Counters, is_enabled};
+
+/// The name of a message that was not built, for example because there was no such process.
+const NO_MESSAGE: &str = "unknown";
+
+/// Counts and times one call. `S` is always the type of the server, or the protocol.
+pub(crate) struct Meter {
+    /// `None` if nothing is counted, or if the message was not built yet.
+    counters: Option<&'static Counters>,
+    /// If the call is timed: when it began, and the number of calls for which it stands.
+    timed: Option<(Instant, u32)>,
+}
+
+impl Meter {
+    pub(crate) const OFF: Self = Self {
+        counters: None,
+        timed: None,
+    };
+
+    /// Returns a closure that builds a call with `make`, and counts it.
+    #[inline(always)]
+    pub(crate) fn wrap<S: ?Sized + 'static, R, C>(
+        &mut self,
+        make: impl FnOnce(R) -> C,
+        name: impl Fn(&C) -> &'static str,
+    ) -> impl FnOnce(R) -> C {
+        move |reply| {
+            let call = make(reply);
+            if is_enabled() {
+                let key = key::<S>(Some(discriminant(&call)));
+                let counters = Counters::of(key, || (type_name::<S>(), name(&call)));
+                self.counters = Some(counters);
+                if counters.count_call() {
+                    self.begin_timing(counters);
+                }
+            }
+            call
+        }
+    }
+
+    #[inline(always)]
+    pub(crate) fn end<S: ?Sized + 'static>(&self, error: Option<&CallError>) {
+        if error.is_some() || self.timed.is_some() {
+            self.record(error, without_message::<S>);
+        }
+    }
+
+    #[cold]
+    fn begin_timing(&mut self, counters: &Counters) {
+        self.timed = Some((Instant::now(), counters.count_sample()));
+    }
+
+    #[cold]
+    fn record(&self, error: Option<&CallError>, without_message: fn() -> &'static Counters) {
+        if !is_enabled() {
+            return;
+        }
+        let counters = self.counters.unwrap_or_else(|| {
+            let counters = without_message();
+            counters.count_call();
+            counters
+        });
+        let timed = self.timed.map(|(began, weight)| (began.elapsed(), weight));
+        counters.record(error, timed);
+    }
+}
+
+/// Counts a cast to a server of the type `S` that was refused because a queue was full.
+#[cold]
+pub(crate) fn count_refused_cast<S: 'static>() {
+    if is_enabled() {
+        without_message::<S>().count_refused_cast();
+    }
+}
+
+fn without_message<S: ?Sized + 'static>() -> &'static Counters {
+    Counters::of(key::<S>(None::<()>), || (type_name::<S>(), NO_MESSAGE))
+}
+
+/// Hashes a type and a variant. The compiler usually computes the result.
+#[inline(always)]
+fn key<S: ?Sized + 'static>(variant: Option<impl Hash>) -> u64 {
+    let mut hasher = KeyHasher(0);
+    (TypeId::of::<S>(), variant).hash(&mut hasher);
+    hasher.finish()
+}
+
+/// A `TypeId` is already a good hash, so the variant only has to change it.
+struct KeyHasher(u64);
+
+impl Hasher for KeyHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        bytes.iter().for_each(|byte| self.write_u64((*byte).into()));
+    }
+
+    #[inline]
+    fn write_u64(&mut self, value: u64) {
+        self.0 = (self.0 ^ value).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    }
+
+    #[inline]
+    fn write_usize(&mut self, value: usize) {
+        self.write_u64(value as u64);
+    }
+
+    #[inline]
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}

@@ -1,0 +1,13 @@
+//! Counts the calls of this program by server type and message, and times some of them.
+//!
+//! The caller does the counting, so durations include the time in queues and on the network, and
+//! calls that never reach a server are counted too. Nothing is counted before [`enable`] is called.
+
+mod counters;
+mod meter;
+mod variant_name;
+
+pub use counters::{CallStats, DURATION_BOUNDS, enable, read, restart_sampling};
+
+pub(crate) use meter::{Meter, count_refused_cast};
+pub(crate) use variant_name::variant_name;

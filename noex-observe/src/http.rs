@@ -1,0 +1,118 @@
+//! Health checks and metrics over HTTP, and the `traceparent` of incoming requests.
+
+use std::collections::VecDeque;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{self, Request};
+use axum::http::{StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::serve::Listener;
+use hyper::server::conn::http1;
+use hyper_util::rt::TokioIo;
+use hyper_util::service::TowerToHyperService;
+use noex_cluster::Status;
+use noex_core::{TraceParent, task};
+use tokio::net::TcpListener;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use crate::metrics;
+use crate::state::State;
+
+/// `/livez` fails if the runtime of the node has not run a new task for this long.
+const BLOCKED_TIME: Duration = Duration::from_secs(10);
+
+/// With more connections, the oldest one is closed. Idle clients thus can neither use up the file
+/// descriptors of the node, nor keep health checks out.
+const CONNECTIONS_MAX: usize = 64;
+
+/// The time for one request and its response.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A text is neither a port nor a socket address.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("must be a port such as 9464, or an IP address with a port such as 0.0.0.0:9464")]
+#[non_exhaustive]
+pub struct AddressError;
+
+/// Parses the value of `NOEX_HTTP`. A port alone stands for this port on loopback.
+///
+/// # Errors
+/// [`AddressError`] if the text is neither a port nor an IP address with a port.
+pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
+    match text.parse::<u16>() {
+        Ok(port) => Ok((Ipv4Addr::LOCALHOST, port).into()),
+        Err(_not_a_port) => text.parse().or(Err(AddressError)),
+    }
+}
+
+/// An axum middleware that runs each request within the [`TraceParent`] of its header, or within a
+/// new trace if it has no valid one. Add it with `.layer(axum::middleware::from_fn(trace_request))`.
+pub async fn trace_request(request: Request, next: Next) -> Response {
+    let header = request.headers().get("traceparent");
+    let trace = header.and_then(|header| header.to_str().ok()?.parse().ok());
+    let trace = trace.unwrap_or_else(TraceParent::random);
+    trace.scope(next.run(request)).await
+}
+
+pub(crate) fn router<S>(state: Arc<State>) -> Router<S> {
+    Router::new()
+        .route("/livez", get(livez))
+        .route("/readyz", get(readyz))
+        .route("/metrics", get(metrics))
+        .with_state(state)
+}
+
+async fn livez(state: extract::State<Arc<State>>) -> impl IntoResponse {
+    if *state.runtime_delay.lock() < BLOCKED_TIME {
+        (StatusCode::OK, "alive\n")
+    } else {
+        (StatusCode::SERVICE_UNAVAILABLE, "runtime blocked\n")
+    }
+}
+
+async fn readyz(state: extract::State<Arc<State>>) -> impl IntoResponse {
+    let status = state.cluster.status();
+    let code = if status == Status::Running {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    };
+    (code, format!("{status}\n"))
+}
+
+async fn metrics(state: extract::State<Arc<State>>) -> impl IntoResponse {
+    let format = [(
+        header::CONTENT_TYPE,
+        "text/plain; version=0.0.4; charset=utf-8",
+    )];
+    (format, metrics::render(&state).await)
+}
+
+pub(crate) async fn serve(mut listener: TcpListener, router: Router) {
+    let mut connections: VecDeque<JoinHandle<()>> = VecDeque::new();
+    loop {
+        // axum's `accept` waits and tries again after an error.
+        let (stream, address) = Listener::accept(&mut listener).await;
+        connections.retain(|connection| !connection.is_finished());
+        if connections.len() == CONNECTIONS_MAX
+            && let Some(oldest) = connections.pop_front()
+        {
+            oldest.abort();
+        }
+        let service = TowerToHyperService::new(router.clone());
+        let connection = http1::Builder::new()
+            .keep_alive(false)
+            .serve_connection(TokioIo::new(stream), service);
+        connections.push_back(task::spawn_on(&Handle::current(), async move {
+            let outcome = timeout(CONNECTION_TIMEOUT, connection).await;
+            tracing::trace!(%address, ?outcome, "HTTP connection ended");
+        }));
+    }
+}

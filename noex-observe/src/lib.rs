@@ -1,0 +1,29 @@
+//! Health checks, metrics, and a view into running nodes.
+//!
+//! An [`Observer`] does three things for its node:
+//!
+//! - It answers questions about processes, supervisors, names, sessions and events, also from other
+//!   nodes.
+//! - It looks for trouble, such as slow handlers and growing mailboxes, and reports it as
+//!   [`Event`]s.
+//! - It serves `/livez`, `/readyz` and `/metrics`.
+//!
+//! A node without an observer does none of this work.
+
+mod observer;
+mod processes;
+mod supervisors;
+mod query;
+mod state;
+mod trouble;
+mod watch;
+mod exposition;
+mod metrics;
+mod http;
+
+pub use http::{AddressError, parse_address, trace_request};
+pub use noex_core::{Event, EventKind, TraceParent, TraceParentError};
+pub use observer::{NodeView, Observer};
+pub use processes::{Page, ProcessDetail, ProcessRow, SortBy};
+pub use state::Session;
+pub use supervisors::TreeRow;

@@ -1,0 +1,267 @@
+//! The metrics of a node. No label contains a pid or the name of a process, so the number of time
+//! series does not grow with the load.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use noex_cluster::{NodeStatus, Status};
+use noex_core::{EventKind, LocalNode};
+use noex_gen_server::call_stats::{self, DURATION_BOUNDS};
+use noex_registry::Registry;
+use noex_supervisor::distributed::DistributedChildInfo;
+
+use crate::exposition::Exposition;
+use crate::state::{ServerTotals, Session, State};
+use crate::supervisors;
+
+/// The maximum number of peers, and of distributed supervisors, that get time series.
+const LABELS_MAX: usize = 64;
+
+pub(crate) async fn render(state: &State) -> String {
+    let mut out = Exposition::default();
+    node(&mut out, state);
+    membership(&mut out, state);
+    sessions(&mut out, state.sessions());
+    processes(&mut out, state);
+    calls(&mut out);
+    open_and_lost_messages(&mut out, &state.node);
+    registry(&mut out, &state.node);
+    placement(
+        &mut out,
+        &state.node,
+        &supervisors::placement(&state.node).await,
+    );
+    out.text
+}
+
+fn node(out: &mut Exposition, state: &State) {
+    let State { node, cluster, .. } = state;
+    let (id, version) = (node.id().to_string(), env!("CARGO_PKG_VERSION"));
+    out.metric(
+        "noex_node_info",
+        "The id of this node, and the version of noex.",
+    )
+    .sample(&[("node", &id), ("version", version)], 1);
+    out.metric("noex_ready", "1 if the node is running and not stopping.")
+        .value(u8::from(cluster.status() == Status::Running));
+    out.metric("noex_uptime_seconds", "Time since the node started.")
+        .value(node.uptime().as_secs());
+    out.metric(
+        "noex_runtime_delay_seconds",
+        "How long a new task waits before it runs.",
+    )
+    .value(state.runtime_delay.lock().as_secs_f64());
+    if let Some(bytes) = resident_memory() {
+        out.metric(
+            "noex_resident_memory_bytes",
+            "Resident memory of the program.",
+        )
+        .value(bytes);
+    }
+    out.metric(
+        "noex_events_total",
+        "Events, by the field `event` of their log lines.",
+    );
+    for kind in EventKind::ALL {
+        out.sample(&[("event", kind.name())], node.event_count(*kind));
+    }
+}
+
+/// Returns `None` on other systems than Linux.
+fn resident_memory() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kibibytes = status.split_once("VmRSS:")?.1.split_whitespace().next()?;
+    Some(kibibytes.parse::<u64>().ok()? * 1024)
+}
+
+fn membership(out: &mut Exposition, state: &State) {
+    let peers = state.cluster.nodes();
+    out.metric(
+        "noex_peers",
+        "Other nodes that are or were up in the last 24 hours.",
+    );
+    for status in [NodeStatus::Up, NodeStatus::Down, NodeStatus::Left] {
+        let count = peers.iter().filter(|peer| peer.status == status).count();
+        out.sample(&[("status", &status.to_string())], count);
+    }
+}
+
+fn sessions(out: &mut Exposition, mut sessions: Vec<Session>) {
+    out.metric("noex_sessions", "Open sessions with other nodes.")
+        .value(sessions.len());
+    sessions.sort_by_key(|it| Reverse(it.stats.sent_bytes + it.stats.received_bytes));
+    sessions.truncate(LABELS_MAX);
+    let mut each = |name, help, value: fn(&Session) -> Option<f64>| {
+        out.metric(name, help);
+        for session in &sessions {
+            if let Some(value) = value(session) {
+                out.sample(&[("peer", &session.stats.peer.to_string())], value);
+            }
+        }
+    };
+    each(
+        "noex_session_sent_bytes_total",
+        "Bytes of messages to the peer.",
+        |it| Some(it.stats.sent_bytes as f64),
+    );
+    each(
+        "noex_session_received_bytes_total",
+        "Bytes of messages from the peer.",
+        |it| Some(it.stats.received_bytes as f64),
+    );
+    each(
+        "noex_session_queued_bytes",
+        "Bytes that wait to be sent to the peer.",
+        |it| Some(it.stats.queued_bytes as f64),
+    );
+    each(
+        "noex_session_round_trip_seconds",
+        "Duration of a recent call to the peer.",
+        |it| Some(it.round_trip?.as_secs_f64()),
+    );
+}
+
+fn processes(out: &mut Exposition, state: &State) {
+    let servers = state.servers.lock();
+    let mut each = |name, help, value: fn(&ServerTotals) -> u64| {
+        out.metric(name, help);
+        for (server, totals) in &*servers {
+            out.sample(&[("server", server)], value(totals));
+        }
+    };
+    each("noex_processes", "Running processes.", |it| it.processes);
+    each(
+        "noex_slow_handlers",
+        "Servers that have been handling one message for 2 s or more.",
+        |it| it.slow_handlers,
+    );
+    each(
+        "noex_mailbox_messages",
+        "Messages that wait in all mailboxes.",
+        |it| it.queued,
+    );
+    each(
+        "noex_mailbox_longest_messages",
+        "Messages that wait in the longest mailbox.",
+        |it| it.queued_max,
+    );
+    each(
+        "noex_mailbox_high_water_messages",
+        "The most messages that have waited for one running process.",
+        |it| it.high_water,
+    );
+    each(
+        "noex_full_mailboxes",
+        "Mailboxes that stay at 90 % of their capacity or more.",
+        |it| it.full_mailboxes,
+    );
+    each(
+        "noex_mailbox_dropped_messages_total",
+        "Old messages that were dropped to make room for new ones.",
+        |it| it.dropped,
+    );
+}
+
+fn calls(out: &mut Exposition) {
+    let all = call_stats::read();
+    let calls = || {
+        let called = all.iter().filter(|(_, stats)| stats.calls > 0);
+        called.map(|((server, message), stats)| (("server", *server), ("message", *message), stats))
+    };
+    out.metric("noex_calls_total", "Calls that this program has made.");
+    for (server, message, stats) in calls() {
+        out.sample(&[server, message], stats.calls);
+    }
+    out.metric("noex_call_errors_total", "Calls that got no reply.");
+    for (server, message, stats) in calls() {
+        for (error, count) in &stats.errors {
+            out.sample(&[server, message, ("error", error)], count);
+        }
+    }
+    out.histogram(
+        "noex_call_duration_seconds",
+        "Duration of calls for the caller, estimated from samples.",
+    );
+    let bounds = DURATION_BOUNDS.map(|bound| bound.as_secs_f64().to_string());
+    for (server, message, stats) in calls() {
+        let mut count = 0;
+        let bounds = bounds.iter().map(String::as_str).chain(["+Inf"]);
+        for (bound, calls) in bounds.zip(stats.durations) {
+            count += calls;
+            out.part("_bucket", &[server, message, ("le", bound)], count);
+        }
+        out.part("_sum", &[server, message], stats.duration_sum.as_secs_f64());
+        out.part("_count", &[server, message], count);
+    }
+    out.metric(
+        "noex_refused_casts_total",
+        "Casts that were returned to the sender because a queue was full.",
+    );
+    for ((server, _), stats) in all.iter().filter(|(_, it)| it.refused_casts > 0) {
+        out.sample(&[("server", server)], stats.refused_casts);
+    }
+}
+
+fn open_and_lost_messages(out: &mut Exposition, node: &LocalNode) {
+    out.metric(
+        "noex_pending_calls",
+        "Calls that wait for a reply from another node.",
+    )
+    .value(node.pending_calls());
+    out.metric(
+        "noex_calls_in_flight",
+        "Calls from other nodes that are not answered yet.",
+    )
+    .value(node.calls_in_flight());
+    out.metric(
+        "noex_dead_letters_total",
+        "Casts from other nodes that found no process or a full mailbox.",
+    )
+    .value(node.dead_letters());
+    let skipped = node.skipped_calls();
+    out.metric(
+        "noex_skipped_calls_total",
+        "Calls that servers skipped because the caller no longer waited.",
+    );
+    out.sample(&[("reason", "expired")], skipped.expired);
+    out.sample(&[("reason", "cancelled")], skipped.cancelled);
+}
+
+fn registry(out: &mut Exposition, node: &LocalNode) {
+    let Some(stats) = Registry::of(node).map(|registry| registry.stats()) else {
+        return;
+    };
+    out.metric(
+        "noex_global_names",
+        "Cluster-wide names, by the node of their holder.",
+    );
+    out.sample(&[("place", "here")], stats.local_registrations);
+    out.sample(
+        &[("place", "elsewhere")],
+        stats.registrations - stats.local_registrations,
+    );
+    out.metric("noex_groups", "Groups that have members.")
+        .value(stats.groups);
+}
+
+fn placement(
+    out: &mut Exposition,
+    node: &LocalNode,
+    supervisors: &BTreeMap<String, Vec<DistributedChildInfo>>,
+) {
+    let place_of = |child: &DistributedChildInfo| match &child.node {
+        Some(holder) if holder == node.id() => "here",
+        Some(_) => "elsewhere",
+        None => "nowhere",
+    };
+    out.metric(
+        "noex_distributed_children",
+        "Children of distributed supervisors, by the node that holds them.",
+    );
+    for (name, children) in supervisors.iter().take(LABELS_MAX) {
+        for place in ["here", "elsewhere", "nowhere"] {
+            let count = children.iter().filter(|it| place_of(it) == place).count();
+            out.sample(&[("supervisor", name), ("place", place)], count);
+        }
+    }
+}

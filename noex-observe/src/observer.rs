@@ -1,0 +1,203 @@
+//! `Observer` and `NodeView`: the public API.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::sync::Arc;
+
+use axum::Router;
+use noex_cluster::{Cluster, Snapshot};
+use noex_core::{CallError, Event, LocalNode, NodeId, Pid, task};
+use noex_gen_server::{GenServer, StartError, call_stats};
+use noex_supervisor::distributed::DistributedChildInfo;
+use tokio::net::TcpListener;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+
+use crate::query::{self, Answer, Query, QueryServer};
+use crate::state::State;
+use crate::{Page, ProcessDetail, ProcessRow, Session, SortBy, TreeRow, http, metrics, watch};
+
+/// Watches a node, and answers questions about it. Cheap to clone.
+///
+/// It has a thread of its own, so it still works while the runtime of the node is blocked. The
+/// thread ends when the last clone is dropped.
+#[derive(Debug, Clone)]
+pub struct Observer {
+    state: Arc<State>,
+    runtime: Handle,
+    _stop_on_drop: Arc<oneshot::Sender<()>>,
+}
+
+impl Observer {
+    /// Starts the observer of `node`. Most programs use `Node::observer` instead.
+    ///
+    /// # Errors
+    /// [`StartError::AlreadyStarted`] if the node has an observer.
+    ///
+    /// # Panics
+    /// If the operating system can't start a thread with a tokio runtime.
+    pub async fn start(node: &LocalNode, cluster: Cluster) -> Result<Self, StartError> {
+        node.keep_events();
+        call_stats::enable();
+        let state = Arc::new(State::new(node.clone(), cluster));
+        let server = QueryServer::start(Arc::clone(&state));
+        server.name(query::NAME).on(node).await?;
+
+        let runtime = Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.expect("the operating system can create a runtime");
+        let (stop, stopped) = oneshot::channel();
+        let observer = Self {
+            state: Arc::clone(&state),
+            runtime: runtime.handle().clone(),
+            _stop_on_drop: Arc::new(stop),
+        };
+        let run = move || {
+            let _inside = state.node.enter();
+            drop(task::spawn_on(runtime.handle(), watch::run(state)));
+            // All tasks of the observer end with its runtime.
+            let _dropped = runtime.block_on(stopped);
+        };
+        let thread = std::thread::Builder::new().name("noex-observer".to_owned());
+        thread
+            .spawn(run)
+            .expect("the operating system can start a thread");
+        Ok(observer)
+    }
+
+    /// Returns the view of this node.
+    #[must_use]
+    pub fn local(&self) -> NodeView {
+        self.node(self.state.node.id())
+    }
+
+    /// Returns the view of any node of the cluster. That node must have an observer too.
+    #[must_use]
+    pub fn node(&self, id: &NodeId) -> NodeView {
+        NodeView {
+            state: Arc::clone(&self.state),
+            id: id.clone(),
+        }
+    }
+
+    /// Returns the metrics of this node in the text format of Prometheus.
+    pub async fn metrics(&self) -> String {
+        metrics::render(&self.state).await
+    }
+
+    /// Returns a router with `/livez`, `/readyz` and `/metrics`, which a web service can merge
+    /// with its own routes. They have no authentication.
+    pub fn router<S>(&self) -> Router<S> {
+        http::router(Arc::clone(&self.state))
+    }
+
+    /// Serves the [routes](Self::router) on a port of their own, for as long as the observer runs.
+    /// Returns the address that was bound.
+    ///
+    /// # Errors
+    /// If the address can't be bound.
+    pub fn listen(&self, address: SocketAddr) -> io::Result<SocketAddr> {
+        let listener = std::net::TcpListener::bind(address)?;
+        listener.set_nonblocking(true)?;
+        let address = listener.local_addr()?;
+        tracing::info!(%address, "serving /livez, /readyz and /metrics");
+        let _inside = self.runtime.enter();
+        let serve = http::serve(TcpListener::from_std(listener)?, self.router());
+        drop(task::spawn_on(&self.runtime, serve));
+        Ok(address)
+    }
+}
+
+/// Asks questions about one node. Created by [`Observer::local`] and [`Observer::node`].
+///
+/// # Errors
+/// A question to another node is a call, and fails with a [`CallError`] like any other. The error
+/// is [`CallError::NoProcess`] if that node has no observer.
+#[derive(Debug, Clone)]
+pub struct NodeView {
+    state: Arc<State>,
+    id: NodeId,
+}
+
+#[expect(clippy::missing_errors_doc, reason = "documented once, at the type")]
+impl NodeView {
+    /// Returns the status of the node, and what it knows about the other nodes.
+    pub async fn nodes(&self) -> Result<Snapshot, CallError> {
+        match self.ask(Query::Nodes).await? {
+            Answer::Nodes(answer) => Ok(answer),
+            _ => Err(CallError::WrongServer),
+        }
+    }
+
+    /// Returns a page of at most 1,000 processes, such as the rows `0..20`.
+    pub async fn processes(
+        &self,
+        sort: SortBy,
+        rows: Range<usize>,
+    ) -> Result<Page<ProcessRow>, CallError> {
+        match self.ask(Query::Processes { sort, rows }).await? {
+            Answer::Processes(answer) => Ok(answer),
+            _ => Err(CallError::WrongServer),
+        }
+    }
+
+    /// Returns a process in detail, or `None` if it does not run on the node.
+    pub async fn process(&self, pid: Pid) -> Result<Option<Box<ProcessDetail>>, CallError> {
+        match self.ask(Query::Process(pid)).await? {
+            Answer::Process(answer) => Ok(answer),
+            _ => Err(CallError::WrongServer),
+        }
+    }
+
+    /// Returns the supervisors, each followed by its first 100 children. At most 5,000 rows.
+    pub async fn supervision_trees(&self) -> Result<Vec<TreeRow>, CallError> {
+        match self.ask(Query::SupervisionTrees).await? {
+            Answer::SupervisionTrees(answer) => Ok(answer),
+            _ => Err(CallError::WrongServer),
+        }
+    }
+
+    /// Returns a page of at most 1,000 cluster-wide names with their holders, sorted by name.
+    pub async fn names(&self, rows: Range<usize>) -> Result<Page<(Arc<str>, Pid)>, CallError> {
+        match self.ask(Query::Names(rows)).await? {
+            Answer::Names(answer) => Ok(answer),
+            _ => Err(CallError::WrongServer),
+        }
+    }
+
+    /// Returns where the children of each distributed supervisor of the node run. A supervisor that
+    /// does not answer within half a second is left out.
+    pub async fn placement(
+        &self,
+    ) -> Result<BTreeMap<String, Vec<DistributedChildInfo>>, CallError> {
+        match self.ask(Query::Placement).await? {
+            Answer::Placement(answer) => Ok(answer),
+            _ => Err(CallError::WrongServer),
+        }
+    }
+
+    /// Returns the open sessions with other nodes.
+    pub async fn sessions(&self) -> Result<Vec<Session>, CallError> {
+        match self.ask(Query::Sessions).await? {
+            Answer::Sessions(answer) => Ok(answer),
+            _ => Err(CallError::WrongServer),
+        }
+    }
+
+    /// Returns the latest 64 events of each kind, the oldest first.
+    pub async fn events(&self) -> Result<Vec<Event>, CallError> {
+        match self.ask(Query::Events).await? {
+            Answer::Events(answer) => Ok(answer),
+            _ => Err(CallError::WrongServer),
+        }
+    }
+
+    async fn ask(&self, query: Query) -> Result<Answer, CallError> {
+        if self.id == *self.state.node.id() {
+            return Ok(query::answer(&self.state, query).await);
+        }
+        let call = QueryServer::call((query::NAME, &self.id), |reply| (query, reply));
+        task::within(&self.state.node, call).await
+    }
+}

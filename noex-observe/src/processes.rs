@@ -1,0 +1,207 @@
+//! Lists of processes and names, and one process in detail.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::inspect::ProcessSummary;
+use noex_core::{LocalNode, Pid, task};
+use noex_registry::Registry;
+use serde::{Deserialize, Serialize};
+use tokio::runtime::Handle;
+use tokio::time::{sleep, timeout};
+
+/// The maximum length of a page, and of each list in a [`ProcessDetail`].
+const ROWS_MAX: usize = 1_000;
+
+/// The maximum size of the state in a [`ProcessDetail`], in bytes.
+const STATE_SIZE_MAX: usize = 64 << 10;
+
+/// For how long messages are counted to find their rate.
+const RATE_TIME: Duration = Duration::from_millis(500);
+
+/// How long the observer waits for the answer of a process.
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A part of a sorted list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Page<T> {
+    /// The rows that were asked for.
+    pub rows: Vec<T>,
+    /// The length of the whole list.
+    pub total: usize,
+}
+
+/// The order of a list of processes. The highest value comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum SortBy {
+    /// The number of waiting messages.
+    Mailbox,
+    /// The number of handled messages per second. Measuring it takes half a second.
+    Rate,
+    /// [`ProcessSummary::memory`].
+    Memory,
+    /// The time since the start of the process.
+    Age,
+}
+
+/// A process in a list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ProcessRow {
+    /// The process.
+    pub process: ProcessSummary,
+    /// Its cluster-wide and local names.
+    pub names: Vec<Arc<str>>,
+    /// The handled messages per second. Only measured for [`SortBy::Rate`].
+    pub rate: Option<u64>,
+}
+
+/// A process in detail. Each list has at most 1,000 entries.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ProcessDetail {
+    /// The process.
+    pub process: ProcessSummary,
+    /// Its cluster-wide and local names.
+    pub names: Vec<Arc<str>>,
+    /// The linked processes.
+    pub links: Vec<Pid>,
+    /// The processes that it monitors.
+    pub monitors: Vec<Pid>,
+    /// The processes that monitor it.
+    pub monitored_by: Vec<Pid>,
+    /// The first 64 KiB of its state. `None` if it does not show its state, or is too busy.
+    pub state: Option<String>,
+}
+
+pub(crate) async fn page(node: &LocalNode, sort: SortBy, rows: Range<usize>) -> Page<ProcessRow> {
+    let mut before = Vec::new();
+    if sort == SortBy::Rate {
+        let count = |it: ProcessSummary| (it.pid, it.mailbox.handled, it.uptime);
+        before = unblock(node, move |node| all(node).map(count).collect()).await;
+        sleep(RATE_TIME).await;
+    }
+    let value = move |process: &ProcessSummary| match sort {
+        SortBy::Mailbox => process.mailbox.len as u64,
+        SortBy::Rate => rate(process, &before),
+        SortBy::Memory => process.memory as u64,
+        // Processes with equal values are sorted by pid, which is the order of their starts.
+        SortBy::Age => 0,
+    };
+    unblock(node, move |node| {
+        let values = all(node).map(|process| (Reverse(value(&process)), process.pid));
+        let Page { rows, total } = Page::of(values.collect(), rows);
+        let mut names = names_of(node, rows.iter().map(|(_, pid)| *pid));
+        let rows = rows.into_iter().filter_map(|(Reverse(value), pid)| {
+            Some(ProcessRow {
+                process: node.process_summary(pid)?,
+                names: names.remove(&pid)?,
+                rate: (sort == SortBy::Rate).then_some(value),
+            })
+        });
+        Page {
+            rows: rows.collect(),
+            total,
+        }
+    })
+    .await
+}
+
+/// Returns the messages per second since an earlier reading of the handled messages and uptimes.
+fn rate(process: &ProcessSummary, before: &[(Pid, u64, Duration)]) -> u64 {
+    let (handled, time) = match before.binary_search_by_key(&process.pid, |(pid, ..)| *pid) {
+        Ok(index) => (
+            before[index].1,
+            process.uptime.saturating_sub(before[index].2),
+        ),
+        Err(_is_new) => (0, RATE_TIME),
+    };
+    let handled = process.mailbox.handled.saturating_sub(handled);
+    (handled as f64 / time.max(RATE_TIME).as_secs_f64()).round() as u64
+}
+
+pub(crate) async fn detail(node: &LocalNode, pid: Pid) -> Option<ProcessDetail> {
+    let (process, info) = (node.process_summary(pid)?, node.process_info(pid)?);
+    let state = match timeout(ANSWER_TIMEOUT, node.process_state(pid)).await {
+        Ok(Ok(Some(text))) => Some(text[..text.floor_char_boundary(STATE_SIZE_MAX)].to_owned()),
+        Ok(Ok(None) | Err(_)) | Err(_) => None,
+    };
+    let first = |pids| Page::of(pids, 0..ROWS_MAX).rows;
+    Some(ProcessDetail {
+        process,
+        names: unblock(node, move |node| names_of(node, [pid]))
+            .await
+            .remove(&pid)?,
+        links: first(info.links),
+        monitors: first(info.monitors),
+        monitored_by: first(info.monitored_by),
+        state,
+    })
+}
+
+pub(crate) async fn names(node: &LocalNode, rows: Range<usize>) -> Page<(Arc<str>, Pid)> {
+    unblock(node, |node| Page::of(global_names(node), rows)).await
+}
+
+/// Returns the cluster-wide and local names of each of these processes.
+pub(crate) fn names_of(
+    node: &LocalNode,
+    pids: impl IntoIterator<Item = Pid>,
+) -> BTreeMap<Pid, Vec<Arc<str>>> {
+    let mut names: BTreeMap<Pid, Vec<_>> = pids.into_iter().map(|pid| (pid, Vec::new())).collect();
+    for (name, pid) in global_names(node).into_iter().chain(node.names()) {
+        if let Some(names) = names.get_mut(&pid) {
+            names.push(name);
+        }
+    }
+    names
+}
+
+fn global_names(node: &LocalNode) -> Vec<(Arc<str>, Pid)> {
+    Registry::of(node).map(|it| it.names()).unwrap_or_default()
+}
+
+/// Returns all processes, sorted by pid. No lock is held between two of them.
+pub(crate) fn all(node: &LocalNode) -> impl Iterator<Item = ProcessSummary> {
+    let pids = node.processes().into_iter();
+    pids.filter_map(|pid| node.process_summary(pid))
+}
+
+/// Runs `work` on the blocking thread pool, because it takes long if there are many processes.
+pub(crate) async fn unblock<T: Send + 'static>(
+    node: &LocalNode,
+    work: impl FnOnce(&LocalNode) -> T + Send + 'static,
+) -> T {
+    let node = node.clone();
+    let work = move || {
+        let _inside = node.enter();
+        work(&node)
+    };
+    match task::run_blocking_on(&Handle::current(), work).await {
+        Ok(value) => value,
+        Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+        // The runtime is shutting down, and drops the calling task next.
+        Err(_cancelled) => std::future::pending().await,
+    }
+}
+
+impl<T: Ord> Page<T> {
+    fn of(mut all: Vec<T>, rows: Range<usize>) -> Self {
+        all.sort_unstable();
+        let total = all.len();
+        let page = all
+            .drain(..)
+            .skip(rows.start)
+            .take(rows.len().min(ROWS_MAX));
+        Self {
+            rows: page.collect(),
+            total,
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Pure: which processes are in trouble, and how often that is reported.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use noex_core::EventKind;
+
+/// A handler is slow after this time, which is well before its caller times out by default.
+const SLOW_HANDLER: Duration = Duration::from_secs(2);
+
+/// A mailbox is growing if it has this many messages, and was longer in this many scans in a row.
+const GROWING_LEN: usize = 100;
+const GROWING_SCANS: u32 = 3;
+
+/// A mailbox counts as full from this share of its capacity on, because a process that is too slow
+/// for its senders still makes room from time to time.
+const FULL_PERCENT: u64 = 90;
+
+/// A mailbox must be full in this many scans in a row. A small one can be full by chance.
+const FULL_SCANS: u32 = 2;
+
+/// The minimum time between two reports about the same thing.
+const QUIET_TIME: Duration = Duration::from_mins(1);
+
+/// What one scan has seen of a process.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Reading {
+    pub(crate) len: usize,
+    pub(crate) capacity: Option<usize>,
+    pub(crate) dropped: u64,
+    /// Whether the process still handles the same message as in the previous scan.
+    pub(crate) is_same_handler: bool,
+}
+
+/// What the scans have seen of a process. It has the default value for almost all processes, so it
+/// only has to be stored for the others.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct History {
+    /// The length of the mailbox, if it is long.
+    long_len: usize,
+    growing_scans: u32,
+    full_scans: u32,
+    pub(crate) dropped: u64,
+    /// The current handler has been running for at least this long.
+    pub(crate) busy_for: Duration,
+}
+
+impl History {
+    /// Adds a reading that was taken `elapsed` after the previous one.
+    pub(crate) fn after(self, reading: Reading, elapsed: Duration) -> Self {
+        let Reading {
+            len,
+            capacity,
+            dropped,
+            is_same_handler,
+        } = reading;
+        let long_len = if len >= GROWING_LEN { len } else { 0 };
+        let is_full = capacity.is_some_and(|it| len as u64 * 100 >= it as u64 * FULL_PERCENT);
+        let in_a_row = |scans: u32, holds| if holds { scans.saturating_add(1) } else { 0 };
+        Self {
+            long_len,
+            growing_scans: in_a_row(self.growing_scans, long_len > self.long_len),
+            // A mailbox that drops its oldest messages is meant to be full.
+            full_scans: in_a_row(self.full_scans, is_full && dropped == 0),
+            dropped,
+            busy_for: if is_same_handler {
+                self.busy_for + elapsed
+            } else {
+                Duration::ZERO
+            },
+        }
+    }
+
+    pub(crate) fn is_slow(self) -> bool {
+        self.busy_for >= SLOW_HANDLER
+    }
+
+    pub(crate) const fn is_full(self) -> bool {
+        self.full_scans >= FULL_SCANS
+    }
+
+    pub(crate) const fn is_growing(self) -> bool {
+        self.growing_scans >= GROWING_SCANS
+    }
+}
+
+/// Allows one report a minute for each kind of event and subject. The subjects are types and
+/// messages of the program, so their number is limited.
+#[derive(Debug, Default)]
+pub(crate) struct ReportLimiter<Subject>(BTreeMap<(EventKind, Subject), Instant>);
+
+impl<Subject: Ord> ReportLimiter<Subject> {
+    /// Returns whether this may be reported now, and if so, counts it as reported.
+    pub(crate) fn is_due(&mut self, kind: EventKind, subject: Subject, now: Instant) -> bool {
+        let due = self.0.entry((kind, subject)).or_insert(now);
+        let is_due = *due <= now;
+        if is_due {
+            *due = now + QUIET_TIME;
+        }
+        is_due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after(readings: impl IntoIterator<Item = Reading>) -> History {
+        let add = |history: History, reading| history.after(reading, Duration::from_secs(1));
+        readings.into_iter().fold(History::default(), add)
+    }
+
+    fn mailbox(len: usize) -> Reading {
+        Reading {
+            len,
+            capacity: Some(1_000),
+            ..Reading::default()
+        }
+    }
+
+    #[test]
+    fn a_burst_is_no_trouble_but_steady_growth_is() {
+        let burst = after([1_000, 500, 200].map(mailbox));
+        assert!(!burst.is_growing() && !burst.is_full());
+        assert!(after([200, 300, 400].map(mailbox)).is_growing());
+        assert_eq!(after([500, 3, 4].map(mailbox)), History::default());
+    }
+
+    #[test]
+    fn a_mailbox_that_stays_almost_full_is_full_unless_it_drops_old_messages() {
+        assert!(after([1_000, 990].map(mailbox)).is_full());
+        assert!(
+            !after(
+                [Reading {
+                    dropped: 1,
+                    ..mailbox(1_000)
+                }; 2]
+            )
+            .is_full()
+        );
+    }
+
+    #[test]
+    fn the_times_of_different_handlers_do_not_add_up() {
+        let handler = |is_same_handler| Reading {
+            is_same_handler,
+            ..Reading::default()
+        };
+        assert!(!after([true, false, true].map(handler)).is_slow());
+        assert!(after([false, true, true].map(handler)).is_slow());
+    }
+}

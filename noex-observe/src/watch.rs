@@ -1,0 +1,194 @@
+//! The regular work of the observer: takes measurements, and reports trouble.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use noex_core::inspect::{ProcessSummary, Status};
+use noex_core::{EventKind, LocalNode, Pid, report, task};
+use noex_gen_server::call_stats;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::processes::{self, names_of, unblock};
+use crate::state::{ServerTotals, ServerType, State};
+use crate::trouble::{History, Reading, ReportLimiter};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// With many processes, the pause between two scans is this long for each of them. Scans then take
+/// about 1 % of one core.
+const PAUSE_PER_PROCESS: Duration = Duration::from_micros(20);
+
+/// The runtime is overloaded if a new task has not run after this time.
+const OVERLOAD_DELAY: Duration = Duration::from_millis(500);
+
+const ROUND_TRIP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Calls are reported after this many time-outs without an answer in between.
+const TIMEOUTS_IN_A_ROW: u64 = 3;
+
+pub(crate) async fn run(state: Arc<State>) {
+    tokio::join!(
+        watch_processes(&state),
+        watch_calls(&state.node),
+        watch_runtime(&state),
+        measure_round_trips(&state),
+    );
+}
+
+async fn watch_processes(state: &State) {
+    let (mut scanner, mut pause) = (Scanner::default(), Duration::ZERO);
+    loop {
+        scanner = unblock(&state.node, move |node| scanner.scan(node, pause)).await;
+        state.servers.lock().clone_from(&scanner.totals);
+        pause = INTERVAL.max(PAUSE_PER_PROCESS.mul_f64(state.node.process_count() as f64));
+        sleep(pause).await;
+    }
+}
+
+#[derive(Default)]
+struct Scanner {
+    totals: BTreeMap<ServerType, ServerTotals>,
+    histories: BTreeMap<Pid, History>,
+    limiter: ReportLimiter<ServerType>,
+}
+
+impl Scanner {
+    /// Looks at each process, `elapsed` after the previous scan.
+    fn scan(mut self, node: &LocalNode, elapsed: Duration) -> Self {
+        for totals in self.totals.values_mut() {
+            *totals = ServerTotals {
+                dropped: totals.dropped,
+                ..ServerTotals::default()
+            };
+        }
+        let histories = std::mem::take(&mut self.histories);
+        for process in processes::all(node) {
+            let ProcessSummary { pid, mailbox, .. } = process;
+            // Other processes, such as tasks, may work for any time without taking a message.
+            let is_handling = process.server.is_some() && process.status == Status::Handling;
+            let reading = Reading {
+                len: mailbox.len,
+                capacity: mailbox.capacity,
+                dropped: mailbox.dropped,
+                is_same_handler: is_handling && node.mark_handler(pid),
+            };
+            let before = histories.get(&pid).copied().unwrap_or_default();
+            let history = before.after(reading, elapsed);
+            let totals = self.totals.entry(server_type(&process)).or_default();
+            totals.processes += 1;
+            totals.queued += mailbox.len as u64;
+            totals.queued_max = totals.queued_max.max(mailbox.len as u64);
+            totals.high_water = totals.high_water.max(mailbox.high_water as u64);
+            totals.full_mailboxes += u64::from(history.is_full());
+            totals.slow_handlers += u64::from(history.is_slow());
+            totals.dropped += history.dropped.saturating_sub(before.dropped);
+            if history != History::default() {
+                self.histories.insert(pid, history);
+                self.report(node, &process, history);
+            }
+        }
+        self
+    }
+
+    fn report(&mut self, node: &LocalNode, process: &ProcessSummary, history: History) {
+        let (pid, server) = (process.pid, server_type(process));
+        let (queued, capacity) = (process.mailbox.len, process.mailbox.capacity);
+        let mut is_due = |kind| self.limiter.is_due(kind, server.clone(), now());
+        let name = || names_of(node, [pid]).into_values().flatten().next();
+        if history.is_slow() && is_due(EventKind::SlowHandler) {
+            let (name, handling, busy_for) = (name(), process.last_message, history.busy_for);
+            report!(
+                warn, node, EventKind::SlowHandler,
+                %server, name?, %pid, handling?, ?busy_for, queued,
+                "slow handler: the server takes no other message until it returns; look for \
+                 blocking code, or an await that does not end"
+            );
+        }
+        if history.is_full() && is_due(EventKind::MailboxFull) {
+            let name = name();
+            report!(
+                warn, node, EventKind::MailboxFull, %server, name?, %pid, queued, capacity?,
+                "mailbox full: casts are refused and calls wait; the process is slower than its \
+                 senders"
+            );
+        } else if history.is_growing() && is_due(EventKind::MailboxGrowing) {
+            let name = name();
+            report!(
+                warn, node, EventKind::MailboxGrowing, %server, name?, %pid, queued, capacity?,
+                "mailbox growing: the process is slower than its senders; memory and delays \
+                 grow until the mailbox is full"
+            );
+        }
+    }
+}
+
+fn server_type(process: &ProcessSummary) -> ServerType {
+    process
+        .server
+        .clone()
+        .unwrap_or(ServerType::Borrowed("none"))
+}
+
+async fn watch_calls(node: &LocalNode) {
+    let mut limiter = ReportLimiter::default();
+    let mut seen = BTreeMap::new();
+    loop {
+        sleep(INTERVAL).await;
+        call_stats::restart_sampling();
+        for (names @ (server, call), stats) in call_stats::read() {
+            let timeouts = stats.timeouts_in_a_row;
+            let has_changed = seen.insert(names, timeouts) != Some(timeouts);
+            let kind = EventKind::CallsTimeOut;
+            if has_changed && timeouts >= TIMEOUTS_IN_A_ROW && limiter.is_due(kind, names, now()) {
+                report!(
+                    warn, node, kind, %server, %call, timeouts,
+                    "calls keep timing out: look for a slow handler or a long mailbox on the \
+                     server's node, or for a reply that is never sent"
+                );
+            }
+        }
+    }
+}
+
+async fn watch_runtime(state: &State) {
+    let mut limiter = ReportLimiter::default();
+    loop {
+        let began = Instant::now();
+        let mut probe = task::spawn(&state.node, async {});
+        while timeout(OVERLOAD_DELAY, &mut probe).await.is_err() {
+            let waited = began.elapsed();
+            *state.runtime_delay.lock() = waited;
+            if limiter.is_due(EventKind::RuntimeOverloaded, (), now()) {
+                report!(
+                    warn,
+                    state.node,
+                    EventKind::RuntimeOverloaded,
+                    ?waited,
+                    "runtime overloaded: tasks wait before they run; look for blocking code, or \
+                     give the node more CPU"
+                );
+            }
+        }
+        *state.runtime_delay.lock() = began.elapsed();
+        sleep(INTERVAL).await;
+    }
+}
+
+async fn measure_round_trips(state: &State) {
+    loop {
+        let calls = state.node.neighbours().into_iter().map(async |peer| {
+            let (peer, began) = (state.node.node_of(peer)?, Instant::now());
+            state.cluster.node_info(&peer).await.ok()?;
+            Some((peer, began.elapsed()))
+        });
+        let round_trips = join_all(calls).await;
+        *state.round_trips.lock() = round_trips.into_iter().flatten().collect();
+        sleep(ROUND_TRIP_INTERVAL).await;
+    }
+}
+
+fn now() -> std::time::Instant {
+    Instant::now().into_std()
+}

@@ -1,0 +1,24 @@
+//! Health checks, metrics, and a view into running nodes. Needs the feature `observe`.
+//!
+//! Under [`#[noex::main]`](crate::main), the variable `NOEX_HTTP=9464` is enough to serve `/livez`,
+//! `/readyz` and `/metrics`. In code, begin with [`Node::observer`](crate::Node::observer).
+//!
+//! # Examples
+//! ```
+//! use noex::observe::SortBy;
+//! use noex::prelude::*;
+//!
+//! # #[tokio::main] async fn main() -> Result<(), CallError> {
+//! let node = Node::start_local().await;
+//! let view = node.observer().await.local();
+//! for row in view.processes(SortBy::Mailbox, 0..10).await?.rows {
+//!     println!("{:?}: {} messages wait", row.names, row.process.mailbox.len);
+//! }
+//! # Ok(())
+//! # }
+//! ```
+
+pub use noex_observe::{
+    AddressError, Event, EventKind, NodeView, Observer, Page, ProcessDetail, ProcessRow, Session,
+    SortBy, TraceParent, TraceParentError, TreeRow, parse_address, trace_request,
+};

@@ -1,0 +1,114 @@
+//! A web service that tests observe. Requests to `/NODE/ACTION` make a server on that node work, or
+//! get it into trouble.
+
+#![expect(
+    clippy::panic,
+    clippy::disallowed_methods,
+    reason = "the server panics and blocks on request"
+)]
+
+use std::error::Error;
+use std::future::pending;
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use axum::extract::Path;
+use axum::middleware::from_fn;
+use axum::routing::get;
+use noex::observe::{TraceParent, trace_request};
+use noex::prelude::*;
+use tokio::io::{copy, sink, stdin};
+use tokio::net::TcpListener;
+use tokio::time::sleep;
+
+const CAPACITY: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();
+
+struct Till;
+
+#[noex::server]
+impl Till {
+    fn init() -> Self {
+        Self
+    }
+
+    #[call]
+    fn sell(&self) -> Option<String> {
+        tracing::info!("sold");
+        TraceParent::current().map(|trace| trace.to_string())
+    }
+
+    #[cast]
+    async fn hang(&mut self) {
+        pending::<()>().await;
+    }
+
+    #[cast]
+    fn block(&self) {
+        std::thread::sleep(Duration::from_mins(1));
+    }
+
+    #[cast]
+    async fn work(&mut self) {
+        sleep(Duration::from_millis(100)).await;
+    }
+
+    #[cast]
+    fn fail(&self) {
+        panic!("the till is \"broken\"\non two lines");
+    }
+}
+
+async fn act(Path((node, action)): Path<(String, String)>) -> String {
+    let till = Global(format!("till-{node}"));
+    match action.as_str() {
+        "sell" => format!("{:?}", till.sell().await),
+        "hurry" => format!("{:?}", till.sell().timeout(Duration::from_millis(50)).await),
+        "hang" => format!("{:?}", till.hang()),
+        "block" => format!("{:?}", till.block()),
+        "fail" => format!("{:?}", till.fail()),
+        "flood" => format!("{:?}", noex::spawn(flood(till))),
+        _ => "no such action".to_owned(),
+    }
+}
+
+/// Sends 20 times as much work as the server can do.
+async fn flood(till: Global<String>) {
+    loop {
+        (0..20).for_each(|_| drop(till.work()));
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
+#[noex::main(worker_threads = 1)]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let node = Node::current().ok_or("a main has a node")?;
+    let name = Global(format!("till-{}", node.id().name()));
+    let till = move || {
+        Till::start(())
+            .mailbox_capacity(CAPACITY)
+            .name(name.clone())
+    };
+    Supervisor::builder()
+        .child(ChildSpec::new("till", till))
+        .start()
+        .await?;
+    let spare = ChildSpec::new("spare", || Till::start(()));
+    DistributedSupervisor::builder("spares")
+        .child(spare)
+        .start()
+        .await?;
+    std::thread::spawn(|| tracing::info!("a thread of the program"));
+
+    let routes = node
+        .observer()
+        .await
+        .router()
+        .route("/{node}/{action}", get(act));
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    println!("ready {}\n{}", node.id(), listener.local_addr()?.port());
+    noex::spawn(axum::serve(listener, routes.layer(from_fn(trace_request))).into_future());
+    // After a signal, the program takes its time, so that tests can see it stopping.
+    noex::spawn(shutdown_signal());
+    copy(&mut stdin(), &mut sink()).await?;
+    Ok(())
+}
