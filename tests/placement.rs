@@ -25,7 +25,8 @@ static STARTS: AtomicU64 = AtomicU64::new(0);
 
 #[noex::server]
 impl Counter {
-    fn init() -> Self {
+    fn init(cx: &mut Context<Self>) -> Self {
+        cx.trap_exit(true);
         let node = Node::current().expect("a server runs on a node");
         let start = STARTS.fetch_add(1, Ordering::Relaxed);
         Self((node.id().name().to_owned(), start))

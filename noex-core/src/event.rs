@@ -27,10 +27,13 @@ macro_rules! kinds {
         #[non_exhaustive]
         pub enum EventKind {
             $($(#[$doc])* #[serde(rename = $name)] $kind,)*
+            /// An event of a node with a newer version of noex.
+            #[serde(other)]
+            Unknown,
         }
 
         impl EventKind {
-            /// All kinds.
+            /// All kinds that this version reports.
             pub const ALL: &[Self] = &[$(Self::$kind),*];
 
             /// Returns the value of the field `event` in the log, and of the label in the metrics.
@@ -38,6 +41,7 @@ macro_rules! kinds {
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$kind => $name,)*
+                    Self::Unknown => "unknown",
                 }
             }
         }
@@ -75,7 +79,7 @@ kinds! {
     MailboxGrowing = "mailbox_growing",
     /// A mailbox refuses messages.
     MailboxFull = "mailbox_full",
-    /// Several calls of the same kind have timed out in a row.
+    /// Many calls with the same message time out.
     CallsTimeOut = "calls_time_out",
     /// Processes wait for each other's replies.
     Deadlock = "deadlock",
@@ -108,7 +112,7 @@ pub struct Event {
 /// The events of a node.
 #[derive(Debug, Default)]
 pub(crate) struct EventLog {
-    counts: [AtomicU64; EventKind::ALL.len()],
+    counts: [AtomicU64; EventKind::Unknown as usize + 1],
     /// Not set until [`LocalNode::keep_events`] is called.
     kept: OnceLock<Mutex<BTreeMap<EventKind, VecDeque<Event>>>>,
 }

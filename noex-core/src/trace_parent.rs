@@ -42,7 +42,7 @@ pub struct TraceParent {
 /// A future that runs within the [scope](TraceParent::scope) of a trace.
 pub type Traced<F> = Instrumented<TaskLocalFuture<TraceParent, F>>;
 
-/// A text is not a valid `traceparent`.
+/// The value is not a valid `traceparent`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a traceparent has the form 00-<32 hex digits>-<16 hex digits>-<2 hex digits>")]
 #[non_exhaustive]

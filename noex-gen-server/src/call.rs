@@ -227,6 +227,7 @@ where
         let handover = self
             .handover
             .get_or_insert_with(|| Box::new(HandoverRetry::new()));
+        self.meter.begin_waiting();
         handover.wait(holder_change, &mut self.options, cx)
     }
 

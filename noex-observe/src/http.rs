@@ -28,14 +28,14 @@ use crate::state::State;
 /// `/livez` fails if the runtime of the node has not run a new task for this long.
 const BLOCKED_TIME: Duration = Duration::from_secs(10);
 
-/// With more connections, the oldest one is closed. Idle clients thus can neither use up the file
-/// descriptors of the node, nor keep health checks out.
+/// Above this limit, the oldest connection is closed. Idle clients thus can neither use up the file
+/// descriptors of the node nor block health checks.
 const CONNECTIONS_MAX: usize = 64;
 
 /// The time for one request and its response.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A text is neither a port nor a socket address.
+/// The value is neither a port nor a socket address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("must be a port such as 9464, or an IP address with a port such as 0.0.0.0:9464")]
 #[non_exhaustive]
@@ -61,7 +61,7 @@ pub async fn trace_request(request: Request, next: Next) -> Response {
     trace.scope(next.run(request)).await
 }
 
-pub(crate) fn router<S>(state: Arc<State>) -> Router<S> {
+pub(crate) fn router(state: Arc<State>) -> Router {
     Router::new()
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))

@@ -11,6 +11,7 @@ use noex_registry::Registry;
 use noex_supervisor::distributed::DistributedChildInfo;
 
 use crate::exposition::Exposition;
+use crate::processes::unblock;
 use crate::state::{ServerTotals, Session, State};
 use crate::supervisors;
 
@@ -25,7 +26,7 @@ pub(crate) async fn render(state: &State) -> String {
     processes(&mut out, state);
     calls(&mut out);
     open_and_lost_messages(&mut out, &state.node);
-    registry(&mut out, &state.node);
+    registry(&mut out, &state.node).await;
     placement(
         &mut out,
         &state.node,
@@ -67,7 +68,7 @@ fn node(out: &mut Exposition, state: &State) {
     }
 }
 
-/// Returns `None` on other systems than Linux.
+/// Returns `None` on systems other than Linux.
 fn resident_memory() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let kibibytes = status.split_once("VmRSS:")?.1.split_whitespace().next()?;
@@ -227,8 +228,8 @@ fn open_and_lost_messages(out: &mut Exposition, node: &LocalNode) {
     out.sample(&[("reason", "cancelled")], skipped.cancelled);
 }
 
-fn registry(out: &mut Exposition, node: &LocalNode) {
-    let Some(stats) = Registry::of(node).map(|registry| registry.stats()) else {
+async fn registry(out: &mut Exposition, node: &LocalNode) {
+    let Some(stats) = unblock(node, |node| Some(Registry::of(node)?.stats())).await else {
         return;
     };
     out.metric(

@@ -6,9 +6,10 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 
-use axum::Router;
+use axum::{Extension, Router};
 use noex_cluster::{Cluster, Snapshot};
-use noex_core::{CallError, Event, LocalNode, NodeId, Pid, task};
+use noex_core::mailbox::Info;
+use noex_core::{CallError, Event, ExitReason, LocalNode, NodeId, Pid, task};
 use noex_gen_server::{GenServer, StartError, call_stats};
 use noex_supervisor::distributed::DistributedChildInfo;
 use tokio::net::TcpListener;
@@ -43,7 +44,7 @@ impl Observer {
         call_stats::enable();
         let state = Arc::new(State::new(node.clone(), cluster));
         let server = QueryServer::start(Arc::clone(&state));
-        server.name(query::NAME).on(node).await?;
+        let server = server.name(query::NAME).on(node).await?.pid();
 
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("the operating system can create a runtime");
@@ -55,9 +56,13 @@ impl Observer {
         };
         let run = move || {
             let _inside = state.node.enter();
-            drop(task::spawn_on(runtime.handle(), watch::run(state)));
+            drop(task::spawn_on(
+                runtime.handle(),
+                watch::run(Arc::clone(&state)),
+            ));
             // All tasks of the observer end with its runtime.
             let _dropped = runtime.block_on(stopped);
+            state.node.post(server, Info::Stop(ExitReason::Shutdown));
         };
         let thread = std::thread::Builder::new().name("noex-observer".to_owned());
         thread
@@ -89,7 +94,10 @@ impl Observer {
     /// Returns a router with `/livez`, `/readyz` and `/metrics`, which a web service can merge
     /// with its own routes. They have no authentication.
     pub fn router<S>(&self) -> Router<S> {
+        // The clone keeps the observer running for as long as the router exists.
         http::router(Arc::clone(&self.state))
+            .layer(Extension(self.clone()))
+            .with_state(())
     }
 
     /// Serves the [routes](Self::router) on a port of their own, for as long as the observer runs.
@@ -103,16 +111,17 @@ impl Observer {
         let address = listener.local_addr()?;
         tracing::info!(%address, "serving /livez, /readyz and /metrics");
         let _inside = self.runtime.enter();
-        let serve = http::serve(TcpListener::from_std(listener)?, self.router());
+        let router = http::router(Arc::clone(&self.state));
+        let serve = http::serve(TcpListener::from_std(listener)?, router);
         drop(task::spawn_on(&self.runtime, serve));
         Ok(address)
     }
 }
 
-/// Asks questions about one node. Created by [`Observer::local`] and [`Observer::node`].
+/// Queries one node. Created by [`Observer::local`] and [`Observer::node`].
 ///
 /// # Errors
-/// A question to another node is a call, and fails with a [`CallError`] like any other. The error
+/// A query to another node is a call, and fails with a [`CallError`] like any other. The error
 /// is [`CallError::NoProcess`] if that node has no observer.
 #[derive(Debug, Clone)]
 pub struct NodeView {

@@ -32,7 +32,7 @@ pub(crate) struct ServerTotals {
     pub(crate) high_water: u64,
     pub(crate) full_mailboxes: u64,
     pub(crate) slow_handlers: u64,
-    /// Includes the messages of processes that have ended.
+    /// Includes the dropped messages of processes that have ended.
     pub(crate) dropped: u64,
 }
 
@@ -42,8 +42,8 @@ pub(crate) struct ServerTotals {
 pub struct Session {
     /// The other node and the traffic.
     pub stats: SessionStats,
-    /// The duration of a recent call to the other node. Only measured for the nodes with which this
-    /// one always has a session, so that idle sessions can still close.
+    /// The duration of a recent call to the other node. Only measured for neighbours, which
+    /// always have a session, so that other sessions can still close when they are idle.
     pub round_trip: Option<Duration>,
 }
 

@@ -1,4 +1,4 @@
-//! Supervision trees, and the places of the children of distributed supervisors.
+//! Supervision trees, and the placement of the children of distributed supervisors.
 
 use std::any::type_name;
 use std::collections::BTreeMap;
@@ -104,7 +104,7 @@ fn is<S>(process: &ProcessSummary) -> bool {
 }
 
 pub(crate) async fn placement(node: &LocalNode) -> BTreeMap<String, Vec<DistributedChildInfo>> {
-    let supervisors = DistributedSupervisor::all(node).into_iter();
+    let supervisors = unblock(node, DistributedSupervisor::all).await.into_iter();
     let calls = supervisors.map(|(name, supervisor)| async move {
         // The time-out of a call does not fire while the runtime of the node is blocked.
         let children = timeout(ANSWER_TIMEOUT, supervisor.which_children()).await;

@@ -8,16 +8,22 @@ use noex_core::EventKind;
 /// A handler is slow after this time, which is well before its caller times out by default.
 const SLOW_HANDLER: Duration = Duration::from_secs(2);
 
-/// A mailbox is growing if it has this many messages, and was longer in this many scans in a row.
+/// A shorter mailbox is not reported as growing.
 const GROWING_LEN: usize = 100;
+
+/// A mailbox is reported after it has grown in this many scans in a row.
 const GROWING_SCANS: u32 = 3;
 
-/// A mailbox counts as full from this share of its capacity on, because a process that is too slow
-/// for its senders still makes room from time to time.
+/// A mailbox counts as full at or above this share of its capacity, because a process that is too
+/// slow for its senders still makes room from time to time.
 const FULL_PERCENT: u64 = 90;
 
 /// A mailbox must be full in this many scans in a row. A small one can be full by chance.
 const FULL_SCANS: u32 = 2;
+
+/// Time-outs are reported if there are at least this many, in at least this share of the calls.
+const TIMEOUTS_MIN: u64 = 3;
+const TIMEOUTS_PERCENT: u64 = 10;
 
 /// The minimum time between two reports about the same thing.
 const QUIET_TIME: Duration = Duration::from_mins(1);
@@ -84,6 +90,27 @@ impl History {
     }
 }
 
+/// The numbers of calls with one message, and of their time-outs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct CallCounts {
+    pub(crate) calls: u64,
+    pub(crate) timeouts: u64,
+}
+
+impl CallCounts {
+    /// Compares the current totals with these earlier ones, and returns the number of new
+    /// time-outs if there are too many. These totals are kept only while that is still undecided.
+    pub(crate) fn check(&mut self, now: Self) -> Option<u64> {
+        let (calls, timeouts) = (now.calls - self.calls, now.timeouts - self.timeouts);
+        let is_frequent = timeouts * 100 >= calls * TIMEOUTS_PERCENT;
+        if is_frequent && timeouts < TIMEOUTS_MIN {
+            return None;
+        }
+        *self = now;
+        is_frequent.then_some(timeouts)
+    }
+}
+
 /// Allows one report a minute for each kind of event and subject. The subjects are types and
 /// messages of the program, so their number is limited.
 #[derive(Debug, Default)]
@@ -138,6 +165,14 @@ mod tests {
             )
             .is_full()
         );
+    }
+
+    #[test]
+    fn time_outs_are_reported_only_if_they_are_a_large_share_of_the_calls() {
+        let mut seen = CallCounts::default();
+        let totals = [(50_000, 150), (50_001, 151), (50_003, 153), (50_003, 153)];
+        let reports = totals.map(|(calls, timeouts)| seen.check(CallCounts { calls, timeouts }));
+        assert_eq!(reports.map(|it| it.is_some()), [false, false, true, false]);
     }
 
     #[test]

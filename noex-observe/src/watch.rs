@@ -6,27 +6,24 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use noex_core::inspect::{ProcessSummary, Status};
-use noex_core::{EventKind, LocalNode, Pid, report, task};
+use noex_core::{CallError, EventKind, LocalNode, Pid, report, task};
 use noex_gen_server::call_stats;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::processes::{self, names_of, unblock};
 use crate::state::{ServerTotals, ServerType, State};
-use crate::trouble::{History, Reading, ReportLimiter};
+use crate::trouble::{CallCounts, History, Reading, ReportLimiter};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// With many processes, the pause between two scans is this long for each of them. Scans then take
-/// about 1 % of one core.
+/// The pause between two scans is at least this time multiplied by the number of processes. Scans
+/// thus take about 1 % of one core.
 const PAUSE_PER_PROCESS: Duration = Duration::from_micros(20);
 
 /// The runtime is overloaded if a new task has not run after this time.
 const OVERLOAD_DELAY: Duration = Duration::from_millis(500);
 
 const ROUND_TRIP_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Calls are reported after this many time-outs without an answer in between.
-const TIMEOUTS_IN_A_ROW: u64 = 3;
 
 pub(crate) async fn run(state: Arc<State>) {
     tokio::join!(
@@ -66,7 +63,7 @@ impl Scanner {
         let histories = std::mem::take(&mut self.histories);
         for process in processes::all(node) {
             let ProcessSummary { pid, mailbox, .. } = process;
-            // Other processes, such as tasks, may work for any time without taking a message.
+            // Other processes, such as tasks, may run indefinitely without taking a message.
             let is_handling = process.server.is_some() && process.status == Status::Handling;
             let reading = Reading {
                 len: mailbox.len,
@@ -133,15 +130,20 @@ fn server_type(process: &ProcessSummary) -> ServerType {
 
 async fn watch_calls(node: &LocalNode) {
     let mut limiter = ReportLimiter::default();
-    let mut seen = BTreeMap::new();
+    let mut seen: BTreeMap<_, CallCounts> = BTreeMap::new();
     loop {
         sleep(INTERVAL).await;
         call_stats::restart_sampling();
         for (names @ (server, call), stats) in call_stats::read() {
-            let timeouts = stats.timeouts_in_a_row;
-            let has_changed = seen.insert(names, timeouts) != Some(timeouts);
+            let timeouts = stats.errors.get(CallError::Timeout.name());
+            let totals = CallCounts {
+                calls: stats.calls,
+                timeouts: timeouts.copied().unwrap_or(0),
+            };
             let kind = EventKind::CallsTimeOut;
-            if has_changed && timeouts >= TIMEOUTS_IN_A_ROW && limiter.is_due(kind, names, now()) {
+            if let Some(timeouts) = seen.entry(names).or_default().check(totals)
+                && limiter.is_due(kind, names, now())
+            {
                 report!(
                     warn, node, kind, %server, %call, timeouts,
                     "calls keep timing out: look for a slow handler or a long mailbox on the \

@@ -2,6 +2,7 @@
 
 use std::io::{ErrorKind, Write};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use noex::observe::{EventKind, SortBy};
 use noex::prelude::*;
@@ -9,6 +10,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use crate::support::{NodeProcess, Plan, TIMEOUT, config, eventually, free_port};
 
@@ -163,7 +165,9 @@ async fn contract_c71_the_port_is_on_loopback_and_idle_clients_do_not_block_it()
         idle.push(TcpStream::connect(("127.0.0.1", a.port)).await.unwrap());
     }
     assert_eq!(get(a.port, "/livez").await.unwrap().0, 200);
-    assert_eq!(idle[0].read(&mut [0]).await.unwrap(), 0);
+    // The oldest connection is closed long before its time-out of 10 s.
+    let closed = timeout(Duration::from_secs(8), idle[0].read_u8()).await;
+    assert!(closed.unwrap().is_err());
     for (address, error) in [(&*a.port.to_string(), "in use"), ("web", "must be a port")] {
         let log = Plan::new("b").variable("NOEX_HTTP", address).refused();
         assert!(log.contains("NOEX_HTTP") && log.contains(error), "{log}");

@@ -400,10 +400,12 @@ impl NodeProcess {
         self.log.lock().expect("not poisoned").clone()
     }
 
-    /// Returns the log so far, without the line of a node that runs alone at first.
+    /// Returns the log so far, without the lines of a node that runs alone at first.
     pub(crate) fn unexpected_log(&self) -> Vec<String> {
         let mut log = self.log();
-        log.retain(|line| !line.contains("running alone"));
+        log.retain(|line| {
+            !line.contains("running alone") && !line.contains("seed does not answer")
+        });
         log
     }
 

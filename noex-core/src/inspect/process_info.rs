@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::MessageKind;
 use crate::call::{CallError, ReplyFuture, ReplyTo, SkippedCalls};
 use crate::id::Pid;
+use crate::mailbox::Info;
 use crate::node::LocalNode;
 use crate::process::{Process, SpawnOptions, current_pid};
 
@@ -196,7 +197,7 @@ impl<M: Send + 'static> Inspectable for Process<M> {
     }
 
     fn describe(&self, reply: ReplyTo<Option<String>>) -> bool {
-        self.mailbox().describe(reply)
+        self.mailbox().push_urgent(Info::Describe(reply))
     }
 
     fn suspend(&self) -> bool {

@@ -15,8 +15,8 @@ pub(crate) const EXIT: u8 = 1;
 /// Control flag: the process must not handle messages until it is resumed.
 pub(crate) const SUSPENDED: u8 = 2;
 
-/// Control flag: at least one request for the state of the process is waiting.
-pub(crate) const DESCRIBE: u8 = 4;
+/// Control flag: at least one item waits that bypasses the queue.
+pub(crate) const URGENT: u8 = 4;
 
 /// Control flag: the task of the process has not run yet, so the mailbox does not have its waker.
 pub(crate) const UNBOUND: u8 = 16;
@@ -65,8 +65,8 @@ pub(crate) struct Observers {
 /// State that few mailboxes need.
 #[derive(Debug, Default)]
 pub(super) struct MailboxExtras {
-    /// Requests for the state of the process.
-    describe: VecDeque<ReplyTo<Option<String>>>,
+    /// Items that bypass the queue, such as requests for the state of the process.
+    urgent: VecDeque<Info>,
     /// Wakers of senders that wait for room.
     senders: VecDeque<Waker>,
     /// Number of messages that were dropped because the mailbox was full.
@@ -154,8 +154,8 @@ impl Control {
     /// drop the result after releasing the lock. This wakes the senders and fails the requests.
     pub(super) fn close(&mut self) -> impl Sized + use<> {
         let extras = self.extras.as_mut().map(|extras| {
-            let describe = std::mem::take(&mut extras.describe);
-            (Wakers(extras.take_senders(usize::MAX)), describe)
+            let urgent = std::mem::take(&mut extras.urgent);
+            (Wakers(extras.take_senders(usize::MAX)), urgent)
         });
         (extras, self.receiver.take())
     }
@@ -232,11 +232,10 @@ impl<M> Mailbox<M> {
         self.with_extras(|extras| extras.remote_parent)
     }
 
-    /// Requests the state of the process, which is sent to `reply`. Returns `false` if the process
-    /// has ended.
-    pub(crate) fn describe(&self, reply: ReplyTo<Option<String>>) -> bool {
-        self.set_control(DESCRIBE, |control| {
-            control.extras().describe.push_back(reply);
+    /// Adds an item that bypasses the queue. Returns `false` if the process has ended.
+    pub(crate) fn push_urgent(&self, info: Info) -> bool {
+        self.set_control(URGENT, |control| {
+            control.extras().urgent.push_back(info);
         })
     }
 
@@ -303,17 +302,17 @@ impl<M> Mailbox<M> {
         self.last_kind().set_idle();
     }
 
-    /// Takes the next request for the state of the process.
-    pub(crate) fn take_description(&self) -> Option<Incoming<M>> {
+    /// Takes the next item that bypasses the queue.
+    pub(crate) fn take_urgent(&self) -> Option<Incoming<M>> {
         let wanted = self.with_control(|control, flags| {
-            let describe = &mut control.extras().describe;
-            let wanted = describe.pop_front();
-            if describe.is_empty() {
-                flags.fetch_and(!DESCRIBE, Ordering::AcqRel);
+            let urgent = &mut control.extras().urgent;
+            let wanted = urgent.pop_front();
+            if urgent.is_empty() {
+                flags.fetch_and(!URGENT, Ordering::AcqRel);
             }
             wanted
         })?;
-        Some(Incoming::Info(Box::new(Info::Describe(wanted))))
+        Some(Incoming::Info(Box::new(wanted)))
     }
 
     /// Makes the process exit before it handles another message. If there are several requests, the

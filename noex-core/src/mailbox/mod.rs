@@ -15,6 +15,4 @@ pub use queue::Overflow;
 pub use queue::{CAPACITY_DEFAULT, Mailbox, PushError};
 
 pub(crate) use batch::Batch;
-pub(crate) use control::{
-    DESCRIBE, EXIT, LEASED, MARKED, Observers, SUSPENDED, UNANSWERED, UNBOUND,
-};
+pub(crate) use control::{EXIT, LEASED, MARKED, Observers, SUSPENDED, UNANSWERED, UNBOUND, URGENT};

@@ -10,7 +10,7 @@ use super::{LocalNode, WeakNode};
 use crate::call::{CallError, Inbound};
 use crate::exit::ExitReason;
 use crate::id::{Creation, MonitorRef, Pid};
-use crate::mailbox::{Down, Exit, Info, PushError};
+use crate::mailbox::{Down, Exit, Info, LEASED, PushError};
 use crate::process::{AnyProcess, ExitEffect};
 use crate::signal::{Encoded, Signal, Target};
 use crate::{EventKind, report};
@@ -206,6 +206,14 @@ impl LocalNode {
             .handle_exit(from, reason.clone(), linked);
         match effect {
             ExitEffect::None => {}
+            // A server that was replaced must not handle the messages in its queue first.
+            ExitEffect::Notify
+                if from == self.pid()
+                    && matches!(reason, ExitReason::NameConflict(_))
+                    && process.control_flags() & LEASED != 0 =>
+            {
+                process.post_urgent(Info::Exit(Exit::new(from, reason)));
+            }
             ExitEffect::Notify => {
                 process.post(Info::Exit(Exit::new(from, reason)));
             }

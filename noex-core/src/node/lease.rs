@@ -34,7 +34,8 @@ impl Lease {
 
 impl LocalNode {
     /// Makes `pid`, a process of this node, take messages only while the node has a
-    /// [lease](Self::renew_lease). Exit signals end the process at any time.
+    /// [lease](Self::renew_lease). If the process traps exits, a name conflict that the node
+    /// reports bypasses its queue.
     pub fn require_lease(&self, pid: Pid) {
         if let Some(process) = self.process(pid) {
             process.require_lease();

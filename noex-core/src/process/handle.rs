@@ -138,6 +138,7 @@ pub(crate) trait AnyProcess: Inspectable + Any + Send + Sync {
     fn is_root(&self) -> bool;
     fn relations(&self) -> &Mutex<Relations>;
     fn post(&self, info: Info) -> bool;
+    fn post_urgent(&self, info: Info) -> bool;
     fn post_encoded(&self, message: Box<Inbound>) -> Result<(), PushError<Box<Inbound>>>;
     fn post_flood(&self, from: Creation, payload: Bytes) -> bool;
     fn node(&self) -> &LocalNode;
@@ -175,6 +176,10 @@ impl<M: Send + 'static> AnyProcess for Process<M> {
 
     fn post(&self, info: Info) -> bool {
         self.mailbox.push_info(info)
+    }
+
+    fn post_urgent(&self, info: Info) -> bool {
+        self.mailbox.push_urgent(info)
     }
 
     fn post_encoded(&self, message: Box<Inbound>) -> Result<(), PushError<Box<Inbound>>> {

@@ -13,7 +13,7 @@ use super::scope::{begin_time_slice, take_unanswered, time_slice_began};
 use super::time_slice::TimeSlice;
 use crate::id::Pid;
 use crate::inspect::{MessageKind, trace_taken};
-use crate::mailbox::{Batch, DESCRIBE, EXIT, Incoming, LEASED, MARKED, SUSPENDED, UNANSWERED};
+use crate::mailbox::{Batch, EXIT, Incoming, LEASED, MARKED, SUSPENDED, UNANSWERED, URGENT};
 use crate::node::LocalNode;
 
 /// Receives the messages of a process.
@@ -301,10 +301,10 @@ fn poll_control<M: Send + 'static>(
         mailbox.clear_unanswered();
         fail_all(take_unanswered());
     }
-    if flags & DESCRIBE != 0
-        && let Some(description) = mailbox.take_description()
+    if flags & URGENT != 0
+        && let Some(urgent) = mailbox.take_urgent()
     {
-        return Poll::Ready(Some(description));
+        return Poll::Ready(Some(urgent));
     }
     if flags & SUSPENDED != 0 {
         // `resume` wakes the task.
@@ -314,7 +314,7 @@ fn poll_control<M: Send + 'static>(
         ready!(process.node().poll_lease(process.pid(), cx));
         // A process that was replaced is asked to exit just before the lease is renewed. The
         // request has woken the task.
-        if mailbox.is_exiting() {
+        if mailbox.control_flags() & (EXIT | URGENT) != 0 {
             return Poll::Pending;
         }
     }

@@ -52,8 +52,6 @@ pub struct CallStats {
     pub calls: u64,
     /// The exact number of calls that failed, by [`CallError::name`].
     pub errors: BTreeMap<&'static str, u64>,
-    /// The number of calls that timed out since the last timed call that was answered.
-    pub timeouts_in_a_row: u64,
     /// The estimated number of calls in each bucket of [`DURATION_BOUNDS`], and above the last one.
     pub durations: [u64; DURATION_BOUNDS.len() + 1],
     /// The estimated total duration of the calls in `durations`.
@@ -95,7 +93,6 @@ pub fn read() -> BTreeMap<(&'static str, &'static str), CallStats> {
         for (sum, count) in sum.durations.iter_mut().zip(stats.durations) {
             *sum += count;
         }
-        sum.timeouts_in_a_row += stats.timeouts_in_a_row;
         sum.duration_sum += stats.duration_sum;
         sum.refused_casts += stats.refused_casts;
     }
@@ -176,9 +173,6 @@ impl Counters {
         let mut stats = self.rare.lock();
         if let Some(error) = error {
             *stats.errors.entry(error.name()).or_default() += 1;
-            stats.timeouts_in_a_row += u64::from(*error == CallError::Timeout);
-        } else {
-            stats.timeouts_in_a_row = 0;
         }
         if let Some((duration, weight)) = timed {
             let bucket = DURATION_BOUNDS.partition_point(|bound| *bound < duration);

@@ -54,9 +54,17 @@ impl Meter {
         }
     }
 
+    /// Times a call that has to wait for its server before its message is built.
+    pub(crate) fn begin_waiting(&mut self) {
+        if is_enabled() && self.counters.is_none() {
+            self.timed.get_or_insert_with(|| (Instant::now(), 1));
+        }
+    }
+
     #[cold]
     fn begin_timing(&mut self, counters: &Counters) {
-        self.timed = Some((Instant::now(), counters.count_sample()));
+        self.timed
+            .get_or_insert_with(|| (Instant::now(), counters.count_sample()));
     }
 
     #[cold]

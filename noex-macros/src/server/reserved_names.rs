@@ -20,10 +20,11 @@ const ADDRESS_METHODS: [&str; 9] = [
 
 /// The functions of `GenServer`. If a server had a handler with the name `start`,
 /// `Counter::start(40)` would call the handler.
-const SERVER_FUNCTIONS: [&str; 9] = [
+const SERVER_FUNCTIONS: [&str; 10] = [
     "at",
     "call",
     "call_many",
+    "call_name",
     "cast",
     "cast_many",
     "cast_wait",

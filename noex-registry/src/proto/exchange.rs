@@ -19,10 +19,14 @@ impl Machine {
             Message::Delta(delta) => self.handle_delta(from, delta, now),
             Message::State(part) => self.handle_state(from, part, now),
             Message::Fetch(Fetch { origin, after }) => self.send_state(from, origin, after),
-            Message::Summary(Summary { sum, is_starting }) => {
+            Message::Summary(Summary {
+                sum,
+                is_starting,
+                pauses,
+            }) => {
                 if is_starting || sum != sum_of(self.versions()) {
                     let versions = self.versions().collect();
-                    self.send_versions(from, versions, true);
+                    self.send_versions(from, versions, Some(pauses));
                 }
             }
             Message::Versions(versions) => self.handle_versions(from, versions, now),
@@ -60,19 +64,25 @@ impl Machine {
     pub(super) fn send_summary(&mut self, to: Creation) {
         let sum = sum_of(self.versions());
         let is_starting = self.initial_sync.is_some();
-        let message = Message::Summary(Summary { sum, is_starting });
+        let message = Message::Summary(Summary {
+            sum,
+            is_starting,
+            pauses: self.pauses,
+        });
         self.outputs.push_back(Output::Send { to, message });
     }
 
+    /// Sends versions. `pauses` is set if they are the complete reply to a summary.
     pub(super) fn send_versions(
         &mut self,
         to: Creation,
         versions: Vec<(Creation, u64)>,
-        is_all: bool,
+        pauses: Option<u64>,
     ) {
         let message = Message::Versions(Versions {
             versions,
-            is_all,
+            is_all: pauses.is_some(),
+            pauses,
             is_running: self.initial_sync.is_none(),
         });
         self.outputs.push_back(Output::Send { to, message });
@@ -145,7 +155,7 @@ impl Machine {
             };
             let newer: Vec<(Creation, u64)> = self.versions().filter(is_newer).collect();
             if !newer.is_empty() {
-                self.send_versions(from, newer, false);
+                self.send_versions(from, newer, None);
             }
         }
     }

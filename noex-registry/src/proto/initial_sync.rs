@@ -42,8 +42,7 @@ impl Machine {
 
     /// Fetches what this node missed during a pause, before it claims any items.
     pub(super) fn sync_after_pause(&mut self) {
-        let is_starting = self.initial_sync.is_some() && !self.is_syncing_after_pause();
-        if is_starting || self.origins.versions().next().is_none() {
+        if self.initial_sync.is_some() || self.origins.versions().next().is_none() {
             return;
         }
         self.initial_sync = Some(InitialSync {
@@ -56,6 +55,14 @@ impl Machine {
         }
     }
 
+    /// Discards all answers from before a long pause, including those that are still on their way.
+    pub(super) fn discard_answers(&mut self) {
+        self.pauses += 1;
+        if let Some(sync) = &mut self.initial_sync {
+            sync.answers.clear();
+        }
+    }
+
     pub(super) fn is_syncing_after_pause(&self) -> bool {
         let sync = self.initial_sync.as_ref();
         sync.is_some_and(|sync| sync.was_paused)
@@ -63,7 +70,9 @@ impl Machine {
 
     /// Records the versions that another node knows, if an initial synchronisation is in progress.
     pub(super) fn record_answer(&mut self, from: Creation, versions: &Versions) {
-        if let Some(sync) = &mut self.initial_sync {
+        if let Some(sync) = &mut self.initial_sync
+            && versions.pauses.is_none_or(|it| it == self.pauses)
+        {
             let answer = Answer {
                 is_running: versions.is_running,
                 missing: versions.versions.clone(),

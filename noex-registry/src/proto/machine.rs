@@ -49,6 +49,8 @@ pub(crate) struct Machine {
     pub(super) neighbours: Neighbours,
     /// Set while this node fetches the entries of its cluster, after its start or after a pause.
     pub(super) initial_sync: Option<InitialSync>,
+    /// The number of pauses that were long enough for other nodes to consider this one down.
+    pub(super) pauses: u64,
     /// The limits for each message.
     pub(super) budget: MessageBudget,
     compare_at: Instant,
@@ -70,6 +72,7 @@ impl Machine {
             confirmations: Confirmations::default(),
             neighbours: Neighbours::default(),
             initial_sync: None,
+            pauses: 0,
             budget: MessageBudget::default(),
             compare_at: now.at + COMPARE_INTERVAL,
             outputs: VecDeque::new(),
@@ -151,7 +154,7 @@ impl Machine {
             self.retry_fetch(origin, attempts);
         }
         for (to, versions) in self.neighbours.take_announcements(now.at) {
-            self.send_versions(to, versions, false);
+            self.send_versions(to, versions, None);
         }
         for name in self.name_handoff.take_due(now.at) {
             self.set_awaited(&name, false);

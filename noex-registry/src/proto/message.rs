@@ -87,6 +87,9 @@ pub struct Summary {
     /// Whether the sender is starting. The receiver then replies even if the checksums are equal.
     #[serde(default)]
     pub is_starting: bool,
+    /// The number of long pauses of the sender. The reply repeats it.
+    #[serde(default)]
+    pub pauses: u64,
 }
 
 /// The versions in which the sender knows the entries of nodes. At most one for each node. Version 0
@@ -100,6 +103,10 @@ pub struct Versions {
     /// Whether the sender is running. While it is starting, it may not know all names yet.
     #[serde(default)]
     pub is_running: bool,
+    /// [`Summary::pauses`] of the summary to which this replies, unless the sender is too old to
+    /// know the field.
+    #[serde(default)]
+    pub pauses: Option<u64>,
 }
 
 /// Asks the node of `pid` to release that process's claim.

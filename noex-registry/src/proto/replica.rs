@@ -148,6 +148,7 @@ impl Replica {
         if let Some(pause) = self.pause(now.at) {
             if pause >= self.pause_max * LONG_PAUSE {
                 self.rank.paused(now.at);
+                self.machine.discard_answers();
             }
             self.machine.handle_input(Input::Paused, now);
         }

@@ -281,6 +281,7 @@ fn versions(versions: &[(u64, u64)], is_all: bool) -> Message {
     Message::Versions(Versions {
         versions: known(versions),
         is_all,
+        pauses: is_all.then_some(0),
         is_running: true,
     })
 }
@@ -288,7 +289,11 @@ fn versions(versions: &[(u64, u64)], is_all: bool) -> Message {
 fn summary(versions: &[(u64, u64)]) -> Message {
     let sum = sum_of(known(versions).into_iter());
     let is_starting = false;
-    Message::Summary(Summary { sum, is_starting })
+    Message::Summary(Summary {
+        sum,
+        is_starting,
+        pauses: 0,
+    })
 }
 
 fn send(to: u64, message: Message) -> Output {
@@ -1045,6 +1050,7 @@ fn starting(neighbours: &[u64]) -> Node {
 fn starting_versions(known_there: &[(u64, u64)]) -> Message {
     Message::Versions(Versions {
         versions: known(known_there),
+        pauses: Some(0),
         is_all: true,
         is_running: false,
     })
@@ -1084,6 +1090,7 @@ fn a_starting_node_is_answered_even_if_it_knows_the_same() {
     let question = Message::Summary(Summary {
         sum: 0,
         is_starting: true,
+        pauses: 0,
     });
     let known_here = [(2, 0), (1, 0)];
     let answer = versions(&known_here, true);
@@ -1880,4 +1887,20 @@ fn three_nodes_on_a_bad_network_end_with_one_holder_for_each_name_and_the_same_g
     }
     assert!(names > 300, "too few names at the end: {names}");
     assert!(places > 300, "too few group members at the end: {places}");
+}
+
+#[test]
+fn an_answer_from_before_a_long_pause_does_not_end_the_comparison() {
+    let mut node = Node::with_peers(1, &[2]);
+    node.machine.discard_answers();
+    node.input(Input::Paused);
+    for (pauses, is_syncing) in [(0, true), (1, false)] {
+        node.message(Message::Versions(Versions {
+            versions: Vec::new(),
+            is_all: true,
+            is_running: true,
+            pauses: Some(pauses),
+        }));
+        assert_eq!(node.machine.is_syncing_after_pause(), is_syncing);
+    }
 }

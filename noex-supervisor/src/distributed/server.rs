@@ -8,7 +8,7 @@ use noex_core::mailbox::Info;
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, Signal, Target, report};
 use noex_gen_server::task::Task;
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, StartError};
-use noex_registry::{ClaimHistory, GroupEvent, Item, ItemEvent, Registry};
+use noex_registry::{ClaimHistory, GroupEvent, Item, ItemEvent, ItemHolder, Registry};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -16,11 +16,11 @@ use super::builder::DistributedSupervisorBuilder;
 use super::client::{DistributedChildInfo, DistributedSupervisorCall};
 use super::host_order::Seed;
 use super::placement::{Input, ItemId, Offer, Output, Placement, Settings};
-use crate::ChildSpec;
 use crate::machine_timer::{MachineTimer, Tick};
 use crate::stop_child::{stop_child_with, stop_children};
 use crate::supervisor::FailedStart;
 use crate::tasks::Tasks;
+use crate::{ChildSpec, Restart};
 
 /// The prefix of the local names of distributed supervisors.
 const LOCAL_NAMES: &str = "noex.distributed/";
@@ -241,7 +241,7 @@ impl DistributedSupervisor {
                 }
                 Output::Refuse { item, offer } => self.refuse(item, offer, cx),
                 Output::Start(item) => self.start_server(item, cx),
-                Output::Finish(item) => self.registry.finish_item(item),
+                Output::Finish(item) => self.finish(item),
                 Output::StopInOrder(item) => self.end_server(&item, End::InOrder, cx),
                 Output::Evict { item, winner } => {
                     self.end_server(&item, End::Evicted(winner), cx);
@@ -374,9 +374,23 @@ impl DistributedSupervisor {
                 %supervisor, child, %pid, reason, ?restart_in,
                 "child ended: restarting it on this node"
             );
+        } else if !reason.is_orderly() && !matches!(reason, ExitReason::NameConflict(_)) {
+            let (supervisor, reason) = (&self.name, reason.to_string());
+            report!(
+                warn, cx.node(), EventKind::ChildFailed, %supervisor, child, %pid, reason,
+                "child ended: not restarting it on this node"
+            );
         } else {
             tracing::debug!(supervisor = %self.name, child, %pid, %reason, "child ended");
         }
+    }
+
+    fn finish(&self, item: ItemId) {
+        tracing::info!(
+            supervisor = %self.name, child = self.child_id(&item),
+            "child has ended and is not restarted: calls to it fail"
+        );
+        self.registry.finish_item(item);
     }
 
     fn server_ended(&mut self, item: ItemId, is_restarted: bool, cx: &Context<Self>) {
@@ -518,17 +532,29 @@ impl DistributedSupervisor {
         }
     }
 
+    fn holder_changed(
+        &self,
+        item: ItemId,
+        mut holder: Option<ItemHolder>,
+        cx: &Context<Self>,
+    ) -> Input {
+        // A permanent child starts again when it moves here, even if it has finished on a node
+        // with another version of the program.
+        if let (Some(holder), Some(spec)) = (&mut holder, self.specs.get(&item)) {
+            holder.is_finished &= spec.restart != Restart::Permanent;
+        }
+        let before = self.placement.holder(&item);
+        let was_lost = before.is_some_and(|before| cx.node().node_of(before.node).is_none());
+        Input::HolderChanged {
+            item,
+            holder,
+            was_lost,
+        }
+    }
+
     fn item_event(&mut self, event: ItemEvent, cx: &Context<Self>) {
         let input = match event {
-            ItemEvent::Changed { item, holder } => {
-                let before = self.placement.holder(&item);
-                let is_down = |node| cx.node().node_of(node).is_none();
-                Input::HolderChanged {
-                    item,
-                    holder,
-                    was_lost: before.is_some_and(|before| is_down(before.node)),
-                }
-            }
+            ItemEvent::Changed { item, holder } => self.holder_changed(item, holder, cx),
             ItemEvent::Lost {
                 item,
                 winner,
@@ -604,12 +630,7 @@ impl GenServer for DistributedSupervisor {
             registry,
         };
         for (item, holder) in supervisor.registry.watch_items(cx.pid()) {
-            let (holder, was_lost) = (Some(holder), false);
-            let input = Input::HolderChanged {
-                item,
-                holder,
-                was_lost,
-            };
+            let input = supervisor.holder_changed(item, Some(holder), cx);
             supervisor.placement.handle_input(input, now());
         }
         let group = local_name(&supervisor.name);
@@ -748,7 +769,6 @@ mod tests {
     use tokio::sync::mpsc::channel;
 
     use super::*;
-    use crate::Restart;
 
     #[tokio::test(start_paused = true)]
     async fn a_child_is_restarted_even_if_its_end_is_reported_before_its_start() {

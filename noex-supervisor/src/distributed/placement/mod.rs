@@ -164,8 +164,8 @@ struct Item {
     server: Server,
     /// The number of restarts since the server ran for [`GOOD_RUN`].
     restarts: u32,
-    /// Whether the server has ended on any host, and is not restarted. The item still has a holder,
-    /// so that hosts that join later learn of this.
+    /// Whether the server has ended on the last holder, and is not restarted. The item keeps a
+    /// holder, so that hosts that join later learn of this.
     is_finished: bool,
 }
 
@@ -428,7 +428,7 @@ impl Placement {
         };
         let before = std::mem::replace(&mut known.holder, holder);
         if let Some(holder) = holder {
-            known.is_finished |= holder.is_finished;
+            known.is_finished = holder.is_finished;
             self.free.remove(&item);
             if !std::mem::replace(&mut self.has_begun, true) {
                 self.look_for_free_items(now);

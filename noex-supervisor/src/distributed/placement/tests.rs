@@ -408,3 +408,18 @@ fn a_host_gives_away_only_what_exceeds_its_share_and_takes_it_back_if_it_is_refu
     assert_eq!(rig.next(), (100, format!("take back {item} after 1")));
     assert_eq!(rig.claimed(item, true), format!("start {item}"));
 }
+
+#[test]
+fn an_item_that_finished_on_the_losing_side_of_a_partition_is_started_again() {
+    let item = &items(1, 0, 3)[0];
+    let mut rig = Rig::new(3, std::slice::from_ref(item), SETTINGS);
+    let mut loser = holder(2);
+    loser.is_finished = true;
+    rig.put(Input::HolderChanged {
+        item: item.clone(),
+        holder: Some(loser),
+        was_lost: false,
+    });
+    rig.hold(item, 3);
+    assert_eq!(rig.claimed(item, true), format!("start {item}"));
+}
