@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Write};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,10 @@ use crate::node::LocalNode;
 
 /// How many events of each kind are kept. Frequent events thus don't displace rare ones.
 const KEPT_MAX: usize = 64;
+
+/// An event is kept for at least this long. The first events of a burst usually show its cause, and
+/// the others then don't have to be formatted.
+const BURST_TIME: Duration = Duration::from_secs(1);
 
 /// The maximum length of the text of an event, in bytes.
 const TEXT_SIZE_MAX: usize = 1_024;
@@ -124,7 +128,8 @@ impl LocalNode {
         self.event_log().kept.get_or_init(Mutex::default);
     }
 
-    /// Returns the latest 64 events of each kind, the oldest first.
+    /// Returns the latest 64 events of each kind, the oldest first. At most 64 events of a kind
+    /// are added per second.
     #[must_use]
     pub fn events(&self) -> Vec<Event> {
         let Some(kept) = self.event_log().kept.get() else {
@@ -154,6 +159,16 @@ impl LocalNode {
         let Some(kept) = log.kept.get() else {
             return;
         };
+        let time = SystemTime::UNIX_EPOCH + self.wall_clock();
+        let is_burst = |events: &VecDeque<Event>| {
+            events.len() == KEPT_MAX
+                && time
+                    .duration_since(events[0].time)
+                    .is_ok_and(|age| age < BURST_TIME)
+        };
+        if kept.lock().get(&kind).is_some_and(is_burst) {
+            return;
+        }
         let mut text = message.to_string();
         for (name, value) in fields {
             if let Some(value) = value {
@@ -163,7 +178,6 @@ impl LocalNode {
         }
         text.truncate(text.floor_char_boundary(TEXT_SIZE_MAX));
         text.shrink_to(TEXT_SIZE_MAX);
-        let time = SystemTime::UNIX_EPOCH + self.wall_clock();
         let mut kept = kept.lock();
         let events = kept.entry(kind).or_default();
         if events.len() == KEPT_MAX {
