@@ -32,7 +32,9 @@ const COMMANDS: &[&str] = &[
 ];
 
 fn is_text(extension: &OsStr) -> bool {
-    ["rs", "md", "toml"].iter().any(|text| extension == *text)
+    ["rs", "md", "toml", "yaml"]
+        .iter()
+        .any(|text| extension == *text)
 }
 
 /// The text files of the repository, by path.

@@ -9,31 +9,36 @@ use simple_dns::{CLASS, Packet, PacketFlag, QTYPE, RCODE, ResourceRecord, TYPE};
 
 use crate::namespace::{NAME_SERVER, Namespace};
 
-/// A DNS server that knows one name. It runs until the test's process ends.
+/// A DNS server. It runs until the test's process ends.
 pub(crate) struct NameServer {
     zone: Arc<Mutex<Zone>>,
 }
 
 #[derive(Default)]
 struct Zone {
-    /// The addresses of the name. Without any, the name does not exist.
-    addresses: Vec<IpAddr>,
+    /// Names with one of their addresses each. Other names do not exist.
+    records: Vec<(String, IpAddr)>,
     /// How many times IPv4 and IPv6 addresses were requested.
     asked: [usize; 2],
 }
 
 impl NameServer {
-    /// The name that the server knows.
+    /// The name for tests that need only one.
     pub(crate) const NAME: &str = "nodes.test";
 
     /// Starts a server in the namespace, at the address that the resolver uses.
     pub(crate) fn start(namespace: &Arc<Namespace>) -> Self {
+        Self::start_at(namespace, NAME_SERVER.to_owned())
+    }
+
+    /// Starts a server in the namespace, at this address.
+    pub(crate) fn start_at(namespace: &Arc<Namespace>, addr: String) -> Self {
         let zone = Arc::<Mutex<Zone>>::default();
         let (served, namespace) = (Arc::clone(&zone), Arc::clone(namespace));
         let (ready, is_ready) = channel();
         std::thread::spawn(move || {
             namespace.enter();
-            let socket = UdpSocket::bind(NAME_SERVER).unwrap();
+            let socket = UdpSocket::bind(addr).unwrap();
             drop(namespace);
             ready.send(()).unwrap();
             serve(&socket, &served);
@@ -42,10 +47,15 @@ impl NameServer {
         Self { zone }
     }
 
-    /// Sets the addresses of the name.
+    /// Sets the addresses of [`Self::NAME`].
     pub(crate) fn set(&self, addresses: &[&str]) {
-        let addresses = addresses.iter().map(|address| address.parse().unwrap());
-        self.zone.lock().unwrap().addresses = addresses.collect();
+        let record = |address: &&str| (Self::NAME.to_owned(), address.parse().unwrap());
+        self.set_records(addresses.iter().map(record).collect());
+    }
+
+    /// Replaces all names and their addresses.
+    pub(crate) fn set_records(&self, records: Vec<(String, IpAddr)>) {
+        self.zone.lock().unwrap().records = records;
     }
 
     /// Returns how many times IPv4 and IPv6 addresses were requested so far.
@@ -75,12 +85,14 @@ fn answer(query: Packet<'_>, zone: &mut Zone) -> Vec<u8> {
         let kind = question.qtype;
         zone.asked[0] += usize::from(kind == QTYPE::TYPE(TYPE::A));
         zone.asked[1] += usize::from(kind == QTYPE::TYPE(TYPE::AAAA));
-        if question.qname.to_string() != NameServer::NAME || zone.addresses.is_empty() {
+        let mut records = zone.records.clone();
+        records.retain(|(name, _)| *name == question.qname.to_string());
+        if records.is_empty() {
             *reply.rcode_mut() = RCODE::NameError;
             continue;
         }
-        for address in &zone.addresses {
-            let data = match *address {
+        for (_, address) in records {
+            let data = match address {
                 IpAddr::V4(address) => RData::A(address.into()),
                 IpAddr::V6(address) => RData::AAAA(address.into()),
             };

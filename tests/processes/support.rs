@@ -231,7 +231,7 @@ fn lines_of(output: impl Read + Send + 'static) -> Receiver<String> {
 }
 
 /// Collects the log of the process, and shows it if the test fails.
-fn collect(output: impl Read + Send + 'static) -> Arc<Mutex<Vec<String>>> {
+pub(crate) fn collect(output: impl Read + Send + 'static) -> Arc<Mutex<Vec<String>>> {
     let log = Arc::new(Mutex::new(Vec::new()));
     let collected = Arc::clone(&log);
     std::thread::spawn(move || {
@@ -244,7 +244,7 @@ fn collect(output: impl Read + Send + 'static) -> Arc<Mutex<Vec<String>>> {
 }
 
 /// Returns the program of an example. `cargo test` builds it first.
-fn program(example: &str) -> PathBuf {
+pub(crate) fn program(example: &str) -> PathBuf {
     let mut path = std::env::current_exe().expect("this test runs from a file");
     path.pop();
     path.pop();

@@ -1,0 +1,14 @@
+# Build it in the root of the repository: docker build -f deploy/Dockerfile -t counters:1 .
+
+FROM rust:1.95-slim-trixie AS build
+WORKDIR /source
+COPY . .
+RUN cargo build --release --locked --example service
+
+FROM debian:trixie-slim
+COPY --from=build /source/target/release/examples/service /service
+USER 10001:10001
+# Requests, other nodes, and health and metrics.
+EXPOSE 3000 4369 9464
+# Without a shell in between, the program receives SIGTERM and can stop in order.
+ENTRYPOINT ["/service"]

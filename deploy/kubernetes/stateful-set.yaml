@@ -1,0 +1,96 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: counters
+spec:
+  replicas: 3
+  serviceName: counters-headless
+  # A first pod that starts alone would wait for the others until its join time-out. Updates still
+  # replace one pod at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: { app: counters }
+  template:
+    metadata:
+      labels: { app: counters }
+    spec:
+      # 5 s for preStop, up to 25 s for the node to stop, and 5 s to spare.
+      terminationGracePeriodSeconds: 35
+      # Otherwise a Service with the name `noex` would set NOEX_PORT.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        seccompProfile: { type: RuntimeDefault }
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: counters }
+      containers:
+        - name: service
+          image: counters:1
+          ports:
+            - { name: http, containerPort: 3000 }
+            - { name: cluster, containerPort: 4369 }
+            - { name: metrics, containerPort: 9464 }
+          env:
+            - name: HTTP_ADDR
+              value: 0.0.0.0:3000
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef: { fieldPath: metadata.namespace }
+            - name: NOEX_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            # After a restart, the DNS name of a pod leads to its old address until caches expire.
+            - name: NOEX_ADVERTISE
+              valueFrom:
+                fieldRef: { fieldPath: status.podIP }
+            - name: NOEX_CLUSTER_NAME
+              value: counters
+            - name: NOEX_SEEDS
+              value: counters-headless.$(POD_NAMESPACE).svc.cluster.local:4369
+            # Longer than DNS answers are cached, usually 30 s. A node that has not found the others
+            # in this time runs alone, with its own copy of each counter.
+            - name: NOEX_JOIN_TIMEOUT
+              value: 60s
+            - name: NOEX_SECRET_FILE
+              value: /etc/noex/secret
+            - name: NOEX_HTTP
+              value: 0.0.0.0:9464
+            - name: NOEX_LOG
+              value: json
+          volumeMounts:
+            # With `subPath`, the file would not be updated when the Secret changes.
+            - { name: secret, mountPath: /etc/noex, readOnly: true }
+          # This port is open before the node joins, so a slow join does not cause a restart.
+          livenessProbe:
+            httpGet: { path: /livez, port: metrics }
+            periodSeconds: 10
+            timeoutSeconds: 3
+            failureThreshold: 3
+          # This port is only open when the service can answer requests.
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            periodSeconds: 1
+            timeoutSeconds: 1
+            failureThreshold: 3
+          lifecycle:
+            # A deleted pod gets requests until all proxies have removed it. This delays SIGTERM.
+            preStop:
+              sleep: { seconds: 5 }
+          # There is no CPU limit, because a throttled node sends its heartbeats late.
+          resources:
+            requests: { cpu: 250m, memory: 256Mi }
+            limits: { memory: 256Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+      volumes:
+        - name: secret
+          secret: { secretName: counters }

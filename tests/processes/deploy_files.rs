@@ -1,0 +1,209 @@
+//! The files in `deploy/` agree with each other, and with the configuration of a node.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use noex::observe::parse_address;
+use noex::prelude::*;
+use tempfile::NamedTempFile;
+
+use crate::manifest::{
+    Manifest, NAMESPACE, Pairs, docker_instruction, environment, headless_name, port,
+};
+use crate::support::SECRET;
+
+/// The documented limit for the orderly stop of a program.
+const STOP_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// Returns the variables of a pod, and the temporary file that replaces its mounted secret.
+fn pod_variables(secret: &str) -> (Pairs, NamedTempFile) {
+    let file = NamedTempFile::new().unwrap();
+    std::fs::write(&file, secret).unwrap();
+    let mut variables = environment("counters-0", [10, 0, 0, 1].into());
+    *variables.get_mut("NOEX_SECRET_FILE").unwrap() = file.path().display().to_string();
+    (variables, file)
+}
+
+fn config(variables: &Pairs) -> ClusterConfig {
+    ClusterConfig::from_vars(|name| variables.get(name).cloned()).unwrap()
+}
+
+/// Returns the `NOEX_` variables that a node would ignore.
+fn unknown(variables: &Pairs) -> Vec<String> {
+    let unread = RefCell::new(variables.clone());
+    ClusterConfig::from_vars(|name| unread.borrow_mut().remove(name)).unwrap();
+    let mut unread = unread.into_inner();
+    // `#[noex::main]` reads these two itself.
+    let http = parse_address(&unread.remove("NOEX_HTTP").unwrap()).unwrap();
+    assert_eq!(http, ([0, 0, 0, 0], port("metrics")).into());
+    assert!(unread.remove("NOEX_LOG").is_none_or(|log| log == "json"));
+    unread
+        .into_keys()
+        .filter(|name| name.starts_with("NOEX_"))
+        .collect()
+}
+
+#[test]
+fn contract_c73_every_setting_of_a_pod_is_known() {
+    let (mut variables, _file) = pod_variables(SECRET);
+    assert_eq!(unknown(&variables), [""; 0]);
+    variables.insert("NOEX_COOKIE".into(), "1".into());
+    assert_eq!(unknown(&variables), ["NOEX_COOKIE"]);
+}
+
+#[test]
+fn contract_c73_a_node_refuses_the_placeholder_of_the_secret() {
+    let validate = |secret: &str| {
+        let (variables, _file) = pod_variables(secret);
+        config(&variables).validate()
+    };
+    validate(SECRET).unwrap();
+    let placeholder = Manifest::kubernetes("secret").text("stringData.secret");
+    let error = validate(&placeholder).unwrap_err().to_string();
+    assert!(error.contains("16 bytes"), "{error}");
+}
+
+#[test]
+fn contract_c73_the_manifests_describe_the_same_pods() {
+    let labels = Manifest::pod().pairs("metadata.labels");
+    let selectors = [
+        ("stateful-set", "spec.selector.matchLabels"),
+        ("headless-service", "spec.selector"),
+        ("service", "spec.selector"),
+        ("network-policy", "spec.podSelector.matchLabels"),
+        ("disruption-budget", "spec.selector.matchLabels"),
+    ];
+    let applied = Manifest::kubernetes("kustomization").list("resources");
+    assert_eq!(applied.len(), selectors.len());
+    for ((name, selector), file) in selectors.into_iter().zip(applied) {
+        assert_eq!(file.text(""), format!("{name}.yaml"));
+        assert_eq!(Manifest::kubernetes(name).pairs(selector), labels, "{name}");
+    }
+    let [set, headless, .., budget] = selectors.map(|(name, _)| Manifest::kubernetes(name));
+    assert_eq!(set.text("spec.serviceName"), headless.text("metadata.name"));
+    assert_eq!(headless.text("spec.clusterIP"), "None");
+    assert!(headless.is_true("spec.publishNotReadyAddresses"));
+    assert_eq!(budget.number("spec.maxUnavailable"), 1);
+    let seed = format!("{}:{}", headless_name(), port("cluster"));
+    assert_eq!(pod_variables(SECRET).0["NOEX_SEEDS"], seed);
+}
+
+#[test]
+fn contract_c73_the_grace_period_is_longer_than_an_orderly_stop() {
+    let pre_stop = Manifest::container().seconds("lifecycle.preStop.sleep.seconds");
+    let grace = Manifest::pod().seconds("spec.terminationGracePeriodSeconds");
+    assert!(grace > pre_stop + STOP_TIMEOUT);
+}
+
+#[test]
+fn contract_c73_the_image_has_the_user_and_the_ports_of_the_pods() {
+    let context = Manifest::pod().at("spec.securityContext");
+    let (user, group) = (context.number("runAsUser"), context.number("runAsGroup"));
+    assert_ne!(user, 0);
+    assert_eq!(docker_instruction("USER"), format!("{user}:{group}"));
+    let ports = ["http", "cluster", "metrics"].map(|name| port(name).to_string());
+    assert_eq!(docker_instruction("EXPOSE"), ports.join(" "));
+    let toolchain = concat!("rust:", env!("CARGO_PKG_RUST_VERSION"));
+    assert!(docker_instruction("FROM").starts_with(toolchain));
+}
+
+#[test]
+fn contract_c73_the_compose_file_configures_three_nodes_that_are_each_others_seeds() {
+    let names = ["a", "b", "c"];
+    for name in names {
+        let service = Manifest::read("compose.yaml").at("services").at(name);
+        assert_eq!(service.text("hostname"), name);
+        let variables = service.pairs("environment");
+        assert_eq!(unknown(&variables), [""; 0]);
+        assert!(variables["NOEX_SECRET"].starts_with("${NOEX_SECRET:?"));
+        let config = config(&variables).validate().unwrap();
+        let seeds = names.map(|host| format!("{host}:{}", config.port));
+        assert_eq!(variables["NOEX_SEEDS"], seeds.join(","));
+        let grace = service.text("stop_grace_period");
+        let grace = grace.trim_end_matches('s').parse().unwrap();
+        assert!(Duration::from_secs(grace) > STOP_TIMEOUT);
+    }
+}
+
+#[test]
+fn contract_c73_the_network_policy_allows_only_nodes_dns_requests_and_metrics() {
+    let [http, cluster, metrics] = ["http", "cluster", "metrics"].map(|name| (port(name), "TCP"));
+    let node = Manifest::pod().pairs("metadata.labels");
+    let (dns, other) = (label("k8s-app", "kube-dns"), label("app", "other"));
+    let lookups = vec![(53, "TCP"), (53, "UDP")];
+    for (peer, ingress, egress) in [
+        (
+            Peer::Pod(NAMESPACE, &node),
+            vec![http, cluster],
+            vec![cluster],
+        ),
+        (Peer::Pod(NAMESPACE, &other), vec![http], vec![]),
+        (Peer::Pod(NAMESPACE, &dns), vec![http], vec![]),
+        (Peer::Pod("other", &node), vec![http], vec![]),
+        (Peer::Pod("monitoring", &other), vec![http, metrics], vec![]),
+        (Peer::Pod("kube-system", &dns), vec![http], lookups),
+        (Peer::Pod("kube-system", &other), vec![http], vec![]),
+        (Peer::Internet, vec![http], vec![]),
+    ] {
+        peer.assert_allowed(("Ingress", "from"), &ingress);
+        peer.assert_allowed(("Egress", "to"), &egress);
+    }
+}
+
+/// The other end of a connection with one of the pods.
+#[derive(Debug)]
+enum Peer<'a> {
+    /// A pod in this namespace, with these labels.
+    Pod(&'a str, &'a Pairs),
+    Internet,
+}
+
+impl Peer<'_> {
+    /// Checks that the policy allows exactly these ports. `peers` is the key of a rule's peers.
+    fn assert_allowed(&self, (direction, peers): (&str, &str), expected: &[(u16, &str)]) {
+        let policy = Manifest::kubernetes("network-policy").at("spec");
+        let restricted = policy.list("policyTypes");
+        assert!(restricted.iter().any(|kind| kind.text("") == direction));
+        let mut allowed = Vec::new();
+        for rule in policy.list(&direction.to_lowercase()) {
+            rule.assert_only(&[peers, "ports"]);
+            let (peers, ports) = (rule.list(peers), rule.list("ports"));
+            assert!(!ports.is_empty(), "a rule opens all ports");
+            if !peers.is_empty() && !peers.iter().any(|peer| self.is_selected(peer)) {
+                continue;
+            }
+            for port in ports {
+                port.assert_only(&["port", "protocol"]);
+                allowed.push((port.number("port"), port.text("protocol")));
+            }
+        }
+        allowed.sort();
+        let allowed = allowed.iter().map(|(port, protocol)| (*port, &**protocol));
+        assert_eq!(Vec::from_iter(allowed), expected, "{direction}: {self:?}");
+    }
+
+    fn is_selected(&self, peer: &Manifest) -> bool {
+        peer.assert_only(&["namespaceSelector", "podSelector"]);
+        let Self::Pod(namespace, labels) = *self else {
+            return false;
+        };
+        let is_in_namespace = match peer.find("namespaceSelector") {
+            Some(selector) => is_match(&selector, &label("kubernetes.io/metadata.name", namespace)),
+            None => namespace == NAMESPACE,
+        };
+        let selector = peer.find("podSelector");
+        is_in_namespace && selector.is_none_or(|selector| is_match(&selector, labels))
+    }
+}
+
+fn is_match(selector: &Manifest, labels: &Pairs) -> bool {
+    selector.assert_only(&["matchLabels"]);
+    let wanted = selector.pairs("matchLabels");
+    wanted
+        .iter()
+        .all(|(key, value)| labels.get(key) == Some(value))
+}
+
+fn label(key: &str, value: &str) -> Pairs {
+    Pairs::from([(key.to_owned(), value.to_owned())])
+}
