@@ -63,6 +63,8 @@ kinds! {
     NodeTimedOut = "node_timed_out",
     /// The heartbeats of another node are missing, but it is not down yet.
     NodeSuspected = "node_suspected",
+    /// Another node is up, but does not answer at the address that it advertises.
+    NodeUnreachable = "node_unreachable",
     /// This node did nothing for a while.
     NodePaused = "node_paused",
     /// Tasks of this node wait for a long time before they run.
@@ -95,6 +97,8 @@ kinds! {
     ChildFailed = "child_failed",
     /// This node has taken over a child that another node has handed over.
     ChildMoved = "child_moved",
+    /// This node starts children that no other node runs, for example because their node is down.
+    ChildrenClaimed = "children_claimed",
     /// A supervisor has reached its restart limit.
     SupervisorGaveUp = "supervisor_gave_up",
     /// A process of this node has lost its cluster-wide name to another process.

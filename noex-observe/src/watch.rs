@@ -146,8 +146,8 @@ async fn watch_calls(node: &LocalNode) {
             {
                 report!(
                     warn, node, kind, %server, %call, timeouts,
-                    "calls keep timing out: look for a slow handler or a long mailbox on the \
-                     server's node, or for a reply that is never sent"
+                    "calls keep timing out: look for a node that sends no heartbeats, and for a \
+                     slow handler or a long mailbox on the server's node"
                 );
             }
         }

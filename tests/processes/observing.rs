@@ -237,6 +237,8 @@ async fn contract_c72_metrics_count_calls_traffic_restarts_and_lost_nodes() {
     promtool(&["check", "metrics"], &b.metrics().await);
     a.node.kill();
     b.reports("node_crashed", "node down", &[]).await;
+    b.rises(r#"noex_events_total{event="children_claimed"}"#)
+        .await;
     b.rises(r#"noex_distributed_children{supervisor="spares",place="here"}"#)
         .await;
 }
@@ -297,8 +299,27 @@ async fn contract_c74_nodes_that_do_not_connect_report_the_cause() {
     let first = Observed::start(Plan::new("c").seed(&a.node.id));
     let twin = Plan::new("c").variable("NOEX_ADVERTISE", &first.node.address());
     let twin = Observed::start(twin.seed(&a.node.id));
+    twin.reports("duplicate_node", "refused by the peer", &[])
+        .await;
     twin.reports("duplicate_node", "another live node", &[])
         .await;
+}
+
+#[tokio::test]
+async fn contract_c74_a_node_that_advertises_a_wrong_address_is_reported() {
+    let a = Observed::start(Plan::new("a"));
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let [_b, c] = ["b", "c"].map(|name| {
+        let plan = Plan::new(name).variable("NOEX_ADVERTISE", &silent.local_addr().unwrap());
+        Observed::start(plan.seed(&a.node.id))
+    });
+    c.request("/b/hurry").await;
+    c.reports(
+        "node_unreachable",
+        "does not answer at its address",
+        &["node=b@"],
+    )
+    .await;
 }
 
 #[tokio::test]

@@ -35,7 +35,7 @@ pub(super) struct Dialer {
     pub(super) events: mpsc::Sender<DriverEvent>,
     /// Limits warnings about failed dials.
     pub(super) warnings: RateLimiter<SocketAddr>,
-    pub(super) unreachable_seeds: RateLimiter<SocketAddr>,
+    pub(super) unreachable: RateLimiter<Endpoint>,
     /// Limits warnings about sessions that broke. Shared with the acceptor.
     pub(super) broken: Arc<RateLimiter<NodeId>>,
     pub(super) key_memory: KeyMemory,
@@ -63,11 +63,29 @@ impl Dialer {
             Ok(None) => {}
             Err(how) => {
                 tracing::debug!(%to, ?how, "dial failed");
-                if let Endpoint::Address(address) = to {
-                    self.log_unreachable_seed(address, &how);
+                match &to {
+                    Endpoint::Address(address) => self.log_unreachable_seed(*address, &how),
+                    Endpoint::Node(node) => self.log_unreachable_member(node, &how),
                 }
                 self.report(DriverEvent::DialFailed { dial, how }).await;
             }
+        }
+    }
+
+    /// Reports a node that is up, because others reach it, but does not answer this one. A refused
+    /// connection is not reported: it is how a crash is detected.
+    fn log_unreachable_member(&self, node: &NodeId, how: &DialFailure) {
+        let own = &self.identity.local;
+        let is_up = || own.peers().iter().any(|peer| peer.id == *node);
+        if *how == DialFailure::NoAnswer
+            && is_up()
+            && self.unreachable.is_due(Endpoint::Node(node.clone()))
+        {
+            report!(
+                warn, own, EventKind::NodeUnreachable, %node,
+                "node is up but does not answer at its address: calls to it fail; check the \
+                 address that it advertises, DNS caches and the firewall"
+            );
         }
     }
 
@@ -79,7 +97,7 @@ impl Dialer {
             DialFailure::Reset | DialFailure::Lost | DialFailure::Declined(_) => return,
         };
         let own = &self.identity.local;
-        if !self.unreachable_seeds.is_due(address) {
+        if !self.unreachable.is_due(Endpoint::Address(address)) {
             return;
         }
         if own.peers().is_empty() {
@@ -291,6 +309,13 @@ impl Dialer {
             Ok((stream, Frame::Verdict(Verdict::Accepted { session }))) => Ok((stream, session)),
             Ok((_, Frame::Verdict(Verdict::Refused(refusal)))) => {
                 tracing::debug!(%address, %refusal, "session refused");
+                if refusal == Refusal::NameTaken && self.warnings.is_due(address) {
+                    report!(
+                        info, self.identity.local, EventKind::DuplicateNode, %address,
+                        "refused by the peer: it knows a live node with the name, host and port \
+                         of this one; trying again, in case that is this node's previous run"
+                    );
+                }
                 Err(DialFailure::Declined(refusal))
             }
             Ok((_, _unexpected)) => Err(DialFailure::Lost),

@@ -197,8 +197,8 @@ pub(super) fn log_join_timeout(own: &NodeId, sessions: usize) {
     } else {
         tracing::warn!(
             node = %own,
-            "no seed has accepted this node: running alone, still trying to join; this is normal \
-             for the first node of a cluster"
+            "no seed has accepted this node: running alone, still trying to join; unless this \
+             is the first node of its cluster, the lines before this one have the cause"
         );
     }
 }

@@ -155,7 +155,7 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         identity: Arc::clone(&identity),
         events: events_tx.clone(),
         warnings: RateLimiter::default(),
-        unreachable_seeds: RateLimiter::default(),
+        unreachable: RateLimiter::default(),
         broken: Arc::default(),
         key_memory: KeyMemory::default(),
         answer_timeout: (detection / 2).clamp(ANSWER_TIMEOUT_MIN, HANDSHAKE_TIMEOUT),

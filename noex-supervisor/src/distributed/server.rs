@@ -279,8 +279,9 @@ impl DistributedSupervisor {
         let held = items.iter().zip(&claimed).filter(|(_, is_held)| **is_held);
         let held: Vec<&str> = held.map(|(item, _)| self.child_id(item)).collect();
         if !held.is_empty() {
-            tracing::info!(
-                supervisor = %self.name, count = held.len(), children = first_ids(&held),
+            let (supervisor, count, children) = (&self.name, held.len(), first_ids(&held));
+            report!(
+                info, cx.node(), EventKind::ChildrenClaimed, %supervisor, count, children,
                 "starting children that no other node runs"
             );
         }
