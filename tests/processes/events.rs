@@ -77,7 +77,13 @@ async fn contract_c42_a_node_is_stopping_while_it_finishes_what_it_was_asked() {
     let node = mesh.node.clone();
     let _inside = node.enter();
     let slow = |reply| ProbeCall::Slow(Duration::from_secs(1), reply);
-    let slow = noex::spawn(async move { Probe::call(Global("probe-t"), slow).await });
+    let mut slow = Probe::call(Global("probe-t"), slow);
+    // The first poll queues the call, so that the call of the other node has to wait for it.
+    assert!(
+        tokio::time::timeout(Duration::ZERO, &mut slow)
+            .await
+            .is_err()
+    );
     let asked = |reply| ProbeCall::Ask("probe-t".to_owned(), reply);
     let asked = noex::spawn(async move { ask("probe-b", asked).await });
     eventually("the other node waits for an answer", async || {
@@ -89,7 +95,7 @@ async fn contract_c42_a_node_is_stopping_while_it_finishes_what_it_was_asked() {
     assert!(begun.is_err(), "it did not wait");
     assert_eq!(node.cluster().status(), Status::Stopping);
     stop.await;
-    assert!(slow.await.unwrap().is_ok());
+    assert!(slow.await.is_ok());
     assert!(asked.await.unwrap().is_ok());
 }
 
