@@ -216,7 +216,9 @@ macro_rules! report {
     };
     // Each of these rules converts one field into its name, its value for `tracing`, and its text.
     (@ $head:tt [$($done:tt)*] %$it:ident, $($rest:tt)*) => {
-        $crate::report!(@ $head [$($done)* ($it, tracing::field::display(&$it), Some(&$it))] $($rest)*)
+        $crate::report!(@ $head [
+            $($done)* ($it, tracing::field::display(&$it), Some(&$it))
+        ] $($rest)*)
     };
     (@ $head:tt [$($done:tt)*] ?$it:ident, $($rest:tt)*) => {
         $crate::report!(@ $head [
@@ -225,7 +227,8 @@ macro_rules! report {
     };
     (@ $head:tt [$($done:tt)*] $it:ident?, $($rest:tt)*) => {
         $crate::report!(@ $head [
-            $($done)* ($it, $it.as_ref().map(tracing::field::display), $it.as_ref().map(|it| it as _))
+            $($done)*
+            ($it, $it.as_ref().map(tracing::field::display), $it.as_ref().map(|it| it as _))
         ] $($rest)*)
     };
     (@ $head:tt [$($done:tt)*] $it:ident, $($rest:tt)*) => {

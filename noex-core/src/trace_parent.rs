@@ -81,9 +81,9 @@ impl TraceParent {
     }
 
     fn span(self) -> Span {
-        let id = u128::from_be_bytes(self.trace_id);
+        let trace_id = format_args!("{:032x}", u128::from_be_bytes(self.trace_id));
         // With this level, the span is enabled whenever any log line is.
-        tracing::error_span!(target: TraceParent::TARGET, "request", trace_id = %format_args!("{id:032x}"))
+        tracing::error_span!(target: TraceParent::TARGET, "request", %trace_id)
     }
 }
 

@@ -178,7 +178,7 @@ pub trait GenServer: Sized + Send + 'static {
         type_name::<Self>()
     }
 
-    /// Returns the name of a call in the metrics. It is asked for once for each variant of the enum.
+    /// Returns the name of a call in the metrics. Called once for each variant of the enum.
     /// The default is the name that `Serialize` gives to the variant or struct.
     #[must_use]
     fn call_name(call: &Self::Call) -> &'static str {

@@ -53,7 +53,7 @@ pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
 }
 
 /// An axum middleware that runs each request within the [`TraceParent`] of its header, or within a
-/// new trace if it has no valid one. Add it with `.layer(axum::middleware::from_fn(trace_request))`.
+/// new trace if it has no valid one. Add it with `.layer(middleware::from_fn(trace_request))`.
 pub async fn trace_request(request: Request, next: Next) -> Response {
     let header = request.headers().get("traceparent");
     let trace = header.and_then(|header| header.to_str().ok()?.parse().ok());

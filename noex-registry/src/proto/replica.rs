@@ -58,8 +58,8 @@ impl Replica {
     }
 
     /// Returns for how long after the last input or time-out the servers of this node's items may
-    /// handle messages. Returns `None` after a pause, until this node knows whether other nodes have
-    /// replaced these servers.
+    /// handle messages. Returns `None` after a pause, until this node knows whether other nodes
+    /// have replaced these servers.
     #[must_use]
     pub fn lease(&self) -> Option<Duration> {
         (!self.machine.is_syncing_after_pause()).then_some(self.pause_max)

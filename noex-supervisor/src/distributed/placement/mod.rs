@@ -524,8 +524,8 @@ impl Placement {
 
     // ---- servers of this host ----
 
-    /// Starts the server of an item, unless the item is finished or an earlier server of it is still
-    /// running.
+    /// Starts the server of an item, unless the item is finished or an earlier server of it is
+    /// still running.
     fn start(&mut self, id: ItemId, now: Instant) {
         if let Some(item) = self.items.get_mut(&id) {
             if item.is_finished {
