@@ -24,6 +24,9 @@ mod forming_a_cluster {}
 #[doc = include_str!("../docs/guide/forming-a-cluster.cs.md")]
 mod forming_a_cluster_cs {}
 
+#[doc = include_str!("../docs/guide/entities.md")]
+mod entities {}
+
 #[doc = include_str!("../docs/guide/looking-inside.md")]
 mod looking_inside {}
 

@@ -58,6 +58,7 @@
 //! | tasks, supervised or not | [`task`], [`TaskSupervisor`] |
 //! | blocking work, calls from other threads | [`blocking`] |
 //! | names, groups | [`Global`], [`Group`], [`Name`] |
+//! | a server for each key | [`entity`] |
 //! | restarting failed servers | [`Supervisor`], [`DynamicSupervisor`], [`DistributedSupervisor`] |
 //! | a program as a tree of supervisors | [`Application`], [`run_application`] |
 //! | dividing work by key | [`PartitionSupervisor`] |
@@ -279,7 +280,7 @@ pub use noex_macros::protocol;
 ///   all the others. It returns nothing or [`Flow`].
 /// - `#[continue_]` handles follow-up work, before the next message. Another handler requests it
 ///   with `cx.continue_with(CounterContinue::Load { key })`. A `#[continue_]` handler without
-///   parameters also runs right after `init`. It returns nothing or [`Flow`].
+///   parameters also runs right after `init`, and after a move. It returns nothing or [`Flow`].
 /// - `#[terminate]` runs last; see [`GenServer::terminate`]. It can take `reason: &ExitReason`.
 ///
 /// All of them can be async, take `&self` or `&mut self` first (except `init`), and
@@ -292,6 +293,11 @@ pub use noex_macros::protocol;
 ///   another node fails with [`CallError::LocalOnly`]. A handler that replies later takes a
 ///   `ReplyTo<NodeLocal<R>>`. If only one field must stay on the node, wrap it in [`NodeLocal`]
 ///   instead.
+/// - `entity`: there is [a server for each key](entity). The first parameter of `init` is the key.
+///   The others are passed to [`host`](entity::Entity::host).
+/// - `idle_timeout = Duration::from_secs(60)`: an entity stops when it gets no message for so long.
+/// - `movable`: the state moves to another node when nodes join or stop gracefully; see
+///   [`GenServer::STATE_CODEC`]. A crash loses the state.
 /// - `implements(Store, Audited)`: the [protocols](macro@protocol) that the server accepts.
 /// - `debug`: [inspection](gen_server::Inspect::state) shows the state, formatted with its `Debug`
 ///   implementation; see [`GenServer::describe`].
@@ -383,6 +389,41 @@ pub mod cluster {
     };
 }
 
+/// Entities: a server for each key, started on first use on some node of the cluster.
+///
+/// ```
+/// use noex::prelude::*;
+///
+/// struct Cart(Vec<String>);
+///
+/// #[noex::server(entity)]
+/// impl Cart {
+///     fn init(_customer: u64) -> Self {
+///         Self(Vec::new())
+///     }
+///
+///     #[call]
+///     fn add(&mut self, product: String) -> usize {
+///         self.0.push(product);
+///         self.0.len()
+///     }
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let _node = Node::start_local().await;
+/// Cart::host(()).await?; // on each node that may run carts
+/// assert_eq!(Cart::of(7).add("tea".into()).await?, 1); // on any node
+/// assert_eq!(Cart::of(7).add("milk".into()).await?, 2);
+/// assert_eq!(Cart::of(8).add("tea".into()).await?, 1);
+/// # Ok(())
+/// # }
+/// ```
+#[cfg(feature = "entities")]
+pub mod entity {
+    pub use noex_entity::{AsKey, Entity, EntityRef, Host};
+}
+
 /// The types behind calls, casts, addresses and protocols.
 pub mod gen_server {
     pub use crate::local_call::LocalCall;
@@ -391,7 +432,7 @@ pub mod gen_server {
     pub use noex_gen_server::{
         Accepted, Accepts, Address, At, Call, CallError, CallMany, CallManyOutcome, CastError,
         CastWait, Context, Dest, Flow, GenServer, Inspect, Name, Protocol, ProtocolCall,
-        ProtocolRef, ReplyTo, ServerRef, Start, StartError, Stop, Whereis,
+        ProtocolRef, ReplyTo, ServerRef, Start, StartError, StateCodec, Stop, Whereis,
     };
 }
 
@@ -407,7 +448,7 @@ pub mod process {
 
 /// Names and groups that the whole cluster knows.
 pub mod registry {
-    pub use noex_registry::{Global, Group, GroupEvent, Registry};
+    pub use noex_registry::{Global, Group, GroupEvent, Registry, Subscription};
 }
 
 /// Supervisors, the specifications of their children, and applications.
@@ -440,6 +481,8 @@ pub mod supervisor {
 pub mod prelude {
     #[cfg(feature = "cluster")]
     pub use crate::cluster::{ClusterConfig, ClusterEvent, Events, Secret, Status};
+    #[cfg(feature = "entities")]
+    pub use crate::entity::{Entity, EntityRef};
     #[doc(hidden)]
     pub use crate::private::InPrelude as _;
     pub use crate::process::{Down, Exit, NodeDownReason, NodeId, Pid};
@@ -462,8 +505,8 @@ pub mod prelude {
 pub mod __private {
     pub use crate::private::{
         Module, NoMessage, SameAs, SameReply, convert_back, debug_text, exit_reason, info_as,
-        is_message, refuse_decode, refuse_encode, require_send, same, same_reply, unhandled,
-        unhandled_continue,
+        is_message, refuse_decode, refuse_encode, require_send, same, same_reply, state_codec,
+        unhandled, unhandled_continue,
     };
     pub use crate::run::run;
     pub use noex_macros::implement;

@@ -16,7 +16,7 @@ use noex_registry::Registry;
 use noex_supervisor::distributed::hand_over_children;
 use noex_supervisor::{ApplicationServer, Spawner};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 #[cfg(not(feature = "cluster"))]
 use crate::no_cluster::Cluster;
@@ -39,6 +39,9 @@ const PROCESS_TIMEOUT: Duration = Duration::from_secs(5);
 /// [`Node::stop`] kills the remaining processes after this time. If the steps in between finish
 /// early, the processes have more time to end.
 const PROCESSES_DEADLINE: Duration = Duration::from_secs(16);
+
+/// How long a stopping node waits until it can send its last messages to entities that are moving.
+const HELD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The maximum duration of [`Node::stop`].
 pub(crate) const STOP_TIMEOUT: Duration = PROCESSES_DEADLINE
@@ -221,8 +224,8 @@ impl Node {
     ///
     /// This takes 20 s at most, in these steps:
     ///
-    /// 1. Move the children of [distributed supervisors](crate::DistributedSupervisor) to other
-    ///    nodes (8 s at most), and [hand over](Registry::drain) the names of this node (0.5 s).
+    /// 1. Move entities and the children of [distributed supervisors](crate::DistributedSupervisor)
+    ///    to other nodes (8 s at most), and [hand over](Registry::drain) the node's names (0.5 s).
     /// 2. Refuse new calls from other nodes with
     ///    [`CallError::Draining`](crate::CallError::Draining), run the
     ///    [application's](crate::run_application) `prep_stop`, and wait for calls in flight (5 s).
@@ -298,8 +301,10 @@ impl Node {
                 );
             }
         }
+        wait_for_held_messages(local).await;
         let left = deadline.saturating_duration_since(Instant::now());
         let killed = local.stop_processes(PROCESS_TIMEOUT, left).await;
+        log_held_messages(local);
         tracing::info!(node = %self.id(), killed, "servers stopped: leaving the cluster");
         cluster.stop().await;
         tracing::info!(node = %self.id(), "node stopped");
@@ -313,6 +318,23 @@ pub(crate) async fn start_servers(node: &LocalNode) -> Arc<Registry> {
     let spawner = Spawner::start(node).await;
     spawner.expect("a new node has no other spawner");
     registry.expect("a new node has no other registry")
+}
+
+/// Waits until the node holds no more messages for entities, for a limited time.
+async fn wait_for_held_messages(node: &LocalNode) {
+    let deadline = Instant::now() + HELD_TIMEOUT;
+    while node.entity_tables().any(|it| it.held_bytes() > 0) && Instant::now() < deadline {
+        sleep(HELD_TIMEOUT / 50).await;
+    }
+}
+
+fn log_held_messages(node: &LocalNode) {
+    for table in node.entity_tables().filter(|it| it.held_bytes() > 0) {
+        tracing::warn!(
+            node = %node.id(), entity = table.name(), bytes = table.held_bytes(),
+            "messages to entities dropped: no node took them before this node stopped"
+        );
+    }
 }
 
 async fn prepare_application(application: &ServerRef<ApplicationServer>, limit: Duration) {

@@ -7,12 +7,18 @@ use std::future::Future;
 use noex_core::codec::NodeLocal;
 use noex_core::mailbox::Info;
 use noex_core::{ExitReason, Pid, Wire};
-use noex_gen_server::{Context, Flow, GenServer, ReplyTo};
+use noex_gen_server::{Context, Flow, GenServer, ReplyTo, StateCodec};
 use serde::de::Error as _;
 use serde::{Deserializer, Serialize, Serializer};
 
 /// Does nothing. Makes the compiler report an error if a `T` can't be sent in a message.
 pub const fn is_message<T: Wire>() {}
+
+/// Returns the codec of a movable server. If the state can't be encoded, the compiler reports why.
+#[must_use]
+pub const fn state_codec<S: Wire>() -> Option<StateCodec<S>> {
+    Some(StateCodec::SERDE)
+}
 
 /// Replaces [`ReplyTo::send`] if the reply can't be a message. Otherwise the compiler would report
 /// a missing method in addition to the error of [`is_message`].

@@ -82,7 +82,6 @@
 #![expect(clippy::panic, reason = "this is how tests fail")]
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -146,8 +145,8 @@ impl TestCluster {
     ///
     /// # Panics
     /// Panics if the node is killed before the future has completed.
-    pub async fn run_on<F: Future>(&self, name: &str, future: F) -> F::Output {
-        Network::run_on(self.node(name).local(), future).await
+    pub async fn run_on<F: IntoFuture>(&self, name: &str, future: F) -> F::Output {
+        Network::run_on(self.node(name).local(), future.into_future()).await
     }
 
     /// Returns a running node.

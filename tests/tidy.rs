@@ -156,11 +156,11 @@ fn items_that_several_programs_of_the_guide_need_are_in_the_prelude() {
     assert_eq!(counts, BTreeMap::new(), "add them to `noex::prelude`");
 }
 
-/// The code of this example is tested in `tests/web_server.rs`.
+/// This program is tested in `tests/web_server.rs`.
 #[test]
-fn the_web_server_in_the_guide_is_the_example() {
+fn the_web_server_in_the_guide_is_the_one_that_is_tested() {
     let files = Files::read();
-    let example = &files.0["examples/web_server.rs"];
+    let example = &files.0["tests/processes/web_server.rs"];
     let (_description, program) = example.split_once("\n\n").unwrap();
     assert!(files.0["docs/guide/in-a-web-server.md"].contains(program));
 }

@@ -1,4 +1,4 @@
-//! Runs the web server of the guide, and asks it to stop while it has open requests.
+//! Runs the program of `docs/guide/in-a-web-server.md`.
 
 #![expect(
     clippy::disallowed_methods,
@@ -29,13 +29,13 @@ impl WebServer {
         let mut path = std::env::current_exe().expect("this test runs from a file");
         path.pop();
         path.pop();
-        path.push("examples/web_server");
+        path.push("examples/test_web_server");
         let mut process = Command::new(path)
             .envs([("PORT", "0"), ("NOEX_PORT", "0")])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()
-            .expect("run `cargo build --example web_server` first");
+            .expect("run `cargo build --example test_web_server` first");
         let mut output = BufReader::new(process.stdout.take().expect("it is piped"));
         let mut line = String::new();
         while !line.starts_with("listening on ") {

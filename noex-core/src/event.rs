@@ -99,6 +99,14 @@ kinds! {
     ChildMoved = "child_moved",
     /// This node starts children that no other node runs, for example because their node is down.
     ChildrenClaimed = "children_claimed",
+    /// An entity has failed to start, or has ended with an error.
+    EntityFailed = "entity_failed",
+    /// Messages to entities were refused or dropped.
+    EntityUnavailable = "entity_unavailable",
+    /// This node can't decode a state that another node hands over.
+    StateRefused = "state_refused",
+    /// A server has lost its state in a handover.
+    StateLost = "state_lost",
     /// A supervisor has reached its restart limit.
     SupervisorGaveUp = "supervisor_gave_up",
     /// A process of this node has lost its cluster-wide name to another process.

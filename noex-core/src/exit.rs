@@ -41,6 +41,8 @@ pub enum ExitReason {
     /// The process lost its cluster-wide name to another process, which has this pid. The
     /// `terminate` callback of a server can send the state that must be kept to this pid.
     NameConflict(Pid),
+    /// The server continues with its state in a new process, usually on another node.
+    Moved,
 }
 
 /// The message and the location of a panic.
@@ -68,11 +70,14 @@ impl ExitReason {
         Self::Error(text.to_string().into())
     }
 
-    /// Returns `true` for a normal end or a shutdown. If a child ended in this way, a supervisor
-    /// restarts it only if its restart policy is `Permanent`.
+    /// Returns `true` for a normal end, a shutdown or a move. If a child ended in this way, a
+    /// supervisor restarts it only if its restart policy is `Permanent`.
     #[must_use]
     pub const fn is_orderly(&self) -> bool {
-        matches!(self, Self::Normal | Self::Shutdown | Self::ShutdownWith(_))
+        matches!(
+            self,
+            Self::Normal | Self::Shutdown | Self::ShutdownWith(_) | Self::Moved
+        )
     }
 }
 
@@ -88,6 +93,7 @@ impl fmt::Display for ExitReason {
             Self::NoProcess => f.write_str("no such process"),
             Self::NoConnection => f.write_str("connection to its node lost"),
             Self::NameConflict(winner) => write!(f, "lost its name to process {winner}"),
+            Self::Moved => f.write_str("moved to another node"),
         }
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::TraceParent;
 use crate::call::{CallError, ReplyAddress};
 use crate::exit::ExitReason;
-use crate::id::{CallRef, Creation, MonitorRef, Pid};
+use crate::id::{CallRef, Creation, EntityId, MonitorRef, Pid};
 
 /// The target of a signal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -25,6 +25,13 @@ pub enum Target {
     },
     /// The node itself, for signals about calls, such as replies.
     Node(Creation),
+    /// An entity, which a message starts if it is not running. Other signals don't reach it.
+    Entity {
+        /// The node that looks the entity up.
+        node: Creation,
+        /// The entity.
+        id: Arc<EntityId>,
+    },
 }
 
 impl Target {
@@ -33,7 +40,7 @@ impl Target {
     pub const fn creation(&self) -> Creation {
         match self {
             Self::Process(pid) => pid.creation(),
-            Self::Named { node, .. } | Self::Node(node) => *node,
+            Self::Named { node, .. } | Self::Node(node) | Self::Entity { node, .. } => *node,
         }
     }
 }
@@ -191,4 +198,23 @@ impl Encoded {
             trace: None,
         }
     }
+
+    /// Returns the calls that fail if the message is not delivered.
+    #[must_use]
+    pub fn calls(&self) -> Calls {
+        match self.replies[..] {
+            [own] if self.remaining.is_some() => Calls::Own(own),
+            _ => Calls::Forwarded(self.replies.clone()),
+        }
+    }
+}
+
+/// The calls that are answered by the reply handles in a message.
+#[derive(Debug)]
+#[expect(clippy::exhaustive_enums, reason = "complete by nature")]
+pub enum Calls {
+    /// The message is a call, and has no other handles.
+    Own(ReplyAddress),
+    /// A server may have handled these calls, and passed on their handles.
+    Forwarded(Vec<ReplyAddress>),
 }

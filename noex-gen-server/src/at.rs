@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::{fmt, marker::PhantomData};
 
+use noex_core::id::EntityId;
 use noex_core::process::Process;
 use noex_core::{CallError, Pid, ReplyTo};
 
@@ -93,6 +94,10 @@ impl<S: GenServer, D: Dest<S>> Dest<S> for At<S, D> {
 
     fn as_local(&self) -> Option<&Arc<Process<Request<S>>>> {
         self.to.as_local()
+    }
+
+    fn as_entity(&self) -> Option<&EntityId> {
+        self.to.as_entity()
     }
 
     fn can_move(&self) -> bool {

@@ -11,6 +11,7 @@ use noex_core::process::{Process, current_pid};
 use noex_core::{CallError, Encoded, LocalNode, Target, codec};
 
 use crate::call_stats::count_refused_cast;
+use crate::entity::table_address;
 use crate::request::protocol_of;
 use crate::{Address, CastError, Dest, GenServer, Request};
 
@@ -22,8 +23,22 @@ pub(crate) fn send<S: GenServer, D: Dest<S>>(
     if let Some(process) = to.as_local() {
         return push(process, message);
     }
-    match to.resolve() {
-        Ok(Address::Local(process)) => push(&process, message),
+    send_to(to, to.resolve(), message)
+}
+
+fn send_to<S: GenServer, D: Dest<S>>(
+    to: &D,
+    address: Result<Address<S>, CallError>,
+    message: S::Cast,
+) -> Result<(), CastError<S::Cast>> {
+    match address {
+        Ok(Address::Local(process)) => match (push(&process, message), to.as_entity()) {
+            // The process of the entity has just ended. The table finds or starts the next one.
+            (Err(CastError::NoProcess(message)), Some(id)) => {
+                send_to(to, Ok(table_address(process.node().clone(), id)), message)
+            }
+            (outcome, _) => outcome,
+        },
         Ok(Address::Remote { node, target }) => {
             let sent = send_encoded::<S>(&node, &target, &message);
             if sent == Err(CallError::Full) {
@@ -129,6 +144,12 @@ impl<S: GenServer, D: Dest<S>> Future for CastWait<S, D> {
         };
         match process.mailbox().poll_push(Request::Cast(message), cx) {
             Ok(()) => Poll::Ready(Ok(())),
+            Err(PushError::Closed(request)) if this.to.as_entity().is_some() => {
+                // Try again with the next process of the entity.
+                this.message = Some(into_cast(request));
+                cx.waker().wake_by_ref();
+                Poll::Pending
+            }
             Err(PushError::Closed(request)) => {
                 Poll::Ready(Err(CastError::NoProcess(into_cast(request))))
             }

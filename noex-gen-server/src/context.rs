@@ -2,7 +2,9 @@
 
 use std::any::Any;
 use std::fmt;
+use std::num::NonZeroU64;
 use std::sync::Arc;
+use std::time::Duration;
 
 use noex_core::call::{CallGuard, SkipReason};
 use noex_core::process::Process;
@@ -60,15 +62,19 @@ pub struct Context<S: GenServer> {
 /// The deadline of the call that is being handled.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Deadline {
-    None,
-    At(Instant),
+    /// The uptime of the node at the deadline, in nanoseconds, if there is a deadline. An `Instant`
+    /// would make every server larger.
+    At(Option<NonZeroU64>),
     /// The call comes from this node. Its guard gives access to the deadline.
     OfCall(CallGuard),
 }
 
-impl From<Option<Instant>> for Deadline {
-    fn from(at: Option<Instant>) -> Self {
-        at.map_or(Self::None, Self::At)
+impl Deadline {
+    pub(crate) const NONE: Self = Self::At(None);
+
+    pub(crate) fn new(at: Option<Instant>, node: &LocalNode) -> Self {
+        let nanos = |at: Instant| u64::try_from((at - node.started()).as_nanos());
+        Self::At(at.and_then(|at| NonZeroU64::new(nanos(at).ok()?.max(1))))
     }
 }
 
@@ -76,7 +82,7 @@ impl<S: GenServer> Context<S> {
     pub(crate) const fn new(process: Arc<Process<Request<S>>>) -> Self {
         Self {
             process,
-            deadline: Deadline::None,
+            deadline: Deadline::NONE,
             pending_work: OnceBox::new(),
         }
     }
@@ -135,15 +141,15 @@ impl<S: GenServer> Context<S> {
     /// event that the call has caused. Returns `false`, and counts the call as skipped, if its
     /// caller has stopped waiting.
     pub(crate) fn restore_deadline(&mut self, deadline: Deadline) -> bool {
+        self.deadline = deadline;
+        let is_over = |at: &Instant| Instant::now() >= *at;
         let skip_reason = match deadline {
-            Deadline::None => None,
-            Deadline::At(at) => (Instant::now() >= at).then_some(SkipReason::Expired),
+            Deadline::At(_) => self.deadline().filter(is_over).map(|_| SkipReason::Expired),
             Deadline::OfCall(guard) => guard.skip_reason(self.node()),
         };
         if let Some(why) = skip_reason {
             self.count_skipped(why);
         }
-        self.deadline = deadline;
         skip_reason.is_none()
     }
 
@@ -182,8 +188,7 @@ impl<S: GenServer> Context<S> {
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         match self.deadline {
-            Deadline::None => None,
-            Deadline::At(at) => Some(at),
+            Deadline::At(at) => Some(self.node().started() + Duration::from_nanos(at?.get())),
             Deadline::OfCall(guard) => guard.deadline(self.node()),
         }
     }

@@ -5,6 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use noex_core::id::EntityId;
 use noex_core::process::{FindError, Process};
 use noex_core::{CallError, LocalNode, NodeId, Pid, Target};
 
@@ -28,6 +29,12 @@ pub trait Dest<S: GenServer> {
     /// Returns the process if the address already contains it. This saves a look-up and a reference
     /// count.
     fn as_local(&self) -> Option<&Arc<Process<Request<S>>>> {
+        None
+    }
+
+    /// Returns the entity, if the address is that of an entity.
+    #[doc(hidden)]
+    fn as_entity(&self) -> Option<&EntityId> {
         None
     }
 
@@ -117,6 +124,10 @@ impl<S: GenServer, D: Dest<S> + ?Sized> Dest<S> for &D {
 
     fn as_local(&self) -> Option<&Arc<Process<Request<S>>>> {
         (**self).as_local()
+    }
+
+    fn as_entity(&self) -> Option<&EntityId> {
+        (**self).as_entity()
     }
 
     fn can_move(&self) -> bool {

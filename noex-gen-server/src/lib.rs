@@ -26,8 +26,12 @@ mod cast;
 mod context;
 mod dest;
 mod handover_retry;
+#[doc(hidden)]
+pub mod entity;
 mod error;
 mod inspect;
+#[doc(hidden)]
+pub mod moving;
 mod protocols;
 mod request;
 mod run;
@@ -49,6 +53,7 @@ pub use dest::Whereis;
 pub use dest::{Address, Dest, HolderChange};
 pub use error::{CastError, StartError};
 pub use inspect::Inspect;
+pub use moving::StateCodec;
 pub use noex_core::{CallError, ReplyTo, TimerRef};
 pub use protocols::{Accepted, Accepts, Protocol, ProtocolCall, ProtocolRef};
 pub use request::Request;

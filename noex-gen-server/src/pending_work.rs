@@ -6,9 +6,11 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{LocalNode, Pid, TimerRef};
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::GenServer;
@@ -30,6 +32,8 @@ struct State<S: GenServer> {
     continuations: VecDeque<Box<dyn Any + Send>>,
     idle: Option<Idle>,
     hibernate: bool,
+    /// Receives the state after `terminate`, if the server moves.
+    state_sender: Option<oneshot::Sender<Bytes>>,
 }
 
 /// The message that a timer delivers to its server.
@@ -67,6 +71,7 @@ impl<S: GenServer> PendingWork<S> {
             continuations: VecDeque::new(),
             idle: None,
             hibernate: false,
+            state_sender: None,
         };
         Self {
             pending: AtomicBool::new(false),
@@ -138,6 +143,14 @@ impl<S: GenServer> PendingWork<S> {
     pub(crate) fn hibernate(&self) {
         self.state.lock().hibernate = true;
         self.pending.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_state_sender(&self, tx: oneshot::Sender<Bytes>) {
+        self.state.lock().state_sender = Some(tx);
+    }
+
+    pub(crate) fn take_state_sender(&self) -> Option<oneshot::Sender<Bytes>> {
+        self.state.lock().state_sender.take()
     }
 
     /// Returns `true` if there is work to do before the next message.

@@ -40,7 +40,8 @@ impl<S: GenServer> fmt::Debug for Request<S> {
 }
 
 /// Returns the id that identifies the messages of `S` on the wire.
-pub(crate) fn protocol_of<S: GenServer>() -> u64 {
+#[must_use]
+pub fn protocol_of<S: GenServer>() -> u64 {
     thread_local! {
         /// The last name that was hashed, and its id. Most threads send many messages to few server
         /// types, so the name is rarely hashed again.

@@ -15,6 +15,8 @@ use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
 use crate::context::Deadline;
+use crate::entity::{AnyEntity, ExitHook, Locate, Unhandled};
+use crate::moving::{FirstState, StopRequest, release_state};
 use crate::pending_work::Message;
 use crate::protocols::Decoder;
 use crate::request::protocol_of;
@@ -23,7 +25,7 @@ use crate::{Accepted, Context, Flow, GenServer, Name, Request, StartError};
 
 /// The arguments of [`serve`].
 pub(crate) struct StartArgs<S: GenServer> {
-    pub(crate) args: S::Args,
+    pub(crate) first: FirstState<S, S::Args>,
     pub(crate) names: Vec<Box<dyn Name>>,
     pub(crate) ready: ReplyTo<Result<(), FailedStart>>,
 }
@@ -35,15 +37,22 @@ pub(crate) fn serve<S: GenServer>(
     receiver: Receiver<Request<S>>,
     start_args: StartArgs<S>,
 ) -> impl Future<Output = Result<impl Future<Output = ExitReason> + Send, ExitReason>> + Send {
-    let StartArgs { args, names, ready } = start_args;
+    let StartArgs {
+        first,
+        names,
+        ready,
+    } = start_args;
     Accepted::<S>::register_all();
-    let (process, inbox) = receiver.into_parts();
-    let mut cx = Context::new(process);
+    let mut server = ServerLoop::new(receiver);
     // Register outside of the future, which would otherwise need space for the error.
-    let ready = register(names, &cx, ready);
+    let ready = register(names, &server.cx, ready);
     async move {
         let ready = ready.ok_or(ExitReason::Normal)?;
-        let state = match S::init(args, &mut cx).await {
+        let state = match first {
+            FirstState::New(args) => S::init(args, &mut server.cx).await,
+            FirstState::Moved(state) => Ok(server.resume(*state)),
+        };
+        let state = match state {
             Ok(state) => state,
             Err(reason) => {
                 let error = StartError::Init(reason.clone());
@@ -52,17 +61,40 @@ pub(crate) fn serve<S: GenServer>(
             }
         };
         ready.send(Ok(()));
-        Ok(run_loop(ServerLoop { cx, inbox }, state))
+        Ok(run_loop(server, state, ()))
     }
 }
 
 /// Everything that the loop needs except the state.
-struct ServerLoop<S: GenServer> {
-    cx: Context<S>,
+pub(crate) struct ServerLoop<S: GenServer> {
+    pub(crate) cx: Context<S>,
     inbox: Inbox<Request<S>>,
 }
 
 impl<S: GenServer> ServerLoop<S> {
+    pub(crate) fn new(receiver: Receiver<Request<S>>) -> Self {
+        let (process, inbox) = receiver.into_parts();
+        let cx = Context::new(process);
+        Self { cx, inbox }
+    }
+
+    /// Continues with a state that has moved here.
+    pub(crate) fn resume(&mut self, mut state: S) -> S {
+        state.after_move(&mut self.cx);
+        state
+    }
+
+    /// Tells the hook that the server ends. Returns `reason`.
+    pub(crate) fn end(&mut self, reason: ExitReason, hook: &impl ExitHook<S>) -> ExitReason {
+        let mut unhandled = Unhandled {
+            process: self.cx.process(),
+            inbox: &mut self.inbox,
+            items: Vec::new(),
+        };
+        hook.ended(&reason, &mut unhandled);
+        reason
+    }
+
     /// Does the work that is due between two messages. Returns `true` if a continuation is queued.
     #[cold]
     fn do_pending_work(&mut self) -> bool {
@@ -90,9 +122,10 @@ impl<S: GenServer> ServerLoop<S> {
     clippy::manual_async_fn,
     reason = "an async function stores its arguments twice for as long as it runs"
 )]
-fn run_loop<S: GenServer>(
+pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
     mut server: ServerLoop<S>,
     mut state: S,
+    hook: O,
 ) -> impl Future<Output = ExitReason> + Send {
     async move {
         let reason = loop {
@@ -132,6 +165,9 @@ fn run_loop<S: GenServer>(
                         Action::Cast(cast) => {
                             HandlerFuture::of_cast(state.handle_cast(cast, &mut server.cx))
                         }
+                        Action::Info(Info::Idle) if O::IDLE_TIMEOUT.is_some() => {
+                            HandlerFuture::done(Flow::Stop(ExitReason::Normal))
+                        }
                         Action::Info(info) => {
                             HandlerFuture::of_info(state.handle_info(info, &mut server.cx))
                         }
@@ -148,10 +184,10 @@ fn run_loop<S: GenServer>(
                 Err(panic) => {
                     // Ignore panics of the state's destructor: the exit reason is the first panic.
                     let _dropped = catch(|| drop(state));
-                    return ExitReason::Panic(panic);
+                    return server.end(ExitReason::Panic(panic), &hook);
                 }
             };
-            server.cx.set_deadline(Deadline::None);
+            server.cx.set_deadline(Deadline::NONE);
             if let Flow::Stop(reason) = flow {
                 break reason;
             }
@@ -160,7 +196,8 @@ fn run_loop<S: GenServer>(
         // `terminate` has run. Their calls then fail with the exit reason of the server.
         let _unanswered = DroppedReplies::take();
         state.terminate(&reason, &mut server.cx).await;
-        reason
+        release_state(state, &reason, &server.cx);
+        server.end(reason, &hook)
     }
 }
 
@@ -251,6 +288,13 @@ fn info_into_action<S: GenServer>(info: Info, cx: &Context<S>) -> Action<S> {
             cx.keep_idle_timer();
             Action::Describe(reply)
         }
+        Info::Other(other) => match other.downcast::<StopRequest>() {
+            Ok(request) => {
+                cx.pending_work().set_state_sender(request.state);
+                Action::Stop(request.reason)
+            }
+            Err(other) => Action::Info(Info::Other(other)),
+        },
         info => Action::Info(info),
     }
 }
@@ -258,8 +302,7 @@ fn info_into_action<S: GenServer>(info: Info, cx: &Context<S>) -> Action<S> {
 /// Decodes a message from another node.
 fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
     let Some(decoder) = Decoder::<S>::find(inbound.protocol(), protocol_of::<S>()) else {
-        inbound.fail(&CallError::WrongServer);
-        return Action::Nothing;
+        return handle_other_protocol(inbound, cx.pid()).map_or(Action::Nothing, Action::Stop);
     };
     if let Some(why) = inbound.skip_reason(Instant::now()) {
         cx.count_skipped(why);
@@ -268,7 +311,7 @@ fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
     }
     let from = inbound.from();
     let decoded = if inbound.is_call() {
-        cx.set_deadline(Deadline::from(inbound.deadline()));
+        cx.set_deadline(Deadline::new(inbound.deadline(), cx.node()));
         let trace = inbound.trace();
         decoder.call(inbound).map(|call| match trace {
             None => Action::Call(call),
@@ -278,6 +321,19 @@ fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
         decoder.cast(inbound).map(Action::Cast)
     };
     decoded.unwrap_or_else(|error| refuse(cx.pid(), from, &error))
+}
+
+/// Handles a message that has no protocol of the server. Returns a reason if the server must stop.
+#[cold]
+fn handle_other_protocol(inbound: Inbound, pid: Pid) -> Option<ExitReason> {
+    if inbound.protocol() != protocol_of::<AnyEntity>() {
+        inbound.fail(&CallError::WrongServer);
+        return None;
+    }
+    // If decoding fails, the caller receives the error.
+    let Locate { stop, reply } = inbound.decode().ok()?;
+    reply.send(pid);
+    stop
 }
 
 /// Logs a message that can't be decoded. The decoder has already sent the error to the callers, but

@@ -8,7 +8,9 @@ use noex_core::process::catch;
 use noex_core::{ExitReason, ReplyTo, Wire};
 
 use crate::call_stats::variant_name;
-use crate::{Accepted, At, Call, CallMany, CastError, CastWait, Context, Dest, Start, Stop, cast};
+use crate::{
+    Accepted, At, Call, CallMany, CastError, CastWait, Context, Dest, Start, StateCodec, Stop, cast,
+};
 
 /// A server: a process that owns a state and handles one message after the other.
 ///
@@ -68,6 +70,13 @@ pub trait GenServer: Sized + Send + 'static {
     /// The casts that the server handles.
     type Cast: Wire;
 
+    /// Set this to `Some(StateCodec::SERDE)` to let the state move to another node, or use
+    /// `#[noex::server(movable)]`.
+    ///
+    /// This applies to entities and to children of a distributed supervisor, when a node joins or
+    /// stops gracefully. A crash loses the state, and the server starts again with `init`.
+    const STATE_CODEC: Option<StateCodec<Self>> = None;
+
     /// Creates the state. The server handles no messages before this has finished.
     ///
     /// # Errors
@@ -76,6 +85,12 @@ pub trait GenServer: Sized + Send + 'static {
         args: Self::Args,
         cx: &mut Context<Self>,
     ) -> impl Future<Output = Result<Self, ExitReason>> + Send;
+
+    /// Runs instead of [`init`](Self::init) after the state has [moved](Self::STATE_CODEC) here.
+    /// Timers, monitors, links and group memberships don't move, so set them up again.
+    fn after_move(&mut self, cx: &mut Context<Self>) {
+        let _unused = cx;
+    }
 
     /// Handles a call. The reply is sent through the call's [`ReplyTo`], now or later.
     fn handle_call(

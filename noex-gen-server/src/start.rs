@@ -16,6 +16,7 @@ use noex_core::{CallError, ExitReason, LocalNode, NameError, NodeLocal, Pid};
 use tokio::task::coop::poll_proceed;
 
 use crate::inspect::process_type;
+use crate::moving::FirstState;
 use crate::run::{StartArgs, serve};
 use crate::{GenServer, HolderChange, Request, ServerRef, StartError};
 
@@ -87,7 +88,7 @@ pub struct Start<S: GenServer> {
 pub(crate) type FailedStart = NodeLocal<Box<(StartError, Option<Box<dyn Name>>)>>;
 
 struct StartOptions<S: GenServer> {
-    args: S::Args,
+    first: FirstState<S, S::Args>,
     node: Option<LocalNode>,
     names: Vec<Box<dyn Name>>,
     spawn_options: SpawnOptions,
@@ -109,7 +110,7 @@ impl<S: GenServer> Start<S> {
         let spawn_options = SpawnOptions::default();
         let names = Vec::new();
         let options = StartOptions {
-            args,
+            first: FirstState::New(args),
             node: None,
             names,
             spawn_options,
@@ -132,6 +133,12 @@ impl<S: GenServer> Start<S> {
     /// Like [`name`](Self::name), but registers this name before all others.
     pub fn first_name(self, name: impl Name) -> Self {
         self.with(|options| options.names.insert(0, Box::new(name)))
+    }
+
+    /// Starts the server with a state that has moved here, instead of running `init`.
+    #[doc(hidden)]
+    pub fn moved(self, state: Box<S>) -> Self {
+        self.with(|options| options.first = FirstState::Moved(state))
     }
 
     /// Starts the server on `node` instead of the current node.
@@ -182,7 +189,7 @@ impl<S: GenServer> Start<S> {
 impl<S: GenServer> StartOptions<S> {
     fn spawn(self, starter: &Waker) -> Result<Starting<S>, StartError> {
         let Self {
-            args,
+            first,
             node,
             names,
             mut spawn_options,
@@ -196,7 +203,7 @@ impl<S: GenServer> StartOptions<S> {
         let (ready, reply_to, _guard) = ReplyFuture::new(&node, timeout, starter);
         let parent = spawn_options.link;
         let start_args = StartArgs {
-            args,
+            first,
             names,
             ready: reply_to,
         };

@@ -8,9 +8,11 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use noex_core::call::ReplyFuture;
+use noex_core::id::EntityId;
 use noex_core::process::Process;
 use noex_core::{CallError, ExitReason, LocalNode, RouteError, Signal, Target};
 
+use crate::entity::locate;
 use crate::{Address, Dest, GenServer, Request};
 
 /// The time-out of stops that don't set one.
@@ -75,14 +77,19 @@ impl<S: GenServer, D: Dest<S>> Stop<S, D> {
         if let Some(process) = self.to.as_local() {
             return self.ask_process(process, caller);
         }
-        match self.to.resolve()? {
-            Address::Local(process) => self.ask_process(&process, caller),
-            Address::Remote { node, target } => {
-                let (reason, timeout) = (self.reason.clone(), self.timeout);
-                Ok(Waiting::Remote(Box::pin(async move {
-                    stop_remote(node, target, reason, timeout).await
-                })))
+        let (reason, timeout) = (self.reason.clone(), self.timeout);
+        match (self.to.resolve()?, self.to.as_entity()) {
+            (Address::Local(process), Some(_)) if process.is_current() => {
+                Err(CallError::CallingSelf)
             }
+            (_, Some(id)) => {
+                let stopped = stop_entity(id.clone(), reason, timeout);
+                Ok(Waiting::Remote(Box::pin(stopped)))
+            }
+            (Address::Local(process), None) => self.ask_process(&process, caller),
+            (Address::Remote { node, target }, None) => Ok(Waiting::Remote(Box::pin(async move {
+                stop_remote(node, target, reason, timeout).await
+            }))),
         }
     }
 
@@ -103,8 +110,23 @@ impl<S: GenServer, D: Dest<S>> Stop<S, D> {
 fn outcome(asked: &ExitReason, ended: ExitReason) -> Result<(), CallError> {
     match ended {
         ExitReason::NoProcess => Err(CallError::NoProcess),
+        // The server was not stopped: it continues in another process.
+        ExitReason::Moved => Err(CallError::Exited(ended)),
         ended if ended.is_orderly() || ended == *asked => Ok(()),
         failed => Err(CallError::Exited(failed)),
+    }
+}
+
+/// Stops an entity with a call, which follows the entity if it moves.
+async fn stop_entity(id: EntityId, reason: ExitReason, timeout: Duration) -> Result<(), CallError> {
+    let node = LocalNode::current().ok_or(CallError::NoNode)?;
+    let began = tokio::time::Instant::now();
+    let pid = locate(&id, Some(reason.clone()), timeout).await?;
+    match tokio::time::timeout(timeout.saturating_sub(began.elapsed()), node.ended(pid)).await {
+        Ok(ExitReason::NoProcess) => Ok(()),
+        Ok(ExitReason::NoConnection) => Err(CallError::NoConnection { sent: true }),
+        Ok(ended) => outcome(&reason, ended),
+        Err(_elapsed) => Err(CallError::Timeout),
     }
 }
 

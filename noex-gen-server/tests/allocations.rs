@@ -84,13 +84,13 @@ fn a_cast_allocates_nothing_once_the_queue_has_grown() {
 
 /// tokio aligns its tasks to 128 bytes, so 16 bytes more in a server can cost 128 bytes of memory.
 #[test]
-fn a_server_needs_three_allocations_with_480_bytes() {
+fn a_server_needs_three_allocations_with_472_bytes() {
     let (runtime, counter) = setting();
     let start = || measure(|| drop(runtime.block_on(Counter::start(()))));
     // Some of the starts also grow the table of processes.
     let starts = (0..16).map(|_| start());
     let least = starts.map(|it| (it.count_total, it.bytes_total)).min();
     let (count, bytes) = least.unwrap();
-    assert!(count == 3 && bytes <= 480, "{count} with {bytes} bytes");
+    assert!(count == 3 && bytes <= 472, "{count} with {bytes} bytes");
     drop(counter);
 }

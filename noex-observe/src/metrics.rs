@@ -59,6 +59,17 @@ fn node(out: &mut Exposition, state: &State) {
         )
         .value(bytes);
     }
+    out.metric("noex_entities", "Entities that run on this node.");
+    for table in node.entity_tables() {
+        out.sample(&[("entity", table.name())], table.running());
+    }
+    out.metric(
+        "noex_entity_held_bytes",
+        "Messages that wait until their entity has a node.",
+    );
+    for table in node.entity_tables() {
+        out.sample(&[("entity", table.name())], table.held_bytes());
+    }
     out.metric(
         "noex_events_total",
         "Events, by the field `event` of their log lines.",

@@ -13,10 +13,10 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::Value;
 
-use crate::ItemHolder;
 use crate::proto::{ClaimHistory, Envelope, GroupEvent, Input, Message, Now, Output, Replica};
 use crate::published::Published;
 use crate::server::{NAME, RegistryServer};
+use crate::{ItemHolder, ItemObserver};
 
 /// Performs the outputs of the replica, which decides what this node does with names and groups.
 /// The registry keeps the driver under a lock, so that outputs are performed in the order in which
@@ -30,6 +30,8 @@ pub(crate) struct Driver {
     next_request: u64,
     /// Notified when this node knows all names and groups of the cluster that it joins.
     synced: Arc<Notify>,
+    /// The observers of items, each with the prefix of the names that it observes.
+    observers: Vec<(String, Arc<dyn ItemObserver>)>,
 }
 
 impl Driver {
@@ -39,6 +41,7 @@ impl Driver {
             unconfirmed: BTreeMap::new(),
             next_request: 0,
             synced: Arc::default(),
+            observers: Vec::new(),
         }
     }
 
@@ -142,6 +145,27 @@ impl Driver {
         self.replica.item_holders()
     }
 
+    pub(crate) fn observe_items(
+        &mut self,
+        node: &LocalNode,
+        prefix: String,
+        observer: Arc<dyn ItemObserver>,
+    ) {
+        self.observers.push((prefix, observer));
+        for (item, _) in self.item_holders() {
+            self.notify_observers(node, &item);
+        }
+    }
+
+    fn notify_observers(&self, node: &LocalNode, name: &str) {
+        for (prefix, observer) in &self.observers {
+            if let Some(item) = name.strip_prefix(prefix) {
+                let holder = self.replica.item_holder(name).zip(self.holder(name));
+                observer.holder_changed(node, item, holder);
+            }
+        }
+    }
+
     fn perform(&mut self, node: &LocalNode, published: &Published) -> Option<Pid> {
         let mut refused_by = None;
         while let Some(output) = self.replica.poll_output() {
@@ -150,7 +174,10 @@ impl Driver {
                     name,
                     holder,
                     is_item,
-                } => published.set_holder(&name, holder, is_item),
+                } => {
+                    published.set_holder(&name, holder, is_item);
+                    self.notify_observers(node, &name);
+                }
                 Output::SetAwaited { name, is_awaited } => published.set_awaited(&name, is_awaited),
                 Output::Confirmed { request } => {
                     if let Some(confirmed) = self.unconfirmed.remove(&request) {

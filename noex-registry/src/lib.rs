@@ -36,11 +36,13 @@ mod proto;
 
 mod global;
 mod group;
+mod subscription;
 #[doc(hidden)]
 pub mod sim;
 
 pub use global::Global;
 pub use group::Group;
-pub use items::Item;
+pub use items::{Item, ItemObserver};
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
 pub use registry::{Registry, Stats};
+pub use subscription::Subscription;

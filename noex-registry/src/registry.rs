@@ -17,7 +17,7 @@ use crate::driver::Driver;
 use crate::proto::{Input, is_valid_name};
 use crate::published::{Published, PublishedName};
 use crate::server::{Connected, NAME, RegistryServer};
-use crate::{ClaimHistory, ItemHolder};
+use crate::{ClaimHistory, ItemHolder, ItemObserver};
 
 /// How long a process that takes over a name waits for the end of the previous holder. It is less
 /// than the default time-out of a call (5 s), because calls by this name wait too, and the new
@@ -178,6 +178,7 @@ impl Registry {
     }
 
     /// Releases all names of this node's processes, and removes these processes from all groups.
+    /// The names of a distributed supervisor's children are only released when the supervisor ends.
     pub fn unregister_all(&self) {
         self.handle_now(Input::ReleaseAll);
     }
@@ -239,6 +240,17 @@ impl Registry {
     pub fn demonitor_group(&self, group: &str, watcher: Pid) {
         let group = group.into();
         self.handle_now(Input::UnwatchGroup { group, watcher });
+    }
+
+    /// Tells `observer` the holders of the items with names that start with `prefix`, now and after
+    /// each change. The observer gets the names without the prefix.
+    ///
+    /// The observer learns of a change before this node confirms it to other nodes, and before the
+    /// lease of this node is renewed.
+    pub fn observe_items(&self, prefix: String, observer: Arc<dyn ItemObserver>) {
+        if let Some(node) = self.node.upgrade() {
+            self.driver.lock().observe_items(&node, prefix, observer);
+        }
     }
 
     /// Returns the holder of a name, and whether another holder is expected.

@@ -46,6 +46,11 @@ mod standby;
 mod worker;
 mod places;
 mod placement;
+#[path = "../entities/history.rs"]
+mod history;
+#[path = "../entities/checker.rs"]
+mod checker;
+mod entities;
 mod manifest;
 mod deploy_files;
 mod http_load;

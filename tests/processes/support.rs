@@ -271,7 +271,7 @@ impl NodeProcess {
             // A thread that has ended in the meantime does not run either.
             let stat = std::fs::read_to_string(path.join("stat")).unwrap_or_default();
             let state = stat.rsplit_once(") ").map(|(_, rest)| rest.as_bytes()[0]);
-            state.is_none_or(|state| state == b'T')
+            state.is_none_or(|state| matches!(state, b'T' | b'Z'))
         })
     }
 

@@ -91,6 +91,16 @@ pub enum CallError {
          several nodes; call node.enter() first, or use a task that was started with noex::spawn"
     )]
     NoNode,
+    /// The call waited until its deadline for a node that runs the entity.
+    #[error("no node was ready to run the entity in time; check that a node hosts its type")]
+    NoHost,
+    /// The entity was not started, because its node has reached its limit of entities.
+    #[error("the entity's node has reached its limit of entities")]
+    TooManyEntities,
+    /// The server has handled the call, and has passed its work or its reply handle on. That failed
+    /// with this error.
+    #[error("the server passed the call on, which failed: {0}")]
+    Forwarded(Box<Self>),
 }
 
 impl CallError {
@@ -114,6 +124,19 @@ impl CallError {
             Self::TooLarge { .. } => "too_large",
             Self::Draining => "draining",
             Self::NoNode => "no_node",
+            Self::NoHost => "no_host",
+            Self::TooManyEntities => "too_many_entities",
+            Self::Forwarded(_) => "forwarded",
+        }
+    }
+
+    /// Returns the error for a call that a server may already have handled.
+    #[must_use]
+    pub(crate) fn forwarded(self) -> Self {
+        if self.is_not_executed() {
+            Self::Forwarded(Box::new(self))
+        } else {
+            self
         }
     }
 
@@ -129,6 +152,8 @@ impl CallError {
             | Self::TooLarge { .. }
             | Self::Draining
             | Self::NoNode
+            | Self::NoHost
+            | Self::TooManyEntities
             | Self::NoConnection { sent: false } => true,
             Self::Timeout
             | Self::DeadlineInherited
@@ -137,6 +162,7 @@ impl CallError {
             | Self::NoConnection { sent: true }
             | Self::ReplyDropped
             | Self::ReplyQueueFull
+            | Self::Forwarded(_)
             | Self::Codec(_) => false,
         }
     }

@@ -127,6 +127,11 @@ impl Inbound {
 
     /// Fails the calls that are answered by the reply handles in the message.
     pub fn fail(mut self, error: &CallError) {
+        let error = if self.is_call() && self.replies.len() == 1 {
+            error.clone()
+        } else {
+            error.clone().forwarded()
+        };
         for reply in self.replies.drain(..).flatten() {
             if let Some(remote) = reply.take() {
                 remote.fail(error.clone());

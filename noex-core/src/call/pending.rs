@@ -74,6 +74,18 @@ impl PendingCalls {
         Some(entry.handle_owner.holder())
     }
 
+    pub(crate) fn is_open(&self, call: CallRef) -> bool {
+        self.0.lock().find(call).is_some()
+    }
+
+    /// Records that the reply handle of a call is sent to the node `to` instead of `planned`.
+    /// Returns `false` if the call is over, or if `planned` does not have the handle.
+    pub(crate) fn redirect(&self, call: CallRef, planned: Creation, to: Creation) -> bool {
+        let mut table = self.0.lock();
+        let entry = table.find(call);
+        entry.is_some_and(|(_, entry)| entry.handle_owner.redirect(planned, to))
+    }
+
     /// Handles a report from the node `from` about the reply handle of a call.
     pub(crate) fn handle_step(&self, call: CallRef, from: Creation, step: Step) -> StepOutcome {
         let mut table = self.0.lock();

@@ -67,6 +67,15 @@ impl ReplyHandleOwner {
         }
     }
 
+    /// Replaces the node `planned` with `to`. Returns `false` if `planned` does not have the handle.
+    pub(crate) fn redirect(&mut self, planned: Creation, to: Creation) -> bool {
+        let has_handle = self.holder == planned;
+        if has_handle {
+            self.holder = to;
+        }
+        has_handle
+    }
+
     /// Whether the first node that received the handle has passed it on.
     pub(crate) const fn has_moved(&self) -> bool {
         !self.former.is_empty()

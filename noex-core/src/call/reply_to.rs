@@ -52,8 +52,10 @@ impl<R: Wire> ReplyTo<R> {
         }
     }
 
-    /// Fails the call with `error`.
+    /// Fails the call with `error`. An error that would tell the caller that the call was not
+    /// handled is wrapped in [`CallError::Forwarded`].
     pub fn fail(mut self, error: CallError) {
+        let error = error.forwarded();
         match self.0.take_own() {
             Some(Replier::Local(replier)) => replier.fail(error),
             Some(Replier::Remote(remote)) => remote.fail(error),
@@ -84,6 +86,17 @@ fn drop_replier(replier: Replier) {
 }
 
 impl<R: Send + 'static> Serialize for ReplyTo<R> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // rmp-serde first tries whether the elements of a sequence are bytes. This attempt must not
+        // take the handle. It does not look into a newtype.
+        serializer.serialize_newtype_struct("ReplyTo", &Export(&self.0))
+    }
+}
+
+/// Takes the handle when it is serialized.
+struct Export<'a, R: Send + 'static>(&'a Handle<R>);
+
+impl<R: Send + 'static> Serialize for Export<'_, R> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Check the serializer before the handle is taken: if it is not noex's, this fails, and the
         // handle can still be used.

@@ -5,6 +5,7 @@
 //! decode.
 
 use std::cell::RefCell;
+use std::io::Write;
 
 use bytes::Bytes;
 use rmp_serde::config::BytesMode;
@@ -74,10 +75,7 @@ pub fn encode<T: Serialize + ?Sized>(
     SCOPE.with_borrow_mut(|scopes| scopes.push(scope));
     let written = catch(|| {
         let mut body = Vec::with_capacity(64);
-        let serializer = rmp_serde::Serializer::new(&mut body).with_struct_map();
-        value
-            .serialize(&mut serializer.with_bytes(BytesMode::ForceIterables))
-            .map(|()| body)
+        write(value, &mut body).map(|()| body)
     });
     let scope = SCOPE.with_borrow_mut(Vec::pop);
     let Some(Scope::Encoding {
@@ -95,9 +93,39 @@ pub fn encode<T: Serialize + ?Sized>(
         Err(panic) => CallError::Codec(panic.to_string().into()),
     };
     for address in replies {
-        node.fail_call(address, error.clone());
+        node.fail_call(address, error.clone().forwarded());
     }
     Err(error)
+}
+
+/// Encodes a value without reply handles, such as the state of a server.
+///
+/// # Errors
+/// [`CallError::Codec`] if the value can't be encoded.
+pub fn encode_value<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, CallError> {
+    let mut bytes = Vec::with_capacity(64);
+    match catch(|| write(value, &mut bytes)) {
+        Ok(Ok(())) => Ok(bytes.into()),
+        Ok(Err(error)) => Err(CallError::Codec(error.to_string().into())),
+        Err(panic) => Err(CallError::Codec(panic.to_string().into())),
+    }
+}
+
+/// Decodes a value without reply handles.
+///
+/// # Errors
+/// [`CallError::Codec`] if the bytes are not a `T`.
+pub fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
+    decode(bytes, &mut [])
+}
+
+#[inline]
+fn write<T: Serialize + ?Sized>(
+    value: &T,
+    out: impl Write,
+) -> Result<(), rmp_serde::encode::Error> {
+    let serializer = rmp_serde::Serializer::new(out).with_struct_map();
+    value.serialize(&mut serializer.with_bytes(BytesMode::ForceIterables))
 }
 
 /// Decodes a `T`, and takes its reply handles out of `replies`.

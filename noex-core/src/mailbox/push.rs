@@ -28,7 +28,7 @@ impl<M> Mailbox<M> {
     #[inline]
     pub fn push_with(&self, make: impl FnOnce() -> M) -> Result<(), PushError<M>> {
         let state = self.state.lock();
-        if state.closed {
+        if state.sealed {
             return Err(PushError::Closed(make()));
         }
         if self.has_room(&state) {
@@ -53,7 +53,7 @@ impl<M> Mailbox<M> {
         match self.push(message) {
             Err(PushError::Full(message)) => {
                 let mut state = self.state.lock();
-                if self.has_room(&state) || state.closed {
+                if self.has_room(&state) || state.sealed {
                     drop(state);
                     return self.poll_push(message, cx);
                 }
@@ -72,7 +72,7 @@ impl<M> Mailbox<M> {
     ) -> Result<(), PushError<Box<Inbound>>> {
         let size = saturating_u32(message.size());
         let state = self.state.lock();
-        if state.closed {
+        if state.sealed {
             return Err(PushError::Closed(message));
         }
         if !self.has_room_for(&state, size) {
@@ -98,16 +98,27 @@ impl<M> Mailbox<M> {
     }
 
     /// Queues an item, even if the mailbox is full. Returns `false` if the process has ended.
-    pub(crate) fn push_info(&self, info: Info) -> bool {
-        let info = Incoming::Info(Box::new(info));
-        let size = saturating_u32(info.encoded_size());
+    pub fn force_push(&self, item: Incoming<M>) -> bool {
+        let size = saturating_u32(item.encoded_size());
         let state = self.state.lock();
         let living = !state.closed;
         if living {
             self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
-            self.enqueue(state, || info);
+            self.enqueue(state, || item);
         }
         living
+    }
+
+    pub(crate) fn push_info(&self, info: Info) -> bool {
+        self.force_push(Incoming::Info(Box::new(info)))
+    }
+
+    /// Refuses further messages with [`PushError::Closed`]. The process still receives the messages
+    /// that are queued, and any [`Info`].
+    pub fn seal(&self) {
+        let mut state = self.state.lock();
+        state.sealed = true;
+        self.wake_senders(state, usize::MAX);
     }
 
     /// Queues an item and wakes the process if it waits. Releases the lock before waking the

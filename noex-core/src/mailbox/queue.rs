@@ -63,6 +63,9 @@ pub(super) struct State<M> {
     pub(super) received: u64,
     pub(super) high_water: u32,
     pub(super) overflow: Overflow,
+    /// No more messages are accepted, because the process is about to end, or has ended.
+    pub(super) sealed: bool,
+    /// Nothing is accepted, because the process has ended.
     pub(super) closed: bool,
     /// Links and monitors have been notified of the exit, and no more observers are accepted.
     pub(super) ended: bool,
@@ -74,7 +77,7 @@ pub(super) struct State<M> {
 pub enum PushError<M> {
     /// The mailbox is full.
     Full(M),
-    /// The process has ended.
+    /// The process has ended, or is about to end.
     Closed(M),
 }
 
@@ -108,6 +111,7 @@ impl<M> Mailbox<M> {
             received: 0,
             high_water: 0,
             overflow,
+            sealed: false,
             closed: false,
             ended: false,
             control: None,

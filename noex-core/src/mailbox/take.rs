@@ -124,7 +124,7 @@ impl<M> Mailbox<M> {
 
     /// Wakes the first `room` of the waiting senders.
     #[inline]
-    fn wake_senders(&self, state: MutexGuard<'_, State<M>>, room: usize) {
+    pub(super) fn wake_senders(&self, state: MutexGuard<'_, State<M>>, room: usize) {
         if state.has_waiting_senders() {
             self.wake_any_senders(state, room);
         }
@@ -148,10 +148,18 @@ impl<M> Mailbox<M> {
         }
     }
 
+    /// Takes all items out of the queue.
+    pub(crate) fn take_all(&self) -> impl Iterator<Item = Incoming<M>> + use<M> {
+        let mut state = self.state.lock();
+        let mut rest = std::mem::replace(&mut state.rest, Batch::new());
+        let first = state.first.take().into_iter();
+        first.chain(std::iter::from_fn(move || rest.pop_front()))
+    }
+
     /// Closes the mailbox and returns the items that are left in the queue.
     pub(crate) fn close(&self) -> impl Sized + use<M> {
         let mut state = self.state.lock();
-        state.closed = true;
+        (state.sealed, state.closed) = (true, true);
         let rest = std::mem::replace(&mut state.rest, Batch::new());
         let left = (state.first.take(), rest);
         let control = state.control.as_mut().map(|control| control.close());

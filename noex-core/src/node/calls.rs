@@ -6,32 +6,73 @@ use crate::call::{
     Answer, CallError, LocalReplier, ReplyAddress, ReplyHandleOwner, Step, StepOutcome,
 };
 use crate::id::{CallRef, Creation};
-use crate::signal::{Encoded, Signal, Target};
+use crate::router::RouteError;
+use crate::signal::{Calls, Encoded, Signal, Target};
 
 impl LocalNode {
     /// Sends a call or cast to a process, usually one of another node.
     ///
     /// # Errors
     /// [`CallError::NoProcess`] if the node of the process has restarted, otherwise the error that
-    /// corresponds to the [`RouteError`](crate::RouteError). The calls that are answered by the
+    /// corresponds to the [`RouteError`]. The calls that are answered by the
     /// reply handles in the message fail with the same error.
     pub fn send_message(&self, target: &Target, mut message: Encoded) -> Result<(), CallError> {
         if message.remaining.is_some() {
             message.trace = TraceParent::current().map(Box::new);
         }
-        let replies = message.replies.clone();
-        let Err(error) = self.send(target, Signal::Message(message)) else {
-            return Ok(());
+        let calls = message.calls();
+        let sent = match self.entity_table_of(target) {
+            Some((table, id)) => table.send(self, id, message),
+            None => match self.send(target, Signal::Message(message)) {
+                Err(_) if self.is_superseded(target.creation()) => Err(CallError::NoProcess),
+                sent => sent.map_err(CallError::from),
+            },
         };
-        let error = if self.is_superseded(target.creation()) {
-            CallError::NoProcess
-        } else {
-            error.into()
-        };
-        for address in replies {
-            self.fail_call(address, error.clone());
+        sent.inspect_err(|error| self.fail_calls(calls, error))
+    }
+
+    /// Fails the calls in a message that is not delivered.
+    pub fn fail_calls(&self, calls: Calls, error: &CallError) {
+        match calls {
+            Calls::Own(address) => self.fail_call(address, error.clone()),
+            Calls::Forwarded(addresses) => {
+                for address in addresses {
+                    self.fail_call(address, error.clone().forwarded());
+                }
+            }
         }
-        Err(error)
+    }
+
+    /// Sends a message that was [encoded](crate::codec::encode) for this node to another node. Its
+    /// calls then fail if that node is lost.
+    ///
+    /// # Errors
+    /// [`RouteError`] if the message was not sent. Its calls are still open.
+    pub fn redirect_message(&self, target: &Target, message: Encoded) -> Result<(), RouteError> {
+        let (me, to, pending) = (self.creation(), target.creation(), &self.inner().pending);
+        let own = message
+            .remaining
+            .and_then(|_| message.replies.first().copied());
+        let own = own.filter(|first| first.node == me && pending.redirect(first.call, me, to));
+        let others = message.replies[usize::from(own.is_some())..].to_vec();
+        if let Err(error) = self.send(target, Signal::Message(message)) {
+            if let Some(own) = own {
+                pending.redirect(own.call, to, me);
+            }
+            return Err(error);
+        }
+        for ReplyAddress { node, call } in others {
+            self.notify(Target::Node(node), Signal::CallMoved { call, to });
+        }
+        Ok(())
+    }
+
+    /// Returns `true` if `message` is a call of this node, and its caller no longer waits.
+    #[must_use]
+    pub fn is_cancelled(&self, message: &Encoded) -> bool {
+        let is_over =
+            |it: ReplyAddress| it.node == self.creation() && !self.inner().pending.is_open(it.call);
+        matches!(message.calls(), Calls::Own(call) if is_over(call))
     }
 
     /// Registers a call, because its reply handle is sent to the node `to`. Returns the address for

@@ -84,7 +84,7 @@ impl LocalNode {
                 self.whereis(name).and_then(|pid| self.process(pid))
             }
             // The name was meant for an earlier run of this node.
-            Target::Named { .. } | Target::Node(_) => None,
+            Target::Named { .. } | Target::Node(_) | Target::Entity { .. } => None,
         }
     }
 
@@ -95,6 +95,9 @@ impl LocalNode {
         process: Option<Arc<dyn AnyProcess>>,
         message: Encoded,
     ) {
+        if let Some((table, id)) = self.entity_table_of(to) {
+            return table.deliver(self, from, id, message);
+        }
         let is_call = message.remaining.is_some();
         let inbound = Box::new(Inbound::new(self, message));
         let is_foreign = is_call && from != self.creation();
@@ -239,7 +242,7 @@ async fn report_dropped_casts(node: WeakNode) {
             let (pid, name) = match &to {
                 Target::Process(pid) => (Some(pid), None),
                 Target::Named { name, .. } => (None, Some(&**name)),
-                Target::Node(_) => (None, None),
+                Target::Node(_) | Target::Entity { .. } => (None, None),
             };
             let node = own.node_of(from);
             report!(

@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::dropped_casts::DroppedCasts;
+use super::entities::EntityTables;
 use super::lease::Lease;
 use super::observe::Observers;
 use super::peer_quotas::PeerQuotas;
@@ -64,6 +65,7 @@ pub(super) struct Inner {
     serial: AtomicU64,
     pub(super) processes: DashMap<u64, Arc<dyn AnyProcess>, RandomState>,
     pub(super) names: DashMap<Arc<str>, Pid, foldhash::quality::RandomState>,
+    pub(super) entity_tables: EntityTables,
     pub(super) observers: Observers,
     pub(super) peers: Mutex<PeerTable>,
     pub(super) peer_quotas: Mutex<PeerQuotas>,
@@ -125,6 +127,7 @@ impl LocalNode {
             serial: AtomicU64::new(NODE_SERIAL),
             processes: DashMap::default(),
             names: DashMap::default(),
+            entity_tables: EntityTables::default(),
             observers: Observers::default(),
             peers: Mutex::default(),
             peer_quotas: Mutex::default(),
@@ -197,6 +200,12 @@ impl LocalNode {
             // A time before 1970 counts as 1970.
             now.unwrap_or_default()
         })
+    }
+
+    /// Returns when the node was started.
+    #[must_use]
+    pub fn started(&self) -> Instant {
+        self.0.started
     }
 
     /// Returns how long the node has been running.

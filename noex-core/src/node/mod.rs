@@ -4,6 +4,7 @@ mod peer_quotas;
 mod calls;
 mod deliver;
 mod dropped_casts;
+mod entities;
 mod lease;
 mod local_node;
 mod names;
@@ -14,6 +15,7 @@ mod runtimes;
 mod shutdown;
 mod timers;
 
+pub use entities::EntityTable;
 pub use local_node::{LocalNode, WeakNode};
 pub use names::NameError;
 pub use observe::Ended;

@@ -38,7 +38,7 @@ impl Observers {
             .get(&down.monitor)
             .is_some_and(|(target, _)| match target {
                 Target::Process(pid) => *pid == down.pid,
-                Target::Named { node, .. } | Target::Node(node) => *node == down.pid.creation(),
+                other => other.creation() == down.pid.creation(),
             });
         let waiting = expected.then(|| table.remove(&down.monitor)).flatten();
         drop(table);
@@ -72,7 +72,7 @@ impl Observers {
 pub(super) const fn missing_pid(target: &Target) -> Pid {
     match target {
         Target::Process(pid) => *pid,
-        Target::Named { node, .. } | Target::Node(node) => Pid::new(*node, NODE_SERIAL),
+        other => Pid::new(other.creation(), NODE_SERIAL),
     }
 }
 

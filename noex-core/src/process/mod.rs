@@ -13,7 +13,7 @@ mod thread;
 pub use handle::Process;
 pub use receiver::{Inbox, Receiver};
 pub use scope::{EnterGuard, current_pid, current_server};
-pub use spawn::{FindError, SpawnOptions};
+pub use spawn::{FindError, SpawnOptions, Unstarted};
 pub use thread::{DroppedReplies, run_as};
 
 pub(crate) use handle::AnyProcess;

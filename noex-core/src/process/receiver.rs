@@ -187,6 +187,13 @@ impl<M: Send + 'static> Inbox<M> {
         process.mailbox().shrink();
     }
 
+    /// Seals the mailbox of `process`, and returns the items that were not received.
+    pub fn take_all(&mut self, process: &Process<M>) -> Vec<Incoming<M>> {
+        process.mailbox().seal();
+        let batch = std::iter::from_fn(|| self.batch.pop_front());
+        batch.chain(process.mailbox().take_all()).collect()
+    }
+
     // Always inline: most messages take only this path.
     #[inline(always)]
     fn poll_item(
@@ -212,6 +219,12 @@ impl<M: Send + 'static> Inbox<M> {
         place: &mut Option<Incoming<M>>,
         cx: &mut Context<'_>,
     ) -> Poll<()> {
+        let mailbox = process.mailbox();
+        if mailbox.control_flags() == LEASED && self.batch.is_empty() && mailbox.is_still_empty(cx)
+        {
+            // Checking the lease would read the clock.
+            return Poll::Pending;
+        }
         *place = ready!(poll_control(process, cx));
         if place.is_none() {
             ready!(self.poll_queue(process, place, cx));

@@ -146,6 +146,18 @@ impl LocalNode {
         })
     }
 
+    /// Creates a process that can get messages, but has no task yet. This runs no other code, so it
+    /// can be called under a lock.
+    ///
+    /// The process [requires a lease](Self::require_lease). [`SpawnOptions::link`] only sets its
+    /// parent, which is responsible for stopping it. There is no link, which saves memory.
+    pub fn create_leased<M: Send + 'static>(&self, options: SpawnOptions) -> Unstarted<M> {
+        let process = Arc::new(Process::new(self.next_pid(), self.clone(), options));
+        process.require_lease();
+        self.process_started(Arc::clone(&process) as _);
+        Unstarted(process)
+    }
+
     fn spawn_phases<M, I, L, B>(&self, options: SpawnOptions, body: B) -> Arc<Process<M>>
     where
         M: Send + 'static,
@@ -186,6 +198,30 @@ impl LocalNode {
             return;
         }
         drop(self.spawn_task(task));
+    }
+}
+
+/// A process without a task. Created by [`LocalNode::create_leased`].
+#[derive(Debug)]
+#[must_use = "the process never ends unless it is started"]
+pub struct Unstarted<M>(Arc<Process<M>>);
+
+impl<M: Send + 'static> Unstarted<M> {
+    /// Returns the process.
+    #[must_use]
+    pub const fn process(&self) -> &Arc<Process<M>> {
+        &self.0
+    }
+
+    /// Like [`LocalNode::spawn_with_init`], but only the task polls the initialization.
+    pub fn start<I, L>(self, body: impl FnOnce(Receiver<M>) -> I)
+    where
+        I: Future<Output = Result<L, ExitReason>> + Send + 'static,
+        L: Future<Output = ExitReason> + Send + 'static,
+    {
+        let start = body(Receiver::new(Arc::clone(&self.0)));
+        let task = ProcessTask::new(Arc::clone(&self.0) as _, Phases::Start { start });
+        drop(self.0.node().spawn_task(Box::pin(task)));
     }
 }
 

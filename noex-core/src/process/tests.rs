@@ -154,7 +154,8 @@ fn reasons() -> impl Iterator<Item = ExitReason> {
     successors(Some(ExitReason::Normal), |reason| match reason {
         ExitReason::Normal => Some(ExitReason::Shutdown),
         ExitReason::Shutdown => Some(ExitReason::ShutdownWith("so".into())),
-        ExitReason::ShutdownWith(_) => Some(ExitReason::Killed),
+        ExitReason::ShutdownWith(_) => Some(ExitReason::Moved),
+        ExitReason::Moved => Some(ExitReason::Killed),
         ExitReason::Killed => Some(ExitReason::Panic(Panic::new("it broke".into(), None))),
         ExitReason::Panic(_) => Some(ExitReason::error("boom")),
         ExitReason::Error(_) => Some(ExitReason::NoProcess),
@@ -296,6 +297,7 @@ fn fates(reason: &ExitReason) -> [[Fate; 3]; 2] {
         ExitReason::Killed => [[Ends, Ignored, Ends], [Trapped, Ignored, Ends]],
         ExitReason::Shutdown
         | ExitReason::ShutdownWith(_)
+        | ExitReason::Moved
         | ExitReason::Panic(_)
         | ExitReason::Error(_)
         | ExitReason::NoProcess

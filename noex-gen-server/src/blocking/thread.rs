@@ -117,7 +117,7 @@ fn perform<B: BlockingServer>(
                 None => server.handle_call(call, cx),
                 Some(trace) => trace.sync_scope(|| server.handle_call(call, cx)),
             };
-            cx.set_deadline(Deadline::None);
+            cx.set_deadline(Deadline::NONE);
             flow
         }
         Job::Cast(cast) => server.handle_cast(cast, cx),

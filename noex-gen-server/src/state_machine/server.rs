@@ -33,7 +33,7 @@ impl<M: GenStateMachine> From<TimeoutKey> for EventWithDeadline<M> {
     fn from(key: TimeoutKey) -> Self {
         Self {
             event: key.into(),
-            deadline: Deadline::None,
+            deadline: Deadline::NONE,
         }
     }
 }

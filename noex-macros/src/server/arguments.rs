@@ -3,7 +3,7 @@
 use syn::parse::{Parse, ParseStream};
 use syn::punctuated::Punctuated;
 use syn::token::Paren;
-use syn::{Error, Ident, LitStr, Path, Token, Visibility, parenthesized, parse_quote};
+use syn::{Error, Expr, Ident, LitStr, Path, Token, Visibility, parenthesized, parse_quote};
 
 /// The arguments of the attribute.
 pub(crate) struct Arguments {
@@ -11,6 +11,12 @@ pub(crate) struct Arguments {
     pub(crate) local: bool,
     /// The keyword `debug`, which makes `describe` return the `Debug` output of the state.
     pub(crate) debug: Option<Ident>,
+    /// The keyword `entity`: there is one server for each key.
+    pub(crate) entity: Option<Ident>,
+    /// The time after which an idle entity stops.
+    pub(crate) idle_timeout: Option<Expr>,
+    /// The keyword `movable`: the state can move to another node.
+    pub(crate) movable: Option<Ident>,
     /// The name that identifies the messages of this server on the wire.
     pub(crate) protocol: Option<LitStr>,
     /// The protocols that the server accepts.
@@ -24,6 +30,9 @@ impl Parse for Arguments {
         let mut arguments = Self {
             local: false,
             debug: None,
+            entity: None,
+            idle_timeout: None,
+            movable: None,
             protocol: None,
             implements: Vec::new(),
             vis: parse_quote!(pub),
@@ -33,6 +42,12 @@ impl Parse for Arguments {
             match key.to_string().as_str() {
                 "local" => arguments.local = true,
                 "debug" => arguments.debug = Some(key),
+                "entity" => arguments.entity = Some(key),
+                "movable" => arguments.movable = Some(key),
+                "idle_timeout" => {
+                    input.parse::<Token![=]>()?;
+                    arguments.idle_timeout = Some(input.parse()?);
+                }
                 "protocol" => {
                     input.parse::<Token![=]>()?;
                     arguments.protocol = Some(protocol(input)?);
@@ -43,7 +58,8 @@ impl Parse for Arguments {
                     arguments.vis = input.parse()?;
                 }
                 _ => {
-                    let hint = "unknown argument; write `local`, `debug`, \
+                    let hint = "unknown argument; write `local`, `debug`, `entity`, `movable`, \
+                                `idle_timeout = Duration::from_secs(60)`, \
                                 `protocol = \"name\"`, `implements(Store)`, \
                                 `vis = pub(crate)`, or no argument";
                     return Err(Error::new(key.span(), hint));

@@ -3,8 +3,8 @@
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{ToTokens, format_ident, quote};
 use syn::{
-    Error, GenericArgument, GenericParam, Generics, ImplItem, ImplItemFn, ItemImpl, LitStr, Path,
-    PathArguments, Type, Visibility, WhereClause, parse2,
+    Error, Expr, GenericArgument, GenericParam, Generics, ImplItem, ImplItemFn, ItemImpl, LitStr,
+    Path, PathArguments, Type, Visibility, WhereClause, parse2,
 };
 
 use super::arguments::Arguments;
@@ -22,6 +22,9 @@ pub(crate) struct Server {
     pub(crate) vis: Visibility,
     pub(crate) local: bool,
     pub(crate) debug: Option<Ident>,
+    pub(crate) entity: Option<Ident>,
+    pub(crate) idle_timeout: Option<Expr>,
+    pub(crate) movable: Option<Ident>,
     pub(crate) protocol: Option<LitStr>,
     pub(crate) implements: Vec<Path>,
     pub(crate) init: Init,
@@ -35,6 +38,9 @@ impl Server {
         let Arguments {
             local,
             debug,
+            entity,
+            idle_timeout,
+            movable,
             protocol,
             implements,
             vis,
@@ -84,6 +90,9 @@ impl Server {
                 vis,
                 local,
                 debug,
+                entity,
+                idle_timeout,
+                movable,
                 protocol,
                 implements,
                 init,

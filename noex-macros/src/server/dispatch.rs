@@ -19,6 +19,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
     let arguments = server.init.arguments();
     let parts = [
         init(server),
+        movable(server).unwrap_or_default(),
         handle_messages(server, Kind::Call),
         handle_messages(server, Kind::Cast),
         handle_info(server),
@@ -98,9 +99,25 @@ fn init(server: &Server) -> TokenStream {
     } else {
         quote! { ::core::result::Result::Ok(#made) }
     };
-    let behind = server.handlers(Kind::Continue);
-    let behind = behind.filter(|handler| handler.inputs.is_empty());
-    let continues = behind.map(|handler| {
+    let continues = first_continuation(server);
+    quote! {
+        async fn init(
+            #arguments: Self::Args,
+            #cx: &mut ::noex::Context<Self>,
+        ) -> ::core::result::Result<Self, ::noex::ExitReason> {
+            let #pattern = #arguments;
+            #continues
+            #made
+        }
+    }
+}
+
+/// Generates the request to run the `#[continue_]` handler without parameters, if there is one.
+fn first_continuation(server: &Server) -> TokenStream {
+    let cx = local("cx");
+    let handlers = server.handlers(Kind::Continue);
+    let handlers = handlers.filter(|handler| handler.inputs.is_empty());
+    let continues = handlers.map(|handler| {
         let Handler { variant, cfgs, .. } = handler;
         let (enumeration, (_, types, _)) = (
             server.messages(Kind::Continue),
@@ -109,16 +126,21 @@ fn init(server: &Server) -> TokenStream {
         let types = types.as_turbofish();
         quote! { #(#cfgs)* #cx.continue_with(#enumeration #types::#variant); }
     });
-    quote! {
-        async fn init(
-            #arguments: Self::Args,
-            #cx: &mut ::noex::Context<Self>,
-        ) -> ::core::result::Result<Self, ::noex::ExitReason> {
-            let #pattern = #arguments;
-            #(#continues)*
-            #made
+    continues.collect()
+}
+
+/// Generates the items for a state that can move. If the state can't be encoded, the compiler
+/// reports that at the keyword `movable`.
+fn movable(server: &Server) -> Option<TokenStream> {
+    let keyword = server.movable.as_ref()?;
+    let codec = quote_spanned! { keyword.span()=> ::noex::__private::state_codec::<Self>() };
+    let (cx, continues) = (local("cx"), first_continuation(server));
+    Some(quote! {
+        const STATE_CODEC: ::core::option::Option<::noex::gen_server::StateCodec<Self>> = #codec;
+        fn after_move(&mut self, #cx: &mut ::noex::Context<Self>) {
+            #continues
         }
-    }
+    })
 }
 
 fn handle_messages(server: &Server, kind: Kind) -> TokenStream {

@@ -7,7 +7,7 @@ use syn::{Error, ImplItem, Item, ItemImpl, parse_quote, parse2};
 use super::arguments::Arguments;
 use super::block::Server;
 use super::handler::Kind;
-use super::{client, dispatch, messages};
+use super::{client, dispatch, entity, messages};
 
 /// Returns the expansion, or the errors and a stub of the server.
 pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream {
@@ -24,11 +24,12 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
         Ok(server) => {
             let (messages, client) = (messages::expand(&server), client::expand(&server));
             let dispatch = dispatch::expand(&server);
+            let entity = entity::expand(&server).unwrap_or_else(Error::into_compile_error);
             // Each protocol has a macro of the same name, which generates `impl Accepts` for this
             // server.
             let protocols = server.implements.iter();
             let carriers = protocols.map(|path| quote! { #path! { {#path} {#arguments} {#item} } });
-            quote! { #messages #dispatch #client #(#carriers)* }
+            quote! { #messages #dispatch #client #entity #(#carriers)* }
         }
         Err(error) => {
             let error = error.to_compile_error();

@@ -19,5 +19,6 @@ pub(crate) mod owned_type;
 pub(crate) mod messages;
 mod dispatch;
 mod client;
+mod entity;
 
 pub(crate) use expand::{expand, uses_prelude};

@@ -47,6 +47,18 @@ pub(super) fn check(name: &Ident) -> syn::Result<()> {
     Err(Error::new(name.span(), hint))
 }
 
+/// Rejects the name of a handler if `Entity` or `EntityRef` has a function with this name.
+pub(super) fn check_for_entity(name: &Ident) -> syn::Result<()> {
+    if ["host", "locate", "of", "shared"]
+        .iter()
+        .all(|it| name != it)
+    {
+        return Ok(());
+    }
+    let hint = format!("`{name}` is already a function of every entity: choose another name");
+    Err(Error::new(name.span(), hint))
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;

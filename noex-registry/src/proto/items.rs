@@ -23,6 +23,9 @@ pub struct ItemHolder {
     pub node: Creation,
     /// Whether the node is handing the item over to another one.
     pub is_draining: bool,
+    /// Whether the previous holder has not released the item yet. It can still take the item back,
+    /// with the state that it has sent, so the new server must not get messages yet.
+    pub is_arriving: bool,
     /// Whether the server of the item has ended, and is not restarted.
     pub is_finished: bool,
 }
@@ -34,6 +37,7 @@ impl ItemHolder {
         Self {
             node,
             is_draining,
+            is_arriving: false,
             is_finished: false,
         }
     }
@@ -88,6 +92,10 @@ struct LocalItem {
 }
 
 impl Items {
+    pub(crate) fn holder(&self, item: &str) -> Option<ItemHolder> {
+        self.holders.get(item).copied()
+    }
+
     pub(crate) fn holders(&self) -> Vec<(Arc<str>, ItemHolder)> {
         let holders = self.holders.iter();
         holders
@@ -98,6 +106,10 @@ impl Items {
     /// Returns `true` if this node holds an item.
     pub(crate) fn has_local(&self) -> bool {
         !self.local.is_empty()
+    }
+
+    pub(crate) fn is_host(&self, pid: Pid) -> bool {
+        self.hosts.contains(&pid)
     }
 
     /// Returns `true` if the process is a host or runs an item.
@@ -277,6 +289,7 @@ impl Machine {
         let holder = winner.map(|claim| ItemHolder {
             node: claim.origin(),
             is_draining: claim.is_draining(),
+            is_arriving: self.table.has_predecessor(name, claim),
             is_finished: claim.is_finished,
         });
         let before = match holder {

@@ -392,7 +392,7 @@ impl Machine {
             !claim.is_draining() || (claim.is_offered() && claim.origin() == self.me)
         };
         let holder = winner
-            .filter(is_reachable)
+            .filter(|claim| is_reachable(claim) && !self.table.has_predecessor(name, claim))
             .and_then(|claim| claim.process());
         // Mark the name as awaited before it is published without a holder. Otherwise, calls by
         // this name would fail. If the name belongs to an item, another host will soon start the
@@ -463,9 +463,11 @@ impl Machine {
         }
     }
 
-    /// Removes all entries of this node's processes.
+    /// Removes all entries of this node's processes. Hosts keep their items until they end, so that
+    /// no other node starts a server that is still running here.
     fn release_all(&mut self) {
-        for pid in self.local.pids().collect::<Vec<_>>() {
+        let pids = self.local.pids().filter(|pid| !self.items.is_host(*pid));
+        for pid in pids.collect::<Vec<_>>() {
             self.release_all_of(pid);
         }
     }

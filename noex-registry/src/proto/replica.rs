@@ -127,6 +127,12 @@ impl Replica {
         self.machine.local_claim(name)
     }
 
+    /// Returns the holder of an item.
+    #[must_use]
+    pub fn item_holder(&self, item: &str) -> Option<ItemHolder> {
+        self.machine.items.holder(item)
+    }
+
     /// Returns all items that have a holder, with their holders.
     #[must_use]
     pub fn item_holders(&self) -> Vec<(Arc<str>, ItemHolder)> {

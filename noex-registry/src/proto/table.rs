@@ -71,6 +71,12 @@ impl Table {
         winner(self.names.get(name)?, rank_of)
     }
 
+    /// Returns `true` if there is still a claim from which `claim` was handed over.
+    pub(crate) fn has_predecessor(&self, name: &str, claim: &Claim) -> bool {
+        let mut claims = self.names.get(name).into_iter().flatten();
+        claims.any(|other| claim.history.continues(&other.history))
+    }
+
     /// Returns the names with more than one claim.
     pub(crate) fn contested_names(&self) -> Vec<Arc<str>> {
         let contested = self.names.iter().filter(|(_, claims)| claims.len() > 1);

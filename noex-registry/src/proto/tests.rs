@@ -1390,6 +1390,7 @@ fn item_events(outputs: &[Output]) -> Vec<ItemEvent> {
 
 fn changed(item: &str, holder: Option<(u64, bool)>) -> ItemEvent {
     let holder = holder.map(|(node, is_draining)| ItemHolder {
+        is_arriving: false,
         is_finished: false,
         node: creation(node),
         is_draining,
@@ -1490,7 +1491,11 @@ fn an_item_is_handed_over_with_the_names_of_its_process() {
     assert_eq!(new.machine.local_claim(ITEM), Some(history));
     old.input(Input::ProcessEnded { pid: process });
     let successor = run_item(&mut new, 1);
-    assert_eq!(new.holder("alias"), Some(successor));
+    assert_eq!(
+        new.holders.get("alias"),
+        None,
+        "node 1 can still take it back"
+    );
     let known = state(&mut new);
     let outputs = old.message(known);
     let lost = ItemEvent::Lost {
@@ -1501,6 +1506,8 @@ fn an_item_is_handed_over_with_the_names_of_its_process() {
     assert!(item_events(&outputs).contains(&lost), "{outputs:?}");
     assert_eq!(evicted(&outputs), []);
     assert_eq!(old.holder("alias"), Some(successor));
+    new.message(state(&mut old));
+    assert_eq!(new.holder("alias"), Some(successor));
     assert_eq!(
         old.message_from(2, confirmed(version)),
         [Output::Confirmed { request: 7 }]

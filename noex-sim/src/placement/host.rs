@@ -1,6 +1,7 @@
 //! The part of the world that performs the outputs of a node's machines. It does what the registry's
 //! driver and the process `DistributedSupervisor` do in production.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,7 +9,9 @@ use std::time::{Duration, Instant};
 use noex_core::{Creation, Pid};
 use noex_registry::sim::{HandedOver, Input as RegistryInput, Output as RegistryOutput};
 use noex_registry::{GroupEvent, ItemEvent};
-use noex_supervisor::distributed::sim::{Input, ItemId, Offer, Output, Placement, Seed, Settings};
+use noex_supervisor::distributed::sim::{
+    Input, ItemId, Offer, Output, OwnOffer, Placement, Seed, Settings,
+};
 
 use super::copies::Copy;
 use super::faults::Defect;
@@ -59,6 +62,7 @@ impl World {
         let settings = Settings {
             min_hosts: 1,
             rebalances: true,
+            batch_size: usize::MAX,
         };
         let peer = &self.nodes[node].peer;
         let me = (peer.creation, Seed::of_node(&peer.id));
@@ -179,18 +183,7 @@ impl World {
                 self.input(node, input);
                 self.after(CONFIRM_TIMEOUT, Event::Unconfirmed { node, request });
             }
-            Output::Offer { item, to, attempt } => {
-                if let Some(history) = self.nodes[node].registry.local_claim(&item) {
-                    self.trace(|| format!("n{node} offers {item} to n{}", self.creations[&to]));
-                    let history = history.handed_over(attempt);
-                    let offer = HostMessage::Offer {
-                        item,
-                        attempt,
-                        history,
-                    };
-                    self.send(node, to, Content::Host(offer));
-                }
-            }
+            Output::Offer(offer) => self.offer(node, offer),
             Output::TakeBack { item, attempts } => {
                 let from = self.nodes[node].peer.creation;
                 let history = self.nodes[node].registry.local_claim(&item);
@@ -206,6 +199,29 @@ impl World {
                 self.send(node, from, Content::Host(HostMessage::Pull(items)));
             }
             Output::HandedOver => self.handed_over(node),
+        }
+    }
+
+    fn offer(&mut self, node: usize, offer: OwnOffer) {
+        let OwnOffer {
+            item, to, attempt, ..
+        } = offer;
+        self.place(
+            node,
+            Input::OfferSent {
+                item: Arc::clone(&item),
+                attempt,
+            },
+        );
+        if let Some(history) = self.nodes[node].registry.local_claim(&item) {
+            self.trace(|| format!("n{node} offers {item} to n{}", self.creations[&to]));
+            let history = history.handed_over(attempt);
+            let offer = HostMessage::Offer {
+                item,
+                attempt,
+                history,
+            };
+            self.send(node, to, Content::Host(offer));
         }
     }
 
@@ -369,11 +385,17 @@ impl World {
                     from,
                     attempt,
                     history,
+                    state_size: 0,
+                    is_forced: false,
                 };
                 Input::Offered { item, offer }
             }
             HostMessage::Refused { item, attempt } => Input::OfferRefused { item, attempt },
-            HostMessage::Pull(items) => Input::Pulled { items, by: from },
+            HostMessage::Pull(items) => Input::Pulled {
+                items,
+                by: from,
+                pinned: BTreeSet::new(),
+            },
         };
         self.place(node, input);
     }

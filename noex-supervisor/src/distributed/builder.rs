@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use noex_gen_server::{GenServer, Start};
+use noex_gen_server::Start;
 
+use super::children::Children;
 use super::placement::Settings;
-use super::server::{DistributedSupervisor, DistributedSupervisorArgs, local_name};
+use super::server::{DistributedSupervisor, start_host};
 use crate::ChildSpec;
 
 /// The settings of a [`DistributedSupervisor`]. Created by
@@ -13,33 +14,32 @@ use crate::ChildSpec;
 #[derive(Debug, Clone)]
 #[must_use = "nothing is started before `start`"]
 pub struct DistributedSupervisorBuilder {
-    args: DistributedSupervisorArgs,
+    name: Arc<str>,
+    min_hosts: usize,
+    moves_all: bool,
+    children: Vec<ChildSpec>,
 }
 
 impl DistributedSupervisorBuilder {
     pub(super) fn new(name: Arc<str>) -> Self {
         Self {
-            args: DistributedSupervisorArgs {
-                name,
-                settings: Settings {
-                    min_hosts: 1,
-                    rebalances: false,
-                },
-                children: Vec::new(),
-            },
+            name,
+            min_hosts: 1,
+            moves_all: false,
+            children: Vec::new(),
         }
     }
 
     /// Adds a child. Each node only runs the children that were added to its own supervisor. To run
     /// a child only on some nodes, add it only on these nodes.
     pub fn child(mut self, child: ChildSpec) -> Self {
-        self.args.children.push(child);
+        self.children.push(child);
         self
     }
 
     /// Adds children.
     pub fn children(mut self, children: impl IntoIterator<Item = ChildSpec>) -> Self {
-        self.args.children.extend(children);
+        self.children.extend(children);
         self
     }
 
@@ -48,17 +48,19 @@ impl DistributedSupervisorBuilder {
     /// Running children stay where they are when nodes join. Without this setting, the first node of
     /// a new cluster can therefore get most of them.
     pub const fn min_hosts(mut self, hosts: usize) -> Self {
-        self.args.settings.min_hosts = hosts;
+        self.min_hosts = hosts;
         self
     }
 
     /// Moves children to nodes that have fewer of them, as soon as no node has joined or left for
     /// 30 s.
     ///
-    /// A child that is moved is stopped, and started again on the other node. Meanwhile, calls to
-    /// it wait. Use this only for children that can lose what they have in memory.
+    /// Without this setting, only children with a
+    /// [movable state](noex_gen_server::GenServer::STATE_CODEC) are moved. With it, the others are
+    /// stopped, and started again on the other node. Meanwhile, calls to them wait. Use this only
+    /// for children that can lose what they have in memory.
     pub const fn rebalance(mut self) -> Self {
-        self.args.settings.rebalances = true;
+        self.moves_all = true;
         self
     }
 
@@ -69,8 +71,15 @@ impl DistributedSupervisorBuilder {
     /// supervisor with this name. [`StartError::Init`](noex_gen_server::StartError::Init) if two
     /// children have the same id, or if the node has no registry.
     pub fn start(self) -> Start<DistributedSupervisor> {
-        let name = local_name(&self.args.name);
-        DistributedSupervisor::start(self.args).name(name)
+        let settings = Settings {
+            min_hosts: self.min_hosts,
+            rebalances: self.moves_all || self.children.iter().any(|it| it.movable.is_some()),
+            batch_size: usize::MAX,
+        };
+        start_host(Arc::clone(&self.name), settings, move |node, host| {
+            let children = Children::new(node, host, self.name, self.children, self.moves_all)?;
+            Ok(Box::new(children))
+        })
     }
 
     /// Like [`start`](Self::start), but links the supervisor to the calling process.

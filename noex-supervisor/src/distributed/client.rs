@@ -8,6 +8,7 @@ use noex_gen_server::{At, Dest, GenServer, ServerRef};
 use serde::{Deserialize, Serialize};
 
 use super::server::DistributedSupervisor;
+use super::transfers::StateChunk;
 
 /// A child of a distributed supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +30,8 @@ pub enum DistributedSupervisorCall {
     WhichChildren(ReplyTo<Vec<DistributedChildInfo>>),
     /// Hands over the children of this node to other nodes, and replies when this is done.
     HandOver(ReplyTo<()>),
+    /// Another supervisor sends the state of a child. The reply says whether it was accepted.
+    State(StateChunk, ReplyTo<bool>),
 }
 
 /// Methods that call a distributed supervisor.

@@ -11,6 +11,8 @@
 //! runs, this supervisor is called the *host*. The registry calls the cluster-wide name of such a
 //! child an *item*. A host claims the item in the registry before it starts the child, so that only
 //! one node runs the child.
+//!
+//! noex-entity uses the same host. Its items are the slots of an entity type.
 
 mod host_order;
 #[expect(
@@ -22,6 +24,15 @@ mod host_order;
 mod placement;
 mod builder;
 mod server;
+#[doc(hidden)]
+#[expect(
+    clippy::exhaustive_enums,
+    clippy::exhaustive_structs,
+    reason = "only noex-entity uses it from outside this crate"
+)]
+pub mod servers;
+mod children;
+mod transfers;
 mod client;
 #[doc(hidden)]
 pub mod sim;
@@ -31,3 +42,4 @@ pub use client::{DistributedChildInfo, DistributedSupervisorCall, DistributedSup
 pub use server::{
     DistributedSupervisor, DistributedSupervisorArgs, HostMessage, hand_over_children,
 };
+pub use transfers::StateChunk;

@@ -1,26 +1,26 @@
 //! `DistributedSupervisor`: performs the outputs of the placement.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
-use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, Signal, Target, report};
-use noex_gen_server::task::Task;
-use noex_gen_server::{Context, Flow, GenServer, ServerRef, StartError};
-use noex_registry::{ClaimHistory, GroupEvent, Item, ItemEvent, ItemHolder, Registry};
+use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report};
+use noex_gen_server::{Context, Flow, GenServer, ServerRef, Start};
+use noex_registry::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder, Registry};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::builder::DistributedSupervisorBuilder;
 use super::client::{DistributedChildInfo, DistributedSupervisorCall};
 use super::host_order::Seed;
-use super::placement::{Input, ItemId, Offer, Output, Placement, Settings};
+use super::placement::{Input, ItemId, Offer, Output, OwnOffer, Placement, Settings};
+use super::servers::{AnyState, Cause, Change, Decoded, End, ItemEnded, Servers};
+use super::transfers::Transfers;
 use crate::machine_timer::{MachineTimer, Tick};
-use crate::stop_child::{stop_child_with, stop_children};
-use crate::supervisor::FailedStart;
 use crate::tasks::Tasks;
-use crate::{ChildSpec, Restart};
 
 /// The prefix of the local names of distributed supervisors.
 const LOCAL_NAMES: &str = "noex.distributed/";
@@ -28,9 +28,6 @@ const LOCAL_NAMES: &str = "noex.distributed/";
 /// How long a handover waits until all nodes with a session to this one have confirmed that they
 /// hold back calls to the children.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// How many ids of children a log line contains at most.
-const LOGGED_IDS_MAX: usize = 20;
 
 /// The children that are taken over within this time share a log line.
 const TAKEOVER_LOG_DELAY: Duration = Duration::from_millis(100);
@@ -44,7 +41,8 @@ const TAKEOVER_LOG_DELAY: Duration = Duration::from_millis(100);
 /// - If a node is lost, the others start its children at once. All other children stay where they
 ///   are.
 /// - If a node is [stopped gracefully](crate::distributed::hand_over_children), its children are
-///   stopped and start on other nodes. Calls to them by a cluster-wide name wait meanwhile.
+///   stopped and start on other nodes. Calls to them by a cluster-wide name wait meanwhile. A
+///   [movable](GenServer::STATE_CODEC) child takes its state along. A crash loses the state.
 /// - A child that ends is restarted on its node, as its [`Restart`](crate::Restart) says. The delay
 ///   doubles each time, from 0.1 s to 30 s. The other children are not affected.
 /// - During a network partition, a child can run on both sides. When the partition ends, the one on
@@ -91,12 +89,10 @@ pub struct DistributedSupervisor {
     registry: Arc<Registry>,
     placement: Placement,
     timer: MachineTimer,
-    specs: BTreeMap<ItemId, ChildSpec>,
-    servers: BTreeMap<ItemId, Server>,
-    items_by_pid: BTreeMap<Pid, ItemId>,
-    /// The latest processes that ended and are not in `items_by_pid`. The end of a server can be
-    /// reported before its start.
-    ended_early: BTreeMap<Pid, ExitReason>,
+    servers: Box<dyn Servers>,
+    transfers: Transfers,
+    /// The states of the items that this host has claimed and not started yet.
+    arrived: BTreeMap<ItemId, AnyState>,
     /// The supervisors with the same name on other nodes, including those that are stopping.
     hosts: BTreeMap<Creation, Pid>,
     /// The items that the hosts can run. A list can arrive before the event that its sender has
@@ -111,29 +107,19 @@ pub struct DistributedSupervisor {
 
 /// The arguments of a [`DistributedSupervisor`]. Created by its
 /// [builder](DistributedSupervisor::builder).
-#[derive(Debug, Clone)]
 pub struct DistributedSupervisorArgs {
-    pub(super) name: Arc<str>,
-    pub(super) settings: Settings,
-    pub(super) children: Vec<ChildSpec>,
+    name: Arc<str>,
+    settings: Settings,
+    servers: Box<MakeServers>,
 }
 
-/// The server of an item that this node holds.
-#[derive(Debug)]
-enum Server {
-    /// The server is being started. If it has to be stopped before it has started, this contains
-    /// how.
-    Starting(Option<End>),
-    Running(Pid),
-}
+/// Creates the servers of the host with this pid.
+type MakeServers = dyn FnOnce(&LocalNode, Pid) -> Result<Box<dyn Servers>, ExitReason> + Send;
 
-/// How a server ends.
-#[derive(Debug, Clone, Copy)]
-enum End {
-    /// Gracefully: the server first handles the messages in its mailbox.
-    InOrder,
-    /// At once, because this process on another node now has the server's name.
-    Evicted(Pid),
+impl fmt::Debug for DistributedSupervisorArgs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "DistributedSupervisorArgs({})", self.name)
+    }
 }
 
 /// A message from one distributed supervisor to another with the same name.
@@ -141,6 +127,9 @@ enum End {
 #[non_exhaustive]
 pub struct HostMessage {
     from: Creation,
+    /// The sender. The receiver does not know it if it has left the group of hosts to stop.
+    #[serde(default)]
+    host: Option<Pid>,
     content: Content,
 }
 
@@ -153,34 +142,53 @@ enum Content {
         item: ItemId,
         attempt: u32,
         history: ClaimHistory,
+        /// The size of the state that was sent before.
+        #[serde(default)]
+        state_size: usize,
+        /// Whether the receiver has to take the item even if it can't decode the state.
+        #[serde(default)]
+        is_forced: bool,
     },
     /// The sender refuses an item that the receiver has offered to it.
     Refused { item: ItemId, attempt: u32 },
+    /// The sender can't decode the state of this item. `Refused` follows.
+    StateRefused(ItemId),
     /// The sender has too few items, and asks the receiver to hand over some of these.
     Pull(Vec<ItemId>),
 }
 
-/// Posted to the supervisor when a server has started, or has failed to start.
-struct Started {
-    item: ItemId,
-    result: Result<Pid, FailedStart>,
+/// What the tasks of a supervisor post to it.
+enum Posted {
+    /// The callers of these items wait for the next holder.
+    HandoverAnnounced(Vec<ItemId>),
+    /// The state for an offer was sent. Contains its size, or `None` if it may not have arrived.
+    StateSent(OwnOffer, Option<usize>),
+    /// It is time to log the items that were taken over.
+    LogTakeovers,
 }
 
-/// Posted to the supervisor when the callers of these items wait for the next holder.
-struct HandoverAnnounced(Vec<ItemId>);
-
-/// Posted to the supervisor when it is time to log the children that it has taken over.
-struct LogTakeovers;
-
-/// Lists the first ids for a log line, because there can be thousands.
-fn first_ids(ids: &[&str]) -> String {
-    match ids.get(..LOGGED_IDS_MAX) {
-        Some(first) if ids.len() > first.len() => format!("{}, …", first.join(", ")),
-        _ => ids.join(", "),
+impl Posted {
+    fn post(self, node: &LocalNode, host: Pid) {
+        node.post(host, Info::Other(Box::new(self)));
     }
 }
 
-pub(super) fn local_name(name: &str) -> String {
+/// Starts a host on the current node. `servers` gets the node and the pid of the host.
+pub fn start_host(
+    name: Arc<str>,
+    settings: Settings,
+    servers: impl FnOnce(&LocalNode, Pid) -> Result<Box<dyn Servers>, ExitReason> + Send + 'static,
+) -> Start<DistributedSupervisor> {
+    let (local_name, servers) = (local_name(&name), Box::new(servers));
+    let args = DistributedSupervisorArgs {
+        name,
+        settings,
+        servers,
+    };
+    DistributedSupervisor::start(args).name(local_name)
+}
+
+fn local_name(name: &str) -> String {
     format!("{LOCAL_NAMES}{name}")
 }
 
@@ -227,43 +235,27 @@ impl DistributedSupervisor {
         while let Some(output) = self.placement.poll_output() {
             match output {
                 Output::Claim(item) => claims.push(item),
-                Output::TakeOver { item, offer } => {
-                    let Offer { from, history, .. } = offer;
-                    let host = cx.pid();
-                    let is_held = self.registry.take_over_item(&item, host, from, history);
-                    if is_held {
-                        self.log_takeover_soon(&item, cx);
-                    } else {
-                        self.refuse(Arc::clone(&item), offer, cx);
-                    }
-                    let input = Input::Claimed { item, is_held };
-                    self.placement.handle_input(input, now());
-                }
+                Output::TakeOver { item, offer } => self.take_over(item, offer, cx),
                 Output::Refuse { item, offer } => self.refuse(item, offer, cx),
-                Output::Start(item) => self.start_server(item, cx),
+                Output::Start(item) => {
+                    let state = self.arrived.remove(&item);
+                    self.servers.start(item, state);
+                }
                 Output::Finish(item) => self.finish(item),
-                Output::StopInOrder(item) => self.end_server(&item, End::InOrder, cx),
-                Output::Evict { item, winner } => {
-                    self.end_server(&item, End::Evicted(winner), cx);
-                }
+                Output::StopInOrder(item) => self.servers.stop(item, End::InOrder),
+                Output::Evict { item, winner } => self.servers.stop(item, End::Evicted(winner)),
                 Output::AnnounceHandover(items) => self.announce_handover(items, cx),
-                Output::Offer { item, to, attempt } => self.offer(item, to, attempt, cx),
-                Output::TakeBack { item, attempts } => {
-                    let (me, host) = (cx.node().creation(), cx.pid());
-                    let history = self.registry.claim_history(&item);
-                    let is_held = history.is_some_and(|history| {
-                        let history = history.handed_over(attempts + 1);
-                        self.registry.take_over_item(&item, host, me, history)
-                    });
-                    let input = Input::Claimed { item, is_held };
-                    self.placement.handle_input(input, now());
-                }
-                Output::Release(item) => self.registry.release_item(item),
+                Output::Offer(offer) => self.send_state(offer, cx),
+                Output::TakeBack { item, attempts } => self.take_back(item, attempts, cx),
+                Output::Release(item) => self.release(item, cx),
                 Output::Pull { items, from } => self.send(from, Content::Pull(items), cx),
                 Output::HandedOver => {
-                    for reply in self.handed_over.drain(..) {
-                        reply.send(());
-                    }
+                    let replies = std::mem::take(&mut self.handed_over);
+                    let finished = self.servers.finish_handover();
+                    self.tasks.spawn(async move {
+                        finished.await;
+                        replies.into_iter().for_each(|reply| reply.send(()));
+                    });
                 }
             }
         }
@@ -277,13 +269,9 @@ impl DistributedSupervisor {
     fn claim(&mut self, items: Vec<ItemId>, cx: &Context<Self>) {
         let claimed = self.registry.claim_items(&items, cx.pid());
         let held = items.iter().zip(&claimed).filter(|(_, is_held)| **is_held);
-        let held: Vec<&str> = held.map(|(item, _)| self.child_id(item)).collect();
+        let held: Vec<ItemId> = held.map(|(item, _)| Arc::clone(item)).collect();
         if !held.is_empty() {
-            let (supervisor, count, children) = (&self.name, held.len(), first_ids(&held));
-            report!(
-                info, cx.node(), EventKind::ChildrenClaimed, %supervisor, count, children,
-                "starting children that no other node runs"
-            );
+            self.servers.log(Change::Claimed, &held);
         }
         for (item, is_held) in items.into_iter().zip(claimed) {
             let input = Input::Claimed { item, is_held };
@@ -293,96 +281,58 @@ impl DistributedSupervisor {
 
     // ---- servers ----
 
-    fn start_server(&mut self, item: ItemId, cx: &Context<Self>) {
-        let Some(spec) = self.specs.get(&item) else {
-            return;
+    fn server_ended(&mut self, ended: ItemEnded, cx: &Context<Self>) {
+        let ItemEnded {
+            item,
+            is_restarted,
+            state,
+            cause,
+        } = ended;
+        if !state.is_empty() && self.placement.is_moving(&item) {
+            self.transfers.keep(Arc::clone(&item), state);
+        }
+        let input = Input::ServerEnded {
+            item: Arc::clone(&item),
+            is_restarted,
         };
-        tracing::debug!(supervisor = %self.name, child = spec.id(), "starting child on this node");
-        self.servers
-            .insert(Arc::clone(&item), Server::Starting(None));
-        let (node, host, spec) = (cx.node().clone(), cx.pid(), spec.clone());
-        // The closure that starts the child must run in a process, because it may use the current
-        // node. It runs in a process of its own, so that a slow `init` does not delay the other
-        // children.
-        drop(Task::spawn_child(
-            &cx.node().clone(),
-            host,
-            None,
-            async move {
-                let result = spec.start_item(host, Item(Arc::clone(&item))).await;
-                node.post(host, Info::Other(Box::new(Started { item, result })));
-            },
-        ));
-    }
-
-    fn started(&mut self, started: Started, cx: &Context<Self>) {
-        let Started { item, result } = started;
-        let child = self.child_id(&item);
-        let end = match self.servers.remove(&item) {
-            Some(Server::Starting(end)) => end,
-            Some(Server::Running(_)) | None => None,
-        };
-        match result {
-            Ok(pid) => {
-                self.items_by_pid.insert(pid, Arc::clone(&item));
-                self.servers.insert(Arc::clone(&item), Server::Running(pid));
-                if let Some(reason) = self.ended_early.remove(&pid) {
-                    self.exited(pid, &reason, cx);
-                } else if let Some(end) = end {
-                    self.end_server(&item, end, cx);
-                }
-            }
-            Err(error) => {
-                let is_ignored = matches!(
-                    error,
-                    FailedStart::Other(StartError::Init(ExitReason::Normal))
-                );
-                self.server_ended(Arc::clone(&item), !is_ignored, cx);
-                if !is_ignored && end.is_none() {
-                    let error = error.to_string();
-                    let restart_in = self.restart_in(&item).map(|time| format!("{time:?}"));
-                    let supervisor = &self.name;
-                    report!(
-                        warn, cx.node(), EventKind::ChildFailed,
-                        %supervisor, child, error, restart_in?,
-                        "child failed to start"
-                    );
-                }
-            }
+        self.handle(input, cx);
+        if let Some(cause) = cause {
+            self.log_end(&item, cause, cx);
         }
     }
 
-    /// Handles the end of a linked process. If it was the server of an item, the placement decides
-    /// whether it is restarted.
-    fn exited(&mut self, pid: Pid, reason: &ExitReason, cx: &Context<Self>) {
-        let Some(item) = self.items_by_pid.remove(&pid) else {
-            self.ended_early.insert(pid, reason.clone());
-            // Each item has one server, and one task that starts it.
-            if self.ended_early.len() > 2 * self.specs.len() {
-                self.ended_early.pop_first();
+    fn log_end(&self, item: &str, cause: Cause, cx: &Context<Self>) {
+        let (supervisor, child) = (&self.name, self.child_id(item));
+        let restart_at = self.placement.restart_at(item);
+        let restart_in = restart_at.map(|at| at.saturating_duration_since(now()));
+        match (cause, restart_in) {
+            (Cause::NotStarted(error), _) => {
+                let restart_in = restart_in.map(|time| format!("{time:?}"));
+                report!(
+                    warn, cx.node(), EventKind::ChildFailed, %supervisor, child, error, restart_in?,
+                    "child failed to start"
+                );
             }
-            return;
-        };
-        self.servers.remove(&item);
-        let restart = self.specs.get(&item).map(|spec| spec.restart);
-        let is_restarted = restart.is_some_and(|restart| restart.applies_to(reason));
-        self.server_ended(Arc::clone(&item), is_restarted, cx);
-        let (child, restart_in) = (self.child_id(&item), self.restart_in(&item));
-        if let Some(restart_in) = restart_in {
-            let (supervisor, reason) = (&self.name, reason.to_string());
-            report!(
-                warn, cx.node(), EventKind::ChildBacksOff,
-                %supervisor, child, %pid, reason, ?restart_in,
-                "child ended: restarting it on this node"
-            );
-        } else if !reason.is_orderly() && !matches!(reason, ExitReason::NameConflict(_)) {
-            let (supervisor, reason) = (&self.name, reason.to_string());
-            report!(
-                warn, cx.node(), EventKind::ChildFailed, %supervisor, child, %pid, reason,
-                "child ended: not restarting it on this node"
-            );
-        } else {
-            tracing::debug!(supervisor = %self.name, child, %pid, %reason, "child ended");
+            (Cause::Exited(pid, reason), Some(restart_in)) => {
+                let reason = reason.to_string();
+                report!(
+                    warn, cx.node(), EventKind::ChildBacksOff,
+                    %supervisor, child, %pid, reason, ?restart_in,
+                    "child ended: restarting it on this node"
+                );
+            }
+            (Cause::Exited(pid, reason), None)
+                if reason.is_orderly() || matches!(reason, ExitReason::NameConflict(_)) =>
+            {
+                tracing::debug!(%supervisor, child, %pid, %reason, "child ended");
+            }
+            (Cause::Exited(pid, reason), None) => {
+                let reason = reason.to_string();
+                report!(
+                    warn, cx.node(), EventKind::ChildFailed, %supervisor, child, %pid, reason,
+                    "child ended: not restarting it on this node"
+                );
+            }
         }
     }
 
@@ -394,40 +344,6 @@ impl DistributedSupervisor {
         self.registry.finish_item(item);
     }
 
-    fn server_ended(&mut self, item: ItemId, is_restarted: bool, cx: &Context<Self>) {
-        self.handle(Input::ServerEnded { item, is_restarted }, cx);
-    }
-
-    fn restart_in(&self, item: &str) -> Option<Duration> {
-        let at = self.placement.restart_at(item)?;
-        Some(at.saturating_duration_since(now()))
-    }
-
-    fn end_server(&mut self, item: &ItemId, end: End, cx: &Context<Self>) {
-        let pid = match self.servers.get_mut(item) {
-            Some(Server::Running(pid)) => *pid,
-            Some(Server::Starting(requested)) => {
-                *requested = Some(end);
-                return;
-            }
-            None => return,
-        };
-        let Some(shutdown) = self.specs.get(item).map(|spec| spec.shutdown) else {
-            return;
-        };
-        let (node, host) = (cx.node().clone(), cx.pid());
-        self.tasks.spawn(async move {
-            let request = || match end {
-                End::InOrder => {
-                    let reason = ExitReason::Shutdown;
-                    node.send(&Target::Process(pid), Signal::Stop { reason })
-                }
-                End::Evicted(winner) => node.exit(host, pid, ExitReason::NameConflict(winner)),
-            };
-            stop_child_with(&node, host, pid, shutdown, request).await;
-        });
-    }
-
     fn child_id<'a>(&self, item: &'a str) -> &'a str {
         item.get(self.name.len() + 1..).unwrap_or(item)
     }
@@ -435,23 +351,139 @@ impl DistributedSupervisor {
     // ---- handover ----
 
     fn announce_handover(&mut self, items: Vec<ItemId>, cx: &Context<Self>) {
-        let children: Vec<&str> = items.iter().map(|item| self.child_id(item)).collect();
-        tracing::info!(
-            supervisor = %self.name, count = items.len(), children = first_ids(&children),
-            "moving children to other nodes"
-        );
+        self.servers.log(Change::Leaving, &items);
         let (node, host) = (cx.node().clone(), cx.pid());
-        let registry = Arc::clone(&self.registry);
+        let (registry, supervisor) = (Arc::clone(&self.registry), Arc::clone(&self.name));
         self.tasks.spawn(async move {
             let announced = registry.announce_handover(items.clone());
             if timeout(ANNOUNCE_TIMEOUT, announced).await.is_err() {
                 tracing::warn!(
-                    "handover not confirmed by all nodes: moving the children anyway, so some \
-                     calls may have to be sent again"
+                    %supervisor,
+                    "handover not confirmed by all nodes: moving the servers anyway; late calls \
+                     from these nodes are sent again, and late casts are dropped"
                 );
             }
-            node.post(host, Info::Other(Box::new(HandoverAnnounced(items))));
+            Posted::HandoverAnnounced(items).post(&node, host);
         });
+    }
+
+    fn handover_announced(&mut self, items: Vec<ItemId>, cx: &Context<Self>) {
+        // An entity can have started while the handover of its slot was announced.
+        let pinned = self.servers.pinned();
+        for item in items.iter().filter(|item| pinned.contains(*item)).cloned() {
+            self.handle(Input::Pinned { item }, cx);
+        }
+        self.handle(Input::HandoverAnnounced { items }, cx);
+    }
+
+    fn send_state(&mut self, offer: OwnOffer, cx: &Context<Self>) {
+        let (node, host, item) = (cx.node().clone(), cx.pid(), Arc::clone(&offer.item));
+        let to = self.hosts.get(&offer.to);
+        let done = move |size| Posted::StateSent(offer, size).post(&node, host);
+        match to {
+            Some(to) => self.transfers.send(cx.node(), item, *to, done),
+            None => done(None),
+        }
+    }
+
+    fn send_offer(&mut self, offer: OwnOffer, state_size: Option<usize>, cx: &Context<Self>) {
+        let OwnOffer {
+            item,
+            to,
+            attempt,
+            is_forced,
+        } = offer;
+        if !self.placement.is_offered(&item, attempt) {
+            return;
+        }
+        let Some((state_size, history)) = state_size.zip(self.registry.claim_history(&item)) else {
+            return self.handle(Input::OfferRefused { item, attempt }, cx);
+        };
+        let content = Content::Offer {
+            item: Arc::clone(&item),
+            attempt,
+            history: history.handed_over(attempt),
+            state_size,
+            is_forced,
+        };
+        self.send(to, content, cx);
+        self.handle(Input::OfferSent { item, attempt }, cx);
+    }
+
+    fn take_over(&mut self, item: ItemId, offer: Offer, cx: &Context<Self>) {
+        let state = self.transfers.take_received(&item);
+        if state.len() != offer.state_size {
+            return self.refuse(item, offer, cx);
+        }
+        let decoded = self.decode(&item, &state);
+        if let Some(error) = decoded.errors.first().filter(|_| !offer.is_forced) {
+            let from = cx.node().node_of(offer.from);
+            report!(
+                warn, cx.node(), EventKind::StateRefused, %item, from?, %error,
+                "state can't be decoded: leaving it to other nodes; check that both nodes use \
+                 compatible versions of the server"
+            );
+            self.send(offer.from, Content::StateRefused(Arc::clone(&item)), cx);
+            return self.refuse(item, offer, cx);
+        }
+        if self
+            .registry
+            .take_over_item(&item, cx.pid(), offer.from, offer.history)
+        {
+            self.log_takeover_soon(&item, cx);
+            self.start_with(item, decoded, cx);
+        } else {
+            self.refuse(item, offer, cx);
+        }
+    }
+
+    fn take_back(&mut self, item: ItemId, attempts: u32, cx: &Context<Self>) {
+        let (me, state) = (cx.node().creation(), self.transfers.take_kept(&item));
+        // If this fails, another node has taken the item, and the placement is about to learn that.
+        let is_held = self.registry.claim_history(&item).is_some_and(|history| {
+            let history = history.handed_over(attempts + 1);
+            self.registry.take_over_item(&item, cx.pid(), me, history)
+        });
+        if is_held {
+            let decoded = self.decode(&item, &state);
+            self.start_with(item, decoded, cx);
+        }
+    }
+
+    fn decode(&self, item: &str, state: &[u8]) -> Decoded {
+        match state {
+            [] => Decoded::default(),
+            state => self.servers.decode(item, state),
+        }
+    }
+
+    /// Lets the placement start an item that this host has just claimed.
+    fn start_with(&mut self, item: ItemId, decoded: Decoded, cx: &Context<Self>) {
+        if let Some(error) = decoded.errors.first() {
+            let servers = decoded.errors.len();
+            report!(
+                error, cx.node(), EventKind::StateLost, %item, servers, %error,
+                "state can't be decoded: the servers start again without it"
+            );
+        }
+        if let Some(state) = decoded.state {
+            self.arrived.insert(Arc::clone(&item), state);
+        }
+        let is_held = true;
+        self.placement
+            .handle_input(Input::Claimed { item, is_held }, now());
+    }
+
+    fn release(&mut self, item: ItemId, cx: &Context<Self>) {
+        let state = self.transfers.take_kept(&item);
+        if !state.is_empty() {
+            report!(
+                warn, cx.node(), EventKind::StateLost, %item,
+                "state dropped: no other node is left to take it"
+            );
+            self.servers.discard(&state);
+        }
+        self.registry.release_item(item);
     }
 
     fn log_takeover_soon(&mut self, item: &ItemId, cx: &Context<Self>) {
@@ -461,33 +493,10 @@ impl DistributedSupervisor {
             let (node, host) = (cx.node().clone(), cx.pid());
             self.tasks.spawn(async move {
                 sleep(TAKEOVER_LOG_DELAY).await;
-                node.post(host, Info::Other(Box::new(LogTakeovers)));
+                Posted::LogTakeovers.post(&node, host);
             });
         }
         self.taken_over.push(Arc::clone(item));
-    }
-
-    fn log_takeovers(&mut self) {
-        let items = std::mem::take(&mut self.taken_over);
-        let children: Vec<&str> = items.iter().map(|item| self.child_id(item)).collect();
-        tracing::info!(
-            supervisor = %self.name, count = items.len(), children = first_ids(&children),
-            "took over children from another node"
-        );
-    }
-
-    fn offer(&self, item: ItemId, to: Creation, attempt: u32, cx: &Context<Self>) {
-        // If this node has no claim any more, another node has taken the item. The placement will
-        // soon be notified of that, so there is nothing to do here.
-        if let Some(history) = self.registry.claim_history(&item) {
-            let history = history.handed_over(attempt);
-            let content = Content::Offer {
-                item,
-                attempt,
-                history,
-            };
-            self.send(to, content, cx);
-        }
     }
 
     fn refuse(&self, item: ItemId, offer: Offer, cx: &Context<Self>) {
@@ -501,9 +510,13 @@ impl DistributedSupervisor {
         let Some(host) = self.hosts.get(&to) else {
             return;
         };
-        let from = cx.node().creation();
+        let message = HostMessage {
+            from: cx.node().creation(),
+            host: Some(cx.pid()),
+            content,
+        };
         // If the message is lost, the placement tries again after a time-out.
-        if let Err(error) = Self::cast(*host, HostMessage { from, content }) {
+        if let Err(error) = Self::cast(*host, message) {
             tracing::debug!(supervisor = %self.name, %host, %error, "message not sent");
         }
     }
@@ -522,8 +535,7 @@ impl DistributedSupervisor {
         if let Some(items) = self.lists.get(&node).cloned() {
             self.handle(Input::HostItems { node, items }, cx);
         }
-        let items = self.specs.keys().cloned().collect();
-        self.send(node, Content::Items(items), cx);
+        self.send(node, Content::Items(self.servers.items()), cx);
     }
 
     fn host_left(&mut self, host: Pid, cx: &Context<Self>) {
@@ -541,8 +553,8 @@ impl DistributedSupervisor {
     ) -> Input {
         // A permanent child starts again when it moves here, even if it has finished on a node
         // with another version of the program.
-        if let (Some(holder), Some(spec)) = (&mut holder, self.specs.get(&item)) {
-            holder.is_finished &= spec.restart != Restart::Permanent;
+        if let Some(holder) = &mut holder {
+            holder.is_finished &= self.servers.can_finish(&item);
         }
         let before = self.placement.holder(&item);
         let was_lost = before.is_some_and(|before| cx.node().node_of(before.node).is_none());
@@ -555,26 +567,60 @@ impl DistributedSupervisor {
 
     fn item_event(&mut self, event: ItemEvent, cx: &Context<Self>) {
         let input = match event {
-            ItemEvent::Changed { item, holder } => self.holder_changed(item, holder, cx),
+            ItemEvent::Changed { item, holder } => {
+                if !holder.is_some_and(|holder| holder.is_draining) {
+                    drop(self.transfers.take_received(&item));
+                }
+                self.holder_changed(item, holder, cx)
+            }
             ItemEvent::Lost {
                 item,
                 winner,
                 was_handed_over,
             } => {
+                let state = self.transfers.take_kept(&item);
                 if !was_handed_over {
-                    let winner_node = cx.node().node_of(winner.creation());
-                    let (supervisor, child) = (&self.name, self.child_id(&item));
-                    report!(
-                        warn, cx.node(), EventKind::NameConflict,
-                        %supervisor, child, %winner, winner_node?,
-                        "child also runs on another node: stopping it here"
-                    );
+                    self.servers.discard(&state);
+                    self.servers.log(Change::Lost(winner), &[Arc::clone(&item)]);
                 }
+                self.arrived.remove(&item);
                 Input::Lost { item, winner }
             }
             _ => return,
         };
         self.handle(input, cx);
+    }
+
+    /// Handles a value that was posted to the host. Returns it if it is meant for the servers.
+    fn handle_posted(
+        &mut self,
+        posted: Box<dyn Any + Send>,
+        cx: &Context<Self>,
+    ) -> Result<(), Box<dyn Any + Send>> {
+        if posted.is::<ItemEvent>() {
+            self.item_event(*posted.downcast()?, cx);
+        } else if posted.is::<ItemEnded>() {
+            self.server_ended(*posted.downcast()?, cx);
+        } else if posted.is::<GroupEvent>() {
+            match *posted.downcast()? {
+                GroupEvent::Joined { pid, .. } => self.host_joined(pid, cx),
+                GroupEvent::Left { pid, .. } => self.host_left(pid, cx),
+            }
+        } else if posted.is::<Tick>() {
+            self.timer.fired();
+            self.placement.handle_timeout(now());
+            self.perform(cx);
+        } else {
+            match *posted.downcast()? {
+                Posted::HandoverAnnounced(items) => self.handover_announced(items, cx),
+                Posted::StateSent(offer, size) => self.send_offer(offer, size, cx),
+                Posted::LogTakeovers => {
+                    let items = std::mem::take(&mut self.taken_over);
+                    self.servers.log(Change::TakenOver, &items);
+                }
+            }
+        }
+        Ok(())
     }
 
     fn infos(&self, cx: &Context<Self>) -> Vec<DistributedChildInfo> {
@@ -600,28 +646,21 @@ impl GenServer for DistributedSupervisor {
         let DistributedSupervisorArgs {
             name,
             settings,
-            children,
+            servers,
         } = args;
         let registry = Registry::of(cx.node());
         let registry = registry.ok_or_else(|| ExitReason::error("the node has no registry"))?;
         cx.trap_exit(true);
-        let mut specs = BTreeMap::new();
-        for child in children {
-            let item: ItemId = format!("{name}/{}", child.id()).into();
-            if let Some(child) = specs.insert(item, child) {
-                let text = format!("two children have the id `{}`", child.id());
-                return Err(ExitReason::error(text));
-            }
-        }
+        let servers = servers(cx.node(), cx.pid())?;
         let me = (cx.node().creation(), Seed::of_node(cx.node().id()));
-        let items = specs.keys().cloned();
+        let items = servers.items();
+        let has_items = !items.is_empty();
         let mut supervisor = Self {
             placement: Placement::new(me, items, settings, now()),
             timer: MachineTimer::new(cx.node(), cx.pid()),
-            specs,
-            servers: BTreeMap::new(),
-            items_by_pid: BTreeMap::new(),
-            ended_early: BTreeMap::new(),
+            servers,
+            transfers: Transfers::default(),
+            arrived: BTreeMap::new(),
             hosts: BTreeMap::new(),
             lists: BTreeMap::new(),
             tasks: Tasks::default(),
@@ -642,9 +681,14 @@ impl GenServer for DistributedSupervisor {
         }
         // Only nodes with children of their own join the group, because the children are
         // distributed among its members.
-        if !supervisor.specs.is_empty() {
+        if has_items {
             let joined = registry.join(&group, cx.pid());
             joined.map_err(ExitReason::error)?;
+        }
+        if settings.rebalances {
+            // A deployment can stop the next node as soon as this one has started. That node must
+            // know that it can hand over its states to this host.
+            let _unconfirmed = timeout(ANNOUNCE_TIMEOUT, registry.announce_entries()).await;
         }
         supervisor.perform(cx);
         Ok(supervisor)
@@ -662,12 +706,24 @@ impl GenServer for DistributedSupervisor {
                 self.handed_over.push(reply);
                 self.handle(Input::Stop, cx);
             }
+            DistributedSupervisorCall::State(chunk, reply) => {
+                let holder = self.placement.holder(&chunk.item);
+                let is_from_holder = holder.is_some_and(|holder| holder.node == chunk.from);
+                reply.send(is_from_holder && self.transfers.receive(chunk));
+            }
         }
         Flow::Continue
     }
 
     async fn handle_cast(&mut self, message: HostMessage, cx: &mut Context<Self>) -> Flow {
-        let HostMessage { from, content } = message;
+        let HostMessage {
+            from,
+            host,
+            content,
+        } = message;
+        if let Some(host) = host {
+            self.hosts.entry(from).or_insert(host);
+        }
         let input = match content {
             Content::Items(items) => {
                 let items: BTreeSet<ItemId> = items.into_iter().collect();
@@ -678,79 +734,50 @@ impl GenServer for DistributedSupervisor {
                 item,
                 attempt,
                 history,
+                state_size,
+                is_forced,
             } => {
                 let offer = Offer {
                     from,
                     attempt,
                     history,
+                    state_size,
+                    is_forced,
                 };
                 Input::Offered { item, offer }
             }
             Content::Refused { item, attempt } => Input::OfferRefused { item, attempt },
-            Content::Pull(items) => Input::Pulled { items, by: from },
+            Content::StateRefused(item) => Input::StateRefused { item, by: from },
+            Content::Pull(items) => Input::Pulled {
+                items,
+                by: from,
+                pinned: self.servers.pinned(),
+            },
         };
         self.handle(input, cx);
         Flow::Continue
     }
 
     async fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> Flow {
-        let posted = match info {
-            Info::Exit(exit) => {
-                self.exited(exit.from, &exit.reason, cx);
-                return Flow::Continue;
-            }
-            Info::Other(posted) => posted,
-            other => {
-                tracing::debug!(supervisor = %self.name, info = ?other, "unexpected message");
-                return Flow::Continue;
-            }
+        let unknown = match info {
+            Info::Other(posted) => self.handle_posted(posted, cx).err().map(Info::Other),
+            other => Some(other),
         };
-        let posted = match posted.downcast::<ItemEvent>() {
-            Ok(event) => {
-                self.item_event(*event, cx);
-                return Flow::Continue;
-            }
-            Err(posted) => posted,
-        };
-        let posted = match posted.downcast::<GroupEvent>() {
-            Ok(event) => {
-                match *event {
-                    GroupEvent::Joined { pid, .. } => self.host_joined(pid, cx),
-                    GroupEvent::Left { pid, .. } => self.host_left(pid, cx),
-                }
-                return Flow::Continue;
-            }
-            Err(posted) => posted,
-        };
-        let posted = match posted.downcast::<Started>() {
-            Ok(started) => {
-                self.started(*started, cx);
-                return Flow::Continue;
-            }
-            Err(posted) => posted,
-        };
-        match posted.downcast::<HandoverAnnounced>() {
-            Ok(announced) => {
-                let HandoverAnnounced(items) = *announced;
-                self.handle(Input::HandoverAnnounced { items }, cx);
-            }
-            Err(posted) if posted.is::<Tick>() => {
-                self.timer.fired();
-                self.placement.handle_timeout(now());
-                self.perform(cx);
-            }
-            Err(posted) if posted.is::<LogTakeovers>() => self.log_takeovers(),
-            Err(_unknown) => {}
+        if let Some(info) = unknown {
+            self.servers.handle_info(info);
         }
         Flow::Continue
     }
 
     async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Context<Self>) {
-        let running = self.items_by_pid.iter();
-        let running =
-            running.filter_map(|(pid, item)| Some((*pid, self.specs.get(item)?.shutdown)));
-        let running = running.collect();
-        stop_children(cx.node(), cx.pid(), running).await;
+        let (supervisor, items) = (&self.name, self.transfers.kept_count());
+        if items > 0 {
+            report!(
+                error, cx.node(), EventKind::StateLost, %supervisor, items,
+                "states dropped: no other node has taken them in time"
+            );
+        }
+        self.servers.stop_all().await;
     }
 
     fn protocol() -> &'static str {
@@ -760,38 +787,4 @@ impl GenServer for DistributedSupervisor {
 
 fn now() -> std::time::Instant {
     Instant::now().into_std()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::future::pending;
-
-    use noex_core::mailbox::Exit;
-    use tokio::sync::mpsc::channel;
-
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_child_is_restarted_even_if_its_end_is_reported_before_its_start() {
-        let node = LocalNode::start("a@localhost:1".parse().unwrap());
-        let _registry = Registry::start(&node).await.unwrap();
-        let (tx, mut starts) = channel(2);
-        let child = ChildSpec::task("child", move || {
-            tx.try_send(()).unwrap();
-            pending::<()>()
-        });
-        let supervisor =
-            DistributedSupervisor::builder("s").child(child.restart(Restart::Permanent));
-        let supervisor = supervisor.start().await.unwrap();
-        starts.recv().await.unwrap();
-        let pid = Pid::new(node.creation(), u64::MAX);
-        let reason = ExitReason::Killed;
-        let exit = Exit::new(pid, reason);
-        assert!(node.post(supervisor.pid(), Info::Exit(exit)));
-        let (item, result) = ("s/child".into(), Ok(pid));
-        let started = Box::new(Started { item, result });
-        assert!(node.post(supervisor.pid(), Info::Other(started)));
-        let restarted = timeout(Duration::from_secs(1), starts.recv());
-        assert_eq!(restarted.await, Ok(Some(())));
-    }
 }

@@ -2,4 +2,4 @@
 //! part of the public API.
 
 pub use super::host_order::Seed;
-pub use super::placement::{Input, ItemId, Offer, Output, Placement, Settings};
+pub use super::placement::{Input, ItemId, Offer, Output, OwnOffer, Placement, Settings};

@@ -6,21 +6,50 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 
-use noex_core::{ExitReason, LocalNode, Pid};
+use noex_core::{CallError, ExitReason, LocalNode, Pid};
+use noex_gen_server::moving::{LastState, decode_state, seal_and_stop};
 use noex_gen_server::task::Task;
 use noex_gen_server::{GenServer, Start, StartError};
 use noex_registry::Item;
 use serde::{Deserialize, Serialize};
 
 use super::held_name::FailedStart;
+use crate::distributed::servers::AnyState;
 use crate::{Restart, Shutdown};
 
 /// The name of a child within its supervisor.
 pub(crate) type ChildId = Arc<str>;
 
-/// Starts a child and links it to the supervisor with this pid. A distributed supervisor also
-/// passes the item, which is the cluster-wide name that it holds for the child.
-type StartChild = dyn Fn(Pid, Option<Item>) -> StartFuture + Send + Sync;
+/// Starts a child and links it to the supervisor with this pid.
+type StartChild = dyn Fn(Pid, Option<Placed>) -> StartFuture + Send + Sync;
+
+/// What a distributed supervisor adds to the start of a child: the cluster-wide name that it holds
+/// for the child, and the child's state if that has moved here.
+type Placed = (Item, Option<AnyState>);
+
+/// The functions that move the state of a child. They hide the type of its server.
+pub(crate) struct Movable {
+    /// Asks the child to stop and send its state. Returns `None` if it has already ended.
+    pub(crate) stop: fn(&LocalNode, Pid) -> Option<LastState>,
+    pub(crate) decode: fn(&[u8]) -> Result<AnyState, CallError>,
+}
+
+impl Movable {
+    const fn of<S: GenServer>() -> Option<Self> {
+        match S::STATE_CODEC {
+            Some(_) => Some(Self {
+                stop: |node, pid| {
+                    Some(seal_and_stop::<S>(
+                        &*node.find(pid).ok()?,
+                        ExitReason::Moved,
+                    ))
+                },
+                decode: |bytes| Ok(decode_state::<S>(bytes)?),
+            }),
+            None => None,
+        }
+    }
+}
 
 /// A child that is being started.
 pub(crate) type StartFuture = Pin<Box<dyn Future<Output = Result<Pid, FailedStart>> + Send>>;
@@ -70,6 +99,7 @@ pub struct ChildSpec {
     pub(crate) shutdown: Shutdown,
     pub(crate) kind: ChildKind,
     pub(crate) is_significant: bool,
+    pub(crate) movable: Option<&'static Movable>,
     /// The closure that starts the child. `None` after a temporary child has started, because it is
     /// never started again.
     start: Option<Arc<StartChild>>,
@@ -86,12 +116,12 @@ impl ChildSpec {
         id: impl Into<Arc<str>>,
         start: impl Fn() -> Start<S> + Send + Sync + 'static,
     ) -> Self {
-        let begin = move |parent, item: Option<Item>| -> StartFuture {
+        let begin = move |parent, placed: Option<Placed>| -> StartFuture {
             match catch_panic(&start) {
                 Ok(start) => {
                     let mut start = start.link_with(parent);
-                    if let Some(item) = item {
-                        start = start.first_name(item);
+                    if let Some(placed) = placed {
+                        start = with_placement(start, placed);
                     }
                     Box::pin(async move {
                         let started = (&mut start).await;
@@ -103,7 +133,10 @@ impl ChildSpec {
                 Err(error) => Box::pin(ready(Err(FailedStart::Other(error)))),
             }
         };
-        Self::with_start(id.into(), begin)
+        Self {
+            movable: const { &Movable::of::<S>() }.as_ref(),
+            ..Self::with_start(id.into(), begin)
+        }
     }
 
     /// Describes a [task](Task). `make` is called for each start and restart, and returns the
@@ -134,7 +167,7 @@ impl ChildSpec {
 
     pub(super) fn with_start(
         id: ChildId,
-        start: impl Fn(Pid, Option<Item>) -> StartFuture + Send + Sync + 'static,
+        start: impl Fn(Pid, Option<Placed>) -> StartFuture + Send + Sync + 'static,
     ) -> Self {
         Self {
             id,
@@ -142,6 +175,7 @@ impl ChildSpec {
             shutdown: Shutdown::default(),
             kind: ChildKind::Worker,
             is_significant: false,
+            movable: None,
             start: Some(Arc::new(start)),
         }
     }
@@ -194,9 +228,9 @@ impl ChildSpec {
     }
 
     /// Starts the child as the server of an item, linked to the item's host.
-    pub(crate) fn start_item(&self, host: Pid, item: Item) -> StartFuture {
+    pub(crate) fn start_item(&self, host: Pid, placed: Placed) -> StartFuture {
         let start = self.start.as_ref();
-        start.expect("a host keeps the closures of its children")(host, Some(item))
+        start.expect("a host keeps the closures of its children")(host, Some(placed))
     }
 
     /// Must be called after the child has started. Drops the closure of a temporary child, and
@@ -205,6 +239,14 @@ impl ChildSpec {
         if self.restart == Restart::Temporary {
             self.start = None;
         }
+    }
+}
+
+fn with_placement<S: GenServer>(start: Start<S>, (item, state): Placed) -> Start<S> {
+    let start = start.first_name(item);
+    match state {
+        Some(state) => start.moved(state.downcast().expect("the same child has decoded it")),
+        None => start,
     }
 }
 

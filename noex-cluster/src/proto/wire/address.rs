@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::BufMut;
+use noex_core::id::{EncodedKey, EntityId};
 use noex_core::{Creation, Pid, Target};
 
 use super::body::Body;
@@ -29,6 +30,7 @@ const IN_FULL: u8 = 2;
 const PROCESS: u8 = 0 << 2;
 const NAMED: u8 = 1 << 2;
 const NODE: u8 = 2 << 2;
+const ENTITY: u8 = 3 << 2;
 const CREATION_BITS: u8 = 0b11;
 
 /// Appends a creation, with `flags` added to its tag.
@@ -86,6 +88,17 @@ pub(super) fn put_target(
             out.put_slice(name.as_bytes());
         }
         Target::Node(node) => put_creation_with(out, NODE, *node, ends),
+        Target::Entity { node, id } => {
+            let (size, limit) = (id.key.0.len(), EncodedKey::SIZE_MAX);
+            if size > limit {
+                return Err(EncodeError::NameTooLong { size, limit });
+            }
+            put_creation_with(out, ENTITY, *node, ends);
+            out.put_u64(id.protocol);
+            put_varint(out, id.slot.into());
+            put_varint(out, u64::try_from(size).expect("keys are limited"));
+            out.put_slice(&id.key.0);
+        }
         _ => return Err(EncodeError::Unsupported),
     }
     Ok(())
@@ -95,7 +108,7 @@ pub(super) fn put_target(
 pub(super) fn take_target(body: &mut Body, ends: SessionEnds) -> Result<Target, WireError> {
     let tag = body.take_u8()?;
     let kind = tag & !CREATION_BITS;
-    if ![PROCESS, NAMED, NODE].contains(&kind) {
+    if ![PROCESS, NAMED, NODE, ENTITY].contains(&kind) {
         return Err(WireError::Field("kind of target"));
     }
     let node = take_creation_with(tag, body, ends)?;
@@ -109,6 +122,19 @@ pub(super) fn take_target(body: &mut Body, ends: SessionEnds) -> Result<Target, 
                 node,
                 name: Arc::from(name),
             })
+        }
+        ENTITY => {
+            let protocol = body.take_u64()?;
+            let slot = u16::try_from(body.take_varint()?);
+            let slot = slot.map_err(|_too_large| WireError::Field("slot"))?;
+            let size = body.take_count(EncodedKey::SIZE_MAX, "key")?;
+            let key = EncodedKey::from(&*body.take_bytes(size)?);
+            let id = Arc::new(EntityId {
+                protocol,
+                slot,
+                key,
+            });
+            Ok(Target::Entity { node, id })
         }
         _ => Ok(Target::Node(node)),
     }

@@ -263,7 +263,7 @@ fn what_is_over_a_limit_is_refused_at_both_ends() {
 fn invalid_field_values_are_refused() {
     let field = |what| Err(WireError::Field(what));
     assert_eq!(read(&mut raw(17, &[3, 1])), field("tag of a creation"));
-    assert_eq!(read(&mut raw(17, &[12, 1])), field("kind of target"));
+    assert_eq!(read(&mut raw(17, &[16, 1])), field("kind of target"));
     assert_eq!(read(&mut raw(17, &[4, 1, 0xff, 1])), field("name"));
     assert_eq!(read(&mut raw(16, &[8, 4])), field("flag of a message"));
     assert_eq!(read(&mut raw(19, &[8, 1, 2])), field("boolean"));
@@ -308,6 +308,16 @@ fn target() -> impl Strategy<Value = Target> {
         (creation(), number()).prop_map(|(node, serial)| Target::Process(Pid::new(node, serial))),
         (creation(), text()).prop_map(|(node, name)| Target::Named { node, name }),
         creation().prop_map(Target::Node),
+        (creation(), any::<(u64, u16, Vec<u8>)>()).prop_map(|(node, (protocol, slot, key))| {
+            let key = key.as_slice().into();
+            let id = noex_core::id::EntityId {
+                protocol,
+                slot,
+                key,
+            }
+            .into();
+            Target::Entity { node, id }
+        }),
     ]
 }
 
@@ -316,6 +326,7 @@ fn reason() -> impl Strategy<Value = ExitReason> {
         prop::sample::select(vec![
             ExitReason::Normal,
             ExitReason::Shutdown,
+            ExitReason::Moved,
             ExitReason::Killed,
             ExitReason::NoProcess,
             ExitReason::NoConnection,
@@ -344,6 +355,8 @@ fn call_error() -> impl Strategy<Value = CallError> {
             CallError::LocalOnly,
             CallError::Draining,
             CallError::NoNode,
+            CallError::NoHost,
+            CallError::TooManyEntities,
         ]),
         reason().prop_map(CallError::Exited),
         any::<bool>().prop_map(|sent| CallError::NoConnection { sent }),

@@ -50,6 +50,10 @@ const REFUSED_DELAY: Duration = Duration::from_millis(100);
 /// How long a host has to claim an item that was offered to it.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// If a batch of items is not handed over after this time, a stopping host begins the next batch
+/// anyway.
+const BATCH_TIMEOUT: Duration = Duration::from_millis(125);
+
 /// How long no host must have come or gone before items are moved to hosts with fewer items.
 const CALM: Duration = Duration::from_secs(30);
 
@@ -73,6 +77,8 @@ pub struct Settings {
     pub min_hosts: usize,
     /// Move running servers to hosts that have fewer of them.
     pub rebalances: bool,
+    /// How many items a stopping host hands over at a time. Callers only wait for these.
+    pub batch_size: usize,
 }
 
 /// An item that the node `from` offers to another one.
@@ -82,6 +88,20 @@ pub struct Offer {
     pub attempt: u32,
     /// The history of the claim after the handover.
     pub history: ClaimHistory,
+    /// The size of the item's state, which was sent before the offer.
+    pub state_size: usize,
+    /// See [`OwnOffer::is_forced`].
+    pub is_forced: bool,
+}
+
+/// An item that this host offers to the node `to`.
+#[derive(Debug, PartialEq, Eq)]
+pub struct OwnOffer {
+    pub item: ItemId,
+    pub to: Creation,
+    pub attempt: u32,
+    /// No host can decode the item's state, so `to` has to take the item without it.
+    pub is_forced: bool,
 }
 
 #[derive(Debug)]
@@ -110,12 +130,22 @@ pub enum Input {
     ServerEnded { item: ItemId, is_restarted: bool },
     /// All callers know that these items are about to move, and wait for the next holder.
     HandoverAnnounced { items: Vec<ItemId> },
+    /// An item that is about to move would lose a state. It only moves if this host is stopping.
+    Pinned { item: ItemId },
+    /// The offer of [`Output::Offer`] was sent, after the item's state.
+    OfferSent { item: ItemId, attempt: u32 },
     /// Another host offers an item to this one.
     Offered { item: ItemId, offer: Offer },
     /// Another host has refused an item that this host offered to it.
     OfferRefused { item: ItemId, attempt: u32 },
-    /// The host `by` has too few items, and asks for some of these.
-    Pulled { items: Vec<ItemId>, by: Creation },
+    /// The host `by` can't decode the state of an item.
+    StateRefused { item: ItemId, by: Creation },
+    /// The host `by` has too few items, and asks for some of these. The `pinned` items must stay.
+    Pulled {
+        items: Vec<ItemId>,
+        by: Creation,
+        pinned: BTreeSet<ItemId>,
+    },
     /// Hand over all items, because this host is about to stop.
     Stop,
 }
@@ -140,12 +170,8 @@ pub enum Output {
     Evict { item: ItemId, winner: Pid },
     /// Make the callers of these items wait for the next holder.
     AnnounceHandover(Vec<ItemId>),
-    /// Offer an item to the node `to`.
-    Offer {
-        item: ItemId,
-        to: Creation,
-        attempt: u32,
-    },
+    /// Offer an item, and report [`Input::OfferSent`] or [`Input::OfferRefused`].
+    Offer(OwnOffer),
     /// Stop offering an item, after `attempts` offers, and keep it on this host.
     TakeBack { item: ItemId, attempts: u32 },
     /// Release an item that no other host can run.
@@ -201,9 +227,19 @@ enum State {
 struct Host {
     seed: Seed,
     items: Option<BTreeSet<ItemId>>,
+    /// The items with a state that the host can't decode.
+    refused: BTreeSet<ItemId>,
 }
 
 impl Host {
+    const fn new(seed: Seed, items: Option<BTreeSet<ItemId>>) -> Self {
+        Self {
+            seed,
+            items,
+            refused: BTreeSet::new(),
+        }
+    }
+
     fn can_run(&self, item: &ItemId) -> bool {
         self.items.as_ref().is_none_or(|items| items.contains(item))
     }
@@ -231,6 +267,8 @@ pub struct Placement {
     /// Whether any host has held an item, so that [`Settings::min_hosts`] does not matter any more.
     has_begun: bool,
     is_stopping: bool,
+    /// When a stopping host begins to hand over the next batch of items, at the latest.
+    batch_at: Option<Instant>,
     outputs: VecDeque<Output>,
 }
 
@@ -256,10 +294,7 @@ impl Placement {
                 (id, item)
             })
             .collect();
-        let host = Host {
-            seed,
-            items: Some(items.keys().cloned().collect()),
-        };
+        let host = Host::new(seed, Some(items.keys().cloned().collect()));
         Self {
             me,
             settings,
@@ -274,6 +309,7 @@ impl Placement {
             pulled: BTreeMap::new(),
             has_begun: false,
             is_stopping: false,
+            batch_at: None,
             outputs: VecDeque::new(),
         }
     }
@@ -281,8 +317,7 @@ impl Placement {
     pub fn handle_input(&mut self, input: Input, now: Instant) {
         match input {
             Input::HostUp { node, seed } => {
-                let items = None;
-                self.hosts.insert(node, Host { seed, items });
+                self.hosts.insert(node, Host::new(seed, None));
                 self.hosts_changed(now);
             }
             Input::HostItems { node, items } => {
@@ -297,7 +332,7 @@ impl Placement {
                 holder,
                 was_lost,
             } => self.holder_changed(item, holder, was_lost, now),
-            Input::Lost { item, winner } => self.lost(&item, winner),
+            Input::Lost { item, winner } => self.lost(&item, winner, now),
             Input::Claimed { item, is_held } => self.claimed(item, is_held, now),
             Input::ServerEnded { item, is_restarted } => {
                 self.server_ended(&item, is_restarted, now);
@@ -315,18 +350,31 @@ impl Placement {
                 };
                 self.outputs.push_back(output);
             }
-            Input::OfferRefused { item, attempt } => {
-                if matches!(self.state(&item), Some(State::Offered { attempt: it, .. }) if it == attempt)
-                {
-                    self.schedule.set(item, now + REFUSED_DELAY);
+            Input::Pinned { item } => {
+                if !self.is_stopping && matches!(self.state(&item), Some(State::Announced { .. })) {
+                    let attempts = 0;
+                    self.outputs.push_back(Output::TakeBack { item, attempts });
                 }
             }
-            Input::Pulled { items, by } => self.pulled_by(by, items),
+            Input::OfferSent { item, attempt } => {
+                self.end_offer(item, attempt, now + OFFER_TIMEOUT);
+            }
+            Input::OfferRefused { item, attempt } => {
+                self.end_offer(item, attempt, now + REFUSED_DELAY);
+            }
+            Input::StateRefused { item, by } => {
+                if let Some(host) = self.hosts.get_mut(&by)
+                    && self.items.contains_key(&item)
+                {
+                    host.refused.insert(item);
+                }
+            }
+            Input::Pulled { items, by, pinned } => self.pulled_by(by, &items, &pinned),
             Input::Stop => {
                 self.is_stopping = true;
                 (self.claims_at, self.balance_at) = (None, None);
-                self.hand_over_all();
-                self.check_handed_over();
+                self.hand_over_batch(now);
+                self.check_handed_over(now);
             }
         }
     }
@@ -338,6 +386,9 @@ impl Placement {
                 Some(State::Offered { to, attempt }) => self.offer_failed(item, to, attempt, now),
                 _ => {}
             }
+        }
+        if self.batch_at.is_some_and(|at| at <= now) {
+            self.hand_over_batch(now);
         }
         if self.claims_at.is_some_and(|at| at <= now) {
             self.claim_free_items(now);
@@ -353,7 +404,12 @@ impl Placement {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let times = [self.claims_at, self.balance_at, self.schedule.next()];
+        let times = [
+            self.claims_at,
+            self.balance_at,
+            self.batch_at,
+            self.schedule.next(),
+        ];
         times.into_iter().flatten().min()
     }
 
@@ -361,6 +417,16 @@ impl Placement {
     pub fn restart_at(&self, item: &str) -> Option<Instant> {
         let is_waiting = self.state(item) == Some(State::Waiting);
         is_waiting.then(|| self.schedule.get(item)).flatten()
+    }
+
+    /// Returns `true` if an item is being handed over to another host.
+    pub fn is_moving(&self, item: &str) -> bool {
+        self.state(item).and_then(State::next_holder).is_some()
+    }
+
+    /// Returns `true` if this host waits for the answer to this attempt to offer an item.
+    pub fn is_offered(&self, item: &str, attempt: u32) -> bool {
+        matches!(self.state(item), Some(State::Offered { attempt: it, .. }) if it == attempt)
     }
 
     /// Returns the holder of an item.
@@ -511,7 +577,10 @@ impl Placement {
     fn claimed(&mut self, item: ItemId, is_held: bool, now: Instant) {
         if is_held {
             self.free.remove(&item);
-            self.pulled.remove(&item);
+            if self.pulled.remove(&item).is_none() {
+                // The holder has sent this item instead of one that has to stay.
+                self.pulled.pop_first();
+            }
             self.start(item, now);
         } else if let Some(since) = self.free.get_mut(&item) {
             // Another host has claimed the item and this node does not know it yet, or this node
@@ -579,7 +648,7 @@ impl Placement {
             .min(RESTART_DELAY_MAX)
     }
 
-    fn lost(&mut self, item: &ItemId, winner: Pid) {
+    fn lost(&mut self, item: &ItemId, winner: Pid, now: Instant) {
         self.schedule.remove(item);
         if let Some(known) = self.items.get_mut(item) {
             known.state = State::Elsewhere;
@@ -589,12 +658,13 @@ impl Placement {
                 self.outputs.push_back(Output::Evict { item, winner });
             }
         }
-        self.check_handed_over();
+        self.check_handed_over(now);
     }
 
     // ---- handover ----
 
-    fn hand_over_all(&mut self) {
+    fn hand_over_batch(&mut self, now: Instant) {
+        self.batch_at = None;
         let held = self
             .items
             .iter()
@@ -603,6 +673,10 @@ impl Placement {
         let mut loads = self.loads_after_handovers();
         let mut moves = Vec::new();
         for item in held {
+            if moves.len() == self.settings.batch_size {
+                self.batch_at = Some(now + BATCH_TIMEOUT);
+                break;
+            }
             if let Some(to) = self.emptiest_host(&item, &loads, None) {
                 loads.add(to);
                 moves.push((item, to));
@@ -650,29 +724,51 @@ impl Placement {
     }
 
     /// Returns the other host with the fewest items, which can be one that was restarted just now.
+    /// The host that has just `failed` to take the item comes after the others. Hosts that can't
+    /// decode the item's state come last.
     fn emptiest_host(
         &self,
         item: &ItemId,
         loads: &Loads,
-        except: Option<Creation>,
+        failed: Option<Creation>,
     ) -> Option<Creation> {
         let seed = self.items.get(item)?.seed;
-        let others = self.hosts.iter().filter(|(node, host)| {
-            **node != self.me && Some(**node) != except && host.can_run(item)
-        });
+        let others = self
+            .hosts
+            .iter()
+            .filter(|(node, host)| **node != self.me && host.can_run(item));
         let order = |(node, host): &(&Creation, &Host)| {
-            (loads.of(**node), Reverse(seed.weight(host.seed)), **node)
+            let drawbacks = (host.refused.contains(item), Some(**node) == failed);
+            (
+                drawbacks,
+                loads.of(**node),
+                Reverse(seed.weight(host.seed)),
+                **node,
+            )
         };
         others.min_by_key(order).map(|(node, _)| *node)
     }
 
     fn offer(&mut self, item: ItemId, to: Creation, attempt: u32, now: Instant) {
-        if !self.hosts.contains_key(&to) {
+        let Some(host) = self.hosts.get(&to) else {
             return self.offer_failed(item, to, attempt, now);
-        }
+        };
+        let is_forced = self.is_stopping && host.refused.contains(&item);
         self.set_state(&item, State::Offered { to, attempt });
-        self.schedule.set(Arc::clone(&item), now + OFFER_TIMEOUT);
-        self.outputs.push_back(Output::Offer { item, to, attempt });
+        self.schedule.remove(&item);
+        self.outputs.push_back(Output::Offer(OwnOffer {
+            item,
+            to,
+            attempt,
+            is_forced,
+        }));
+    }
+
+    /// Makes an offer fail at the time `at`, unless the other host claims the item before that.
+    fn end_offer(&mut self, item: ItemId, attempt: u32, at: Instant) {
+        if self.is_offered(&item, attempt) {
+            self.schedule.set(item, at);
+        }
     }
 
     /// Handles a failed offer. If this host is stopping, it offers the item again, if possible to
@@ -680,8 +776,7 @@ impl Placement {
     fn offer_failed(&mut self, item: ItemId, to: Creation, attempt: u32, now: Instant) {
         let next = if self.is_stopping {
             let loads = self.loads_after_handovers();
-            let other = self.emptiest_host(&item, &loads, Some(to));
-            other.or_else(|| self.emptiest_host(&item, &loads, None))
+            self.emptiest_host(&item, &loads, Some(to))
         } else {
             None
         };
@@ -691,7 +786,7 @@ impl Placement {
                 self.schedule.remove(&item);
                 self.set_state(&item, State::Elsewhere);
                 self.outputs.push_back(Output::Release(item));
-                self.check_handed_over();
+                self.check_handed_over(now);
             }
             None => {
                 self.schedule.remove(&item);
@@ -701,9 +796,14 @@ impl Placement {
         }
     }
 
-    fn check_handed_over(&mut self) {
+    /// If this host is stopping and no item is moving, begins the next batch or reports the end.
+    fn check_handed_over(&mut self, now: Instant) {
         let is_moving = |item: &Item| item.state.next_holder().is_some();
-        if self.is_stopping && !self.items.values().any(is_moving) {
+        if !self.is_stopping || self.items.values().any(is_moving) {
+            return;
+        }
+        self.hand_over_batch(now);
+        if !self.items.values().any(is_moving) {
             self.outputs.push_back(Output::HandedOver);
         }
     }
@@ -756,19 +856,28 @@ impl Placement {
     }
 
     /// Hands over items to the host `by`, which has too few, as long as this host has more than its
-    /// share.
-    fn pulled_by(&mut self, by: Creation, items: Vec<ItemId>) {
-        if self.is_stopping || !self.hosts.contains_key(&by) {
+    /// share. If an item that it asks for has to stay, it gets another one.
+    fn pulled_by(&mut self, by: Creation, items: &[ItemId], pinned: &BTreeSet<ItemId>) {
+        let Some(host) = self.hosts.get(&by).filter(|_| !self.is_stopping) else {
             return;
-        }
+        };
         let share = self.items.len() / self.hosts.len();
         let spare = self
             .loads_after_handovers()
             .of(self.me)
             .saturating_sub(share);
-        let is_running = |item: &ItemId| matches!(self.state(item), Some(State::Running { .. }));
-        let moves = items.into_iter().filter(is_running).take(spare);
-        let moves = moves.map(|item| (item, by)).collect();
+        let is_running = |item: &&ItemId| matches!(self.state(item), Some(State::Running { .. }));
+        let can_move = |item: &&ItemId| {
+            host.can_run(item) && !pinned.contains(*item) && !host.refused.contains(*item)
+        };
+        let count = items.iter().filter(is_running).count().min(spare);
+        let others = self.items.keys().filter(|item| !items.contains(item));
+        let moves = items
+            .iter()
+            .chain(others)
+            .filter(is_running)
+            .filter(can_move);
+        let moves = moves.take(count).map(|it| (Arc::clone(it), by)).collect();
         self.begin_handover(moves);
     }
 }

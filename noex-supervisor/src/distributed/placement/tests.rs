@@ -7,7 +7,7 @@ use noex_core::{Creation, Pid};
 use noex_registry::{ClaimHistory, ItemHolder};
 
 use super::super::host_order::Seed;
-use super::{Input, ItemId, Offer, Output, Placement, Settings};
+use super::{Input, ItemId, Offer, Output, OwnOffer, Placement, Settings};
 
 /// The number of this host. The others are 2, 3 and so on.
 const ME: u64 = 1;
@@ -15,6 +15,7 @@ const ME: u64 = 1;
 const SETTINGS: Settings = Settings {
     min_hosts: 1,
     rebalances: false,
+    batch_size: usize::MAX,
 };
 
 /// A placement with a clock.
@@ -88,7 +89,15 @@ impl Rig {
 
     fn outputs(&mut self) -> String {
         let outputs = std::iter::from_fn(|| self.placement.poll_output());
-        outputs.map(text).collect::<Vec<_>>().join(", ")
+        let outputs: Vec<_> = outputs.collect();
+        for output in &outputs {
+            if let Output::Offer(OwnOffer { item, attempt, .. }) = output {
+                let (item, attempt) = (item.clone(), *attempt);
+                self.placement
+                    .handle_input(Input::OfferSent { item, attempt }, self.now);
+            }
+        }
+        outputs.into_iter().map(text).collect::<Vec<_>>().join(", ")
     }
 
     /// Advances the clock until a time-out causes outputs. Returns the elapsed milliseconds, and
@@ -155,6 +164,8 @@ impl Rig {
             from: node(2),
             attempt: 1,
             history: history(),
+            state_size: 0,
+            is_forced: false,
         };
         let item = item.clone();
         self.put(Input::Offered { item, offer })
@@ -171,8 +182,14 @@ fn text(output: Output) -> String {
         Output::StopInOrder(item) => format!("stop {item}"),
         Output::Evict { item, .. } => format!("evict {item}"),
         Output::AnnounceHandover(items) => format!("announce {}", items.join(" ")),
-        Output::Offer { item, to, attempt } => {
-            format!("offer {attempt} of {item} to {}", to.bits())
+        Output::Offer(OwnOffer {
+            item,
+            to,
+            attempt,
+            is_forced,
+        }) => {
+            let forced = if is_forced { "forced " } else { "" };
+            format!("{forced}offer {attempt} of {item} to {}", to.bits())
         }
         Output::TakeBack { item, attempts } => format!("take back {item} after {attempts}"),
         Output::Release(item) => format!("release {item}"),
@@ -395,7 +412,11 @@ fn a_host_gives_away_only_what_exceeds_its_share_and_takes_it_back_if_it_is_refu
     let mut rig = Rig::running(2, &items);
     let pulled = |rig: &mut Rig| {
         let (items, by) = (items.clone(), node(2));
-        rig.put(Input::Pulled { items, by })
+        rig.put(Input::Pulled {
+            items,
+            by,
+            pinned: BTreeSet::new(),
+        })
     };
     let announced = format!("announce {} {}", items[0], items[1]);
     assert_eq!(pulled(&mut rig), announced);

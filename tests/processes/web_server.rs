@@ -1,6 +1,4 @@
-//! A web server that counts votes and shows the count as it changes.
-//! `docs/guide/in-a-web-server.md` explains this program. Try `curl -X POST localhost:3000/vote`.
-//! Ctrl+C ends the server.
+//! The program of `docs/guide/in-a-web-server.md`, for `tests/web_server.rs`.
 
 use std::convert::Infallible;
 use std::time::Duration;

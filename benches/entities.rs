@@ -1,0 +1,267 @@
+//! Compares entities with ordinary servers, and measures a handover under load.
+//!
+//! ```text
+//! cargo bench --bench entities
+//! cargo bench --bench entities -- local      # or remote, memory, handover
+//! ```
+//!
+//! Entities and servers are measured in turn. Each ratio is the median of the rounds.
+
+#![expect(clippy::unwrap_used, reason = "a benchmark ends at the first error")]
+
+use std::hint::black_box;
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use noex::prelude::*;
+use tokio::time::{Instant, interval, sleep};
+
+const ROUNDS: u64 = 21;
+
+/// Set for the other processes that the benchmark starts.
+const ROLE: &str = "NOEX_BENCH_ROLE";
+
+#[derive(Serialize, Deserialize)]
+struct Sum(u64);
+
+#[noex::server(entity, movable)]
+impl Sum {
+    fn init(_key: u64) -> Self {
+        Self(0)
+    }
+
+    #[call]
+    fn add(&mut self, by: u64) -> u64 {
+        self.0 += by;
+        self.0
+    }
+}
+
+fn main() {
+    if let Ok(role) = std::env::var(ROLE) {
+        return run(async move {
+            match role.split_once(' ') {
+                Some((hosts, seed)) => serve(hosts.parse().unwrap(), seed).await,
+                None => println!("{}", bytes_of_each(&role).await),
+            }
+        });
+    }
+    let only = std::env::args().nth(1).filter(|it| it != "--bench");
+    for part in ["local", "remote", "memory", "handover"] {
+        match part {
+            _ if only.as_ref().is_some_and(|only| only != part) => {}
+            "local" => run(local()),
+            "remote" => run(remote()),
+            "memory" => memory(),
+            _ => run(handover()),
+        }
+    }
+}
+
+#[tokio::main(worker_threads = 2)]
+async fn run(part: impl Future<Output = ()>) {
+    part.await;
+}
+
+/// Runs `work` for `count` numbers, divided among `tasks`. Returns the nanoseconds for each number.
+async fn time<F>(
+    tasks: u64,
+    first: u64,
+    count: u64,
+    work: impl Fn(u64) -> F + Copy + Send + 'static,
+) -> f64
+where
+    F: Future<Output = Result<u64, CallError>> + Send,
+{
+    let began = Instant::now();
+    let task = |task| {
+        noex::spawn(async move {
+            for number in (first + task..first + count).step_by(tasks as usize) {
+                work(number).await.unwrap();
+            }
+        })
+    };
+    for task in (0..tasks).map(task).collect::<Vec<_>>() {
+        task.await.unwrap();
+    }
+    began.elapsed().as_nanos() as f64 / count as f64
+}
+
+async fn compare<E, S>(
+    name: &str,
+    goal: f64,
+    (tasks, count): (u64, u64),
+    entity: impl Fn(u64) -> E + Copy + Send + 'static,
+    server: impl Fn(u64) -> S + Copy + Send + 'static,
+) where
+    E: Future<Output = Result<u64, CallError>> + Send,
+    S: Future<Output = Result<u64, CallError>> + Send,
+{
+    let mut rounds = Vec::new();
+    for round in 0..ROUNDS {
+        let entity = time(tasks, round * count, count, entity).await;
+        let server = time(tasks, round * count, count, server).await;
+        rounds.push((entity / server, entity, server));
+    }
+    rounds.sort_by(|one, other| one.0.total_cmp(&other.0));
+    let (ratio, entity, server) = rounds[rounds.len() / 2];
+    println!("{name:<44} {entity:>7.0} ns / {server:>7.0} ns = {ratio:.2} (goal {goal})");
+}
+
+async fn local() {
+    let _node = Node::start_local().await;
+    Sum::host(()).await.unwrap();
+    let mut pids = Vec::new();
+    for key in 0..100_000 {
+        Sum::of(key).add(0).await.unwrap();
+        pids.push(Sum::start(key).await.unwrap().pid());
+    }
+    let (kept, pids) = (&*Box::leak(Box::new(Sum::of(0))), &*pids.leak());
+    let by_key = |key| async move { Sum::of(black_box::<u64>(key)).add(1).await };
+    let by_pid = move |key| async move { Sum::at(pids[key as usize]).add(1).await };
+    let (size, server) = ((1, 100_000), move |_| by_pid(0));
+    compare(
+        "local call, address kept",
+        1.3,
+        size,
+        |_| kept.add(1),
+        server,
+    )
+    .await;
+    compare("local call, one key", 1.3, size, move |_| by_key(0), server).await;
+    let any = |number| number * 7_919 % 100_000;
+    let (entity, server) = (move |it| by_key(any(it)), move |it| by_pid(any(it)));
+    compare("local call, 100,000 keys", 1.3, size, entity, server).await;
+    let entity = move |key| by_key(100_000 + key);
+    let server = |key| async move { Sum::start(key).await.unwrap().add(1).await };
+    compare(
+        "first call / start and call",
+        2.0,
+        (1, 20_000),
+        entity,
+        server,
+    )
+    .await;
+}
+
+async fn remote() {
+    let (_node, _hosts) = cluster(1).await;
+    let pid = Global("sum").wait_for_holder().await.unwrap();
+    let entity = |_| async { Sum::of(black_box(0)).add(1).await };
+    let server = move |_| async move { Sum::at(pid).add(1).await };
+    compare("remote call, 1 caller", 1.1, (1, 2_000), entity, server).await;
+    compare("remote call, 64 callers", 1.1, (64, 50_000), entity, server).await;
+}
+
+fn memory() {
+    let [entity, server] = ["entity", "server"].map(|role| spawn(role).1.parse::<usize>().unwrap());
+    let more = entity - server - size_of::<u64>();
+    println!("1,000,000 idle: {entity} B each = a server, its key and {more} B (goal 64)");
+}
+
+async fn bytes_of_each(role: &str) -> u64 {
+    let _node = Node::start_local().await;
+    Sum::host(()).await.unwrap();
+    Sum::of(0).add(0).await.unwrap();
+    let (before, count, is_entity) = (resident_bytes(), 1_000_000, role == "entity");
+    time(1, 1, count, move |key| async move {
+        match is_entity {
+            true => Sum::of(key).add(1).await,
+            false => Sum::start(key).await.unwrap().add(1).await,
+        }
+    })
+    .await;
+    (resident_bytes() - before) / count
+}
+
+fn resident_bytes() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let size = status
+        .split_once("VmRSS:")
+        .unwrap()
+        .1
+        .split_whitespace()
+        .next();
+    size.unwrap().parse::<u64>().unwrap() * 1_024
+}
+
+/// Stops one of three hosts with 300,000 entities, while 20,000 calls a second go to its entities.
+async fn handover() {
+    const KEYS: u64 = 300_000;
+    let (node, mut hosts) = cluster(3).await;
+    time(
+        64,
+        0,
+        KEYS,
+        |key| async move { Sum::of(key).add(key).await },
+    )
+    .await;
+    let (child, id) = &mut hosts[0];
+    let mut moving = Vec::new();
+    for key in (0..KEYS).step_by(10) {
+        let place = Sum::of(key).locate().await.unwrap().pid().creation();
+        moving.extend((node.local().node_of(place).unwrap().to_string() == *id).then_some(key));
+    }
+    let (mut calls, mut keys) = (Vec::new(), moving.iter().copied().cycle());
+    let (mut ticks, began) = (interval(Duration::from_millis(1)), Instant::now());
+    drop(child.stdin.take());
+    while node.local().peers().len() == 3 {
+        let due = ticks.tick().await;
+        let call = move |key| async move { (Sum::of(key).add(0).await == Ok(key), due.elapsed()) };
+        calls.extend(keys.by_ref().take(20).map(call).map(noex::spawn));
+    }
+    let (took, mut waits, mut failed) = (began.elapsed(), Vec::new(), 0);
+    for call in calls {
+        let (is_right, wait) = call.await.unwrap();
+        failed += usize::from(!is_right);
+        waits.push(wait);
+    }
+    waits.sort_unstable();
+    let (moved, calls) = (moving.len() * 10, waits.len());
+    let (p99, max) = (waits[calls * 99 / 100], waits[calls - 1]);
+    println!(
+        "about {moved} entities moved in {took:.1?}: {failed} of {calls} calls failed or were \
+         wrong, p99 {p99:.0?} (goal 250ms), slowest {max:.0?}"
+    );
+}
+
+fn config() -> ClusterConfig {
+    let config = ClusterConfig::new("bench").listen("127.0.0.1").port(0);
+    config.secret(Secret::new("a secret for benchmarks only"))
+}
+
+/// Starts a node in this process, and `hosts` other processes that run the entities.
+async fn cluster(hosts: usize) -> (Node, Vec<(Child, String)>) {
+    let node = Node::start(config()).await.unwrap();
+    let role = format!("{hosts} {}", node.id());
+    let hosts = (0..hosts).map(|_| spawn(&role)).collect();
+    Sum::of(0).add(0).await.unwrap();
+    // The measurement should not include the end of the start.
+    sleep(Duration::from_secs(2)).await;
+    (node, hosts)
+}
+
+/// Hosts entities until standard input is closed.
+async fn serve(hosts: usize, seed: &str) {
+    let node = Node::start(config().seed(seed)).await.unwrap();
+    Sum::host(()).min_hosts(hosts).await.unwrap();
+    if hosts == 1 {
+        Sum::start(0).name(Global("sum")).await.unwrap();
+    }
+    println!("{}", node.id());
+    std::io::copy(&mut std::io::stdin(), &mut std::io::sink()).unwrap();
+    node.stop().await;
+}
+
+/// Starts another process of this program. Returns it with the first line that it prints.
+fn spawn(role: &str) -> (Child, String) {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command
+        .env(ROLE, role)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    let line = BufReader::new(child.stdout.take().unwrap()).lines().next();
+    (child, line.unwrap().unwrap())
+}

@@ -1,0 +1,90 @@
+//! The HTTP routes. They work in the same way on every node, wherever a room runs.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use axum::extract::Path;
+use axum::http::StatusCode;
+use axum::response::sse::{Event, Sse};
+use axum::response::{Html, IntoResponse};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use futures_util::{StreamExt, stream};
+use noex::prelude::*;
+use noex::registry::Subscription;
+use tokio::time::timeout;
+
+use crate::room::{Bid, Name, Room, RoomClient, TooLow, View, viewers};
+
+/// If a room publishes nothing for this long, its viewers ask it. So they notice a move or a crash,
+/// and the room is not idle.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+type Failure = (StatusCode, String);
+
+pub(crate) fn routes() -> Router {
+    Router::new()
+        .route("/", get(Html(include_str!("page.html"))))
+        .route("/rooms/{name}/bids", post(bid))
+        .route("/rooms/{name}/live", get(live))
+        .route("/readyz", get(ready))
+}
+
+/// Places a bid. If the room is moving, the call waits until it runs on its next node.
+async fn bid(Path(name): Path<Name>, Json(bid): Json<Bid>) -> Result<(), Failure> {
+    let reply = Room::of(name).bid(bid).await.map_err(unavailable)?;
+    reply.map_err(|TooLow { highest }| (StatusCode::CONFLICT, format!("Bid more than {highest}.")))
+}
+
+/// Returns the current view of a room and the later ones, as server-sent events.
+async fn live(Path(name): Path<Name>) -> Result<impl IntoResponse, Failure> {
+    let updates = viewers(&name).subscribe().await.map_err(unavailable)?;
+    let room = Room::of(name);
+    let first = room.view().await.map_err(unavailable)?;
+    let viewer = Viewer {
+        room,
+        updates,
+        bid_count: first.bid_count,
+    };
+    let views = stream::iter([first]).chain(stream::unfold(viewer, Viewer::next));
+    let events = views.map(|view| Event::default().json_data(view));
+    // An open stream would delay the shutdown. The page connects again.
+    Ok(Sse::new(events.take_until(shutdown_signal())))
+}
+
+/// Follows a room for one browser.
+struct Viewer {
+    room: EntityRef<Room>,
+    updates: Subscription<View>,
+    /// The number of bids in the last view.
+    bid_count: u32,
+}
+
+impl Viewer {
+    async fn next(mut self) -> Option<(View, Self)> {
+        loop {
+            let view = match timeout(REFRESH_INTERVAL, self.updates.recv()).await {
+                Ok(None) => return None,
+                Ok(Some(view)) if view.bid_count > self.bid_count => Some(view),
+                // An update with fewer bids is outdated, or the room has started again.
+                Ok(Some(_)) | Err(_) => self.room.view().await.ok(),
+            };
+            if let Some(view) = view {
+                self.bid_count = view.bid_count;
+                return Some((view, self));
+            }
+        }
+    }
+}
+
+/// Tells a load balancer whether it should send requests to this node.
+async fn ready() -> StatusCode {
+    match Node::current().map(|node| node.cluster().status()) {
+        Some(Status::Running) => StatusCode::OK,
+        _ => StatusCode::SERVICE_UNAVAILABLE,
+    }
+}
+
+fn unavailable(error: impl Display) -> Failure {
+    (StatusCode::SERVICE_UNAVAILABLE, error.to_string())
+}

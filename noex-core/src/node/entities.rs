@@ -1,0 +1,93 @@
+//! `EntityTable`: finds the entities of one type. Implemented by noex-entity.
+
+use std::any::Any;
+use std::iter::successors;
+use std::sync::{Arc, OnceLock};
+
+use super::LocalNode;
+use crate::call::CallError;
+use crate::id::{Creation, EntityId};
+use crate::signal::{Encoded, Target};
+
+/// Knows where the entities of one type run. The node passes it all messages for a
+/// [`Target::Entity`] with the node's own creation. No method may block.
+pub trait EntityTable: Any + Send + Sync {
+    /// Sends a message of this node to the entity, now or when the entity's node is known.
+    ///
+    /// # Errors
+    /// [`CallError`] if the message was not queued.
+    fn send(&self, node: &LocalNode, to: &Arc<EntityId>, message: Encoded)
+    -> Result<(), CallError>;
+
+    /// Delivers a message from the node `from` to an entity of this node, or fails its calls.
+    fn deliver(&self, node: &LocalNode, from: Creation, to: &Arc<EntityId>, message: Encoded);
+
+    /// Returns the protocol name of the entities.
+    fn name(&self) -> &'static str;
+
+    /// Returns the number of entities that run on this node.
+    fn running(&self) -> usize;
+
+    /// Returns the size of the messages that wait until their entity's node is known.
+    fn held_bytes(&self) -> usize;
+}
+
+/// The tables of a node, by protocol. A linked list that only grows, so that a call to an entity
+/// can read it without a lock. A program has few types of entities.
+#[derive(Default)]
+pub(super) struct EntityTables(OnceLock<Box<Entry>>);
+
+struct Entry {
+    protocol: u64,
+    table: Arc<dyn EntityTable>,
+    next: EntityTables,
+}
+
+impl EntityTables {
+    fn entries(&self) -> impl Iterator<Item = &Entry> {
+        successors(self.0.get(), |entry| entry.next.0.get()).map(Box::as_ref)
+    }
+}
+
+impl LocalNode {
+    /// Returns the table for the entities with this protocol. If there is none, `make` creates it.
+    #[inline]
+    pub fn entity_table(
+        &self,
+        protocol: u64,
+        make: impl Fn() -> Arc<dyn EntityTable>,
+    ) -> &dyn EntityTable {
+        let mut tables = &self.inner().entity_tables;
+        loop {
+            let entry = tables.0.get_or_init(|| {
+                Box::new(Entry {
+                    protocol,
+                    table: make(),
+                    next: EntityTables::default(),
+                })
+            });
+            if entry.protocol == protocol {
+                return &*entry.table;
+            }
+            tables = &entry.next;
+        }
+    }
+
+    /// Returns the tables of all entity types that this node hosts or has called.
+    pub fn entity_tables(&self) -> impl Iterator<Item = &dyn EntityTable> {
+        self.inner().entity_tables.entries().map(|it| &*it.table)
+    }
+
+    /// If `target` is an entity that this node has to look up, returns its table and its id.
+    pub(super) fn entity_table_of<'a>(
+        &self,
+        target: &'a Target,
+    ) -> Option<(&dyn EntityTable, &'a Arc<EntityId>)> {
+        let Target::Entity { node, id } = target else {
+            return None;
+        };
+        let mut entries = self.inner().entity_tables.entries();
+        let entry = entries.find(|entry| entry.protocol == id.protocol)?;
+        (*node == self.creation()).then_some((&*entry.table, id))
+    }
+}

@@ -1,0 +1,58 @@
+//! `Entity`: a server type with one server for each key.
+
+use std::hash::Hash;
+use std::time::Duration;
+
+use noex_core::Wire;
+use noex_gen_server::{Context, GenServer};
+
+use crate::table::Table;
+use crate::{AsKey, EntityRef, Host};
+
+/// A server type with one server for each key. `#[noex::server(entity)]` implements it.
+///
+/// The first message for a key starts its server, on one of the nodes that [host](Self::host) the
+/// type. If the server ends, the next message starts it again. During a network partition, each
+/// side can have a server for the same key.
+///
+/// If the state is [movable](GenServer::STATE_CODEC), it moves to another node when nodes join or
+/// stop gracefully. A crash loses the state, and the entity starts again on its next use.
+pub trait Entity: GenServer {
+    /// Identifies an entity. Keys are compared in their encoded form, which can have 1,024 bytes.
+    type Key: Wire + Eq + Hash;
+
+    /// What the entities of one node share, such as a pool of database connections.
+    type Shared: Clone + Send + Sync + 'static;
+
+    /// Stops an entity, and drops its state, when it has handled no message for this long. If this
+    /// is set, an entity can change its own time-out with [`Context::set_idle_timeout`].
+    const IDLE_TIMEOUT: Option<Duration> = None;
+
+    /// Returns the arguments of [`init`](GenServer::init).
+    fn init_args(key: Self::Key, shared: Self::Shared) -> Self::Args;
+
+    /// Lets the current node run entities of this type. Await the result.
+    fn host(shared: Self::Shared) -> Host<Self> {
+        Host::new(shared)
+    }
+
+    /// Returns the address of the entity with this key. It works on every node of the cluster.
+    #[must_use]
+    fn of(key: impl AsKey<Self::Key>) -> EntityRef<Self> {
+        EntityRef::new(&key)
+    }
+
+    /// Returns the value that was passed to [`host`](Self::host) on this node. A movable entity
+    /// uses this instead of keeping the value in its state.
+    ///
+    /// # Panics
+    /// Panics if the node does not host this type.
+    #[must_use]
+    fn shared(cx: &Context<Self>) -> Self::Shared {
+        let hosting = Table::<Self>::of(cx.node()).ok().and_then(Table::hosting);
+        hosting
+            .expect("this node hosts the entity type")
+            .shared
+            .clone()
+    }
+}

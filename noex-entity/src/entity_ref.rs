@@ -1,0 +1,136 @@
+//! `EntityRef`: the address of an entity.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use noex_core::id::EntityId;
+use noex_core::{CallError, LocalNode, Pid, ReplyTo};
+use noex_gen_server::entity::{locate, protocol_of, retry, table_address};
+use noex_gen_server::{Address, Call, CastError, CastWait, Dest, HolderChange, ServerRef, Stop};
+use serde::Serialize;
+
+use crate::table::Table;
+use crate::{Entity, key};
+
+/// The time-out of [`EntityRef::locate`]. It is the same as that of calls.
+const LOCATE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The address of an entity, with the typed methods of its server. Created by [`Entity::of`]. It
+/// stays valid when the entity stops, starts again or moves.
+///
+/// # Delivery
+/// At most once, and in the order in which a process has sent its messages to this key. While the
+/// entity moves or has no node, messages wait on the sender's node: calls until their deadline,
+/// casts for a minute. If 8 MiB of messages wait, further ones fail with [`CallError::Full`].
+pub struct EntityRef<E> {
+    /// If the key can't be encoded, each message fails with this error.
+    id: Result<EntityId, CallError>,
+    entity: PhantomData<fn() -> E>,
+}
+
+impl<E: Entity> EntityRef<E> {
+    #[inline]
+    pub(crate) fn new(key: &impl Serialize) -> Self {
+        Self {
+            id: key::encode(key).and_then(|key| key::id_of(protocol_of::<E>(), key)),
+            entity: PhantomData,
+        }
+    }
+
+    /// See [`GenServer::call`](noex_gen_server::GenServer::call).
+    pub fn call<R, F>(&self, make: F) -> Call<E, R, &Self, F>
+    where
+        R: Send + 'static,
+        F: FnOnce(ReplyTo<R>) -> E::Call,
+    {
+        E::call(self, make)
+    }
+
+    /// See [`GenServer::cast`](noex_gen_server::GenServer::cast).
+    ///
+    /// # Errors
+    /// [`CastError`] if the message was not queued.
+    pub fn cast(&self, message: E::Cast) -> Result<(), CastError<E::Cast>> {
+        E::cast(self, message)
+    }
+
+    /// See [`GenServer::cast_wait`](noex_gen_server::GenServer::cast_wait).
+    pub fn cast_wait(&self, message: E::Cast) -> CastWait<E, &Self> {
+        E::cast_wait(self, message)
+    }
+
+    /// Stops the entity after it has handled all earlier messages, and drops its state. Like any
+    /// message, the request first starts the entity if it is not running.
+    pub fn stop(&self) -> Stop<E, &Self> {
+        E::stop(self)
+    }
+
+    /// Returns the current process of the entity, for example to monitor it. Starts the entity if
+    /// it is not running. When the entity moves, this process ends.
+    ///
+    /// # Errors
+    /// The same as those of a call.
+    pub async fn locate(&self) -> Result<ServerRef<E>, CallError> {
+        if matches!(self.resolve()?, Address::Local(process) if process.is_current()) {
+            return Err(CallError::CallingSelf);
+        }
+        let pid = locate(self.id()?, None, LOCATE_TIMEOUT).await?;
+        Ok(ServerRef::from_pid(pid))
+    }
+
+    fn id(&self) -> Result<&EntityId, CallError> {
+        self.id.as_ref().map_err(Clone::clone)
+    }
+}
+
+impl<E: Entity> Dest<E> for EntityRef<E> {
+    fn resolve(&self) -> Result<Address<E>, CallError> {
+        let Some(node) = LocalNode::current() else {
+            return Err(CallError::NoNode);
+        };
+        let id = self.id()?;
+        match Table::<E>::with_protocol(&node, id.protocol)?.local_process(&node, id) {
+            Some(process) => process.map(Address::Local),
+            None => Ok(table_address(node, id)),
+        }
+    }
+
+    fn as_entity(&self) -> Option<&EntityId> {
+        self.id.as_ref().ok()
+    }
+
+    fn can_move(&self) -> bool {
+        true
+    }
+
+    fn holder_change(&self, _error: &CallError, refused_by: Option<Pid>) -> Option<HolderChange> {
+        Some(retry(refused_by))
+    }
+}
+
+impl<E> Clone for EntityRef<E> {
+    fn clone(&self) -> Self {
+        Self {
+            id: self.id.clone(),
+            entity: PhantomData,
+        }
+    }
+}
+
+impl<E> PartialEq for EntityRef<E> {
+    fn eq(&self, other: &Self) -> bool {
+        self.id == other.id
+    }
+}
+
+impl<E> Eq for EntityRef<E> {}
+
+impl<E> fmt::Debug for EntityRef<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.id {
+            Ok(id) => write!(f, "EntityRef({:?})", id.key),
+            Err(error) => write!(f, "EntityRef({error})"),
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Pure: `Held`, a message that waits until its slot has a node.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use noex_core::id::EntityId;
+use noex_core::{Creation, Encoded};
+
+/// The maximum size of the messages that a table holds.
+pub(crate) const HELD_BYTES_MAX: usize = 8 << 20;
+
+/// Added to the size of each message. With it, all held messages fit into one mailbox.
+const OVERHEAD: usize = 128;
+
+/// How long a cast is held at most. Hosts can wait 30 s for each other when they start.
+const HOLD_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// A call fails this much before its deadline. At the deadline, its caller would get a time-out,
+/// which does not tell it that the call was not handled.
+const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
+
+/// A message that waits until its slot has a node.
+pub(crate) struct Held {
+    /// The node of the sender.
+    pub(crate) from: Creation,
+    pub(crate) to: Arc<EntityId>,
+    pub(crate) message: Encoded,
+    pub(crate) since: Instant,
+}
+
+impl Held {
+    pub(crate) fn size(&self) -> usize {
+        self.message.payload.len() + self.to.key.0.len() + OVERHEAD
+    }
+
+    pub(crate) fn is_expired(&self, now: Instant) -> bool {
+        let timeout = match self.message.remaining {
+            Some(remaining) => remaining - DEADLINE_MARGIN.min(remaining / 2),
+            None => HOLD_TIMEOUT,
+        };
+        now - self.since >= timeout
+    }
+
+    /// Returns the message, with the time that its caller still waits.
+    pub(crate) fn message_at(&self, now: Instant) -> Encoded {
+        let mut message = self.message.clone();
+        message.remaining = message
+            .remaining
+            .map(|it| it.saturating_sub(now - self.since));
+        message
+    }
+}

@@ -1,0 +1,109 @@
+//! `Host`: the settings with which a node runs entities.
+
+use std::any::type_name;
+use std::fmt;
+use std::pin::Pin;
+
+use noex_core::{ExitReason, LocalNode};
+use noex_gen_server::{ServerRef, Start, StartError};
+use noex_supervisor::DistributedSupervisor;
+use noex_supervisor::distributed::servers::{Settings, start_host};
+
+use crate::Entity;
+use crate::slots::Slots;
+use crate::table::{Hosting, Table, host_name};
+
+/// How many slots a stopping node hands over at a time.
+const BATCH_SIZE: usize = 32;
+
+/// Lets the current node run entities of type `E`. Created by [`Entity::host`].
+///
+/// Awaiting it starts a [`DistributedSupervisor`], which shares the keys with the other nodes that
+/// host the type. If this supervisor ends, the entities of this node end too.
+///
+/// # Errors
+/// [`StartError::AlreadyStarted`] if the node already hosts the type. [`StartError::Init`] if it
+/// uses another entity type with the same [protocol name](noex_gen_server::GenServer::protocol).
+#[must_use = "nothing is started unless this is awaited"]
+pub struct Host<E: Entity> {
+    shared: E::Shared,
+    limit: usize,
+    min_hosts: usize,
+}
+
+impl<E: Entity> Host<E> {
+    pub(crate) const fn new(shared: E::Shared) -> Self {
+        Self {
+            shared,
+            limit: usize::MAX,
+            min_hosts: 1,
+        }
+    }
+
+    /// Starts no new entity while this many run on this node. Calls that would start one fail with
+    /// [`CallError::TooManyEntities`](noex_core::CallError::TooManyEntities). Entities that move
+    /// here are always accepted.
+    pub const fn limit(mut self, entities: usize) -> Self {
+        self.limit = entities;
+        self
+    }
+
+    /// Waits until `hosts` nodes host the type before the first entity of a new cluster is started,
+    /// but at most 30 s. Otherwise, entities that are not movable can all stay on the first node.
+    pub const fn min_hosts(mut self, hosts: usize) -> Self {
+        self.min_hosts = hosts;
+        self
+    }
+
+    /// Returns the start of the supervisor, for
+    /// [`ChildSpec::supervisor`](noex_supervisor::ChildSpec::supervisor).
+    pub fn start(self) -> Start<DistributedSupervisor> {
+        let Self {
+            shared,
+            limit,
+            min_hosts,
+        } = self;
+        let settings = Settings {
+            min_hosts,
+            rebalances: true,
+            batch_size: BATCH_SIZE,
+        };
+        start_host(host_name::<E>().into(), settings, move |node, host| {
+            let hosting = Hosting {
+                host,
+                shared,
+                limit,
+            };
+            Ok(Box::new(Slots::new(node, table::<E>(node)?, hosting)))
+        })
+    }
+}
+
+impl<E: Entity> IntoFuture for Host<E> {
+    type Output = Result<ServerRef<DistributedSupervisor>, StartError>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async {
+            // Check this first: `AlreadyStarted` would not say that there are two types.
+            let node = LocalNode::current().ok_or(StartError::NoNode)?;
+            table::<E>(&node).map_err(StartError::Init)?;
+            self.start().await
+        })
+    }
+}
+
+impl<E: Entity> fmt::Debug for Host<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Host({})", E::protocol())
+    }
+}
+
+fn table<E: Entity>(node: &LocalNode) -> Result<&Table<E>, ExitReason> {
+    Table::of(node).map_err(|_other_type| {
+        let (server, protocol) = (type_name::<E>(), E::protocol());
+        ExitReason::error(format_args!(
+            "`{server}` and another entity type both have the protocol name `{protocol}`"
+        ))
+    })
+}

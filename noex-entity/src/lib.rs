@@ -1,0 +1,27 @@
+//! Entities: a server for each key, started on first use on some node of the cluster.
+//!
+//! ```text
+//!   Room::of(key) ── hash ──► slot ── claim in the registry ──► node ── table ──► process
+//! ```
+//!
+//! The keys of an entity type are divided among 1,024 *slots*. The nodes that *host* the type share
+//! the slots, in the same way as the children of a distributed supervisor. Each node that hosts or
+//! calls the type has a *table*, with the node of each slot and the processes of its own slots.
+//! While a slot has no node, the table *holds* the messages for it.
+
+mod entity;
+mod key;
+mod entity_ref;
+mod table;
+mod slot;
+mod held;
+mod life;
+mod problems;
+mod host;
+mod slots;
+mod late_state;
+
+pub use entity::Entity;
+pub use entity_ref::EntityRef;
+pub use host::Host;
+pub use key::AsKey;

@@ -1,0 +1,123 @@
+//! The start and the end of the process of an entity.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::codec::decode_value;
+use noex_core::id::EncodedKey;
+use noex_core::process::Unstarted;
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
+use noex_gen_server::Request;
+use noex_gen_server::entity::{ExitHook, Unhandled, start};
+use noex_gen_server::moving::FirstState;
+
+use crate::key::SLOTS;
+use crate::table::{Hosting, Table};
+use crate::{Entity, late_state};
+
+/// Why an entity is started.
+pub(crate) enum Origin<E> {
+    /// There is a message for it.
+    FirstUse,
+    /// Messages have arrived while its last process stopped.
+    Restart,
+    /// It has moved here with this state.
+    Moved(Box<E>),
+    /// It is still busy on its old node. Contains the keeper that waits for its state.
+    Late(Pid),
+}
+
+/// An entity that is in the table, and has no task yet.
+pub(crate) struct NewEntity<E: Entity> {
+    pub(crate) process: Unstarted<Request<E>>,
+    pub(crate) guard: EntryGuard<E>,
+    pub(crate) key: EncodedKey,
+    pub(crate) origin: Origin<E>,
+    pub(crate) hosting: Arc<Hosting<E>>,
+}
+
+impl<E: Entity> NewEntity<E> {
+    pub(crate) fn start(self) {
+        let Self {
+            process,
+            guard,
+            key,
+            origin,
+            hosting,
+        } = self;
+        let first = async move {
+            let moved = match origin {
+                Origin::FirstUse | Origin::Restart => None,
+                Origin::Moved(state) => Some(state),
+                // Boxed, because the future is large and rarely needed.
+                Origin::Late(keeper) => Box::pin(late_state::fetch(keeper, &key)).await,
+            };
+            if let Some(state) = moved {
+                return Ok(FirstState::Moved(state));
+            }
+            let invalid = |error| ExitReason::error(format_args!("invalid key: {error}"));
+            let key = decode_value(&key.0).map_err(invalid)?;
+            Ok(FirstState::New(E::init_args(key, hosting.shared.clone())))
+        };
+        start(process, first, guard);
+    }
+}
+
+/// Belongs to the process of an entity, and removes it from the table when it is dropped.
+pub(crate) struct EntryGuard<E: Entity> {
+    /// The slot and the number of the process in it. There is no pointer to the table, because
+    /// each idle entity would pay for it.
+    place: u32,
+    entity: PhantomData<fn() -> E>,
+}
+
+impl<E: Entity> EntryGuard<E> {
+    pub(crate) fn new(slot: u16, number: u32) -> Self {
+        Self {
+            place: number * u32::from(SLOTS) + u32::from(slot),
+            entity: PhantomData,
+        }
+    }
+
+    /// Calls `work` with the table, the slot, and the number of the process.
+    fn with_table<T>(&self, work: impl FnOnce(&Table<E>, u16, u32) -> T) -> T {
+        let node = LocalNode::current().expect("only its process uses a guard");
+        let table = Table::of(&node).expect("the table has created the guard");
+        let slots = u32::from(SLOTS);
+        work(table, (self.place % slots) as u16, self.place / slots)
+    }
+}
+
+impl<E: Entity> ExitHook<E> for EntryGuard<E> {
+    const IDLE_TIMEOUT: Option<Duration> = E::IDLE_TIMEOUT;
+
+    fn ended(&self, reason: &ExitReason, unhandled: &mut Unhandled<'_, E>) {
+        let process = unhandled.process();
+        if reason.is_orderly() {
+            // An entity that always stops before its first message would be restarted forever.
+            if process.mailbox().handled() > 0 {
+                self.with_table(|table, slot, number| table.retire(slot, number, unhandled));
+            }
+        } else if !matches!(reason, ExitReason::NameConflict(_)) {
+            let (entity, key) = (E::protocol(), self.with_table(Table::key));
+            let (reason, dropped) = (reason.to_string(), process.mailbox().len());
+            report!(
+                warn,
+                process.node(),
+                EventKind::EntityFailed,
+                entity,
+                ?key,
+                reason,
+                dropped,
+                "entity failed: dropping its state and its messages; the next message starts it"
+            );
+        }
+    }
+}
+
+impl<E: Entity> Drop for EntryGuard<E> {
+    fn drop(&mut self) {
+        self.with_table(Table::remove);
+    }
+}

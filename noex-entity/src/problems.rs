@@ -1,0 +1,99 @@
+//! `Problems`: counts what goes wrong with the entities of one type, and logs the sums.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::{CallError, EventKind, LocalNode, report, task};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep_until};
+
+/// How long a problem is counted before its first log line, so that this covers a whole burst.
+const REPORT_DELAY: Duration = Duration::from_millis(100);
+
+/// The minimum time between two log lines about the same problem.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Something that can happen to thousands of entities or messages at once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Problem {
+    /// An entity was not started.
+    LimitReached,
+    /// A cast was dropped for this reason.
+    DroppedCast(&'static str),
+    /// An entity was ended, because another node has its slot.
+    Conflict,
+}
+
+impl Problem {
+    pub(crate) const fn dropped_cast(error: &CallError) -> Self {
+        Self::DroppedCast(match error {
+            CallError::NoProcess => "the sender did not know yet that the entity has moved",
+            CallError::NoHost => "no node was ready to run them",
+            other => other.name(),
+        })
+    }
+}
+
+pub(crate) struct Problems {
+    entity: &'static str,
+    /// How often each problem has happened since its last log line, and when the next one is allowed.
+    counts: Mutex<BTreeMap<Problem, (u64, Option<Instant>)>>,
+}
+
+impl Problems {
+    pub(crate) fn new(entity: &'static str) -> Arc<Self> {
+        let counts = Mutex::default();
+        Arc::new(Self { entity, counts })
+    }
+
+    pub(crate) fn count(self: &Arc<Self>, node: &LocalNode, problem: Problem) {
+        let mut counts = self.counts.lock();
+        let (count, allowed_at) = counts.entry(problem).or_default();
+        *count += 1;
+        if *count == 1 {
+            let soon = Instant::now() + REPORT_DELAY;
+            let at = allowed_at.map_or(soon, |at| at.max(soon));
+            let (this, own) = (Arc::clone(self), node.clone());
+            drop(task::spawn(node, async move {
+                sleep_until(at).await;
+                this.report(&own, problem);
+            }));
+        }
+    }
+
+    fn report(&self, node: &LocalNode, problem: Problem) {
+        let next = (0, Some(Instant::now() + REPORT_INTERVAL));
+        let (count, _) = self.counts.lock().insert(problem, next).unwrap_or_default();
+        let (entity, unavailable) = (self.entity, EventKind::EntityUnavailable);
+        match problem {
+            Problem::LimitReached => report!(
+                warn,
+                node,
+                unavailable,
+                entity,
+                count,
+                "entities not started: this node has reached its limit; raise the limit, add \
+                 nodes, or set an idle time-out"
+            ),
+            Problem::DroppedCast(reason) => report!(
+                warn,
+                node,
+                unavailable,
+                entity,
+                count,
+                reason,
+                "casts to entities dropped"
+            ),
+            Problem::Conflict => report!(
+                warn,
+                node,
+                EventKind::NameConflict,
+                entity,
+                count,
+                "entities belong to another node after a partition or a pause: stopping them \
+                 here, and dropping their states"
+            ),
+        }
+    }
+}

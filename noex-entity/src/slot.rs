@@ -1,0 +1,167 @@
+//! Pure: `Slot`, where the messages for one slot go, and its processes on this node.
+
+use std::hash::BuildHasher;
+
+use foldhash::fast::RandomState;
+use hashbrown::HashTable;
+use noex_core::Creation;
+use noex_core::id::EncodedKey;
+use noex_registry::ItemHolder;
+use slab::Slab;
+
+/// Where a message goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// To a process of this node.
+    Here,
+    /// To another node.
+    Node(Creation),
+    /// Nowhere, until the slot has changed.
+    Hold,
+    /// The message comes from a node that does not know yet that the slot has moved. If it were
+    /// forwarded, later messages of its sender could overtake it.
+    Refuse,
+}
+
+/// One slot, as this node sees it. `P` is a process.
+pub(crate) struct Slot<P> {
+    pub(crate) holder: Option<ItemHolder>,
+    /// Whether this node runs the entities of the slot.
+    pub(crate) is_open: bool,
+    /// All processes that have not ended, by their numbers.
+    processes: Slab<(EncodedKey, P)>,
+    /// The numbers of the processes that get new messages, by the hashes of their keys. A map from
+    /// keys to processes would need more memory, because up to half of a hash table is unused.
+    current: HashTable<u32>,
+    hasher: RandomState,
+}
+
+impl<P: Clone> Slot<P> {
+    pub(crate) fn new() -> Self {
+        Self {
+            holder: None,
+            is_open: false,
+            processes: Slab::new(),
+            current: HashTable::new(),
+            hasher: RandomState::default(),
+        }
+    }
+
+    /// Adds the process for a key that has no current one. Returns the number of the process.
+    pub(crate) fn insert(&mut self, key: EncodedKey, process: P) -> u32 {
+        let hash = self.hasher.hash_one(&key);
+        let number = self.processes.insert((key, process));
+        let number = u32::try_from(number).expect("memory limits the number of processes");
+        let hash_of = |number: &u32| self.hasher.hash_one(&self.processes[*number as usize].0);
+        self.current.insert_unique(hash, number, hash_of);
+        number
+    }
+
+    /// Sends no more messages to a process. Returns `true` if it was the current one for its key.
+    pub(crate) fn retire(&mut self, number: u32) -> bool {
+        let hash = self.hasher.hash_one(self.key(number));
+        let entry = self.current.find_entry(hash, |it| *it == number);
+        entry.map(|entry| entry.remove()).is_ok()
+    }
+
+    /// Forgets a process that has ended.
+    pub(crate) fn remove(&mut self, number: u32) {
+        self.retire(number);
+        self.processes.remove(number as usize);
+        if self.processes.is_empty() {
+            (self.processes, self.current) = Default::default();
+        }
+    }
+
+    /// Closes the slot. Retires all current processes, and returns them.
+    pub(crate) fn close(&mut self) -> Vec<(EncodedKey, P)> {
+        self.is_open = false;
+        let mut numbers: Vec<u32> = self.current.drain().collect();
+        // The order of a hash table is random, but tests with the same seed must run the same way.
+        numbers.sort_unstable();
+        let entry = |number| self.processes[number as usize].clone();
+        numbers.into_iter().map(entry).collect()
+    }
+
+    /// Returns the current process for a key.
+    #[inline]
+    pub(crate) fn find(&self, key: &EncodedKey) -> Option<&P> {
+        let hash = self.hasher.hash_one(key);
+        let number = self.current.find(hash, |it| self.key(*it) == key)?;
+        Some(&self.processes[*number as usize].1)
+    }
+
+    pub(crate) fn key(&self, number: u32) -> &EncodedKey {
+        &self.processes[number as usize].0
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.processes.len()
+    }
+
+    /// Returns all processes that have not ended.
+    pub(crate) fn processes(&self) -> impl Iterator<Item = &P> {
+        self.processes.iter().map(|(_, (_, process))| process)
+    }
+
+    /// Returns where a message goes that this node, `me`, sends.
+    #[inline]
+    pub(crate) fn outgoing_route(&self, me: Creation) -> Route {
+        match self.holder {
+            Some(holder) if holder.is_draining || holder.is_arriving => Route::Hold,
+            _ if self.is_open => Route::Here,
+            Some(holder) if holder.node != me => Route::Node(holder.node),
+            Some(_) | None => Route::Hold,
+        }
+    }
+
+    /// Returns where a message goes that another node has sent to this node, `me`.
+    pub(crate) fn incoming_route(&self, me: Creation) -> Route {
+        match self.holder {
+            // In a handover, the slot stays open until all nodes have stopped sending.
+            _ if self.is_open => Route::Here,
+            // The host has claimed the slot, and is about to open it.
+            Some(holder) if holder.node == me && !holder.is_draining => Route::Hold,
+            Some(_) | None => Route::Refuse,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Route::{Here, Hold, Node, Refuse};
+    use super::*;
+
+    #[test]
+    fn routes_follow_a_slot_from_its_claim_to_its_handover() {
+        let (me, other) = (Creation::from_bits(1), Creation::from_bits(2));
+        for (holder, is_open, routes) in [
+            (None, false, (Hold, Refuse)),
+            (Some((me, false)), false, (Hold, Hold)),
+            (Some((me, false)), true, (Here, Here)),
+            (Some((me, true)), true, (Hold, Here)),
+            (Some((me, true)), false, (Hold, Refuse)),
+            (Some((other, false)), false, (Node(other), Refuse)),
+            (Some((other, true)), false, (Hold, Refuse)),
+        ] {
+            let holder = holder.map(|(node, is_draining)| ItemHolder::new(node, is_draining));
+            let slot = Slot::<()> {
+                holder,
+                is_open,
+                ..Slot::new()
+            };
+            assert_eq!((slot.outgoing_route(me), slot.incoming_route(me)), routes);
+        }
+    }
+
+    #[test]
+    fn the_end_of_a_retired_process_does_not_affect_the_next_one() {
+        let (mut slot, key) = (Slot::new(), EncodedKey::from(&b"key"[..]));
+        let old = slot.insert(key.clone(), "old");
+        assert!(slot.retire(old));
+        assert_eq!(slot.find(&key), None);
+        slot.insert(key.clone(), "new");
+        slot.remove(old);
+        assert_eq!(slot.find(&key), Some(&"new"));
+    }
+}

@@ -1,0 +1,267 @@
+//! `Slots`: opens and closes the slots that the host of this node holds.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use noex_core::codec::{decode_value, encode_value};
+use noex_core::id::EncodedKey;
+use noex_core::node::EntityTable;
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, report, task};
+use noex_gen_server::moving::{LastState, decode_state};
+use noex_supervisor::distributed::servers::{
+    AnyState, Change, Decoded, Done, End, ItemEnded, ItemId, Servers,
+};
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot::error::TryRecvError;
+use tokio::task::coop::consume_budget;
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::Entity;
+use crate::key::SLOTS;
+use crate::late_state::{self, LateStates};
+use crate::life::Origin;
+use crate::table::{Hosting, Leaving, Table, host_name};
+
+/// How long a slot waits for its entities before it moves without them, and how much each entity
+/// adds to this time.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
+const CLOSE_TIMEOUT_PER_ENTITY: Duration = Duration::from_micros(200);
+
+/// How much longer a slot waits for entities that already run `terminate`.
+const TERMINATE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long the entities have to stop when their host ends.
+const STOP_TIMEOUT: Duration = Duration::from_millis(4_500);
+
+/// The slots of an entity type, as the items of its host.
+pub(crate) struct Slots<E: Entity> {
+    node: LocalNode,
+    host: Pid,
+    table: Arc<Table<E>>,
+    /// The slots that were started, and not stopped since then.
+    started: BTreeSet<ItemId>,
+    late_states: LateStates,
+    /// How many entities this host has handed over since it started.
+    handed_over: usize,
+}
+
+/// The state of a slot on its way to another host: the keys of its entities, with their states.
+type SlotState = Vec<(Bytes, EntityState)>;
+
+#[derive(Serialize, Deserialize)]
+enum EntityState {
+    Encoded(Bytes),
+    /// The entity is still busy. Contains the keeper that waits for its state.
+    Late(Pid),
+}
+
+impl<E: Entity> Slots<E> {
+    pub(crate) fn new(node: &LocalNode, table: &Table<E>, hosting: Hosting<E>) -> Self {
+        let host = hosting.host;
+        table.set_hosting(Some(hosting));
+        Self {
+            node: node.clone(),
+            host,
+            table: table.to_arc(),
+            started: BTreeSet::new(),
+            late_states: LateStates::new(host),
+            handed_over: 0,
+        }
+    }
+}
+
+impl<E: Entity> Servers for Slots<E> {
+    fn items(&self) -> Vec<ItemId> {
+        let name = host_name::<E>();
+        (0..SLOTS).map(|it| format!("{name}/{it}").into()).collect()
+    }
+
+    fn start(&mut self, item: ItemId, state: Option<AnyState>) {
+        let moved = state.map(|state| *state.downcast().expect("`decode` has returned it"));
+        self.table
+            .open(&self.node, slot_of(&item), moved.unwrap_or_default());
+        self.started.insert(item);
+    }
+
+    fn stop(&mut self, item: ItemId, end: End) {
+        if !self.started.remove(&item) {
+            return;
+        }
+        let leaving = match (end, E::STATE_CODEC) {
+            (End::InOrder, Some(_)) => self.table.close(slot_of(&item), &ExitReason::Moved),
+            (End::InOrder, None) => self.table.close(slot_of(&item), &ExitReason::Shutdown),
+            // The registry has already told the table, which has ended the entities.
+            (End::Evicted(_), _) => Vec::new(),
+        };
+        self.handed_over += leaving.len();
+        let (node, host, late_states) = (self.node.clone(), self.host, self.late_states.clone());
+        // The task ends by itself, because it waits with a deadline.
+        drop(task::spawn(&self.node, async move {
+            let state = collect_states(&node, leaving, &late_states).await;
+            let ended = ItemEnded {
+                item,
+                is_restarted: true,
+                state,
+                cause: None,
+            };
+            ended.post(&node, host);
+        }));
+    }
+
+    fn stop_all(&mut self) -> Done {
+        let table = Arc::clone(&self.table);
+        let (entity, count) = (E::protocol(), table.running());
+        if count > 0 && E::STATE_CODEC.is_some() {
+            report!(
+                warn,
+                self.node,
+                EventKind::StateLost,
+                entity,
+                count,
+                "no other node has taken over the entities: stopping them and dropping their states"
+            );
+        }
+        Box::pin(async move {
+            let mut leaving = Vec::new();
+            for slot in 0..SLOTS {
+                leaving.extend(table.close(slot, &ExitReason::Shutdown));
+                consume_budget().await;
+            }
+            let ended = async {
+                for entity in leaving {
+                    let _no_state = entity.state.await;
+                }
+            };
+            if timeout(STOP_TIMEOUT, ended).await.is_err() {
+                let count = table.running();
+                tracing::warn!(entity, count, "entities did not stop in time: killing them");
+            }
+        })
+    }
+
+    fn decode(&self, _item: &str, state: &[u8]) -> Decoded {
+        let mut errors = Vec::new();
+        let entities = decode_value::<SlotState>(state).map_err(|error| errors.push(error));
+        let decode = |(key, state): (Bytes, EntityState)| {
+            let origin = match state {
+                EntityState::Encoded(bytes) => decode_state::<E>(&bytes).map(Origin::Moved),
+                EntityState::Late(keeper) => Ok(Origin::Late(keeper)),
+            };
+            let origin = origin.map_err(|error| errors.push(error)).ok()?;
+            Some((EncodedKey::from(&*key), origin))
+        };
+        let moved: Vec<_> = entities.into_iter().flatten().filter_map(decode).collect();
+        Decoded {
+            state: Some(Box::new(moved)),
+            errors,
+        }
+    }
+
+    fn pinned(&self) -> BTreeSet<ItemId> {
+        let is_pinned =
+            |item: &&ItemId| E::STATE_CODEC.is_none() && self.table.has_entities(slot_of(item));
+        self.started.iter().filter(is_pinned).cloned().collect()
+    }
+
+    fn log(&self, change: Change, items: &[ItemId]) {
+        let (entity, slots) = (E::protocol(), items.len());
+        match change {
+            Change::Claimed => report!(
+                info,
+                self.node,
+                EventKind::ChildrenClaimed,
+                entity,
+                slots,
+                "taking slots that are new or have lost their node: their entities start here with \
+                 new states"
+            ),
+            Change::Leaving => tracing::debug!(entity, slots, "moving slots to other nodes"),
+            Change::TakenOver => {
+                tracing::info!(entity, slots, "took over slots from another node");
+            }
+            // The table logs how many entities it has ended.
+            Change::Lost(_) => {}
+        }
+    }
+
+    fn discard(&self, state: &[u8]) {
+        for (_, state) in decode_value::<SlotState>(state).into_iter().flatten() {
+            if let EntityState::Late(keeper) = state {
+                late_state::release(keeper);
+            }
+        }
+    }
+
+    fn finish_handover(&self) -> Done {
+        let (entity, entities, slots_left) = (E::protocol(), self.handed_over, self.started.len());
+        tracing::info!(
+            entity,
+            entities,
+            slots_left,
+            "finished handing over entities"
+        );
+        Box::pin(self.late_states.clone().all_released())
+    }
+}
+
+/// The host is dropped before the registry releases its claims, even if it is killed.
+impl<E: Entity> Drop for Slots<E> {
+    fn drop(&mut self) {
+        self.table.set_hosting(None);
+        (0..SLOTS).for_each(|slot| self.table.kill(slot));
+    }
+}
+
+impl<E: Entity> fmt::Debug for Slots<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Slots({})", E::protocol())
+    }
+}
+
+fn slot_of(item: &str) -> u16 {
+    let number = item.rsplit('/').next().and_then(|it| it.parse().ok());
+    number.expect("the host only runs its own items")
+}
+
+/// Waits for the entities of a slot, and returns the encoded state of the slot.
+async fn collect_states(
+    node: &LocalNode,
+    leaving: Vec<Leaving>,
+    late_states: &LateStates,
+) -> Bytes {
+    let count = u32::try_from(leaving.len()).unwrap_or(u32::MAX);
+    let deadline = Instant::now() + CLOSE_TIMEOUT + CLOSE_TIMEOUT_PER_ENTITY * count;
+    let mut states = SlotState::with_capacity(leaving.len());
+    for mut entity in leaving {
+        let key = Bytes::copy_from_slice(&entity.key.0);
+        let mut ended = wait(&mut entity.state, deadline).await;
+        let is_terminating = || {
+            node.process_info(entity.pid)
+                .is_none_or(|it| it.mailbox.len == 0)
+        };
+        if ended.is_err() && is_terminating() {
+            ended = wait(&mut entity.state, deadline + TERMINATE_TIMEOUT).await;
+        }
+        let state = match ended {
+            Ok(state) => state.map(EntityState::Encoded),
+            Err(_busy) => late_states.keep(entity).await.map(EntityState::Late),
+        };
+        states.extend(state.map(|state| (key, state)));
+    }
+    if states.is_empty() {
+        return Bytes::new();
+    }
+    encode_value(&states).expect("plain data can be encoded")
+}
+
+/// Waits until an entity has ended, and returns its state, if it has sent one.
+async fn wait(state: &mut LastState, deadline: Instant) -> Result<Option<Bytes>, Elapsed> {
+    match state.try_recv() {
+        Err(TryRecvError::Empty) => timeout_at(deadline, state).await.map(Result::ok),
+        state => Ok(state.ok()),
+    }
+}

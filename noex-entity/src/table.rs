@@ -1,0 +1,503 @@
+//! `Table`: the entities of one type, as one node sees them.
+//!
+//! Each slot has a lock. Messages for other nodes are sent under this lock, and the registry takes
+//! it before it confirms a handover. So each message is either sent before the confirmation, or
+//! held. No code of the user runs under the lock, and no code that locks the registry.
+
+use std::any::Any;
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use noex_core::id::{EncodedKey, EntityId};
+use noex_core::node::EntityTable;
+use noex_core::process::Process;
+use noex_core::signal::Calls;
+use noex_core::{CallError, Creation, Encoded, ExitReason, LocalNode, Pid, Signal, Target, task};
+use noex_gen_server::Request;
+use noex_gen_server::entity::{Unhandled, create, protocol_of};
+use noex_gen_server::moving::{LastState, seal_and_stop};
+use noex_registry::{ItemHolder, ItemObserver, Registry};
+use parking_lot::{Mutex, RwLock};
+use tokio::time::sleep;
+
+use crate::Entity;
+use crate::held::{HELD_BYTES_MAX, Held};
+use crate::key::SLOTS;
+use crate::life::{EntryGuard, NewEntity, Origin};
+use crate::problems::{Problem, Problems};
+use crate::slot::{Route, Slot};
+
+/// How often held messages are checked for their time-outs, and sent again if that has failed.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The limit of entities in a slot. Only keys that were chosen for their hashes can reach it.
+const SLOT_SIZE_MAX: usize = 1 << 20;
+
+type EntityProcess<E> = Arc<Process<Request<E>>>;
+
+/// The entities of one type, as one node sees them.
+pub(crate) struct Table<E: Entity> {
+    this: Weak<Self>,
+    shards: Box<[Mutex<Shard<E>>]>,
+    /// `None` if this node only calls the entities.
+    hosting: RwLock<Option<Arc<Hosting<E>>>>,
+    running: AtomicUsize,
+    held_bytes: AtomicUsize,
+    /// Whether a task checks the held messages.
+    is_checking: AtomicBool,
+    problems: Arc<Problems>,
+}
+
+/// What the lock of a slot protects.
+struct Shard<E: Entity> {
+    number: u16,
+    slot: Slot<EntityProcess<E>>,
+    held: VecDeque<Held>,
+    /// The entities that get their tasks as soon as the lock is released.
+    new: Vec<NewEntity<E>>,
+}
+
+/// What a node needs to start entities.
+pub(crate) struct Hosting<E: Entity> {
+    pub(crate) host: Pid,
+    pub(crate) shared: E::Shared,
+    pub(crate) limit: usize,
+}
+
+/// An entity that was asked to stop.
+pub(crate) struct Leaving {
+    pub(crate) key: EncodedKey,
+    pub(crate) pid: Pid,
+    pub(crate) state: LastState,
+}
+
+/// Returns the name of the hosts of `E`. The name of a slot adds a slash and its number.
+pub(crate) fn host_name<E: Entity>() -> String {
+    format!("entity:{}", E::protocol())
+}
+
+impl<E: Entity> Table<E> {
+    /// Returns the table of `node`. Fails if another type with the same protocol name has one.
+    pub(crate) fn of(node: &LocalNode) -> Result<&Self, CallError> {
+        Self::with_protocol(node, protocol_of::<E>())
+    }
+
+    #[inline]
+    pub(crate) fn with_protocol(node: &LocalNode, protocol: u64) -> Result<&Self, CallError> {
+        let table: &dyn Any = node.entity_table(protocol, || Self::create(node));
+        match table.downcast_ref() {
+            Some(table) => Ok(table),
+            None => Err(CallError::WrongServer),
+        }
+    }
+
+    fn create(node: &LocalNode) -> Arc<Self> {
+        let shard = |number| Shard {
+            number,
+            slot: Slot::new(),
+            held: VecDeque::new(),
+            new: Vec::new(),
+        };
+        let table = Arc::new_cyclic(|this| Self {
+            this: Weak::clone(this),
+            shards: (0..SLOTS).map(shard).map(Mutex::new).collect(),
+            hosting: RwLock::new(None),
+            running: AtomicUsize::new(0),
+            held_bytes: AtomicUsize::new(0),
+            is_checking: AtomicBool::new(false),
+            problems: Problems::new(E::protocol()),
+        });
+        if let Some(registry) = Registry::of(node) {
+            registry.observe_items(host_name::<E>() + "/", Arc::clone(&table) as _);
+        }
+        table
+    }
+
+    pub(crate) fn to_arc(&self) -> Arc<Self> {
+        self.this.upgrade().expect("a table is always in an Arc")
+    }
+
+    pub(crate) fn hosting(&self) -> Option<Arc<Hosting<E>>> {
+        self.hosting.read().clone()
+    }
+
+    pub(crate) fn set_hosting(&self, hosting: Option<Hosting<E>>) {
+        // The old value is dropped after the lock is released.
+        let _old = std::mem::replace(&mut *self.hosting.write(), hosting.map(Arc::new));
+    }
+
+    /// Runs `work` under the lock of a slot, then starts the entities that it has added.
+    #[inline]
+    fn locked<T>(&self, slot: u16, work: impl FnOnce(&mut Shard<E>) -> T) -> T {
+        let mut shard = self.shards[usize::from(slot)].lock();
+        let result = work(&mut shard);
+        if !shard.new.is_empty() {
+            let new = std::mem::take(&mut shard.new);
+            drop(shard);
+            new.into_iter().for_each(NewEntity::start);
+        }
+        result
+    }
+
+    // ---- processes ----
+
+    /// Returns the process of an entity, or `None` if its messages don't go to this node now.
+    #[inline]
+    pub(crate) fn local_process(
+        &self,
+        node: &LocalNode,
+        id: &EntityId,
+    ) -> Option<Result<EntityProcess<E>, CallError>> {
+        self.locked(id.slot, |shard| {
+            let is_here = shard.slot.outgoing_route(node.creation()) == Route::Here;
+            is_here.then(|| self.find_or_add(node, shard, &id.key))
+        })
+    }
+
+    #[inline]
+    fn find_or_add(
+        &self,
+        node: &LocalNode,
+        shard: &mut Shard<E>,
+        key: &EncodedKey,
+    ) -> Result<EntityProcess<E>, CallError> {
+        match shard.slot.find(key) {
+            Some(process) => Ok(Arc::clone(process)),
+            None => self
+                .add(node, shard, key, Origin::FirstUse)
+                .map(|(_, it)| it),
+        }
+    }
+
+    /// Creates the process of an entity. Returns it with its number in the slot.
+    #[inline(never)]
+    fn add(
+        &self,
+        node: &LocalNode,
+        shard: &mut Shard<E>,
+        key: &EncodedKey,
+        origin: Origin<E>,
+    ) -> Result<(u32, EntityProcess<E>), CallError> {
+        let hosting = self.hosting().ok_or(CallError::NoHost)?;
+        let running = self.running.fetch_add(1, Ordering::Relaxed);
+        // The limit only applies to first use, so that no state and no accepted message is lost.
+        let is_full = running >= hosting.limit || shard.slot.len() >= SLOT_SIZE_MAX;
+        if is_full && matches!(origin, Origin::FirstUse) {
+            self.running.fetch_sub(1, Ordering::Relaxed);
+            self.problems.count(node, Problem::LimitReached);
+            return Err(CallError::TooManyEntities);
+        }
+        let unstarted = create(node, hosting.host);
+        let process = Arc::clone(unstarted.process());
+        let number = shard.slot.insert(key.clone(), Arc::clone(&process));
+        shard.new.push(NewEntity {
+            process: unstarted,
+            guard: EntryGuard::new(shard.number, number),
+            key: key.clone(),
+            origin,
+            hosting,
+        });
+        Ok((number, process))
+    }
+
+    /// Retires a process that has stopped gracefully. If messages have arrived in the meantime,
+    /// starts the entity again for them.
+    pub(crate) fn retire(&self, slot: u16, number: u32, unhandled: &mut Unhandled<'_, E>) {
+        self.locked(slot, |shard| {
+            let was_current = shard.slot.retire(number);
+            if !unhandled.take() || !(was_current || unhandled.has_stop_request()) {
+                return;
+            }
+            let (node, key) = (unhandled.process().node(), shard.slot.key(number).clone());
+            // This only fails if the host has ended, which ends all entities.
+            if let Ok((number, next)) = self.add(node, shard, &key, Origin::Restart) {
+                unhandled.pass_to(&next);
+                if !was_current {
+                    shard.slot.retire(number);
+                }
+            }
+        });
+    }
+
+    /// Forgets a process that has ended.
+    pub(crate) fn remove(&self, slot: u16, number: u32) {
+        self.locked(slot, |shard| shard.slot.remove(number));
+        self.running.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn key(&self, slot: u16, number: u32) -> EncodedKey {
+        self.locked(slot, |shard| shard.slot.key(number).clone())
+    }
+
+    // ---- slots ----
+
+    /// Begins to run a slot that the host has claimed, with the entities that have moved here.
+    pub(crate) fn open(
+        &self,
+        node: &LocalNode,
+        slot: u16,
+        mut moved: Vec<(EncodedKey, Origin<E>)>,
+    ) {
+        self.locked(slot, |shard| {
+            // The claim can already be lost again.
+            shard.slot.is_open = shard
+                .slot
+                .holder
+                .is_some_and(|it| it.node == node.creation());
+            if !shard.slot.is_open {
+                return;
+            }
+            for (key, origin) in moved.drain(..) {
+                let added = self.add(node, shard, &key, origin);
+                added.expect("only a running host opens slots");
+            }
+            self.flush(node, shard);
+        });
+    }
+
+    /// Stops running a slot. Its entities handle the messages that they have, and stop.
+    pub(crate) fn close(&self, slot: u16, reason: &ExitReason) -> Vec<Leaving> {
+        let stop = |(key, process): (_, EntityProcess<E>)| Leaving {
+            key,
+            pid: process.pid(),
+            state: seal_and_stop(&process, reason.clone()),
+        };
+        self.locked(slot, |shard| {
+            shard.slot.close().into_iter().map(stop).collect()
+        })
+    }
+
+    /// Stops running a slot, and kills its entities.
+    pub(crate) fn kill(&self, slot: u16) {
+        self.locked(slot, |shard| shard.exit_all(&ExitReason::Killed));
+    }
+
+    pub(crate) fn has_entities(&self, slot: u16) -> bool {
+        self.locked(slot, |shard| shard.slot.len() > 0)
+    }
+
+    // ---- encoded messages ----
+
+    /// Sends a message on its route, or holds it.
+    fn accept(
+        &self,
+        node: &LocalNode,
+        from: Creation,
+        to: &Arc<EntityId>,
+        message: Encoded,
+    ) -> Result<(), CallError> {
+        if to.slot >= SLOTS {
+            return Err(CallError::NoProcess);
+        }
+        self.locked(to.slot, |shard| match shard.route(node, from) {
+            Route::Hold => self.hold(node, shard, from, to, message),
+            Route::Node(_) if !shard.held.is_empty() => self.hold(node, shard, from, to, message),
+            Route::Node(_) => match self.pass_on(node, shard, from, to, message.clone()) {
+                // If the caller sent the message again itself, later ones could overtake it.
+                Err(CallError::NoConnection { .. }) => self.hold(node, shard, from, to, message),
+                sent => sent,
+            },
+            Route::Here | Route::Refuse => self.pass_on(node, shard, from, to, message),
+        })
+    }
+
+    /// Delivers a message to a process of this node, or sends it to another node.
+    fn pass_on(
+        &self,
+        node: &LocalNode,
+        shard: &mut Shard<E>,
+        from: Creation,
+        to: &Arc<EntityId>,
+        message: Encoded,
+    ) -> Result<(), CallError> {
+        match shard.route(node, from) {
+            Route::Here => {
+                let pid = self.find_or_add(node, shard, &to.key)?.pid();
+                node.deliver(from, &Target::Process(pid), Signal::Message(message));
+                Ok(())
+            }
+            Route::Node(holder) => {
+                let target = Target::Entity {
+                    node: holder,
+                    id: Arc::clone(to),
+                };
+                Ok(node.redirect_message(&target, message)?)
+            }
+            Route::Hold | Route::Refuse => Err(CallError::NoProcess),
+        }
+    }
+
+    fn hold(
+        &self,
+        node: &LocalNode,
+        shard: &mut Shard<E>,
+        from: Creation,
+        to: &Arc<EntityId>,
+        message: Encoded,
+    ) -> Result<(), CallError> {
+        // A message from another node is only held for a moment, and its sender was told `Ok`.
+        let limit = if from == node.creation() {
+            HELD_BYTES_MAX
+        } else {
+            8 * HELD_BYTES_MAX
+        };
+        if self.held_bytes() >= limit {
+            return Err(CallError::Full);
+        }
+        let held = Held {
+            from,
+            to: Arc::clone(to),
+            message,
+            since: now(),
+        };
+        self.held_bytes.fetch_add(held.size(), Ordering::SeqCst);
+        shard.held.push_back(held);
+        if !self.is_checking.swap(true, Ordering::SeqCst) {
+            // The task ends by itself when no more messages are held.
+            drop(task::spawn(node, self.to_arc().check_held(node.clone())));
+        }
+        Ok(())
+    }
+
+    async fn check_held(self: Arc<Self>, node: LocalNode) {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            for slot in 0..SLOTS {
+                self.locked(slot, |shard| self.flush(&node, shard));
+            }
+            self.is_checking.store(false, Ordering::SeqCst);
+            if self.held_bytes() == 0 || self.is_checking.swap(true, Ordering::SeqCst) {
+                return;
+            }
+        }
+    }
+
+    /// Passes on the held messages that have a route now, and fails those that have expired.
+    fn flush(&self, node: &LocalNode, shard: &mut Shard<E>) {
+        if shard.held.is_empty() {
+            return;
+        }
+        let now = now();
+        for held in std::mem::take(&mut shard.held) {
+            let is_blocked = !shard.held.is_empty() || shard.route(node, held.from) == Route::Hold;
+            let result = if node.is_cancelled(&held.message) {
+                Ok(())
+            } else if is_blocked {
+                Err(CallError::NoHost)
+            } else {
+                self.pass_on(node, shard, held.from, &held.to, held.message_at(now))
+            };
+            match result {
+                Ok(()) => {}
+                Err(CallError::NoHost | CallError::Full | CallError::NoConnection { .. })
+                    if !held.is_expired(now) =>
+                {
+                    shard.held.push_back(held);
+                    continue;
+                }
+                Err(error) => self.fail(node, held.message.calls(), &error),
+            }
+            self.held_bytes.fetch_sub(held.size(), Ordering::SeqCst);
+        }
+    }
+
+    /// Fails the calls in a message that is dropped. A dropped cast is logged.
+    fn fail(&self, node: &LocalNode, calls: Calls, error: &CallError) {
+        if matches!(calls, Calls::Forwarded(_)) {
+            self.problems.count(node, Problem::dropped_cast(error));
+        }
+        node.fail_calls(calls, error);
+    }
+}
+
+impl<E: Entity> Shard<E> {
+    /// Returns where a message from the node `from` goes.
+    fn route(&self, node: &LocalNode, from: Creation) -> Route {
+        if from == node.creation() {
+            self.slot.outgoing_route(from)
+        } else {
+            self.slot.incoming_route(node.creation())
+        }
+    }
+
+    /// Closes the slot, and ends its entities before they handle another message.
+    fn exit_all(&mut self, reason: &ExitReason) {
+        self.slot.close();
+        for process in self.slot.processes() {
+            let node = process.node();
+            process.mailbox().seal();
+            let sent = node.exit(node.pid(), process.pid(), reason.clone());
+            sent.expect("signals within a node can't fail");
+        }
+    }
+}
+
+impl<E: Entity> EntityTable for Table<E> {
+    fn send(
+        &self,
+        node: &LocalNode,
+        to: &Arc<EntityId>,
+        message: Encoded,
+    ) -> Result<(), CallError> {
+        self.accept(node, node.creation(), to, message)
+    }
+
+    fn deliver(&self, node: &LocalNode, from: Creation, to: &Arc<EntityId>, message: Encoded) {
+        let calls = message.calls();
+        if let Err(error) = self.accept(node, from, to, message) {
+            self.fail(node, calls, &error);
+        }
+    }
+
+    fn name(&self) -> &'static str {
+        E::protocol()
+    }
+
+    fn running(&self) -> usize {
+        self.running.load(Ordering::Relaxed)
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.held_bytes.load(Ordering::SeqCst)
+    }
+}
+
+impl<E: Entity> ItemObserver for Table<E> {
+    fn holder_changed(&self, node: &LocalNode, item: &str, holder: Option<(ItemHolder, Pid)>) {
+        let Ok(slot @ ..SLOTS) = item.parse::<u16>() else {
+            return;
+        };
+        self.locked(slot, |shard| {
+            let before = std::mem::replace(&mut shard.slot.holder, holder.map(|it| it.0));
+            let is_down = |before: ItemHolder| node.node_of(before.node).is_none();
+            if !shard.slot.is_open && shard.slot.len() > 0 && before.is_some_and(is_down) {
+                // Entities that were busy in a handover still run here, and the node that waited
+                // for their states has crashed. The next holder starts them again.
+                shard.exit_all(&ExitReason::Killed);
+            }
+            if let Some((holder, winner)) = holder
+                && holder.node != node.creation()
+                && shard.slot.is_open
+            {
+                for _ in shard.slot.processes() {
+                    self.problems.count(node, Problem::Conflict);
+                }
+                shard.exit_all(&ExitReason::NameConflict(winner));
+            }
+            self.flush(node, shard);
+        });
+    }
+}
+
+impl<E: Entity> fmt::Debug for Table<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Table({})", E::protocol())
+    }
+}
+
+fn now() -> Instant {
+    tokio::time::Instant::now().into_std()
+}

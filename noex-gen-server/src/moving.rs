@@ -1,0 +1,97 @@
+//! How a server stops and continues with its state in another process.
+
+use std::fmt;
+
+use bytes::Bytes;
+use noex_core::codec::{decode_value, encode_value};
+use noex_core::mailbox::{Incoming, Info};
+use noex_core::process::Process;
+use noex_core::{CallError, EventKind, ExitReason, Wire, report};
+use tokio::sync::oneshot;
+
+use crate::{Context, GenServer, Request};
+
+/// Encodes and decodes the state of a server; see [`GenServer::STATE_CODEC`].
+pub struct StateCodec<S> {
+    encode: fn(&S) -> Result<Bytes, CallError>,
+    decode: fn(&[u8]) -> Result<S, CallError>,
+}
+
+impl<S: Wire> StateCodec<S> {
+    /// Encodes the state like a message, with its `Serialize` and `Deserialize`.
+    pub const SERDE: Self = Self {
+        encode: encode_value,
+        decode: decode_value,
+    };
+}
+
+impl<S> fmt::Debug for StateCodec<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("StateCodec")
+    }
+}
+
+/// Decodes the state of a server that has moved.
+///
+/// # Errors
+/// [`CallError::Codec`] if the bytes are not an `S`, or if an `S` can't move.
+pub fn decode_state<S: GenServer>(bytes: &[u8]) -> Result<Box<S>, CallError> {
+    match S::STATE_CODEC {
+        Some(codec) => (codec.decode)(bytes).map(Box::new),
+        None => Err(CallError::Codec("the server is not movable".into())),
+    }
+}
+
+/// Where the first state of a server comes from.
+#[derive(Debug)]
+#[expect(clippy::exhaustive_enums, reason = "complete by nature")]
+pub enum FirstState<S, Args> {
+    /// [`init`](GenServer::init) creates it.
+    New(Args),
+    /// Another process had it before.
+    Moved(Box<S>),
+}
+
+/// Receives the encoded state of a server that moves. If the server ends without sending its state,
+/// the channel is closed.
+pub type LastState = oneshot::Receiver<Bytes>;
+
+/// The request to stop that follows the last message in a sealed mailbox.
+pub(crate) struct StopRequest {
+    pub(crate) reason: ExitReason,
+    pub(crate) state: oneshot::Sender<Bytes>,
+}
+
+/// Makes a server refuse new messages, handle those that it has, and stop. So no message is
+/// accepted and then dropped. If `reason` is [`ExitReason::Moved`], the server sends its state.
+pub fn seal_and_stop<S: GenServer>(process: &Process<Request<S>>, reason: ExitReason) -> LastState {
+    let (state, rx) = oneshot::channel();
+    let request = Info::Other(Box::new(StopRequest { reason, state }));
+    process.mailbox().seal();
+    process
+        .mailbox()
+        .force_push(Incoming::Info(Box::new(request)));
+    rx
+}
+
+/// Drops the state of a server after `terminate`. If the server moves, sends the state.
+pub(crate) fn release_state<S: GenServer>(state: S, reason: &ExitReason, cx: &Context<S>) {
+    let (Some(codec), ExitReason::Moved) = (S::STATE_CODEC, reason) else {
+        return;
+    };
+    let Some(tx) = cx.pending_work().take_state_sender() else {
+        return;
+    };
+    let encoded = (codec.encode)(&state);
+    // The destructor must not run at the same time as the next process.
+    drop(state);
+    match encoded {
+        // Sending fails if the host has ended.
+        Ok(bytes) => drop(tx.send(bytes)),
+        Err(error) => report!(
+            error, cx.node(), EventKind::StateLost, %error,
+            "state can't be encoded: the server starts again without it; mark fields that can't \
+             move with #[serde(skip)]"
+        ),
+    }
+}

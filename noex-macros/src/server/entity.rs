@@ -1,0 +1,60 @@
+//! Generates `impl Entity`.
+
+use proc_macro2::{Span, TokenStream};
+use quote::{format_ident, quote, quote_spanned};
+use syn::Error;
+
+use super::block::Server;
+use super::reserved_names;
+
+/// Generates `impl Entity for Room`, and gives the typed calls to its `EntityRef`. The first
+/// parameter of `init` is the key. The others are what the entities of a node share.
+pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
+    let Some(keyword) = &server.entity else {
+        let Some(timeout) = &server.idle_timeout else {
+            return Ok(TokenStream::new());
+        };
+        let hint = "only an entity is started again after it was idle: add `entity`, or call \
+                    `cx.set_idle_timeout(…)` in `init`";
+        return Err(Error::new_spanned(timeout, hint));
+    };
+    if server.local {
+        let hint = "an entity can run on any node, so it can't be local: remove `local`";
+        return Err(Error::new(keyword.span(), hint));
+    }
+    let Some((key, shared)) = server.init.inputs.split_first() else {
+        let hint = "the first parameter of an entity's `init` is its key: write \
+                    `fn init(key: String) -> Self`";
+        return Err(Error::new(keyword.span(), hint));
+    };
+    for handler in &server.handlers {
+        reserved_names::check_for_entity(&handler.name)?;
+    }
+    let (ty, client, key) = (&server.ty, server.client(), &key.ty);
+    let (parameters, types, clause) = server.generics.split_for_impl();
+    let name = |index| format_ident!("shared_{index}", span = Span::mixed_site());
+    let names: Vec<_> = (0..shared.len()).map(name).collect();
+    let shared = shared.iter().map(|input| &input.ty);
+    let key_name = quote_spanned! { Span::mixed_site()=> key };
+    let idle_timeout = server.idle_timeout.iter();
+    let allow_attribute = Server::allow_attribute();
+    Ok(quote! {
+        #[automatically_derived]
+        #[allow(unused_parens)]
+        #allow_attribute
+        impl #parameters ::noex::entity::Entity for #ty #clause {
+            type Key = #key;
+            type Shared = (#(#shared),*);
+            #(
+                const IDLE_TIMEOUT: ::core::option::Option<::core::time::Duration> =
+                    ::core::option::Option::Some(#idle_timeout);
+            )*
+            fn init_args(#key_name: Self::Key, (#(#names),*): Self::Shared) -> Self::Args {
+                (#key_name #(, #names)*)
+            }
+        }
+        #[automatically_derived]
+        #allow_attribute
+        impl #parameters #client #types for ::noex::entity::EntityRef<#ty> #clause {}
+    })
+}

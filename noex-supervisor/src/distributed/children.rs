@@ -1,0 +1,317 @@
+//! `Children`: starts and stops the children that a distributed supervisor holds.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use noex_core::mailbox::Info;
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, Signal, Target, report};
+use noex_gen_server::StartError;
+use noex_gen_server::moving::LastState;
+use noex_gen_server::task::Task;
+use noex_registry::Item;
+
+use super::servers::{AnyState, Cause, Change, Decoded, Done, End, ItemEnded, ItemId, Servers};
+use crate::stop_child::{stop_child_with, stop_children};
+use crate::supervisor::FailedStart;
+use crate::tasks::Tasks;
+use crate::{ChildSpec, Restart, Shutdown};
+
+/// How many ids of children a log line contains at most.
+const LOGGED_IDS_MAX: usize = 20;
+
+/// How long a movable child has to handle its last messages and to send its state, whatever its
+/// [`Shutdown`] is.
+const MOVE_TIMEOUT: Duration = Duration::from_mins(5);
+
+/// The children of a distributed supervisor.
+#[derive(Debug)]
+pub(super) struct Children {
+    node: LocalNode,
+    host: Pid,
+    supervisor: Arc<str>,
+    /// Whether children that lose their state are moved to balance the load, too.
+    moves_all: bool,
+    specs: BTreeMap<ItemId, ChildSpec>,
+    servers: BTreeMap<ItemId, Server>,
+    items_by_pid: BTreeMap<Pid, ItemId>,
+    /// The latest processes that ended and are not in `items_by_pid`. The end of a server can be
+    /// reported before its start.
+    ended_early: BTreeMap<Pid, ExitReason>,
+    tasks: Tasks,
+}
+
+/// The server of an item that this node holds.
+#[derive(Debug)]
+enum Server {
+    /// The server is being started. If it has to be stopped before it has started, this contains
+    /// how.
+    Starting(Option<End>),
+    Running(Pid),
+    /// The server handles its last messages, and then sends its state.
+    Moving(Pid, LastState),
+}
+
+/// Posted to the supervisor when a server has started, or has failed to start.
+struct Started {
+    item: ItemId,
+    result: Result<Pid, FailedStart>,
+}
+
+impl Children {
+    pub(super) fn new(
+        node: &LocalNode,
+        host: Pid,
+        supervisor: Arc<str>,
+        children: Vec<ChildSpec>,
+        moves_all: bool,
+    ) -> Result<Self, ExitReason> {
+        let mut specs = BTreeMap::new();
+        for child in children {
+            let item: ItemId = format!("{supervisor}/{}", child.id()).into();
+            if let Some(child) = specs.insert(item, child) {
+                let text = format!("two children have the id `{}`", child.id());
+                return Err(ExitReason::error(text));
+            }
+        }
+        Ok(Self {
+            node: node.clone(),
+            host,
+            supervisor,
+            moves_all,
+            specs,
+            servers: BTreeMap::new(),
+            items_by_pid: BTreeMap::new(),
+            ended_early: BTreeMap::new(),
+            tasks: Tasks::default(),
+        })
+    }
+
+    fn started(&mut self, Started { item, result }: Started) {
+        let end = match self.servers.remove(&item) {
+            Some(Server::Starting(end)) => end,
+            Some(Server::Running(_) | Server::Moving(..)) | None => None,
+        };
+        match result {
+            Ok(pid) => {
+                self.items_by_pid.insert(pid, Arc::clone(&item));
+                self.servers.insert(Arc::clone(&item), Server::Running(pid));
+                if let Some(reason) = self.ended_early.remove(&pid) {
+                    self.exited(pid, reason);
+                } else if let Some(end) = end {
+                    self.stop(item, end);
+                }
+            }
+            Err(error) => {
+                let is_ignored = matches!(
+                    error,
+                    FailedStart::Other(StartError::Init(ExitReason::Normal))
+                );
+                let is_logged = !is_ignored && end.is_none();
+                let ended = ItemEnded {
+                    item,
+                    is_restarted: !is_ignored,
+                    state: Bytes::new(),
+                    cause: is_logged.then(|| Cause::NotStarted(error.to_string())),
+                };
+                ended.post(&self.node, self.host);
+            }
+        }
+    }
+
+    /// Handles the end of a process that is linked with the host.
+    fn exited(&mut self, pid: Pid, reason: ExitReason) {
+        let Some(item) = self.items_by_pid.remove(&pid) else {
+            self.ended_early.insert(pid, reason);
+            // Each item has one server, and one task that starts it.
+            if self.ended_early.len() > 2 * self.specs.len() {
+                self.ended_early.pop_first();
+            }
+            return;
+        };
+        let state = match self.servers.remove(&item) {
+            Some(Server::Moving(_, mut state)) => state.try_recv().unwrap_or_default(),
+            Some(Server::Starting(_) | Server::Running(_)) | None => Bytes::new(),
+        };
+        let ended = ItemEnded {
+            is_restarted: self.specs[&item].restart.applies_to(&reason),
+            item,
+            state,
+            cause: Some(Cause::Exited(pid, reason)),
+        };
+        ended.post(&self.node, self.host);
+    }
+}
+
+impl Servers for Children {
+    fn items(&self) -> Vec<ItemId> {
+        self.specs.keys().cloned().collect()
+    }
+
+    fn start(&mut self, item: ItemId, state: Option<AnyState>) {
+        let (node, host, spec) = (self.node.clone(), self.host, self.specs[&item].clone());
+        let supervisor = &self.supervisor;
+        tracing::debug!(%supervisor, child = spec.id(), "starting child on this node");
+        self.servers
+            .insert(Arc::clone(&item), Server::Starting(None));
+        // The closure that starts the child must run in a process, because it may use the current
+        // node. It runs in a process of its own, so that a slow `init` does not delay the other
+        // children.
+        drop(Task::spawn_child(&self.node, host, None, async move {
+            let has_moved = state.is_some();
+            let result = spec
+                .start_item(host, (Item(Arc::clone(&item)), state))
+                .await;
+            if has_moved && result.is_err() {
+                report!(
+                    error, node, EventKind::StateLost, %item,
+                    "child failed to start after a move: its state is dropped"
+                );
+            }
+            node.post(host, Info::Other(Box::new(Started { item, result })));
+        }));
+    }
+
+    fn stop(&mut self, item: ItemId, end: End) {
+        let pid = match self.servers.get_mut(&item) {
+            Some(Server::Running(pid) | Server::Moving(pid, _)) => *pid,
+            Some(Server::Starting(requested)) => {
+                *requested = Some(end);
+                return;
+            }
+            None => return,
+        };
+        let ChildSpec {
+            mut shutdown,
+            movable,
+            ..
+        } = self.specs[&item];
+        let (node, host) = (self.node.clone(), self.host);
+        if let (End::InOrder, Some(movable)) = (end, movable)
+            && let Some(state) = (movable.stop)(&node, pid)
+        {
+            self.servers.insert(item, Server::Moving(pid, state));
+            shutdown = Shutdown::After(MOVE_TIMEOUT);
+        }
+        self.tasks.spawn(async move {
+            let request = || match end {
+                End::InOrder if movable.is_some() => Ok(()),
+                End::InOrder => {
+                    let reason = ExitReason::Shutdown;
+                    node.send(&Target::Process(pid), Signal::Stop { reason })
+                }
+                End::Evicted(winner) => node.exit(host, pid, ExitReason::NameConflict(winner)),
+            };
+            stop_child_with(&node, host, pid, shutdown, request).await;
+        });
+    }
+
+    fn stop_all(&mut self) -> Done {
+        let running = self.items_by_pid.iter();
+        let running = running.map(|(pid, item)| (*pid, self.specs[item].shutdown));
+        let (node, host, running) = (self.node.clone(), self.host, running.collect());
+        Box::pin(async move { stop_children(&node, host, running).await })
+    }
+
+    fn decode(&self, item: &str, state: &[u8]) -> Decoded {
+        let state = match self.specs[item].movable {
+            Some(movable) => (movable.decode)(state),
+            None => Err(CallError::Codec("the server is not movable".into())),
+        };
+        let mut errors = Vec::new();
+        let state = state.map_err(|error| errors.push(error)).ok();
+        Decoded { state, errors }
+    }
+
+    fn pinned(&self) -> BTreeSet<ItemId> {
+        let is_pinned = |item: &&ItemId| !self.moves_all && self.specs[*item].movable.is_none();
+        self.servers.keys().filter(is_pinned).cloned().collect()
+    }
+
+    fn log(&self, change: Change, items: &[ItemId]) {
+        let specs = items.iter().filter_map(|item| self.specs.get(item));
+        let ids: Vec<&str> = specs.map(ChildSpec::id).collect();
+        let (supervisor, count, children) = (&self.supervisor, ids.len(), first_ids(&ids));
+        match change {
+            Change::Claimed => report!(
+                info, self.node, EventKind::ChildrenClaimed, %supervisor, count, children,
+                "starting children that no other node runs"
+            ),
+            Change::Leaving => {
+                tracing::info!(%supervisor, count, children, "moving children to other nodes");
+            }
+            Change::TakenOver => tracing::info!(
+                %supervisor, count, children, "took over children from another node"
+            ),
+            Change::Lost(winner) => {
+                let (child, winner_node) = (children, self.node.node_of(winner.creation()));
+                report!(
+                    warn, self.node, EventKind::NameConflict,
+                    %supervisor, child, %winner, winner_node?,
+                    "child also runs on another node: stopping it here"
+                );
+            }
+        }
+    }
+
+    fn can_finish(&self, item: &str) -> bool {
+        let spec = self.specs.get(item);
+        spec.is_some_and(|spec| spec.restart != Restart::Permanent)
+    }
+
+    fn handle_info(&mut self, info: Info) {
+        if let Info::Exit(exit) = info {
+            self.exited(exit.from, exit.reason);
+        } else if let Info::Other(posted) = info
+            && let Ok(started) = posted.downcast()
+        {
+            self.started(*started);
+        }
+    }
+}
+
+/// Lists the first ids for a log line, because there can be thousands.
+fn first_ids(ids: &[&str]) -> String {
+    match ids.get(..LOGGED_IDS_MAX) {
+        Some(first) if ids.len() > first.len() => format!("{}, …", first.join(", ")),
+        _ => ids.join(", "),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use noex_core::mailbox::Exit;
+    use noex_registry::Registry;
+    use tokio::sync::mpsc::channel;
+    use tokio::time::timeout;
+
+    use super::*;
+    use crate::DistributedSupervisor;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_child_is_restarted_even_if_its_end_is_reported_before_its_start() {
+        let node = LocalNode::start("a@localhost:1".parse().unwrap());
+        let _registry = Registry::start(&node).await.unwrap();
+        let (tx, mut starts) = channel(2);
+        let child = ChildSpec::task("child", move || {
+            tx.try_send(()).unwrap();
+            pending::<()>()
+        });
+        let supervisor =
+            DistributedSupervisor::builder("s").child(child.restart(Restart::Permanent));
+        let supervisor = supervisor.start().await.unwrap();
+        starts.recv().await.unwrap();
+        let pid = Pid::new(node.creation(), u64::MAX);
+        let reason = ExitReason::Killed;
+        let exit = Exit::new(pid, reason);
+        assert!(node.post(supervisor.pid(), Info::Exit(exit)));
+        let (item, result) = ("s/child".into(), Ok(pid));
+        let started = Box::new(Started { item, result });
+        assert!(node.post(supervisor.pid(), Info::Other(started)));
+        let restarted = timeout(Duration::from_secs(1), starts.recv());
+        assert_eq!(restarted.await, Ok(Some(())));
+    }
+}

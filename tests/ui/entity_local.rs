@@ -1,0 +1,10 @@
+struct Room;
+
+#[noex::server(entity, local)]
+impl Room {
+    fn init(_key: u64) -> Self {
+        Self
+    }
+}
+
+fn main() {}

@@ -1,0 +1,10 @@
+struct Room;
+
+#[noex::server(movable)]
+impl Room {
+    fn init() -> Self {
+        Self
+    }
+}
+
+fn main() {}
