@@ -93,9 +93,6 @@ mod tests {
     fn the_log_shows_strings_and_numbers_as_they_are() {
         assert_eq!(format!("{:?}", encode(&"a\n").unwrap()), r#""a\n""#);
         assert_eq!(format!("{:?}", encode(&-300).unwrap()), "-300");
-        assert_eq!(
-            format!("{:?}", encode(&("a", 1)).unwrap()),
-            r"\x92\xa1a\x01"
-        );
+        assert_eq!(format!("{:?}", encode(&("a", 1)).unwrap()), r#"["a", 1]"#);
     }
 }

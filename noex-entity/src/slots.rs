@@ -9,7 +9,7 @@ use bytes::Bytes;
 use noex_core::codec::{decode_value, encode_value};
 use noex_core::id::EncodedKey;
 use noex_core::node::EntityTable;
-use noex_core::{EventKind, ExitReason, LocalNode, Pid, report, task};
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_gen_server::moving::{LastState, decode_state};
 use noex_supervisor::distributed::servers::{
     AnyState, Change, Decoded, Done, End, ItemEnded, ItemId, Servers,
@@ -122,7 +122,7 @@ impl<E: Entity> Servers for Slots<E> {
                 EventKind::StateLost,
                 entity,
                 count,
-                "no other node has taken over the entities: stopping them and dropping their states"
+                "entities were not handed over: stopping them and dropping their states"
             );
         }
         Box::pin(async move {
@@ -151,8 +151,13 @@ impl<E: Entity> Servers for Slots<E> {
                 EntityState::Encoded(bytes) => decode_state::<E>(&bytes).map(Origin::Moved),
                 EntityState::Late(keeper) => Ok(Origin::Late(keeper)),
             };
-            let origin = origin.map_err(|error| errors.push(error)).ok()?;
-            Some((EncodedKey::from(&*key), origin))
+            let key = EncodedKey::from(&*key);
+            let with_key = |error| match error {
+                CallError::Codec(text) => CallError::Codec(format!("key {key:?}: {text}").into()),
+                other => other,
+            };
+            let origin = origin.map_err(|error| errors.push(with_key(error))).ok()?;
+            Some((key, origin))
         };
         let moved: Vec<_> = entities.into_iter().flatten().filter_map(decode).collect();
         Decoded {
@@ -197,14 +202,14 @@ impl<E: Entity> Servers for Slots<E> {
     }
 
     fn finish_handover(&self) -> Done {
-        let (entity, entities, slots_left) = (E::protocol(), self.handed_over, self.started.len());
-        tracing::info!(
-            entity,
-            entities,
-            slots_left,
-            "finished handing over entities"
-        );
-        Box::pin(self.late_states.clone().all_released())
+        let (entity, entities) = (E::protocol(), self.handed_over);
+        let (is_complete, late_states) = (self.started.is_empty(), self.late_states.clone());
+        Box::pin(async move {
+            late_states.all_released().await;
+            if is_complete {
+                tracing::info!(entity, entities, "all entities have left this node");
+            }
+        })
     }
 }
 

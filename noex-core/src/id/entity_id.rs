@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use serde::Deserialize;
 use smallvec::SmallVec;
 
 /// Identifies an entity: a server that is addressed by a key, and started on first use.
@@ -35,15 +36,32 @@ impl From<&[u8]> for EncodedKey {
     }
 }
 
-/// Shows strings and integers by their value, and other keys as escaped bytes.
+/// Shows strings and integers by their value, and structs as lists. Other keys are escaped bytes.
 impl fmt::Debug for EncodedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Ok(text) = rmp_serde::from_slice::<&str>(&self.0) {
-            write!(f, "{text:?}")
-        } else if let Ok(number) = rmp_serde::from_slice::<i128>(&self.0) {
-            write!(f, "{number}")
-        } else {
-            write!(f, "{}", self.0.escape_ascii())
+        match crate::codec::decode_value::<Shown>(&self.0) {
+            Ok(shown) => shown.fmt(f),
+            Err(_other) => write!(f, "{}", self.0.escape_ascii()),
+        }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Shown {
+    Text(String),
+    Unsigned(u64),
+    Signed(i64),
+    List(Vec<Self>),
+}
+
+impl fmt::Debug for Shown {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Text(text) => text.fmt(f),
+            Self::Unsigned(number) => number.fmt(f),
+            Self::Signed(number) => number.fmt(f),
+            Self::List(parts) => parts.fmt(f),
         }
     }
 }
