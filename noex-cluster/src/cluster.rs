@@ -136,6 +136,7 @@ impl BoundCluster {
         let limits = Limits {
             message_size_max: config.message_size_max,
             queue_size_max: config.send_queue_size_max,
+            memory_budget: config.memory_budget,
             silence_max: config.heartbeat_interval * config.miss_threshold,
         };
         let router = Arc::new(ClusterRouter::new(node.creation(), limits));
@@ -218,6 +219,7 @@ impl Cluster {
         let limits = Limits {
             message_size_max: 0,
             queue_size_max: 0,
+            memory_budget: 0,
             silence_max: Duration::MAX,
         };
         let router = ClusterRouter::new(node.creation(), limits);

@@ -3,13 +3,14 @@
 //! Each function accepts any bytes, and panics if the decoder breaks an invariant.
 
 use std::cell::RefCell;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use noex_core::{Creation, NodeId};
+use noex_core::{Creation, Encoded, NodeId, Pid, Signal, Target};
 
 use crate::config::Seed;
+use crate::net::{Budget, Inflow, LaneQueue, Limits};
 use crate::proto::handshake::{
     Accepted, Accepting, Dialled, Dialling, FirstMessage, FirstMessages, Hello, Opener, Purpose,
     take_first, take_second, take_third,
@@ -154,6 +155,52 @@ pub fn frames(bytes: &[u8]) {
     }
 }
 
+/// Passes frames to the flow control of a lane. Unknown optional frames stand for what this node
+/// does in between: it sends, writes, handles its messages, or ends the lane.
+pub fn lane(bytes: &[u8]) {
+    static PAYLOAD: [u8; 3 << 20] = [0; _];
+    let ends = SessionEnds {
+        local: OWN,
+        remote: PEER,
+    };
+    let limits = Limits {
+        message_size_max: PAYLOAD.len(),
+        queue_size_max: PAYLOAD.len(),
+        memory_budget: 0,
+        silence_max: Duration::ZERO,
+    };
+    let queue = Arc::new(LaneQueue::new(ends, limits, Arc::new(Budget::new(0))));
+    let mut inflow = Inflow::open(Arc::clone(&queue), !bytes.ends_with(b"1"));
+    let (mut reader, mut plain) = (
+        FrameReader::new(FRAME_SIZE_MAX, ends),
+        BytesMut::from(bytes),
+    );
+    let (mut mailbox, mut waiting) = (Vec::new(), Vec::new());
+    while let Ok(Some(frame)) = reader.next(&mut plain) {
+        match frame {
+            Frame::Signal { to, mut signal } => match inflow.accept(&to, &mut signal) {
+                Ok(()) => mailbox.push(signal),
+                Err(_closes_the_session) => return,
+            },
+            Frame::Flow(frame) => match inflow.handle(frame) {
+                Ok(signal) => mailbox.extend(signal.map(|(_, signal)| signal)),
+                Err(_closes_the_session) => return,
+            },
+            Frame::Unknown { kind: 129 } => mailbox.clear(),
+            Frame::Unknown { kind: 130 } => waiting.clear(),
+            Frame::Unknown { kind: 131 } => queue.take(&mut BytesMut::new()),
+            Frame::Unknown { kind } => {
+                let size = if kind < 192 { 0 } else { PAYLOAD.len() };
+                let mut message = Encoded::new(None, 0, None, Vec::new(), PAYLOAD[..size].into());
+                message.can_wait = true;
+                let to = Target::Process(Pid::new(PEER, (kind % 2).into()));
+                waiting.push(queue.push(&to, &Signal::Message(message)));
+            }
+            _ => queue.end(),
+        }
+    }
+}
+
 /// Decodes a message of the membership protocol. If that succeeds, it must survive a round trip.
 pub fn membership(bytes: &[u8]) {
     if let Ok(message) = rmp_serde::from_slice::<Message>(bytes) {
@@ -184,12 +231,13 @@ mod tests {
     type Target = fn(&[u8]);
 
     /// Every target, by the name of its folder in the corpus.
-    const TARGETS: [(&str, Target); 7] = [
+    const TARGETS: [(&str, Target); 8] = [
         ("preamble", preamble),
         ("handshake", handshake),
         ("records", records),
         ("hello", hello),
         ("frames", frames),
+        ("lane", lane),
         ("membership", membership),
         ("addresses", addresses),
     ];

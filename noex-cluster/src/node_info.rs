@@ -94,4 +94,14 @@ pub struct SessionStats {
     pub received_bytes: u64,
     /// The bytes that wait to be sent.
     pub queued_bytes: usize,
+    /// The size of the messages for the other node that its processes have not taken yet.
+    #[serde(default)]
+    pub unhandled_sent_bytes: usize,
+    /// The size of the messages from the other node that wait in mailboxes.
+    #[serde(default)]
+    pub unhandled_received_bytes: usize,
+    /// How many bytes of small messages, and as many of large ones, the other node may have in the
+    /// mailboxes of this one. 0 if it has no flow control.
+    #[serde(default)]
+    pub window_bytes: usize,
 }

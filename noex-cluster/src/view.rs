@@ -230,6 +230,7 @@ mod tests {
         let limits = crate::net::Limits {
             message_size_max: 100,
             queue_size_max: 100,
+            memory_budget: 0,
             silence_max: Duration::ZERO,
         };
         let router = ClusterRouter::new(Creation::from_bits(1), limits);

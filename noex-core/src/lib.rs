@@ -33,6 +33,7 @@ pub mod call;
 pub mod codec;
 pub mod event;
 pub mod exit;
+pub mod flow;
 pub mod id;
 pub mod inspect;
 pub mod mailbox;

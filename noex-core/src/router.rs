@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use thiserror::Error;
 
+use crate::flow::Waiting;
 use crate::id::Creation;
-use crate::signal::{Signal, Target};
+use crate::signal::{Encoded, Signal, Target};
 
 /// Sends signals to other nodes.
 ///
@@ -50,6 +51,15 @@ pub trait Router: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// Returns a [`RouteError`] if the signal was not sent.
     fn route(&self, to: &Target, signal: Signal) -> Result<(), RouteError>;
+
+    /// Like [`route`](Self::route). If there is no room and the message
+    /// [can wait](Encoded::can_wait), it is sent later, as long as the returned value exists.
+    ///
+    /// # Errors
+    /// Returns a [`RouteError`] if the message was not sent and does not wait.
+    fn route_message(&self, to: &Target, message: Encoded) -> Result<Option<Waiting>, RouteError> {
+        self.route(to, Signal::Message(message)).map(|()| None)
+    }
 
     /// Makes sure that there is a connection to `node`, which is up.
     ///

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crate::TraceParent;
 use crate::call::{CallError, ReplyAddress};
 use crate::exit::ExitReason;
+use crate::flow::{Credit, Order};
 use crate::id::{CallRef, Creation, EntityId, MonitorRef, Pid};
 
 /// The target of a signal.
@@ -177,6 +178,12 @@ pub struct Encoded {
     pub payload: Bytes,
     /// The trace to which a call belongs.
     pub trace: Option<Box<TraceParent>>,
+    /// Whether the message waits if there is no credit for it. Not sent.
+    pub can_wait: bool,
+    /// Its place in the queue to the other node. Not sent.
+    pub order: Order,
+    /// The credit that a received message holds.
+    pub credit: Credit,
 }
 
 impl Encoded {
@@ -196,6 +203,9 @@ impl Encoded {
             replies,
             payload,
             trace: None,
+            can_wait: false,
+            order: Order::Plain,
+            credit: Credit::NONE,
         }
     }
 

@@ -44,6 +44,8 @@ impl Held {
     /// Returns the message, with the time that its caller still waits.
     pub(crate) fn message_at(&self, now: Instant) -> Encoded {
         let mut message = self.message.clone();
+        // It is too late to refuse the message.
+        message.can_wait = true;
         message.remaining = message
             .remaining
             .map(|it| it.saturating_sub(now - self.since));

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use noex_core::flow::Waiting;
 use noex_core::id::{EncodedKey, EntityId};
 use noex_core::node::EntityTable;
 use noex_core::process::Process;
@@ -288,7 +289,7 @@ impl<E: Entity> Table<E> {
         from: Creation,
         to: &Arc<EntityId>,
         message: Encoded,
-    ) -> Result<(), CallError> {
+    ) -> Result<Option<Waiting>, CallError> {
         if to.slot >= SLOTS {
             return Err(CallError::NoProcess);
         }
@@ -312,12 +313,12 @@ impl<E: Entity> Table<E> {
         from: Creation,
         to: &Arc<EntityId>,
         message: Encoded,
-    ) -> Result<(), CallError> {
+    ) -> Result<Option<Waiting>, CallError> {
         match shard.route(node, from) {
             Route::Here => {
                 let pid = self.find_or_add(node, shard, &to.key)?.pid();
                 node.deliver(from, &Target::Process(pid), Signal::Message(message));
-                Ok(())
+                Ok(None)
             }
             Route::Node(holder) => {
                 let target = Target::Entity {
@@ -337,14 +338,9 @@ impl<E: Entity> Table<E> {
         from: Creation,
         to: &Arc<EntityId>,
         message: Encoded,
-    ) -> Result<(), CallError> {
-        // A message from another node is only held for a moment, and its sender was told `Ok`.
-        let limit = if from == node.creation() {
-            HELD_BYTES_MAX
-        } else {
-            8 * HELD_BYTES_MAX
-        };
-        if self.held_bytes() >= limit {
+    ) -> Result<Option<Waiting>, CallError> {
+        // Credit already limits the messages from other nodes, and their senders were told `Ok`.
+        if self.held_bytes() >= HELD_BYTES_MAX && message.credit.account().is_none() {
             return Err(CallError::Full);
         }
         let held = Held {
@@ -359,7 +355,7 @@ impl<E: Entity> Table<E> {
             // The task ends by itself when no more messages are held.
             drop(task::spawn(node, self.to_arc().check_held(node.clone())));
         }
-        Ok(())
+        Ok(None)
     }
 
     async fn check_held(self: Arc<Self>, node: LocalNode) {
@@ -384,14 +380,14 @@ impl<E: Entity> Table<E> {
         for held in std::mem::take(&mut shard.held) {
             let is_blocked = !shard.held.is_empty() || shard.route(node, held.from) == Route::Hold;
             let result = if node.is_cancelled(&held.message) {
-                Ok(())
+                Ok(None)
             } else if is_blocked {
                 Err(CallError::NoHost)
             } else {
                 self.pass_on(node, shard, held.from, &held.to, held.message_at(now))
             };
             match result {
-                Ok(()) => {}
+                Ok(waiting) => waiting.into_iter().for_each(Waiting::detach),
                 Err(CallError::NoHost | CallError::Full | CallError::NoConnection { .. })
                     if !held.is_expired(now) =>
                 {
@@ -441,7 +437,7 @@ impl<E: Entity> EntityTable for Table<E> {
         node: &LocalNode,
         to: &Arc<EntityId>,
         message: Encoded,
-    ) -> Result<(), CallError> {
+    ) -> Result<Option<Waiting>, CallError> {
         self.accept(node, node.creation(), to, message)
     }
 

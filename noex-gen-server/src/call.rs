@@ -8,6 +8,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard, ReplyFuture, Wait};
+use noex_core::flow::Waiting;
 use noex_core::mailbox::PushError;
 use noex_core::process::{Process, current_pid};
 use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Target, Wire, codec};
@@ -40,6 +41,8 @@ pub struct Call<S: GenServer, R: Send + 'static, D, F> {
     reply: Option<ReplyFuture<R>>,
     /// The request, while it waits for room in the mailbox or for the next holder of the name.
     parked: Option<Box<Parked<S>>>,
+    /// The request, if it had to wait for credit to another node.
+    waiting: Option<Waiting>,
     /// Only used if the address is a name that can move to another node.
     handover: Option<Box<HandoverRetry<R>>>,
     meter: Meter,
@@ -67,6 +70,7 @@ where
             options: CallOptions::DEFAULT,
             reply: None,
             parked: None,
+            waiting: None,
             handover: None,
             meter: Meter::OFF,
         }
@@ -186,16 +190,18 @@ where
     ) -> Result<(), CallError> {
         let (payload, replies) = codec::encode(node, target.creation(), call)?;
         let timeout = Some(self.options.timeout());
-        let message = Encoded::new(current_pid(), protocol_of::<S>(), timeout, replies, payload);
+        let mut message =
+            Encoded::new(current_pid(), protocol_of::<S>(), timeout, replies, payload);
+        (message.can_wait, message.order) = (true, self.to.order());
         if self.to.can_move() {
             let handover = self
                 .handover
                 .get_or_insert_with(|| Box::new(HandoverRetry::new()));
             handover.record_sent(node, target, &message);
         }
-        match node.send_message(target, message) {
+        match node.send_or_wait(target, message) {
             Err(error) if self.can_send_again() => self.wait(error, cx),
-            outcome => outcome,
+            outcome => outcome.map(|waiting| self.waiting = waiting),
         }
     }
 
@@ -253,7 +259,7 @@ where
             let sent = match (self.to.resolve(), self.parked.take()) {
                 (Ok(address), None) => {
                     let sent = handover.send_again(channel, &address, &self.options);
-                    sent.map(|reply| self.reply = Some(reply))
+                    sent.map(|(reply, waiting)| (self.reply, self.waiting) = (Some(reply), waiting))
                 }
                 (Ok(address), Some(parked)) => self.send_parked(address, *parked, cx),
                 (Err(error), parked) => {
@@ -324,7 +330,7 @@ where
         if outcome.is_pending() {
             return Poll::Pending;
         }
-        self.options.map_timeout(outcome)
+        self.options.map_error(outcome, &mut self.waiting)
     }
 }
 
@@ -467,18 +473,25 @@ impl CallOptions {
         ReplyFuture::with_edge(edge, node, wait, caller)
     }
 
-    /// Replaces [`CallError::Timeout`] with [`CallError::DeadlineInherited`] if the inherited
-    /// deadline has ended the call.
+    /// Makes an error more precise: tells if the request was still `waiting` for credit, or if the
+    /// inherited deadline has ended the call.
     #[inline]
-    pub(crate) fn map_timeout<R>(
+    pub(crate) fn map_error<R>(
         &self,
         outcome: Poll<Result<R, CallError>>,
+        waiting: &mut Option<Waiting>,
     ) -> Poll<Result<R, CallError>> {
-        match outcome {
-            Poll::Ready(Err(CallError::Timeout)) if self.inherited.is_some() => {
-                Poll::Ready(Err(CallError::DeadlineInherited))
-            }
-            outcome => outcome,
+        outcome.map_err(|error| self.precise_error(error, waiting.take()))
+    }
+
+    #[cold]
+    fn precise_error(&self, mut error: CallError, waiting: Option<Waiting>) -> CallError {
+        if let Some(waiting) = waiting {
+            error = waiting.call_error(error);
+        }
+        match error {
+            CallError::Timeout if self.inherited.is_some() => CallError::DeadlineInherited,
+            error => error,
         }
     }
 }

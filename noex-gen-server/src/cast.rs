@@ -4,16 +4,25 @@ use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
+use noex_core::flow::{Order, Waiting};
 use noex_core::mailbox::PushError;
 use noex_core::process::{Process, current_pid};
 use noex_core::{CallError, Encoded, LocalNode, Target, codec};
+use tokio::time::{Sleep, sleep};
 
 use crate::call_stats::count_refused_cast;
 use crate::entity::table_address;
 use crate::request::protocol_of;
 use crate::{Address, CastError, Dest, GenServer, Request};
+
+/// How long a cast waits for room, unless it sets another time-out.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
+
+/// How soon a cast tries again if nothing can tell it when there is room.
+const RETRY_DELAY: Duration = Duration::from_millis(5);
 
 /// Queues `message` for the server at `to`. The error contains the message.
 pub(crate) fn send<S: GenServer, D: Dest<S>>(
@@ -40,7 +49,8 @@ fn send_to<S: GenServer, D: Dest<S>>(
             (outcome, _) => outcome,
         },
         Ok(Address::Remote { node, target }) => {
-            let sent = send_encoded::<S>(&node, &target, &message);
+            let encoded = encode::<S>(&node, &target, &message, to.order());
+            let sent = encoded.and_then(|encoded| node.send_message(&target, encoded));
             if sent == Err(CallError::Full) {
                 count_refused_cast::<S>();
             }
@@ -66,14 +76,16 @@ fn push<S: GenServer>(
         })
 }
 
-fn send_encoded<S: GenServer>(
+fn encode<S: GenServer>(
     node: &LocalNode,
     target: &Target,
     message: &S::Cast,
-) -> Result<(), CallError> {
+    order: Order,
+) -> Result<Encoded, CallError> {
     let (payload, replies) = codec::encode(node, target.creation(), message)?;
-    let message = Encoded::new(current_pid(), protocol_of::<S>(), None, replies, payload);
-    node.send_message(target, message)
+    let mut message = Encoded::new(current_pid(), protocol_of::<S>(), None, replies, payload);
+    message.order = order;
+    Ok(message)
 }
 
 pub(crate) fn into_cast<S: GenServer>(request: Request<S>) -> S::Cast {
@@ -89,17 +101,34 @@ pub(crate) fn into_cast<S: GenServer>(request: Request<S>) -> S::Cast {
 /// The message is sent when the future is first polled, or later if the mailbox is full.
 ///
 /// # Errors
-/// [`CastError`] if the message was not queued. The error contains the message.
+/// [`CastError`] if the message was not queued. The error contains the message. It is
+/// [`CastError::Full`] if there was no room within 5 s, or the [`timeout`](Self::timeout).
 ///
 /// # Cancel safety
-/// Dropping the future before it is ready drops the message, which was not queued.
+/// Dropping the future withdraws the message. A message for another node can already be queued.
 #[must_use = "a cast that waits does nothing unless it is awaited"]
 pub struct CastWait<S: GenServer, D> {
     to: D,
     /// `None` after the message was queued.
     message: Option<S::Cast>,
-    /// The receiver, if its mailbox was full when the future was last polled.
-    full: Option<Arc<Process<Request<S>>>>,
+    wait: Wait<S>,
+    timeout: Duration,
+    /// Created when the cast first has to wait.
+    deadline: Option<Pin<Box<Sleep>>>,
+}
+
+/// What a cast waits for.
+enum Wait<S: GenServer> {
+    Nothing,
+    /// Room in the mailbox of a process of this node.
+    Room(Arc<Process<Request<S>>>),
+    /// Credit to another node.
+    Credit {
+        waiting: Waiting,
+        can_retry: bool,
+    },
+    /// The next attempt.
+    Retry(Pin<Box<Sleep>>),
 }
 
 /// No field is ever pinned.
@@ -110,24 +139,109 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
         Self {
             to,
             message: Some(message),
-            full: None,
+            wait: Wait::Nothing,
+            timeout: TIMEOUT_DEFAULT,
+            deadline: None,
         }
     }
 
-    /// Returns the receiver, if it runs on this node and the cast can wait for it.
-    fn process(&mut self) -> Option<Arc<Process<Request<S>>>> {
-        if let Some(process) = self.full.take() {
-            return Some(process);
+    /// Waits for at most `timeout` instead of 5 s.
+    pub const fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Tries to queue the message. Unless this succeeds, the message stays in `self`.
+    fn poll_queued(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CallError>> {
+        loop {
+            let address = match &mut self.wait {
+                Wait::Credit { waiting, .. } if ready!(waiting.poll_sent(cx)) => {
+                    return Poll::Ready(Ok(()));
+                }
+                Wait::Credit {
+                    can_retry: false, ..
+                } => Err(CallError::Full),
+                Wait::Nothing | Wait::Credit { .. } => self.to.resolve(),
+                Wait::Room(process) => Ok(Address::Local(Arc::clone(process))),
+                Wait::Retry(delay) => {
+                    ready!(delay.as_mut().poll(cx));
+                    self.to.resolve()
+                }
+            };
+            self.wait = match address {
+                Ok(Address::Local(process)) => return self.poll_push(process, cx),
+                Ok(Address::Remote { node, target }) => self.send(&node, &target)?,
+                // The name is moving to another node.
+                Err(CallError::Draining) => Wait::retry(),
+                Err(error) => return Poll::Ready(Err(error)),
+            };
+            if matches!(self.wait, Wait::Nothing) {
+                return Poll::Ready(Ok(()));
+            }
         }
-        let process = match self.to.as_local() {
-            Some(process) => Arc::clone(process),
-            None => match self.to.resolve() {
-                Ok(Address::Local(process)) => process,
-                Ok(Address::Remote { .. }) | Err(_) => return None,
-            },
+    }
+
+    fn poll_push(
+        &mut self,
+        process: Arc<Process<Request<S>>>,
+        cx: &Context<'_>,
+    ) -> Poll<Result<(), CallError>> {
+        let request = Request::Cast(self.message.take().expect("the cast is not finished"));
+        let (request, outcome) = match process.mailbox().poll_push(request, cx) {
+            Ok(()) => return Poll::Ready(Ok(())),
+            Err(PushError::Closed(request)) if self.to.as_entity().is_some() => {
+                // Try again with the next process of the entity.
+                self.wait = Wait::Nothing;
+                cx.waker().wake_by_ref();
+                (request, Poll::Pending)
+            }
+            Err(PushError::Closed(request)) => (request, Poll::Ready(Err(CallError::NoProcess))),
+            // A process that waits can't make room in its own mailbox.
+            Err(PushError::Full(request)) if process.is_current() => {
+                (request, Poll::Ready(Err(CallError::Full)))
+            }
+            Err(PushError::Full(request)) => {
+                self.wait = Wait::Room(process);
+                (request, Poll::Pending)
+            }
         };
-        // A process that waits for room in its own mailbox would wait forever.
-        (!process.is_current()).then_some(process)
+        self.message = Some(into_cast(request));
+        outcome
+    }
+
+    /// Sends the message to another node, and returns what it has to wait for.
+    fn send(&self, node: &LocalNode, target: &Target) -> Result<Wait<S>, CallError> {
+        let message = self.message.as_ref().expect("the cast is not finished");
+        let mut encoded = encode::<S>(node, target, message, self.to.order())?;
+        encoded.can_wait = true;
+        // Reply handles fail with the first attempt.
+        let can_retry = encoded.replies.is_empty();
+        let is_up = || node.node_of(target.creation()).is_some();
+        match node.send_or_wait(target, encoded) {
+            Ok(None) => Ok(Wait::Nothing),
+            Ok(Some(waiting)) => Ok(Wait::Credit { waiting, can_retry }),
+            Err(CallError::Full | CallError::NoConnection { .. }) if can_retry && is_up() => {
+                Ok(Wait::retry())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn poll_deadline(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CallError>> {
+        let deadline = self
+            .deadline
+            .get_or_insert_with(|| Box::pin(sleep(self.timeout)));
+        ready!(deadline.as_mut().poll(cx));
+        Poll::Ready(match &self.wait {
+            Wait::Credit { waiting, .. } if !waiting.withdraw() => Ok(()),
+            _ => Err(CallError::Full),
+        })
+    }
+}
+
+impl<S: GenServer> Wait<S> {
+    fn retry() -> Self {
+        Self::Retry(Box::pin(sleep(RETRY_DELAY)))
     }
 }
 
@@ -136,36 +250,23 @@ impl<S: GenServer, D: Dest<S>> Future for CastWait<S, D> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        let Some(message) = this.message.take() else {
-            return Poll::Pending;
+        let outcome = match this.poll_queued(cx) {
+            Poll::Ready(outcome) => outcome,
+            Poll::Pending => ready!(this.poll_deadline(cx)),
         };
-        let Some(process) = this.process() else {
-            return Poll::Ready(send(&this.to, message));
-        };
-        match process.mailbox().poll_push(Request::Cast(message), cx) {
-            Ok(()) => Poll::Ready(Ok(())),
-            Err(PushError::Closed(request)) if this.to.as_entity().is_some() => {
-                // Try again with the next process of the entity.
-                this.message = Some(into_cast(request));
-                cx.waker().wake_by_ref();
-                Poll::Pending
+        Poll::Ready(outcome.map_err(|error| {
+            if error == CallError::Full {
+                count_refused_cast::<S>();
             }
-            Err(PushError::Closed(request)) => {
-                Poll::Ready(Err(CastError::NoProcess(into_cast(request))))
-            }
-            Err(PushError::Full(request)) => {
-                this.message = Some(into_cast(request));
-                this.full = Some(process);
-                Poll::Pending
-            }
-        }
+            CastError::of(this.message.take().expect("it was not queued"), error)
+        }))
     }
 }
 
 impl<S: GenServer, D> fmt::Debug for CastWait<S, D> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CastWait")
-            .field("waits", &self.full.is_some())
+            .field("waits", &self.deadline.is_some())
             .finish_non_exhaustive()
     }
 }

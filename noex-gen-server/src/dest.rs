@@ -5,6 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use noex_core::flow::Order;
 use noex_core::id::EntityId;
 use noex_core::process::{FindError, Process};
 use noex_core::{CallError, LocalNode, NodeId, Pid, Target};
@@ -43,6 +44,16 @@ pub trait Dest<S: GenServer> {
     /// name.
     fn can_move(&self) -> bool {
         false
+    }
+
+    /// Returns the place of messages to this address in the queue to another node.
+    #[doc(hidden)]
+    fn order(&self) -> Order {
+        if self.can_move() {
+            Order::ToMovable
+        } else {
+            Order::Plain
+        }
     }
 
     /// Called when a call to this address was not handled. Returns a future that waits until the

@@ -54,8 +54,8 @@ impl StartError {
 #[derive(Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CastError<C> {
-    /// The server's mailbox is full, or if the server is on another node, the queue to that node.
-    /// The sender does not learn of a full mailbox on another node.
+    /// The server's mailbox is full, or the server has not handled enough of the earlier messages
+    /// from this node.
     #[error("the mailbox or the queue to the node is full")]
     Full(C),
     /// There is no such process, or no process has the name. Casts to other nodes can't detect

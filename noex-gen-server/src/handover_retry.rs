@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use noex_core::call::{CallEdge, ReplyFuture};
+use noex_core::flow::Waiting;
 use noex_core::process::current_pid;
 use noex_core::{CallError, Encoded, LocalNode, Pid, ReplyTo, Target, Wire, codec};
 use tokio::time::Instant;
@@ -134,7 +135,7 @@ impl<R: Wire> HandoverRetry<R> {
         channel: ReplyChannel<R>,
         address: &Address<S>,
         options: &CallOptions,
-    ) -> Result<ReplyFuture<R>, CallError> {
+    ) -> Result<(ReplyFuture<R>, Option<Waiting>), CallError> {
         let ReplyChannel { reply, reply_to } = channel;
         let sent = self.sent.as_mut().ok_or(CallError::Draining)?;
         let target = match address {
@@ -148,15 +149,9 @@ impl<R: Wire> HandoverRetry<R> {
         // Reply handles are not part of the payload, so the stored payload can be sent with a new
         // handle.
         let (_place, replies) = codec::encode(&sent.node, target.creation(), &reply_to)?;
-        let message = Encoded::new(
-            current_pid(),
-            sent.message.protocol,
-            Some(options.timeout()),
-            replies,
-            sent.message.payload.clone(),
-        );
-        sent.node.send_message(&target, message)?;
-        Ok(reply)
+        let mut message = sent.message.clone();
+        (message.remaining, message.replies) = (Some(options.timeout()), replies);
+        Ok((reply, sent.node.send_or_wait(&target, message)?))
     }
 }
 

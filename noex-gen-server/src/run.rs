@@ -304,7 +304,9 @@ fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
     let Some(decoder) = Decoder::<S>::find(inbound.protocol(), protocol_of::<S>()) else {
         return handle_other_protocol(inbound, cx.pid()).map_or(Action::Nothing, Action::Stop);
     };
-    if let Some(why) = inbound.skip_reason(Instant::now()) {
+    if inbound.is_call()
+        && let Some(why) = inbound.skip_reason(Instant::now())
+    {
         cx.count_skipped(why);
         inbound.fail(&CallError::Timeout);
         return Action::Nothing;

@@ -256,10 +256,8 @@ pub trait GenServer: Sized + Send + 'static {
     /// At most once, and after all messages that the same process has sent to the server before.
     /// `Ok` means that the message was queued, not that it was handled.
     ///
-    /// A message to another node is queued for sending. That node drops it if the server has ended,
-    /// or if its mailbox is full. The sender does not learn of this. The other node logs once a
-    /// minute how many messages it has dropped because of a full mailbox. If no message may be
-    /// lost, use a [`call`](Self::call).
+    /// For a server on another node, `Ok` also means that there was room. The message is lost
+    /// if the server ends or the connection breaks; a monitor tells both.
     ///
     /// # Errors
     /// [`CastError`] if the message was not queued. The error contains the message.
@@ -268,10 +266,10 @@ pub trait GenServer: Sized + Send + 'static {
     }
 
     /// Like [`cast`](Self::cast), but waits while the mailbox of the server is full. This slows
-    /// producers down to the speed of the server. Use [`tokio::time::timeout`] to limit the wait.
+    /// producers down to the speed of the server. It also works for servers on other nodes.
     ///
-    /// Casts to servers on other nodes don't wait, so they can be dropped there like those of
-    /// [`cast`](Self::cast). Casts of a server to itself don't wait either.
+    /// The wait ends after 5 s, unless [`CastWait::timeout`] changes that. Otherwise, two servers
+    /// could wait for each other forever. Casts of a server to itself don't wait.
     ///
     /// # Delivery
     /// At most once. `Ok` means that the message was queued, not that it was handled. Messages that
@@ -282,7 +280,7 @@ pub trait GenServer: Sized + Send + 'static {
     /// message.
     ///
     /// # Cancel safety
-    /// Dropping the future before it is ready drops the message, which was not queued.
+    /// Dropping the future withdraws the message. A message for another node can already be queued.
     ///
     /// # Examples
     /// ```

@@ -127,6 +127,21 @@ fn sessions(out: &mut Exposition, mut sessions: Vec<Session>) {
         |it| Some(it.stats.queued_bytes as f64),
     );
     each(
+        "noex_session_unhandled_sent_bytes",
+        "Messages for the peer that its processes have not taken.",
+        |it| Some(it.stats.unhandled_sent_bytes as f64),
+    );
+    each(
+        "noex_session_unhandled_received_bytes",
+        "Messages from the peer that wait in mailboxes.",
+        |it| Some(it.stats.unhandled_received_bytes as f64),
+    );
+    each(
+        "noex_session_window_bytes",
+        "The credit of the peer for small messages, and for large ones.",
+        |it| Some(it.stats.window_bytes as f64),
+    );
+    each(
         "noex_session_round_trip_seconds",
         "Duration of a recent call to the peer.",
         |it| Some(it.round_trip?.as_secs_f64()),

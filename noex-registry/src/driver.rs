@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::flow::Order;
 use noex_core::mailbox::Info;
 use noex_core::{
     CallError, Creation, EventKind, ExitReason, LocalNode, PeerEvent, Pid, Target, report,
@@ -256,7 +257,11 @@ fn flood(node: &LocalNode, to: &[Creation], message: &Message) {
 /// Sends a message to the registry of another node. If the message is lost, the receiver finds out
 /// at the next comparison of versions, and fetches what it missed.
 fn send(node: &LocalNode, to: Creation, message: Message) {
-    let remote = RemoteRegistry { node, to };
+    let order = match message {
+        Message::Confirmed(_) => Order::Confirmation,
+        _ => Order::Plain,
+    };
+    let remote = RemoteRegistry { node, to, order };
     let from = node.creation();
     match RegistryServer::cast(remote, Envelope { from, message }) {
         Ok(()) => {}
@@ -277,9 +282,14 @@ fn send(node: &LocalNode, to: Creation, message: Message) {
 struct RemoteRegistry<'a> {
     node: &'a LocalNode,
     to: Creation,
+    order: Order,
 }
 
 impl Dest<RegistryServer> for RemoteRegistry<'_> {
+    fn order(&self) -> Order {
+        self.order
+    }
+
     fn resolve(&self) -> Result<Address<RegistryServer>, CallError> {
         Ok(Address::Remote {
             node: self.node.clone(),

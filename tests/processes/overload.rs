@@ -4,7 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use noex::CastError;
 use noex::prelude::*;
+use rustix::process::Signal;
+use tokio::time::Instant;
 
 use crate::mesh::{Mesh, ask};
 use crate::probe::{Probe, ProbeCall, ProbeCast};
@@ -19,21 +22,175 @@ async fn start_on_b(name: &str) -> Pid {
     ask("probe-b", start).await.unwrap()
 }
 
+fn is_long() -> bool {
+    std::env::var_os("NOEX_LONG_TESTS").is_some()
+}
+
+/// Starts the node "b". Both nodes have the smallest windows, and tolerate long pauses.
+async fn small_windows() -> Mesh<1> {
+    let plan = Plan::new("b")
+        .interval(TIMEOUT)
+        .variable("NOEX_MEMORY_BUDGET", "24MiB");
+    let config = config("t")
+        .heartbeat_interval(TIMEOUT)
+        .memory_budget(24 << 20);
+    Mesh::start_with(config, [plan]).await
+}
+
+fn pause(time: Duration, size: usize) -> ProbeCast {
+    ProbeCast::Pause(time, vec![1; size].into())
+}
+
+/// Casts numbers until there is no room, and returns them.
+fn flood(to: Pid) -> Vec<u64> {
+    let is_queued = |number: &u64| match Probe::cast(to, ProbeCast::Note(*number)) {
+        Err(CastError::Full(_)) => false,
+        sent => sent.map(|()| true).unwrap(),
+    };
+    let numbers: Vec<_> = (0..100_000).take_while(is_queued).collect();
+    assert!(numbers.len() < 100_000, "no cast was refused");
+    numbers
+}
+
+async fn casts_of(probe: Pid) -> Vec<u64> {
+    Probe::call(probe, ProbeCall::Casts)
+        .timeout(3 * TIMEOUT)
+        .await
+        .unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn casts_that_a_slow_server_on_another_node_has_no_room_for_are_logged_there() {
-    /// More than a mailbox has room for.
-    const CASTS: u64 = 70_000;
-    let mesh = Mesh::start(["b"]).await;
+async fn contract_c63_a_node_that_stops_reading_gets_every_cast_that_was_ok_and_no_refused_call() {
+    let mesh = small_windows().await;
     let _inside = mesh.enter();
-    let slow = start_on_b("slow").await;
-    let call = Probe::call(slow, |reply| ProbeCall::Slow(TIMEOUT * 3, reply));
-    let _busy = noex::spawn(call.timeout(TIMEOUT * 3));
-    for number in 0..CASTS {
-        Probe::cast(slow, ProbeCast::Note(number)).unwrap();
+    let probe = start_on_b("probe").await;
+    mesh.others[0].signal(Signal::STOP);
+    let accepted = flood(probe);
+    let short = Duration::from_millis(50);
+    let forget = Probe::call(probe, ProbeCall::Forget).timeout(short).await;
+    assert_eq!(forget, Err(CallError::Full));
+    let cast = Probe::cast_wait(probe, ProbeCast::Note(0))
+        .timeout(short)
+        .await;
+    assert!(matches!(cast, Err(CastError::Full(ProbeCast::Note(0)))));
+    mesh.others[0].signal(Signal::CONT);
+    assert_eq!(casts_of(probe).await, accepted);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_blocked_server_stops_no_other_one_and_waiting_calls_were_not_sent() {
+    let mut mesh = small_windows().await;
+    let _inside = mesh.enter();
+    let blocked = start_on_b("blocked").await;
+    Probe::cast(blocked, pause(10 * TIMEOUT, 0)).unwrap();
+    // The credit of the first cast returns before the second flood.
+    for _ in 0..3 {
+        flood(blocked);
+        ask("probe-b", ProbeCall::Where).await;
     }
-    let (pid, node) = (format!("pid={slow}"), format!("node={}", mesh.id()));
-    let line = mesh.others[0].logged(&["casts", &pid, &node]).await;
-    assert!(line.contains("dropped="), "{line}");
+    let call = Probe::call(blocked, ProbeCall::Where).timeout(TIMEOUT);
+    let (failed, ()) = tokio::join!(biased; call, async { mesh.others[0].kill() });
+    assert_eq!(failed, Err(CallError::NoConnection { sent: false }));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn contract_c63_casts_to_a_slow_server_all_arrive_and_its_node_stays_within_its_budget() {
+    let mesh = small_windows().await;
+    let _inside = mesh.enter();
+    let (slow, other) = (start_on_b("slow").await, start_on_b("other").await);
+    let calls_in = async |time| {
+        let is_over = Arc::new(AtomicBool::new(false));
+        let calls = noex::spawn(call_until(other, Arc::clone(&is_over)));
+        tokio::time::sleep(time).await;
+        is_over.store(true, Ordering::Relaxed);
+        calls.await.unwrap().unwrap() as f64 / time.as_secs_f64()
+    };
+    let time = Duration::from_secs(if is_long() { 60 } else { 2 });
+    let alone = calls_in(time / 4).await;
+    let (before, end) = (mesh.others[0].memory(), Instant::now() + time);
+    let producer = noex::spawn(async move {
+        let mut sent = 0;
+        while Instant::now() < end {
+            for message in [
+                pause(Duration::from_millis(2), 10_000),
+                ProbeCast::Note(sent),
+            ] {
+                Probe::cast_wait(slow, message).await.unwrap();
+            }
+            sent += 1;
+        }
+        sent
+    });
+    let speed = calls_in(time).await / alone;
+    let grown = mesh.others[0].memory().saturating_sub(before);
+    let sent = producer.await.unwrap();
+    println!("measured: {sent} pairs of casts, {grown} KiB more, other calls at {speed:.2}");
+    assert_eq!(casts_of(slow).await, Vec::from_iter(0..sent));
+    assert!(grown < 24 << 10);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_senders_wait_for_one_server() {
+    let mesh = small_windows().await;
+    let _inside = mesh.enter();
+    let (probe, senders) = (start_on_b("probe").await, 100_000);
+    mesh.others[0].signal(Signal::STOP);
+    let cast = |number| Probe::cast_wait(probe, ProbeCast::Note(number)).timeout(3 * TIMEOUT);
+    let mut casts: Vec<_> = (0..senders).map(cast).collect();
+    let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
+    casts.retain_mut(|cast| std::pin::Pin::new(cast).poll(&mut cx).is_pending());
+    assert!(casts.len() > 80_000);
+    mesh.others[0].signal(Signal::CONT);
+    for cast in casts {
+        cast.await.unwrap();
+    }
+    assert_eq!(casts_of(probe).await, Vec::from_iter(0..senders));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_servers_that_wait_for_room_in_each_other_continue() {
+    let mesh = small_windows().await;
+    let _inside = mesh.enter();
+    let (near, far) = (Probe::start(()).await.unwrap(), start_on_b("far").await);
+    near.inspect().suspend();
+    near.cast(ProbeCast::Flood(far)).unwrap();
+    Probe::cast(far, ProbeCast::Flood(near.pid())).unwrap();
+    near.inspect().resume();
+    // The one that gives up first handles the casts of the other one, which then never gives up.
+    let counts = tokio::select! { counts = casts_of(near.pid()) => counts, counts = casts_of(far) => counts };
+    assert!(counts[0] > 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn senders_of_the_same_node_have_room_in_a_mailbox_that_another_node_keeps_full() {
+    let mesh = small_windows().await;
+    let _inside = mesh.enter();
+    let near = Probe::start(())
+        .mailbox_capacity(2.try_into().unwrap())
+        .await
+        .unwrap();
+    near.inspect().suspend();
+    let far = start_on_b("far").await;
+    Probe::cast(far, ProbeCast::Flood(near.pid())).unwrap();
+    assert_eq!(
+        casts_of(far).await,
+        [near.inspect().info().unwrap().mailbox.len as u64]
+    );
+    assert_eq!(flood(near.pid()), [0, 1]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sixteen_mebibytes_pass_with_the_default_limits_also_without_flow_control() {
+    for config in [config("t"), config("t").without_flow_control()] {
+        let plan = Plan::new("b").interval(TIMEOUT);
+        let mesh = Mesh::start_with(config.heartbeat_interval(TIMEOUT), [plan]).await;
+        let _inside = mesh.enter();
+        let text = "0123456789abcde\n".repeat(1 << 20);
+        for _ in 0..2 {
+            let echo = Probe::call(Global("probe-b"), |it| ProbeCall::Echo(text.clone(), it));
+            assert!(echo.timeout(TIMEOUT).await.unwrap() == text);
+        }
+    }
 }
 
 /// Calls the server, one call after the other, until `is_over`. Returns the number of replies.
@@ -48,7 +205,7 @@ async fn call_until(server: Pid, is_over: Arc<AtomicBool>) -> Result<usize, Call
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replies_that_exceed_the_send_queue_fail_their_own_calls_and_nothing_else() {
+async fn contract_c63_calls_wait_in_the_mailbox_while_their_replies_would_exceed_the_queue() {
     const CALLS: usize = 2_000;
     const SIZE: usize = 100_000;
     // The test suspends its node for less than the detection time.
@@ -63,28 +220,22 @@ async fn replies_that_exceed_the_send_queue_fail_their_own_calls_and_nothing_els
     let small = noex::spawn(call_until(other, Arc::clone(&is_over)));
 
     // All calls are queued before the server begins to reply. While the server replies, this node
-    // is blocked and reads nothing, so the replies fill the send queue of `b`.
+    // is blocked and reads nothing, so the replies would fill the send queue of `b`.
     let slow = Probe::call(busy, |reply| ProbeCall::Slow(SUSPENDED, reply)).timeout(TIMEOUT);
     let slow = noex::spawn(slow);
     let large = || Probe::call(busy, |reply| ProbeCall::Text(SIZE, reply)).timeout(3 * TIMEOUT);
-    let calls: Vec<_> = (0..CALLS).map(|_| noex::spawn(large())).collect();
+    let round = || Vec::from_iter((0..CALLS).map(|_| noex::spawn(large())));
+    let calls = round();
     eventually("all calls have arrived", async || {
         slow.is_finished() || ask("probe-b", ProbeCall::OpenCalls).await.1 > CALLS
     })
     .await;
     Probe::cast(Global("probe-t"), ProbeCast::Block(2 * SUSPENDED)).unwrap();
     slow.await.unwrap().unwrap();
-    let mut refused = 0;
-    for call in calls {
-        match call.await.unwrap() {
-            Ok(text) => assert_eq!(text.len(), SIZE),
-            Err(error) => {
-                assert_eq!(error, CallError::ReplyQueueFull);
-                refused += 1;
-            }
-        }
+    let later_rounds = (1..if is_long() { 10 } else { 1 }).map(|_| round());
+    for call in [calls].into_iter().chain(later_rounds).flatten() {
+        assert_eq!(call.await.unwrap().unwrap().len(), SIZE);
     }
-    assert!(refused > 0, "the queue had room for all replies");
     is_over.store(true, Ordering::Relaxed);
     assert!(small.await.unwrap().unwrap() > 0);
 

@@ -98,6 +98,10 @@ pub(crate) enum ProbeCast {
     Keep(ReplyTo<()>),
     /// Replies with the probe's pid.
     Answer(ReplyTo<Pid>),
+    /// Waits for this time, and drops the bytes.
+    Pause(Duration, noex::Bytes),
+    /// Casts to that probe until a cast has waited in vain, and remembers the number of casts.
+    Flood(Pid),
     /// Blocks all worker threads of the program for this time.
     Block(Duration),
 }
@@ -232,6 +236,20 @@ impl GenServer for Probe {
         match cast {
             ProbeCast::Note(number) => self.casts.push(number),
             ProbeCast::ForwardCastsAtEnd(successor) => self.successor = Some(successor),
+            ProbeCast::Pause(time, _) if time.is_zero() => {}
+            ProbeCast::Pause(time, _) => tokio::time::sleep(time).await,
+            ProbeCast::Flood(other) => {
+                let message = || ProbeCast::Pause(Duration::ZERO, vec![0; 50_000].into());
+                let mut count = 0;
+                while Self::cast_wait(other, message())
+                    .timeout(Duration::from_secs(1))
+                    .await
+                    .is_ok()
+                {
+                    count += 1;
+                }
+                self.casts.push(count);
+            }
             ProbeCast::Block(time) => block_workers(time),
             ProbeCast::Keep(reply) => self.kept.push(reply),
             ProbeCast::Answer(reply) => reply.send(cx.pid()),

@@ -53,6 +53,7 @@ pub struct ClusterConfig {
     pub(super) reconnect: BackoffSettings,
     pub(super) message_size_max: usize,
     pub(super) send_queue_size_max: usize,
+    pub(super) memory_budget: Option<usize>,
 }
 
 impl ClusterConfig {
@@ -83,8 +84,9 @@ impl ClusterConfig {
                 max: Duration::from_secs(30),
                 jitter: Jitter::Full,
             },
-            message_size_max: 16 << 20,
+            message_size_max: (16 << 20) + (8 << 10),
             send_queue_size_max: 64 << 20,
+            memory_budget: None,
         }
     }
 
@@ -284,22 +286,40 @@ impl ClusterConfig {
         self
     }
 
-    /// Sets the maximum size of a message, in bytes. Default: 16 MiB.
+    /// Sets the maximum size of a message, in bytes. Default: 16 MiB of data, and 8 KiB for the
+    /// fields around it.
     #[must_use]
     pub fn message_size_max(mut self, bytes: usize) -> Self {
         self.message_size_max = bytes;
         self
     }
 
-    /// Sets the maximum number of bytes that may wait to be sent to one node. Default: 64 MiB.
+    /// Sets how much memory the messages from other nodes may take in mailboxes. Default: an eighth
+    /// of the memory of the container or machine.
     ///
-    /// This is the limit for calls and casts. If there is no room, they fail with
-    /// [`Full`](noex_core::CallError::Full). Replies and other signals may take up to three times
-    /// as much. A reply that finds no room fails its call with
+    /// The open sessions share it equally, but each gets between 24 and 256 MiB. If a node has used
+    /// its share, its calls wait, and its casts fail with [`Full`](noex_core::CallError::Full).
+    #[must_use]
+    pub fn memory_budget(mut self, bytes: usize) -> Self {
+        self.memory_budget = Some(bytes);
+        self
+    }
+
+    /// Limits the replies and other signals that wait to be sent to one node. Default: 64 MiB.
+    ///
+    /// Replies may take twice as much. A reply that finds no room fails its call with
     /// [`ReplyQueueFull`](noex_core::CallError::ReplyQueueFull).
     #[must_use]
     pub fn send_queue_size_max(mut self, bytes: usize) -> Self {
         self.send_queue_size_max = bytes;
+        self
+    }
+
+    /// Makes the node behave like a version of noex without flow control. For tests of upgrades.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_flow_control(mut self) -> Self {
+        self.versions.capabilities = 0;
         self
     }
 

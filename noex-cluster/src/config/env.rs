@@ -144,6 +144,7 @@ mod tests {
             ("NOEX_RECONNECT_JITTER", "off"),
             ("NOEX_MESSAGE_SIZE_MAX", "1MiB"),
             ("NOEX_SEND_QUEUE_SIZE_MAX", "2MiB"),
+            ("NOEX_MEMORY_BUDGET", "1GiB"),
         ];
         let set: Vec<&str> = vars.iter().map(|(name, _)| *name).collect();
         let unset = |name: &String| !set.contains(&name.as_str());

@@ -51,7 +51,7 @@ const SIZE: &str = "must be a whole number of bytes, or of KiB, MiB or GiB as in
 /// All fields, in the order in which they are applied. `preset` comes before the fields that it
 /// sets, so that they override it. `secret_file` comes before the secrets, because it clears the
 /// secrets of a source with lower precedence.
-pub(super) static FIELDS: [Field; 22] = [
+pub(super) static FIELDS: [Field; 23] = [
     field("name", TEXT, |config, value| {
         text(value).map(|name| config.name = name)
     }),
@@ -153,6 +153,9 @@ pub(super) static FIELDS: [Field; 22] = [
     ),
     field("message_size_max", SIZE, |config, value| {
         parsed(value, parse_size).map(|size| config.message_size_max = size)
+    }),
+    field("memory_budget", SIZE, |config, value| {
+        parsed(value, parse_size).map(|size| config.memory_budget = Some(size))
     }),
     field("send_queue_size_max", SIZE, |config, value| {
         parsed(value, parse_size).map(|size| config.send_queue_size_max = size)

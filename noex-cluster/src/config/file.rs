@@ -41,7 +41,8 @@ impl ClusterConfig {
     /// | `reconnect_base_delay` | duration | [first](Self::reconnect_base_delay) delay | `"1s"` |
     /// | `reconnect_max_delay` | duration | [longest](Self::reconnect_max_delay) delay | `"30s"` |
     /// | `reconnect_jitter` | string | [`full` or `off`](Self::reconnect_jitter) | `full` |
-    /// | `message_size_max` | size | [largest message](Self::message_size_max) | `"16MiB"` |
+    /// | `message_size_max` | size | [largest message](Self::message_size_max) | `"16392KiB"` |
+    /// | `memory_budget` | size | [for messages](Self::memory_budget) | an eighth of the memory |
     /// | `send_queue_size_max` | size | [send queue](Self::send_queue_size_max) | `"64MiB"` |
     ///
     /// A duration is a string with a unit: `"500ms"`, `"5s"`, `"2m"` or `"1h"`. A size is a number

@@ -21,7 +21,7 @@ fn contract_c01_the_defaults_are_the_documented_ones() {
     assert_eq!(config.join_timeout, Duration::from_secs(10));
     assert_eq!(
         (config.message_size_max, config.send_queue_size_max),
-        (16 << 20, 64 << 20)
+        ((16 << 20) + (8 << 10), 64 << 20)
     );
     assert_eq!(config.discovery_interval, Duration::from_secs(10));
     assert_eq!(config.session_idle_timeout, Duration::from_mins(5));
@@ -366,6 +366,7 @@ fn contract_c01_a_file_sets_every_field() {
         reconnect_jitter = "off"
         message_size_max = 1_048_576
         send_queue_size_max = "2MiB"
+        memory_budget = "1GiB"
     "#;
     let unset = |name: &&str| !text.contains(&format!(" {name} = "));
     let left: Vec<&str> = fields::names().filter(unset).collect();

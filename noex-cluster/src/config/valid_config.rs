@@ -59,6 +59,8 @@ pub struct ValidConfig {
     pub message_size_max: usize,
     /// The maximum number of bytes that may wait to be sent to one node.
     pub send_queue_size_max: usize,
+    /// The memory for messages from other nodes, in bytes.
+    pub memory_budget: usize,
 }
 
 /// The delays between attempts to reconnect: `base` first, then twice as long each time, up to
@@ -117,6 +119,9 @@ impl ValidConfig {
             reconnect: config.reconnect,
             message_size_max: config.message_size_max,
             send_queue_size_max: config.send_queue_size_max,
+            memory_budget: config
+                .memory_budget
+                .unwrap_or_else(crate::net::default_budget),
         })
     }
 }

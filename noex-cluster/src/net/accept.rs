@@ -139,6 +139,7 @@ impl Acceptor {
             node: peer.node.clone(),
             address,
             versions: peer.versions,
+            capabilities: peer.capabilities & self.identity.versions.capabilities,
             warnings: Arc::clone(&self.broken),
         };
         let claim = Claim {

@@ -206,6 +206,8 @@ fn event_of(session: SessionId, frame: Frame) -> Result<Option<DriverEvent>, Str
         },
         Frame::Goodbye => Ok(Some(DriverEvent::Goodbye { session })),
         Frame::Unknown { .. } => Ok(None),
-        Frame::Signal { .. } | Frame::LaneEnd | Frame::Verdict(_) => Err(StreamError::Unexpected),
+        Frame::Signal { .. } | Frame::Flow(_) | Frame::LaneEnd | Frame::Verdict(_) => {
+            Err(StreamError::Unexpected)
+        }
     }
 }

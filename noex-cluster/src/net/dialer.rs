@@ -294,6 +294,7 @@ impl Dialer {
             node: dialled.peer.node.clone(),
             address,
             versions: dialled.peer.versions,
+            capabilities: dialled.peer.capabilities & self.identity.versions.capabilities,
             warnings: Arc::clone(&self.broken),
         };
         let verdict = async {
@@ -361,6 +362,7 @@ impl Dialer {
             | StreamError::Record(_)
             | StreamError::Wire(_)
             | StreamError::Unexpected
+            | StreamError::Flow(_)
             | StreamError::Overflow => {}
         }
         if !self.warnings.is_due(address) {

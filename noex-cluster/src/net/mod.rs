@@ -29,7 +29,9 @@ mod secret_watch;
 pub(crate) use commands::Command;
 pub(crate) use identity::Identity;
 pub(crate) use initial_sync::InitialSync;
-pub(crate) use lane::{LaneQueue, Limits};
+#[cfg(any(test, fuzzing))]
+pub(crate) use lane::Inflow;
+pub(crate) use lane::{Budget, LaneQueue, Limits, default_budget};
 pub(crate) use operator_log::{log_start, log_status};
 pub(crate) use secret_watch::SecretWatch;
 pub(crate) use thread::{Thread, ThreadParts};

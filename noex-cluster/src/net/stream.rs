@@ -18,9 +18,10 @@ use tokio::time::Instant;
 
 use super::rate_limiter::RateLimiter;
 use super::tcp_timeouts::set_tcp_timeouts;
+use crate::proto::flow::FlowError;
 use crate::proto::handshake::{
-    Channel, FirstMessage, HandshakeError, Opener, RecordError, Sealer, SupportedVersions,
-    take_first, take_second, take_third,
+    Channel, FLOW_CONTROL, FirstMessage, HandshakeError, Opener, RecordError, Sealer,
+    SupportedVersions, take_first, take_second, take_third,
 };
 use crate::proto::wire::{Frame, FrameReader, WireError};
 
@@ -67,6 +68,8 @@ pub(super) struct Origin {
     pub(super) address: SocketAddr,
     /// The lowest and the highest version of the wire format that the peer supports.
     pub(super) versions: (u16, u16),
+    /// The capabilities that both nodes have.
+    pub(super) capabilities: u64,
     /// Limits warnings about sessions that broke.
     pub(super) warnings: Arc<RateLimiter<NodeId>>,
 }
@@ -117,6 +120,9 @@ pub(super) enum StreamError {
     /// The peer sent a frame that is not allowed on this connection at this point.
     #[error("unexpected frame")]
     Unexpected,
+    /// The peer does not follow the rules of the flow control.
+    #[error("{0}")]
+    Flow(#[from] FlowError),
     /// Too many bytes wait to be written, because the peer reads too slowly.
     #[error("the peer reads too slowly")]
     Overflow,
@@ -267,6 +273,10 @@ impl SecureReader {
         Ok(frame)
     }
 
+    pub(super) const fn has_flow_control(&self) -> bool {
+        self.origin.capabilities & FLOW_CONTROL != 0
+    }
+
     /// Lets other code mark the end of the connection as expected.
     pub(super) fn ending(&self) -> Ending {
         self.ending.clone()
@@ -325,6 +335,14 @@ impl Origin {
 }
 
 impl SecureWriter {
+    /// Keeps few unsent bytes in the kernel, where a small signal can't overtake them.
+    pub(super) fn limit_unsent(&self) {
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        if let Err(error) = SockRef::from(self.half.as_ref()).set_tcp_notsent_lowat(128 << 10) {
+            tracing::debug!(%error, "TCP_NOTSENT_LOWAT not set");
+        }
+    }
+
     /// Encrypts and writes whole frames.
     pub(super) async fn write(&mut self, frames: &[u8]) -> io::Result<()> {
         self.sealed.clear();

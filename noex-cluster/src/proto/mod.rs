@@ -5,6 +5,7 @@ pub(crate) mod idleness;
 pub(crate) mod handshake_limits;
 pub(crate) mod handshake;
 pub(crate) mod wire;
+pub(crate) mod flow;
 #[expect(
     missing_docs,
     unnameable_types,

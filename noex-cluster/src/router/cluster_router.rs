@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dashmap::DashMap;
-use noex_core::{Creation, Peer, RouteError, Router, Signal, Target};
+use foldhash::fast::RandomState;
+use noex_core::flow::Waiting;
+use noex_core::{Creation, Encoded, Peer, RouteError, Router, Signal, Target};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::SessionStats;
-use crate::net::{LaneQueue, Limits};
+use crate::net::{Budget, LaneQueue, Limits};
 use crate::proto::wire::SessionEnds;
 
 /// Routes signals from this node to other members. It has a route to each member that is up.
@@ -22,7 +24,8 @@ use crate::proto::wire::SessionEnds;
 pub(crate) struct ClusterRouter {
     own: Creation,
     limits: Limits,
-    routes: DashMap<Creation, Route>,
+    budget: Arc<Budget>,
+    routes: DashMap<Creation, Route, RandomState>,
     neighbours: Mutex<Arc<[Creation]>>,
     wanted: Mutex<BTreeSet<Creation>>,
     session_wanted: Notify,
@@ -74,7 +77,8 @@ impl ClusterRouter {
         Self {
             own,
             limits,
-            routes: DashMap::new(),
+            budget: Arc::new(Budget::new(limits.memory_budget)),
+            routes: DashMap::default(),
             neighbours: Mutex::new(Arc::new([])),
             wanted: Mutex::default(),
             session_wanted: Notify::new(),
@@ -214,6 +218,14 @@ impl ClusterRouter {
         }
     }
 
+    fn push(&self, to: &Target, signal: &Signal) -> Result<Option<Waiting>, RouteError> {
+        // While the route is locked, its idle session can't be closed.
+        if let Some(Route::Queue(queue)) = self.routes.get(&to.creation()).as_deref() {
+            return queue.push(to, signal);
+        }
+        self.queue_of(to.creation())?.push(to, signal)
+    }
+
     /// The queue of signals to this member. Asks for a session if none is open or being opened.
     fn queue_of(&self, peer: Creation) -> Result<Arc<LaneQueue>, RouteError> {
         let route = self.routes.get(&peer).ok_or(RouteError::NoConnection)?;
@@ -260,7 +272,11 @@ impl ClusterRouter {
 
     fn new_queue(&self, remote: Creation) -> Arc<LaneQueue> {
         let local = self.own;
-        Arc::new(LaneQueue::new(SessionEnds { local, remote }, self.limits))
+        Arc::new(LaneQueue::new(
+            SessionEnds { local, remote },
+            self.limits,
+            Arc::clone(&self.budget),
+        ))
     }
 }
 
@@ -278,17 +294,11 @@ impl Route {
 
 impl Router for ClusterRouter {
     fn route(&self, to: &Target, signal: Signal) -> Result<(), RouteError> {
-        let queue = self.queue_of(to.creation())?;
-        let pushed = queue.push(to, &signal);
-        if pushed != Err(RouteError::NoConnection) {
-            return pushed;
-        }
-        // The idle session may have been closed just now. Then there is another queue.
-        let next = self.queue_of(to.creation())?;
-        if Arc::ptr_eq(&next, &queue) {
-            return Err(RouteError::NoConnection);
-        }
-        next.push(to, &signal)
+        self.push(to, &signal).map(drop)
+    }
+
+    fn route_message(&self, to: &Target, message: Encoded) -> Result<Option<Waiting>, RouteError> {
+        self.push(to, &Signal::Message(message))
     }
 
     fn connect(&self, node: Creation) -> Result<(), RouteError> {

@@ -10,6 +10,7 @@ use super::*;
 const LIMITS: Limits = Limits {
     message_size_max: 100,
     queue_size_max: 1_000,
+    memory_budget: 0,
     silence_max: Duration::ZERO,
 };
 
@@ -65,7 +66,10 @@ async fn signals_are_refused_until_the_loss_of_a_session_was_handled() {
     let lost = router.open(peer).unwrap();
     assert_eq!(router.lose(peer), Some(Loss::SessionClosed));
     assert_eq!(router.route(&to, stop()), Err(RouteError::NoConnection));
-    assert_eq!(lost.push(&to, &stop()), Err(RouteError::NoConnection));
+    assert_eq!(
+        lost.push(&to, &stop()).map(drop),
+        Err(RouteError::NoConnection)
+    );
     router.loss_handled(peer);
     assert_eq!(router.route(&to, stop()), Ok(()));
     assert_eq!(router.wanted().await, peer);
@@ -111,7 +115,10 @@ async fn signals_during_an_idle_close_wait_for_the_next_session() {
     router.up(peer);
     let former = router.open(peer).unwrap();
     router.close_idle(peer);
-    assert_eq!(former.push(&to, &stop()), Err(RouteError::NoConnection));
+    assert_eq!(
+        former.push(&to, &stop()).map(drop),
+        Err(RouteError::NoConnection)
+    );
     assert_eq!(router.route(&to, stop()), Ok(()));
     let waiting = router.queue_of(peer).unwrap();
     assert!(!Arc::ptr_eq(&waiting, &former));
@@ -157,20 +164,23 @@ fn signals_are_dropped_if_a_session_is_lost_during_its_idle_close() {
     router.route(&to, stop()).unwrap();
     let waiting = router.queue_of(peer).unwrap();
     assert_eq!(router.lose(peer), Some(Loss::SessionClosed));
-    assert_eq!(waiting.push(&to, &stop()), Err(RouteError::NoConnection));
+    assert_eq!(
+        waiting.push(&to, &stop()).map(drop),
+        Err(RouteError::NoConnection)
+    );
     // The session was lost, so this has no effect.
     router.idle_closed(peer);
     assert_eq!(router.route(&to, stop()), Err(RouteError::NoConnection));
 }
 
 #[test]
-fn the_queue_of_a_member_without_a_session_has_the_usual_limit() {
+fn the_queue_of_a_member_without_a_session_has_the_first_window() {
     let (router, peer, to) = router();
     router.up(peer);
     let payload = Bytes::from_static(&[0; 100]);
-    let message = noex_core::Encoded::new(None, 0, None, Vec::new(), payload);
+    let message = Encoded::new(None, 0, None, Vec::new(), payload);
     let send = || router.route(&to, Signal::Message(message.clone()));
     let taken = std::iter::from_fn(|| send().ok()).count();
-    assert!((5..10).contains(&taken), "{taken}");
+    assert!((9_000..10_000).contains(&taken), "{taken}");
     assert_eq!(send(), Err(RouteError::Full));
 }

@@ -11,8 +11,8 @@ use tokio::sync::mpsc;
 
 use super::harness::{TestNode, config, start, within};
 
-/// How many messages a test sends at once.
-const MESSAGES: u64 = 20_000;
+/// How many messages a test sends at once. They fit into the first window of a session.
+const MESSAGES: u64 = 15_000;
 
 /// Starts a process that forwards everything in its mailbox to a channel.
 fn reporter(node: &LocalNode) -> (Arc<Process<()>>, mpsc::Receiver<Incoming<()>>) {

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::{CallError, ReplyAddress, SkipReason, deadline_after};
 use crate::TraceParent;
 use crate::codec::{self, Wire};
+use crate::flow::Account;
 use crate::id::{Creation, Pid};
 use crate::node::LocalNode;
 use crate::process::{Unanswered, fail_unanswered};
@@ -137,6 +138,10 @@ impl Inbound {
                 remote.fail(error.clone());
             }
         }
+    }
+
+    pub(crate) fn account(&self) -> Option<&Arc<dyn Account>> {
+        self.message.credit.account()
     }
 
     pub(crate) fn size(&self) -> usize {

@@ -42,6 +42,10 @@ impl<M> Batch<M> {
         self.queue().push_back(incoming);
     }
 
+    pub(crate) fn push_front(&mut self, incoming: Incoming<M>) {
+        self.queue().push_front(incoming);
+    }
+
     /// Appends the item that `make` returns. It is built in place: `push_back` would build it
     /// elsewhere and move it, at twice the cost.
     #[inline]

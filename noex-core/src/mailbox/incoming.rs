@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::fmt;
+use std::task::Waker;
 
 use bytes::Bytes;
 
@@ -26,6 +27,32 @@ pub enum Incoming<M> {
 }
 
 impl<M> Incoming<M> {
+    /// Returns `true` for a call from a node for which too many replies are queued. `waker` is then
+    /// called when this changes.
+    #[inline]
+    pub(crate) fn is_congested(&self, waker: &Waker) -> bool {
+        let Self::Encoded(inbound) = self else {
+            return false;
+        };
+        inbound.is_call() && inbound.account().is_some_and(|it| it.is_congested(waker))
+    }
+
+    /// Returns `true` if the item was sent by one of these other nodes.
+    pub(crate) fn is_from(&self, nodes: &[Creation]) -> bool {
+        match self {
+            Self::Message(_) => false,
+            Self::Encoded(inbound) => inbound
+                .account()
+                .is_some_and(|it| nodes.contains(&it.node())),
+            Self::Info(info) => match &**info {
+                Info::Down(Down { pid, .. }) | Info::Exit(Exit { from: pid, .. }) => {
+                    nodes.contains(&pid.creation())
+                }
+                _ => false,
+            },
+        }
+    }
+
     /// Returns the size of a message or flood from another node in bytes, and 0 for other items.
     pub(super) fn encoded_size(&self) -> usize {
         match self {

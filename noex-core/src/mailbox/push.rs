@@ -1,11 +1,12 @@
 //! The senders' side of a mailbox.
 
+use std::sync::Arc;
 use std::task::Context;
 
 use bytes::Bytes;
 
 use super::queue::{State, saturating_u32};
-use super::{Incoming, Info, Mailbox, Overflow, PushError};
+use super::{CAPACITY_DEFAULT, Incoming, Info, Mailbox, Overflow, PushError};
 use crate::call::Inbound;
 use crate::id::Creation;
 use crate::process::discard;
@@ -27,11 +28,11 @@ impl<M> Mailbox<M> {
     /// Returns the message in a [`PushError`] if the mailbox refused it or the process has ended.
     #[inline]
     pub fn push_with(&self, make: impl FnOnce() -> M) -> Result<(), PushError<M>> {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
         if state.sealed {
             return Err(PushError::Closed(make()));
         }
-        if self.has_room(&state) {
+        if self.has_room(&state) || self.take_overdraft(&mut state) {
             self.enqueue(state, || Incoming::Message(make()));
             return Ok(());
         }
@@ -65,17 +66,41 @@ impl<M> Mailbox<M> {
         }
     }
 
-    /// Queues a message from another node, if the limits on messages and bytes allow it.
+    /// Returns `true` if a message from this node may exceed the capacity. Other nodes can keep a
+    /// mailbox full, because their messages have credit. Senders of this node then get one capacity
+    /// more, and again when the receiver has handled what was queued.
+    #[cold]
+    fn take_overdraft(&self, state: &mut State<M>) -> bool {
+        if self.encoded_bytes.load(Ordering::Relaxed) == 0 || state.overflow != Overflow::Refuse {
+            return false;
+        }
+        let handled = state.received - u64::from(self.taken.load(Ordering::Relaxed));
+        let queued = self.waiting(state) as u64;
+        let (until, count) = &mut state.control().extras().overdraft;
+        if handled >= *until {
+            (*until, *count) = (handled + queued, 0);
+        }
+        *count = count.saturating_add(1);
+        *count <= self.capacity
+    }
+
+    /// Queues a message from another node, if it has credit, or if the limits on messages and bytes
+    /// allow it.
     pub(crate) fn push_encoded(
         &self,
         message: Box<Inbound>,
     ) -> Result<(), PushError<Box<Inbound>>> {
         let size = saturating_u32(message.size());
+        if let Some(account) = message.account()
+            && self.capacity as usize != CAPACITY_DEFAULT.get()
+        {
+            Arc::clone(account).set_capacity(self.capacity);
+        }
         let state = self.state.lock();
         if state.sealed {
             return Err(PushError::Closed(message));
         }
-        if !self.has_room_for(&state, size) {
+        if message.account().is_none() && !self.has_room_for(&state, size) {
             return Err(PushError::Full(message));
         }
         self.encoded_bytes.fetch_add(size, Ordering::Relaxed);

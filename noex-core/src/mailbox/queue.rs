@@ -13,7 +13,7 @@ use crate::sync::{AtomicBool, AtomicU8, AtomicU32, Mutex, Ordering};
 /// The default capacity of a mailbox, in messages.
 pub const CAPACITY_DEFAULT: NonZeroUsize = NonZeroUsize::new(65_536).expect("not zero");
 
-/// The maximum total size of the messages from other nodes in a mailbox, in bytes.
+/// The maximum total size of the encoded messages in a mailbox, unless they have credit.
 const ENCODED_BYTES_MAX: u32 = 8 * 1024 * 1024;
 
 /// The message queue of one process. Many senders push, and one receiver takes all queued messages
@@ -210,6 +210,10 @@ impl<M> Mailbox<M> {
         self.state.lock().closed
     }
 
+    pub(crate) fn is_sealed(&self) -> bool {
+        self.state.lock().sealed
+    }
+
     pub(super) fn waiting(&self, state: &State<M>) -> usize {
         let first = usize::from(state.first.is_some());
         first + state.rest.len() + self.taken.load(Ordering::Relaxed) as usize
@@ -259,7 +263,7 @@ impl<M> fmt::Debug for Mailbox<M> {
 }
 
 /// What happens to a message from this node if the mailbox is full. Messages from other nodes are
-/// always refused.
+/// refused on their own node.
 ///
 /// # Examples
 /// A process that needs only the latest reading of a sensor:

@@ -5,6 +5,7 @@ use crate::TraceParent;
 use crate::call::{
     Answer, CallError, LocalReplier, ReplyAddress, ReplyHandleOwner, Step, StepOutcome,
 };
+use crate::flow::Waiting;
 use crate::id::{CallRef, Creation};
 use crate::router::RouteError;
 use crate::signal::{Calls, Encoded, Signal, Target};
@@ -16,14 +17,27 @@ impl LocalNode {
     /// [`CallError::NoProcess`] if the node of the process has restarted, otherwise the error that
     /// corresponds to the [`RouteError`]. The calls that are answered by the
     /// reply handles in the message fail with the same error.
-    pub fn send_message(&self, target: &Target, mut message: Encoded) -> Result<(), CallError> {
+    pub fn send_message(&self, target: &Target, message: Encoded) -> Result<(), CallError> {
+        self.send_or_wait(target, message).map(drop)
+    }
+
+    /// Like [`send_message`](Self::send_message). If there is no room and the message
+    /// [can wait](Encoded::can_wait), it is sent later, as long as the returned value exists.
+    ///
+    /// # Errors
+    /// The same as [`send_message`](Self::send_message).
+    pub fn send_or_wait(
+        &self,
+        target: &Target,
+        mut message: Encoded,
+    ) -> Result<Option<Waiting>, CallError> {
         if message.remaining.is_some() {
             message.trace = TraceParent::current().map(Box::new);
         }
         let calls = message.calls();
         let sent = match self.entity_table_of(target) {
             Some((table, id)) => table.send(self, id, message),
-            None => match self.send(target, Signal::Message(message)) {
+            None => match self.route_message(target, message) {
                 Err(_) if self.is_superseded(target.creation()) => Err(CallError::NoProcess),
                 sent => sent.map_err(CallError::from),
             },
@@ -48,23 +62,26 @@ impl LocalNode {
     ///
     /// # Errors
     /// [`RouteError`] if the message was not sent. Its calls are still open.
-    pub fn redirect_message(&self, target: &Target, message: Encoded) -> Result<(), RouteError> {
+    pub fn redirect_message(
+        &self,
+        target: &Target,
+        message: Encoded,
+    ) -> Result<Option<Waiting>, RouteError> {
         let (me, to, pending) = (self.creation(), target.creation(), &self.inner().pending);
         let own = message
             .remaining
             .and_then(|_| message.replies.first().copied());
         let own = own.filter(|first| first.node == me && pending.redirect(first.call, me, to));
         let others = message.replies[usize::from(own.is_some())..].to_vec();
-        if let Err(error) = self.send(target, Signal::Message(message)) {
+        let waiting = self.route_message(target, message).inspect_err(|_| {
             if let Some(own) = own {
                 pending.redirect(own.call, to, me);
             }
-            return Err(error);
-        }
+        })?;
         for ReplyAddress { node, call } in others {
             self.notify(Target::Node(node), Signal::CallMoved { call, to });
         }
-        Ok(())
+        Ok(waiting)
     }
 
     /// Returns `true` if `message` is a call of this node, and its caller no longer waits.

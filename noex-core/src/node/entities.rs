@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::LocalNode;
 use crate::call::CallError;
+use crate::flow::Waiting;
 use crate::id::{Creation, EntityId};
 use crate::signal::{Encoded, Target};
 
@@ -16,8 +17,12 @@ pub trait EntityTable: Any + Send + Sync {
     ///
     /// # Errors
     /// [`CallError`] if the message was not queued.
-    fn send(&self, node: &LocalNode, to: &Arc<EntityId>, message: Encoded)
-    -> Result<(), CallError>;
+    fn send(
+        &self,
+        node: &LocalNode,
+        to: &Arc<EntityId>,
+        message: Encoded,
+    ) -> Result<Option<Waiting>, CallError>;
 
     /// Delivers a message from the node `from` to an entity of this node, or fails its calls.
     fn deliver(&self, node: &LocalNode, from: Creation, to: &Arc<EntityId>, message: Encoded);

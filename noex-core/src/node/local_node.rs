@@ -25,13 +25,14 @@ use super::runtimes;
 use crate::call::{Deadlines, DeadlockReports, InboundCalls, PendingCalls, SkipCounters};
 use crate::event::EventLog;
 use crate::exit::ExitReason;
+use crate::flow::Waiting;
 use crate::id::{Creation, NodeId, Pid};
 use crate::inspect::trace_ended;
 use crate::process::{
     AnyProcess, EnterGuard, FindError, Process, bind_thread, current_node, enter_node, install_hook,
 };
 use crate::router::{NoRouter, RouteError, Router};
-use crate::signal::{Signal, Target};
+use crate::signal::{Encoded, Signal, Target};
 use crate::task;
 use crate::testing::TestControl;
 use crate::timer::Timers;
@@ -300,7 +301,20 @@ impl LocalNode {
             self.deliver(self.0.creation, to, signal);
             return Ok(());
         }
-        self.router().route(to, signal)
+        // Routers of tests deliver at once, which can send another signal.
+        self.0.router.read_recursive().route(to, signal)
+    }
+
+    /// Like [`send`](Self::send), for a message that may wait for credit.
+    pub(super) fn route_message(
+        &self,
+        to: &Target,
+        message: Encoded,
+    ) -> Result<Option<Waiting>, RouteError> {
+        if to.creation() == self.0.creation {
+            return self.send(to, Signal::Message(message)).map(|()| None);
+        }
+        self.0.router.read_recursive().route_message(to, message)
     }
 
     /// Returns the process `pid` of this node.

@@ -8,6 +8,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, ReplyFuture};
+use noex_core::flow::Waiting;
 use noex_core::{CallError, ReplyTo, Wire};
 use tokio::time::Instant;
 
@@ -48,6 +49,8 @@ use crate::call_stats::{Meter, variant_name};
 pub struct ProtocolCall<'a, P: Protocol + ?Sized, R, F> {
     to: &'a ProtocolRef<P>,
     state: State<P, R, F>,
+    /// The request, if it had to wait for credit to another node.
+    waiting: Option<Waiting>,
     options: CallOptions,
     meter: Meter,
 }
@@ -82,6 +85,7 @@ where
         Self {
             to,
             state: State::Made(make),
+            waiting: None,
             options: CallOptions::DEFAULT,
             meter: Meter::OFF,
         }
@@ -113,7 +117,9 @@ where
         // In most polls, the request has already been sent. Poll the reply in place then, because
         // moving the state takes time.
         if let State::Sent(reply) = &mut self.state {
-            return self.options.map_timeout(Pin::new(reply).poll(cx));
+            return self
+                .options
+                .map_error(Pin::new(reply).poll(cx), &mut self.waiting);
         }
         let state = match std::mem::replace(&mut self.state, State::Done) {
             State::Made(make) => self.send(make, cx.waker())?,
@@ -136,7 +142,7 @@ where
         let polled = Pin::new(&mut reply).poll(cx);
         if queued.is_ready() {
             self.state = State::Sent(reply);
-            return self.options.map_timeout(polled);
+            return self.options.map_error(polled, &mut None);
         }
         if polled.is_ready() {
             return Poll::Ready(Err(CallError::Full));
@@ -160,7 +166,8 @@ where
             ProtocolAddress::Remote(node) => {
                 let (reply, reply_to, _guard) = self.options.open(CallEdge::none(), &node, caller);
                 let call = self.meter.wrap::<P, _, _>(make, variant_name)(reply_to);
-                self.to
+                self.waiting = self
+                    .to
                     .send_encoded(&node, &call, Some(self.options.timeout()))?;
                 Ok(State::Sent(reply))
             }

@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::flow::Waiting;
 use noex_core::process::current_pid;
 use noex_core::{CallError, Encoded, LocalNode, Pid, ReplyTo, Target, Wire, codec};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -171,7 +172,8 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
             Ok(ProtocolAddress::Local(target)) => target.cast(message),
             Ok(ProtocolAddress::Remote(node)) => {
                 let sent = self.send_encoded(&node, &message, None);
-                sent.map_err(|error| CastError::of(message, error))
+                sent.map(drop)
+                    .map_err(|error| CastError::of(message, error))
             }
             Err(error) => Err(CastError::of(message, error)),
         }
@@ -209,12 +211,13 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         node: &LocalNode,
         message: &impl Wire,
         timeout: Option<Duration>,
-    ) -> Result<(), CallError> {
+    ) -> Result<Option<Waiting>, CallError> {
         let target = Target::Process(self.pid);
         let (payload, replies) = codec::encode(node, target.creation(), message)?;
         let number = const { protocol_id(P::NAME) };
-        let message = Encoded::new(current_pid(), number, timeout, replies, payload);
-        node.send_message(&target, message)
+        let mut message = Encoded::new(current_pid(), number, timeout, replies, payload);
+        message.can_wait = timeout.is_some();
+        node.send_or_wait(&target, message)
     }
 }
 

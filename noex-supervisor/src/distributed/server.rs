@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
-use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report};
-use noex_gen_server::{Context, Flow, GenServer, ServerRef, Start};
+use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report, task};
+use noex_gen_server::{CastError, Context, Flow, GenServer, ServerRef, Start};
 use noex_registry::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder, Registry};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
@@ -516,8 +516,15 @@ impl DistributedSupervisor {
             content,
         };
         // If the message is lost, the placement tries again after a time-out.
-        if let Err(error) = Self::cast(*host, message) {
-            tracing::debug!(supervisor = %self.name, %host, %error, "message not sent");
+        match Self::cast(*host, message) {
+            Ok(()) => {}
+            // Other messages can use up all credit. The task ends at the time-out of the cast.
+            Err(CastError::Full(message)) => {
+                drop(task::spawn(cx.node(), Self::cast_wait(*host, message)))
+            }
+            Err(error) => {
+                tracing::debug!(supervisor = %self.name, %host, %error, "message not sent")
+            }
         }
     }
 

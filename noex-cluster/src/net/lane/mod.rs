@@ -1,7 +1,15 @@
-//! The lane: the stream of a session that carries signals, on the users' runtime.
+//! The lane: the connection of a session that carries signals, on the application's runtime.
 
 mod queue;
+mod budget;
+mod returns;
+mod inflow;
 mod tasks;
+#[cfg(test)]
+mod tests;
 
+pub(crate) use budget::{Budget, default_budget};
+#[cfg(any(test, fuzzing))]
+pub(crate) use inflow::Inflow;
 pub(crate) use queue::{LaneQueue, Limits};
 pub(super) use tasks::{Lane, LaneContext};

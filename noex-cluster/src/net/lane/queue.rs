@@ -1,91 +1,102 @@
-//! `LaneQueue`: the signals that wait to be written to one peer, already encoded.
+//! `LaneQueue`: the signals that wait to be written to one peer, and the credit for them.
 
+use std::hash::BuildHasher;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use noex_core::{NodeId, RouteError, Signal, Target};
-use parking_lot::Mutex;
+use foldhash::fast::FixedState;
+use noex_core::flow::{Order, Parked, Waiting, park};
+use noex_core::{Encoded, NodeId, RouteError, Signal, Target, current_pid};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
+use super::budget::Budget;
+use super::returns::Returns;
 use crate::SessionStats;
-use crate::proto::wire::{EncodeError, SessionEnds, encode_signal, message_size};
+use crate::proto::flow::{FlowError, Scheduler, Stream, WINDOW_MAX, Window, cost_of, is_registry};
+use crate::proto::wire::{EncodeError, Returned, SessionEnds, encode_head, message_size};
 
-/// How many times the limit for messages other signals may take. If they need more, the peer reads
-/// too slowly, and the session is closed.
+/// Replies and signals that are never refused may take this multiple of the queue's limit. If they
+/// need more, the peer reads too slowly, and the session is closed.
 const OTHERS_FACTOR: usize = 3;
 
 /// The largest reply that counts as small.
 const SMALL_REPLY_SIZE_MAX: usize = 4 << 10;
 
-/// The largest buffer that is kept for later use.
-const SPARE_SIZE_MAX: usize = 1 << 20;
+/// While more bytes of replies are queued, servers leave the calls of the peer in their mailboxes.
+const CONGESTED_SIZE: usize = 4 << 20;
 
-/// The signals that wait to be written to one peer.
-///
-/// They are encoded when they are queued: so the queue's size is known to the byte, and the
-/// writer takes all of it by taking one buffer.
+/// Withdrawn messages are removed after at least this many others have begun to wait.
+const SWEEP_MIN: usize = 1_024;
+
+/// The signals that wait to be written to one peer. A message takes its credit before it is queued,
+/// so nothing in the queue waits for a receiver.
 #[derive(Debug)]
 pub(crate) struct LaneQueue {
     state: Mutex<State>,
-    wake: Notify,
+    pub(super) returns: Arc<Returns>,
     ended: Notify,
     overflowed: Notify,
-    ends: SessionEnds,
-    limits: Limits,
+    pub(super) ends: SessionEnds,
+    pub(super) limits: Limits,
 }
 
-/// How much a lane carries.
+/// The limits of all lanes of a node.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
-    /// The most bytes that one message may have.
+    /// The maximum size of a message, in bytes.
     pub(crate) message_size_max: usize,
-    /// The most bytes of messages that may wait. Other signals may take three times as much.
+    /// The limit for queued signals that need no credit, in bytes.
     pub(crate) queue_size_max: usize,
+    /// The memory for messages from other nodes, in bytes.
+    pub(crate) memory_budget: usize,
     /// How long this node can be silent before other nodes consider it down.
     pub(crate) silence_max: Duration,
 }
 
-/// Messages and other signals are counted separately, so that neither can use up the room of the
-/// other.
-#[derive(Debug, Clone, Copy)]
-enum Class {
-    /// Messages and floods.
-    Message,
-    /// Replies, and signals that are never refused.
-    Other,
-}
-
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct State {
-    frames: BytesMut,
-    /// The bytes of each [`Class`] that are queued or being written.
-    waiting: [usize; 2],
-    /// The bytes of each class that are being written.
-    writing: [usize; 2],
+    scheduler: Scheduler,
+    /// The windows for small and for large messages. `None` if the peer has no flow control, and
+    /// when the lane ends.
+    windows: Option<[Window<(Stream, Parked)>; 2]>,
+    /// How many more messages can begin to wait before the withdrawn ones are removed.
+    until_sweep: usize,
     is_ending: bool,
-    /// How often something was queued, or came over the lane.
+    is_writer_waiting: bool,
+    /// How often something was queued or received.
     uses: u64,
     sent_bytes: u64,
     received_bytes: u64,
 }
 
-/// What the writer is to do.
-#[derive(Debug)]
-pub(super) enum Taken {
-    /// Write these frames.
-    Frames,
-    /// Wait: nothing is queued.
-    Nothing,
-    /// All is written, and nothing comes any more.
+/// What the writer has to do next.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Work {
+    Write,
+    /// There is only credit to return, which can wait a moment for other frames.
+    WriteSoon,
+    Wait,
+    /// Write the end of the lane.
     End,
 }
 
 impl LaneQueue {
-    /// Nothing is queued.
-    pub(crate) fn new(ends: SessionEnds, limits: Limits) -> Self {
+    pub(crate) fn new(ends: SessionEnds, limits: Limits, budget: Arc<Budget>) -> Self {
+        let state = State {
+            scheduler: Scheduler::new(ends),
+            windows: Some([Window::new(), Window::new()]),
+            until_sweep: SWEEP_MIN,
+            is_ending: false,
+            is_writer_waiting: false,
+            uses: 0,
+            sent_bytes: 0,
+            received_bytes: 0,
+        };
         Self {
-            state: Mutex::default(),
-            wake: Notify::new(),
+            state: Mutex::new(state),
+            returns: Returns::new(ends, budget),
             ended: Notify::new(),
             overflowed: Notify::new(),
             ends,
@@ -93,39 +104,79 @@ impl LaneQueue {
         }
     }
 
-    /// Queues a signal.
+    /// Queues a signal. Returns a [`Waiting`] for a message that has to wait for credit.
     ///
     /// # Errors
     /// Messages and replies are refused if they are too large or if there is no room. If there are
     /// far too many other signals, the lane ends. From then on, everything is refused.
-    pub(crate) fn push(&self, to: &Target, signal: &Signal) -> Result<(), RouteError> {
+    pub(crate) fn push(&self, to: &Target, signal: &Signal) -> Result<Option<Waiting>, RouteError> {
+        let mut guard = self.state.lock();
+        self.check_room(&guard, signal)?;
+        let state = &mut *guard;
+        let mut push = || state.scheduler.push(to, signal, || stream_of(to, signal));
+        if let (Signal::Message(message), Some(windows)) = (signal, &mut state.windows) {
+            let (size, cost) = cost_of(to, message);
+            match windows[size as usize].admit(to, cost, push) {
+                Some(pushed) => pushed.map_err(route_error)?,
+                None if message.can_wait => {
+                    // Later, the sender could not be told that the message can't be encoded.
+                    encode_head(to, signal, self.ends, &mut BytesMut::new())
+                        .map_err(route_error)?;
+                    let (waiting, parked) = park(message.clone());
+                    windows[size as usize].wait(to, (stream_of(to, signal), parked));
+                    state.count_waiting();
+                    return Ok(Some(waiting));
+                }
+                None => return Err(RouteError::Full),
+            }
+            if message.order == Order::Confirmation {
+                // These casts could arrive after their receiver has moved. Their senders look it up
+                // again. A call that arrives too late is refused, and sent again.
+                state.retain_waiting(|it| {
+                    it.order != Order::ToMovable || it.remaining.is_some() || !it.can_wait
+                });
+            }
+        } else {
+            push().map_err(route_error)?;
+        }
+        self.pushed(guard).map(|()| None)
+    }
+
+    /// Takes back credit from the peer, and queues the messages that have waited for it.
+    pub(super) fn release(&self, credit: &Returned) -> Result<(), FlowError> {
         let mut state = self.state.lock();
-        if state.is_ending {
-            return Err(RouteError::NoConnection);
-        }
-        let class = Class::of(signal) as usize;
-        self.check_room(state.waiting[class], signal)?;
-        let size_before = state.frames.len();
-        encode_signal(to, signal, self.ends, &mut state.frames).map_err(route_error)?;
-        state.waiting[class] += state.frames.len() - size_before;
-        if state.waiting[Class::Other as usize]
-            > self.limits.queue_size_max.saturating_mul(OTHERS_FACTOR)
-        {
-            (state.is_ending, state.frames) = (true, BytesMut::new());
-            drop(state);
-            self.overflowed.notify_one();
-            return Err(RouteError::NoConnection);
-        }
-        state.uses += 1;
-        drop(state);
-        if size_before == 0 {
-            self.wake.notify_one();
+        if let Some(windows) = &mut state.windows {
+            windows[credit.size as usize].release(credit)?;
+            self.admit_waiting(state);
         }
         Ok(())
     }
 
+    pub(super) fn resize_windows(&self, size: usize) {
+        let mut state = self.state.lock();
+        state
+            .windows
+            .iter_mut()
+            .flatten()
+            .for_each(|it| it.resize(size));
+        self.admit_waiting(state);
+    }
+
+    /// Adapts the queue to a peer of an older version, before the first write.
+    pub(super) fn disable_flow_control(&self) {
+        let mut state = self.state.lock();
+        state.scheduler.uses_chunks = false;
+        let windows = state.windows.take().into_iter().flatten();
+        for (to, waiting) in windows.flat_map(Window::into_waiting) {
+            for parked in waiting {
+                push_parked(&mut state.scheduler, &to, parked);
+            }
+        }
+    }
+
     /// Records a read, after which `total` bytes have been received over the lane.
     pub(super) fn received(&self, total: u64) {
+        self.returns.check_window(self.limits.message_size_max);
         let mut state = self.state.lock();
         state.uses += 1;
         state.received_bytes = total;
@@ -138,104 +189,215 @@ impl LaneQueue {
             peer,
             sent_bytes: state.sent_bytes,
             received_bytes: state.received_bytes,
-            queued_bytes: state.waiting.iter().sum(),
+            queued_bytes: state.scheduler.load().total(),
+            unhandled_sent_bytes: state.credit_in_use(),
+            unhandled_received_bytes: self.returns.used(),
+            window_bytes: self.returns.window(),
         }
     }
 
-    /// How often something was queued, or came over the lane.
+    /// Returns a number that only stays the same while the lane is idle.
     pub(in crate::net) fn uses(&self) -> u64 {
-        self.state.lock().uses
+        let mut state = self.state.lock();
+        state.uses += u64::from(state.credit_in_use() + self.returns.used() > 0);
+        state.uses
     }
 
-    /// Lets nothing more in. What is queued is still written, and then the end of the lane.
+    /// Refuses further signals, and those that wait for credit. The queued ones are still written.
     pub(crate) fn end(&self) {
-        self.state.lock().is_ending = true;
-        self.wake.notify_one();
+        let mut state = self.state.lock();
+        (state.is_ending, state.windows) = (true, None);
+        self.returns.wake.notify_one();
     }
 
-    /// Waits until the end of the lane was written, or can't be. For one waiter.
+    /// Waits until the end of the lane was written, or can't be. Only one task may wait.
     pub(crate) async fn ended(&self) {
         self.ended.notified().await;
     }
 
-    /// Waits until there is far too much to write. For one waiter.
+    /// Waits until there is far too much to write. Only one task may wait.
     pub(super) async fn overflowed(&self) {
         self.overflowed.notified().await;
     }
 
-    /// The end of the lane was written, or can't be.
+    /// Records that the end of the lane was written, or can't be.
     pub(super) fn set_ended(&self) {
-        self.state.lock().is_ending = true;
+        self.end();
         self.ended.notify_one();
     }
 
-    /// Puts everything that is queued in place of what `frames` holds, which counts as written.
-    /// The two buffers change places, so a busy lane allocates none.
-    pub(super) fn take(&self, frames: &mut BytesMut) -> Taken {
-        if frames.capacity() > SPARE_SIZE_MAX {
-            *frames = BytesMut::new();
-        }
-        frames.clear();
+    /// Returns what the writer has to do. If it has to wait, [`changed`](Self::changed) wakes it.
+    pub(super) fn work(&self) -> Work {
         let mut state = self.state.lock();
-        std::mem::swap(&mut state.frames, frames);
-        let written = state.writing;
-        state.sent_bytes += written.iter().sum::<usize>() as u64;
-        for (waiting, written) in state.waiting.iter_mut().zip(written) {
-            *waiting -= written;
-        }
-        state.writing = state.waiting;
-        match (frames.is_empty(), state.is_ending) {
-            (false, _) => Taken::Frames,
-            (true, true) => Taken::End,
-            (true, false) => Taken::Nothing,
+        state.is_writer_waiting = state.scheduler.load().total() == 0;
+        if !state.is_writer_waiting || self.returns.is_urgent() {
+            Work::Write
+        } else if state.is_ending {
+            Work::End
+        } else if self.returns.has_credit() {
+            Work::WriteSoon
+        } else {
+            Work::Wait
         }
     }
 
-    /// Adds what was queued since to what was taken.
-    pub(super) fn take_more(&self, frames: &mut BytesMut) {
+    /// Waits until [`work`](Self::work) may return something else.
+    pub(super) async fn changed(&self) {
+        self.returns.wake.notified().await;
+    }
+
+    /// Appends the frames for the next write to `out`.
+    pub(crate) fn take(&self, out: &mut BytesMut) {
+        let before = out.len();
+        self.returns.take(self.limits.message_size_max, out);
         let mut state = self.state.lock();
-        frames.extend_from_slice(&state.frames);
-        state.frames.clear();
-        state.writing = state.waiting;
+        state.scheduler.take(out);
+        state.sent_bytes += (out.len() - before) as u64;
+        if state.scheduler.load().replies <= self.congested_size() / 2 {
+            self.returns.set_congested(false);
+        }
     }
 
-    /// Waits until something was queued, or the lane ends.
-    pub(super) async fn wait(&self) {
-        self.wake.notified().await;
+    fn admit_waiting(&self, mut guard: MutexGuard<'_, State>) {
+        let State {
+            windows, scheduler, ..
+        } = &mut *guard;
+        let before = scheduler.load();
+        for window in windows.iter_mut().flatten() {
+            window.admit_waiting(|to, parked| push_parked(scheduler, to, parked));
+        }
+        if scheduler.load() != before {
+            // An error closes the session, which tells the senders.
+            let _overflowed = self.pushed(guard);
+        }
     }
 
-    /// Checks whether a signal can be queued while `waiting` bytes of its class are. Small replies
-    /// have more room than large ones, so that other calls still succeed while too many large
-    /// replies wait.
-    fn check_room(&self, waiting: usize, signal: &Signal) -> Result<(), RouteError> {
+    /// Checks the size of the queue after a push, and wakes the writer.
+    #[inline]
+    fn pushed(&self, mut state: MutexGuard<'_, State>) -> Result<(), RouteError> {
+        let (
+            load,
+            Limits {
+                message_size_max,
+                queue_size_max,
+                ..
+            },
+        ) = (state.scheduler.load(), self.limits);
+        // Messages only exceed their windows if the peer returns credit without reading them.
+        let messages_max = message_size_max
+            .saturating_add(WINDOW_MAX)
+            .saturating_mul(3);
+        if load.others > queue_size_max.saturating_mul(OTHERS_FACTOR)
+            || load.messages > messages_max.saturating_add(queue_size_max)
+        {
+            (state.is_ending, state.windows) = (true, None);
+            state.scheduler = Scheduler::new(self.ends);
+            self.overflowed.notify_one();
+            return Err(RouteError::NoConnection);
+        }
+        if load.replies > self.congested_size() {
+            self.returns.set_congested(true);
+        }
+        state.uses += 1;
+        if std::mem::take(&mut state.is_writer_waiting) {
+            drop(state);
+            self.returns.wake.notify_one();
+        }
+        Ok(())
+    }
+
+    fn congested_size(&self) -> usize {
+        CONGESTED_SIZE.min(self.limits.queue_size_max)
+    }
+
+    /// Checks the limits other than credit. Small replies have more room than large ones, so that
+    /// other calls still succeed while too many large replies wait.
+    fn check_room(&self, state: &State, signal: &Signal) -> Result<(), RouteError> {
+        if state.is_ending {
+            return Err(RouteError::NoConnection);
+        }
         let (size, limit) = (message_size(signal), self.limits.message_size_max);
         if size > limit {
             return Err(RouteError::TooLarge { size, limit });
         }
-        let limit = self.limits.queue_size_max;
-        let room = match signal {
-            Signal::Message(_) | Signal::Flood { .. } => limit,
-            Signal::Reply { .. } if size > SMALL_REPLY_SIZE_MAX => limit.saturating_mul(2),
-            Signal::Reply { .. } => limit.saturating_mul(2).saturating_add(limit / 2),
+        let (load, limit) = (state.scheduler.load(), self.limits.queue_size_max);
+        let (queued, room) = match signal {
+            Signal::Message(_) if state.windows.is_none() => (load.messages, limit),
+            Signal::Flood { .. } => (load.floods, limit),
+            Signal::Reply { .. } if size > SMALL_REPLY_SIZE_MAX => {
+                (load.others, limit.saturating_mul(2))
+            }
+            Signal::Reply { .. } => (load.others, (limit / 2).saturating_mul(5)),
             _ => return Ok(()),
         };
-        if waiting + size > room {
+        if queued + size > room {
             return Err(RouteError::Full);
         }
         Ok(())
     }
 }
 
-impl Class {
-    const fn of(signal: &Signal) -> Self {
-        match signal {
-            Signal::Message(_) | Signal::Flood { .. } => Self::Message,
-            _ => Self::Other,
+impl State {
+    fn count_waiting(&mut self) {
+        self.until_sweep -= 1;
+        if self.until_sweep == 0 {
+            self.retain_waiting(|_| true);
         }
+    }
+
+    /// Removes the waiting messages that were withdrawn, or for which `keep` returns `false`.
+    fn retain_waiting(&mut self, keep: impl Fn(&Encoded) -> bool) {
+        let windows = self.windows.iter_mut().flatten();
+        let left = windows.map(|it| it.retain_waiting(|(_, parked)| parked.waits_and(&keep)));
+        self.until_sweep = SWEEP_MIN.max(left.sum());
+    }
+
+    fn credit_in_use(&self) -> usize {
+        self.windows.iter().flatten().map(Window::used).sum()
     }
 }
 
-/// A signal that the wire format has no form for reaches nobody on another node.
+/// Queues a message that has waited. Returns its cost, or `None` if it was withdrawn.
+fn push_parked(
+    scheduler: &mut Scheduler,
+    to: &Target,
+    (stream, parked): (Stream, Parked),
+) -> Option<usize> {
+    let message = parked.take()?;
+    let (_, cost) = cost_of(to, &message);
+    let pushed = scheduler.push(to, &Signal::Message(message), || stream);
+    pushed.expect("it was encoded before it began to wait");
+    Some(cost)
+}
+
+/// Returns the stream of a signal that the running code sends.
+fn stream_of(to: &Target, signal: &Signal) -> Stream {
+    let sender = match (to, signal) {
+        _ if is_registry(to) => return Stream::Registry,
+        (Target::Entity { id, .. }, Signal::Message(Encoded { from: None, .. })) => {
+            return Stream::Slot(id.slot);
+        }
+        (_, Signal::Message(message)) => message.from,
+        (
+            _,
+            Signal::Down { pid, .. }
+            | Signal::Link { from: pid }
+            | Signal::Unlink { from: pid }
+            | Signal::Exit { from: pid, .. }
+            | Signal::Monitor { from: pid, .. }
+            | Signal::Demonitor { from: pid, .. },
+        ) => Some(*pid),
+        _ => None,
+    };
+    // The serial number 0 stands for code outside of processes.
+    if let Some(pid) = sender.filter(|pid| pid.serial() > 0).or_else(current_pid) {
+        return Stream::Process(pid.serial());
+    }
+    let of_task = |id| Stream::Task(FixedState::default().hash_one(id));
+    tokio::task::try_id().map_or(Stream::Shared, of_task)
+}
+
+/// Returns the error for a signal that can't be encoded.
 fn route_error(error: EncodeError) -> RouteError {
     tracing::debug!(%error, "signal to another node dropped");
     match error {
@@ -246,131 +408,5 @@ fn route_error(error: EncodeError) -> RouteError {
             limit: u32::MAX as usize,
         },
         EncodeError::ForeignSender | EncodeError::Unsupported => RouteError::NoConnection,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-    use noex_core::{Creation, Encoded};
-
-    use super::*;
-
-    const LIMITS: Limits = Limits {
-        message_size_max: 100,
-        queue_size_max: 1_000,
-        silence_max: Duration::ZERO,
-    };
-
-    fn queue() -> (LaneQueue, Target) {
-        queue_with(LIMITS)
-    }
-
-    fn queue_with(limits: Limits) -> (LaneQueue, Target) {
-        let (local, remote) = (Creation::from_bits(1), Creation::from_bits(2));
-        (
-            LaneQueue::new(SessionEnds { local, remote }, limits),
-            Target::Node(remote),
-        )
-    }
-
-    fn message(size: usize) -> Signal {
-        Signal::Message(Encoded::new(
-            None,
-            0,
-            None,
-            Vec::new(),
-            Bytes::from(vec![0; size]),
-        ))
-    }
-
-    fn reply(size: usize) -> Signal {
-        let call = noex_core::CallRef::from_bits(1);
-        let body = Bytes::from(vec![0; size]);
-        Signal::Reply { call, body }
-    }
-
-    fn failure() -> Signal {
-        let call = noex_core::CallRef::from_bits(1);
-        let error = noex_core::CallError::ReplyQueueFull;
-        Signal::CallFailed { call, error }
-    }
-
-    #[test]
-    fn a_full_queue_refuses_messages_and_nothing_else() {
-        let (queue, to) = queue();
-        let fill = || std::iter::from_fn(|| queue.push(&to, &message(100)).ok()).count();
-        assert!((5..10).contains(&fill()));
-        assert_eq!(queue.push(&to, &message(100)), Err(RouteError::Full));
-        assert_eq!(queue.push(&to, &reply(3)), Ok(()));
-        let mut frames = BytesMut::new();
-        assert!(matches!(queue.take(&mut frames), Taken::Frames));
-        assert_eq!(
-            queue.push(&to, &message(100)),
-            Err(RouteError::Full),
-            "it is being written"
-        );
-        assert!(matches!(queue.take(&mut frames), Taken::Nothing));
-        assert!((5..10).contains(&fill()));
-    }
-
-    #[tokio::test]
-    async fn far_too_much_of_what_is_never_refused_ends_the_lane() {
-        let (queue, to) = queue();
-        let taken = std::iter::from_fn(|| queue.push(&to, &failure()).ok()).count();
-        assert!((60..150).contains(&taken), "{taken}");
-        queue.overflowed().await;
-        assert_eq!(queue.push(&to, &failure()), Err(RouteError::NoConnection));
-        assert!(matches!(queue.take(&mut BytesMut::new()), Taken::End));
-    }
-
-    #[test]
-    fn replies_that_find_no_room_are_refused_and_other_signals_are_not() {
-        const LARGE: usize = 2 * SMALL_REPLY_SIZE_MAX;
-        let (queue, to) = queue_with(Limits {
-            message_size_max: LARGE,
-            queue_size_max: 4 * LARGE,
-            silence_max: Duration::ZERO,
-        });
-        for (size, room) in [(LARGE, 7), (SMALL_REPLY_SIZE_MAX, 5)] {
-            let taken = std::iter::from_fn(|| queue.push(&to, &reply(size)).ok()).count();
-            assert_eq!(taken, room);
-            assert_eq!(queue.push(&to, &reply(size)), Err(RouteError::Full));
-        }
-        for signal in [message(LARGE), failure()] {
-            assert_eq!(queue.push(&to, &signal), Ok(()));
-        }
-        // There is room again when everything is written.
-        let mut frames = BytesMut::new();
-        assert!(matches!(queue.take(&mut frames), Taken::Frames));
-        assert_eq!(queue.push(&to, &reply(LARGE)), Err(RouteError::Full));
-        queue.take_more(&mut frames);
-        assert!(matches!(queue.take(&mut frames), Taken::Nothing));
-        assert_eq!(queue.push(&to, &reply(LARGE)), Ok(()));
-    }
-
-    #[test]
-    fn a_message_over_the_limit_is_refused_before_it_is_queued() {
-        let (queue, to) = queue();
-        let refused = queue.push(&to, &message(101));
-        assert_eq!(
-            refused,
-            Err(RouteError::TooLarge {
-                size: 101,
-                limit: 100
-            })
-        );
-        assert!(matches!(queue.take(&mut BytesMut::new()), Taken::Nothing));
-    }
-
-    #[test]
-    fn an_ending_lane_writes_what_is_queued_and_takes_nothing_more() {
-        let (queue, to) = queue();
-        queue.push(&to, &message(1)).unwrap();
-        queue.end();
-        assert_eq!(queue.push(&to, &message(1)), Err(RouteError::NoConnection));
-        let mut frames = BytesMut::new();
-        assert!(matches!(queue.take(&mut frames), Taken::Frames));
-        assert!(matches!(queue.take(&mut frames), Taken::End));
     }
 }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use noex_core::LocalNode;
@@ -9,16 +10,24 @@ use noex_core::task::spawn_on;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, yield_now};
+use tokio::time::timeout;
 
-use super::queue::{LaneQueue, Taken};
+use super::inflow::Inflow;
+use super::queue::{LaneQueue, Work};
 use crate::net::driver_event::DriverEvent;
 use crate::net::stream::{SecureReader, SecureStream, SecureWriter, StreamError};
 use crate::proto::membership::{SessionId, Stream};
 use crate::proto::wire::{Frame, SessionEnds, encode_frame};
 
-/// The most bytes that are sealed and written at a time.
-const WRITE_SIZE: usize = 256 * 1024;
+/// The maximum number of bytes that are encrypted and written at a time.
+const WRITE_SIZE: usize = 256 << 10;
+
+/// The reader lets other tasks run after it has read this many bytes.
+const READ_SLICE: u64 = 128 << 10;
+
+/// How long returned credit waits for other frames.
+const CREDIT_DELAY: Duration = Duration::from_millis(1);
 
 /// A lane that is being written and read. Dropping it closes the socket.
 #[derive(Debug)]
@@ -32,7 +41,7 @@ pub(in crate::net) struct Lane {
 pub(in crate::net) struct LaneContext {
     /// The node that signals are delivered to.
     pub(in crate::net) node: LocalNode,
-    /// The lives on both ends.
+    /// The creations of the two nodes.
     pub(in crate::net) ends: SessionEnds,
     /// The session that the lane belongs to.
     pub(in crate::net) session: SessionId,
@@ -40,8 +49,7 @@ pub(in crate::net) struct LaneContext {
     pub(in crate::net) events: mpsc::Sender<DriverEvent>,
 }
 
-/// Whether what comes is delivered. The reader holds it while it delivers, so once it was shut
-/// nothing more of this lane is delivered.
+/// Whether received signals are delivered. The reader holds the lock while it delivers.
 #[derive(Debug, Default)]
 struct Gate {
     is_shut: Mutex<bool>,
@@ -60,7 +68,7 @@ impl Lane {
         Self { gate, task }
     }
 
-    /// Delivers nothing more. When this returns, what was being delivered has been.
+    /// Stops the delivery of signals. Waits for a delivery that is in progress.
     pub(in crate::net) fn shut(&self) {
         *self.gate.is_shut.lock() = true;
     }
@@ -79,8 +87,10 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
     let events = context.events.clone();
     let ended = match stream.move_to_current_runtime() {
         Ok(SecureStream { reader, writer }) => {
+            writer.limit_unsent();
+            let mut inflow = Inflow::open(Arc::clone(&queue), reader.has_flow_control());
             let mut writing = Writing::start(writer, &queue, context.ends);
-            let reading = read_to_end(reader, &gate, &queue, &context);
+            let reading = read_to_end(reader, &mut inflow, &gate, &queue, &context);
             tokio::select! {
                 ended = both(reading, writing.ended()) => ended,
                 () = queue.overflowed() => Err(StreamError::Overflow),
@@ -91,8 +101,12 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
     queue.set_ended();
     match ended {
         Ok(()) => {}
-        Err(error @ StreamError::Overflow) => {
-            tracing::warn!(peer = %context.ends.remote, %error, "closing session");
+        Err(error @ (StreamError::Overflow | StreamError::Flow(_))) => {
+            let node = context
+                .node
+                .node_of(context.ends.remote)
+                .map(tracing::field::display);
+            tracing::warn!(node, %error, "closing session");
         }
         Err(error) => tracing::debug!(peer = %context.ends.remote, %error, "lane closed"),
     }
@@ -137,11 +151,11 @@ impl Drop for Writing {
 }
 
 async fn report(events: &mpsc::Sender<DriverEvent>, event: DriverEvent) {
-    // When the cluster has ended, nobody needs to know how a lane did.
+    // This only fails if the cluster has ended.
     drop(events.send(event).await);
 }
 
-/// Takes all that is queued, yields once, takes what came meanwhile, and writes all of it.
+/// Writes the queued signals and the returned credit, until the lane ends.
 async fn write(
     mut writer: SecureWriter,
     queue: Arc<LaneQueue>,
@@ -149,16 +163,15 @@ async fn write(
 ) -> io::Result<()> {
     let mut frames = BytesMut::new();
     loop {
-        match queue.take(&mut frames) {
-            Taken::Frames => {
-                tokio::task::yield_now().await;
-                queue.take_more(&mut frames);
-                for part in frames.chunks(WRITE_SIZE) {
-                    writer.write(part).await?;
-                }
+        match queue.work() {
+            // Other tasks can queue more signals for the same write.
+            Work::Write => yield_now().await,
+            Work::WriteSoon => drop(timeout(CREDIT_DELAY, until_write(&queue)).await),
+            Work::Wait => {
+                queue.changed().await;
+                continue;
             }
-            Taken::Nothing => queue.wait().await,
-            Taken::End => {
+            Work::End => {
                 let mut end = BytesMut::new();
                 encode_frame(&Frame::LaneEnd, ends, &mut end).map_err(io::Error::other)?;
                 writer.write_last(&end).await?;
@@ -166,23 +179,44 @@ async fn write(
                 return Ok(());
             }
         }
+        queue.take(&mut frames);
+        for part in frames.chunks(WRITE_SIZE) {
+            writer.write(part).await?;
+        }
+        frames.clear();
+        if frames.capacity() > 4 * WRITE_SIZE {
+            frames = BytesMut::new();
+        }
     }
 }
 
-/// Delivers what comes, up to the lane's end in order, and reports that.
+async fn until_write(queue: &LaneQueue) {
+    while queue.work() == Work::WriteSoon {
+        queue.changed().await;
+    }
+    yield_now().await;
+}
+
+/// Delivers the received signals until the peer ends the lane, and reports this end.
 async fn read_to_end(
     mut reader: SecureReader,
+    inflow: &mut Inflow,
     gate: &Gate,
     queue: &LaneQueue,
     context: &LaneContext,
 ) -> Result<(), StreamError> {
     reader.open()?;
+    let mut yield_at = READ_SLICE;
     loop {
         queue.received(reader.received_bytes);
-        if deliver(&mut reader, gate, context)? {
+        if deliver(&mut reader, inflow, gate, context)? {
             let session = context.session;
             report(&context.events, DriverEvent::LaneEnded { session }).await;
             return Ok(());
+        }
+        if reader.received_bytes >= yield_at {
+            yield_at = reader.received_bytes + READ_SLICE;
+            yield_now().await;
         }
         if !reader.fill().await? {
             return Err(StreamError::Closed);
@@ -190,23 +224,30 @@ async fn read_to_end(
     }
 }
 
-/// Delivers what has been read. Whether the lane's end was among it.
+/// Delivers what has been read. Returns `true` at the end of the lane.
 fn deliver(
     reader: &mut SecureReader,
+    inflow: &mut Inflow,
     gate: &Gate,
     context: &LaneContext,
 ) -> Result<bool, StreamError> {
     let is_shut = gate.is_shut.lock();
     while let Some(frame) = reader.take()? {
-        match frame {
-            Frame::Signal { to, signal } if !*is_shut => {
-                context.node.deliver(context.ends.remote, &to, signal);
-            }
+        let (to, mut signal) = match frame {
+            Frame::Signal { to, signal } => (to, signal),
+            Frame::Flow(frame) => match inflow.handle(frame)? {
+                Some(completed) => completed,
+                None => continue,
+            },
             Frame::LaneEnd => return Ok(true),
-            Frame::Signal { .. } | Frame::Unknown { .. } => {}
+            Frame::Unknown { .. } => continue,
             Frame::Control(_) | Frame::Goodbye | Frame::Verdict(_) => {
                 return Err(StreamError::Unexpected);
             }
+        };
+        inflow.accept(&to, &mut signal)?;
+        if !*is_shut {
+            context.node.deliver(context.ends.remote, &to, signal);
         }
     }
     Ok(false)

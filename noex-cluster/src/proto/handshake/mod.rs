@@ -41,4 +41,4 @@ pub(crate) use hello::{Hello, Purpose};
 pub(crate) use noise::PATTERN;
 pub(crate) use preamble::{FirstMessage, take_first, take_second, take_third, version_refusal};
 pub use supported_versions::NextVersion;
-pub(crate) use supported_versions::SupportedVersions;
+pub(crate) use supported_versions::{FLOW_CONTROL, SupportedVersions};

@@ -10,6 +10,9 @@ const HANDSHAKES: (u8, u8) = (1, 1);
 /// The lowest and the highest version of the wire format that this code supports.
 const WIRES: (u16, u16) = (1, 1);
 
+/// The capability of a node that has credit and chunks.
+pub(crate) const FLOW_CONTROL: u64 = 1;
+
 /// The protocol versions and features that a node supports. A range consists of its lowest and its
 /// highest version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +21,7 @@ pub(crate) struct SupportedVersions {
     pub(crate) handshakes: (u8, u8),
     /// The versions of the wire format.
     pub(crate) wires: (u16, u16),
-    /// Further features, one bit each. No bit has a meaning yet.
+    /// Further features, one bit each.
     pub(crate) capabilities: u64,
     /// The kind of an unknown frame that is sent first on each connection, for tests of upgrades.
     pub(crate) unknown_frame_kind: Option<u8>,
@@ -44,7 +47,7 @@ impl SupportedVersions {
     pub(crate) const CURRENT: Self = Self {
         handshakes: HANDSHAKES,
         wires: WIRES,
-        capabilities: 0,
+        capabilities: FLOW_CONTROL,
         unknown_frame_kind: None,
     };
 

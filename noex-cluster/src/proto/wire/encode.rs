@@ -1,11 +1,11 @@
 //! Pure: encodes signals.
 
-use bytes::{BufMut, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use noex_core::{Encoded, Signal, Target};
 
 use super::address::{SessionEnds, put_creation, put_sender, put_target};
 use super::error::EncodeError;
-use super::frame::{TRACE, put_frame};
+use super::frame::{TRACE, put_frame, put_frame_head};
 use super::limits::REPLIES_MAX;
 use super::msgpack::{put_call_error, put_reason};
 use super::varint::put_varint;
@@ -42,6 +42,29 @@ pub(crate) fn encode_signal(
     ends: SessionEnds,
     out: &mut BytesMut,
 ) -> Result<(), EncodeError> {
+    encode_head(to, signal, ends, out)?;
+    out.extend_from_slice(payload_of(signal));
+    Ok(())
+}
+
+/// Returns the bytes of the user at the end of a signal's frame.
+pub(crate) fn payload_of(signal: &Signal) -> &Bytes {
+    static NONE: Bytes = Bytes::new();
+    match signal {
+        Signal::Message(message) => &message.payload,
+        Signal::Reply { body, .. } => body,
+        Signal::Flood { payload, .. } => payload,
+        _ => &NONE,
+    }
+}
+
+/// Like [`encode_signal`], but leaves out the [payload](payload_of), which has to follow.
+pub(crate) fn encode_head(
+    to: &Target,
+    signal: &Signal,
+    ends: SessionEnds,
+    out: &mut BytesMut,
+) -> Result<(), EncodeError> {
     let kind = kind_of(signal).ok_or(EncodeError::Unsupported)?;
     let start = out.len();
     if let Signal::Message(message) = signal
@@ -52,7 +75,7 @@ pub(crate) fn encode_signal(
             Ok(())
         })?;
     }
-    put_frame(kind, out, |out| {
+    put_frame_head(kind, payload_of(signal).len(), out, |out| {
         put_target(out, to, ends)?;
         put_signal(signal, ends, out)
     })
@@ -105,10 +128,7 @@ fn put_signal(signal: &Signal, ends: SessionEnds, out: &mut BytesMut) -> Result<
             put_reason(out, reason);
         }
         Signal::Stop { reason } => put_reason(out, reason),
-        Signal::Reply { call, body } => {
-            put_varint(out, call.bits());
-            out.put_slice(body);
-        }
+        Signal::Reply { call, .. } => put_varint(out, call.bits()),
         Signal::CallFailed { call, error } => {
             put_varint(out, call.bits());
             put_call_error(out, error);
@@ -121,15 +141,14 @@ fn put_signal(signal: &Signal, ends: SessionEnds, out: &mut BytesMut) -> Result<
             put_varint(out, call.call.bits());
         }
         Signal::CallCancelled { .. } => return Err(EncodeError::ForeignSender),
-        Signal::Flood { from, payload } if *from == ends.local => out.put_slice(payload),
+        Signal::Flood { from, .. } if *from == ends.local => {}
         Signal::Flood { .. } => return Err(EncodeError::ForeignSender),
         _ => return Err(EncodeError::Unsupported),
     }
     Ok(())
 }
 
-/// Appends `flags, protocol, [sender], [remaining], count of replies, (creation, call) of each,
-/// payload`.
+/// Appends `flags, protocol, [sender], [remaining], count of replies, (creation, call) of each`.
 fn put_message(
     message: &Encoded,
     ends: SessionEnds,
@@ -169,6 +188,5 @@ fn put_message(
         put_creation(out, reply.node, ends);
         put_varint(out, reply.call.bits());
     }
-    out.put_slice(&message.payload);
     Ok(())
 }

@@ -8,6 +8,7 @@ use super::body::Body;
 use super::decode::{decode_signal, is_signal};
 use super::encode::encode_signal;
 use super::error::{EncodeError, WireError};
+use super::flow::{FlowFrame, put_flow, take_flow};
 use super::limits::LENGTH_SIZE;
 use super::verdict::{Verdict, put_verdict, take_verdict};
 
@@ -30,6 +31,8 @@ pub(crate) enum Frame {
         to: Target,
         signal: Signal,
     },
+    /// A frame of the flow control.
+    Flow(FlowFrame),
     /// An encoded message of the membership protocol.
     Control(Bytes),
     /// The sender ends the lane. No more signals follow.
@@ -113,7 +116,7 @@ impl FrameReader {
                 Ok(Frame::Signal { to, signal })
             }
             OPTIONAL.. => Ok(Frame::Unknown { kind }),
-            _ => Err(WireError::UnknownKind(kind)),
+            _ => take_flow(kind, body, self.ends).map(Frame::Flow),
         }
     }
 }
@@ -129,6 +132,7 @@ pub(crate) fn encode_frame(
 ) -> Result<(), EncodeError> {
     match frame {
         Frame::Signal { to, signal } => encode_signal(to, signal, ends, out),
+        Frame::Flow(frame) => put_flow(frame, ends, out),
         Frame::Control(body) => put_frame(CONTROL, out, |out| {
             out.put_slice(body);
             Ok(())
@@ -149,11 +153,21 @@ pub(super) fn put_frame(
     out: &mut BytesMut,
     put_body: impl FnOnce(&mut BytesMut) -> Result<(), EncodeError>,
 ) -> Result<(), EncodeError> {
+    put_frame_head(kind, 0, out, put_body)
+}
+
+/// Like [`put_frame`], for a frame that has `rest` more bytes.
+pub(super) fn put_frame_head(
+    kind: u8,
+    rest: usize,
+    out: &mut BytesMut,
+    put_body: impl FnOnce(&mut BytesMut) -> Result<(), EncodeError>,
+) -> Result<(), EncodeError> {
     let start = out.len();
     out.put_bytes(0, LENGTH_SIZE);
     out.put_u8(kind);
     let written = put_body(out).and_then(|()| {
-        let size = out.len() - start - LENGTH_SIZE;
+        let size = out.len() - start - LENGTH_SIZE + rest;
         u32::try_from(size).map_err(|_too_large| EncodeError::TooLarge(size))
     });
     match (written, out.get_mut(start..start + LENGTH_SIZE)) {

@@ -2,6 +2,8 @@
 
 use noex_core::Signal;
 
+use super::encode::payload_of;
+
 /// The size of a frame's length field.
 pub(super) const LENGTH_SIZE: usize = 4;
 
@@ -36,12 +38,7 @@ pub(crate) const fn frame_size_max(message_size_max: usize) -> usize {
 
 /// The bytes of a signal that count towards the size limit of messages: the user's payload.
 pub(crate) fn message_size(signal: &Signal) -> usize {
-    match signal {
-        Signal::Message(message) => message.payload.len(),
-        Signal::Reply { body, .. } => body.len(),
-        Signal::Flood { payload, .. } => payload.len(),
-        _ => 0,
-    }
+    payload_of(signal).len()
 }
 
 #[cfg(test)]

@@ -142,7 +142,7 @@ fn an_unknown_kind_is_skipped_only_if_it_is_optional() {
         assert_eq!(read(&mut plain), Ok(Some(Frame::Unknown { kind })));
         assert_eq!(read(&mut plain), Ok(Some(Frame::Goodbye)));
     }
-    for kind in [0, 5, 15, 29, 127] {
+    for kind in [0, 8, 15, 29, 127] {
         assert_eq!(
             read(&mut raw(kind, b"whatever")),
             Err(WireError::UnknownKind(kind))

@@ -1,0 +1,84 @@
+//! `Inflow`: turns the frames of a lane into signals, and checks that they have credit.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use noex_core::flow::Credit;
+use noex_core::{Signal, Target};
+
+use super::queue::LaneQueue;
+use super::returns::ReceiverAccount;
+use crate::proto::flow::{CHUNK_SIZE, FlowError, Reassembly, cost_of};
+use crate::proto::wire::{FlowFrame, frame_size_max};
+
+/// The receiving side of a lane.
+#[derive(Debug)]
+pub(crate) struct Inflow {
+    queue: Arc<LaneQueue>,
+    /// Whether the peer has flow control.
+    uses_credit: bool,
+    reassembly: Reassembly,
+    /// The account of the last message. The next one often has the same receiver.
+    last: Option<Arc<ReceiverAccount>>,
+}
+
+impl Inflow {
+    /// Opens a lane, whose other direction is `queue`. `uses_credit` says whether the peer has flow
+    /// control.
+    pub(crate) fn open(queue: Arc<LaneQueue>, uses_credit: bool) -> Self {
+        if uses_credit {
+            queue.returns.open();
+        } else {
+            queue.disable_flow_control();
+        }
+        Self {
+            reassembly: Reassembly::new(queue.ends, frame_size_max(queue.limits.message_size_max)),
+            queue,
+            uses_credit,
+            last: None,
+        }
+    }
+
+    /// Handles a frame of the flow control. Returns the signal that it completes, if any.
+    pub(crate) fn handle(
+        &mut self,
+        frame: FlowFrame,
+    ) -> Result<Option<(Target, Signal)>, FlowError> {
+        match frame {
+            FlowFrame::Window(size) => self.queue.resize_windows(size),
+            FlowFrame::Credit(credit) => self.queue.release(&credit)?,
+            FlowFrame::Chunk(chunk) => return self.reassembly.add(&chunk),
+        }
+        Ok(None)
+    }
+
+    /// Gives a message its credit, before it is delivered.
+    #[inline]
+    pub(crate) fn accept(&mut self, to: &Target, signal: &mut Signal) -> Result<(), FlowError> {
+        let Signal::Message(message) = signal else {
+            return Ok(());
+        };
+        if message.payload.len() <= CHUNK_SIZE {
+            // While the message waits in a mailbox, a slice would keep the whole read buffer alive.
+            message.payload = Bytes::copy_from_slice(&message.payload);
+        }
+        if self.uses_credit {
+            let (returns, (size, cost)) = (&self.queue.returns, cost_of(to, message));
+            returns.charge(size, cost, self.queue.limits.message_size_max)?;
+            self.last
+                .take_if(|last| last.to != *to || last.size != size);
+            let account = self
+                .last
+                .get_or_insert_with(|| returns.account(to.clone(), size));
+            message.credit = Credit::new(Arc::clone(account) as _, cost);
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Inflow {
+    fn drop(&mut self) {
+        self.queue.end();
+        self.queue.returns.close();
+    }
+}

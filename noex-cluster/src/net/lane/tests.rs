@@ -1,0 +1,455 @@
+//! Both ends of a lane, with a simulated connection between them.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Arc, LazyLock};
+use std::task::Waker;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use noex_core::flow::{Order, Waiting};
+use noex_core::{CallError, CallRef, Creation, Encoded, Pid, RouteError, Signal, Target};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+use super::queue::Work;
+use super::{Budget, Inflow, LaneQueue, Limits};
+use crate::proto::flow::{FlowError, WINDOW_MIN};
+use crate::proto::wire::{Chunk, FlowFrame, Frame, FrameReader, Returned, SessionEnds, Size};
+
+const MIB: usize = 1 << 20;
+
+/// With this budget, the windows keep their first size.
+const LIMITS: Limits = Limits {
+    message_size_max: 16 * MIB,
+    queue_size_max: 16 * MIB,
+    memory_budget: 24 * MIB,
+    silence_max: Duration::ZERO,
+};
+
+fn payload(size: usize) -> Bytes {
+    static ZEROS: LazyLock<Bytes> = LazyLock::new(|| vec![0; 17 * MIB].into());
+    ZEROS.slice(..size)
+}
+
+/// One end of a lane.
+struct End {
+    queue: Arc<LaneQueue>,
+    inflow: Inflow,
+    frames: FrameReader,
+    /// The bytes that this end has written, and the other one has not read.
+    written: BytesMut,
+    read: BytesMut,
+}
+
+impl End {
+    fn new(own: u64, budget: &Arc<Budget>, uses_credit: bool) -> Self {
+        let (local, remote) = (Creation::from_bits(own), Creation::from_bits(3 - own));
+        let ends = SessionEnds { local, remote };
+        let queue = Arc::new(LaneQueue::new(ends, LIMITS, Arc::clone(budget)));
+        Self {
+            inflow: Inflow::open(Arc::clone(&queue), uses_credit),
+            queue,
+            frames: FrameReader::new(17 * MIB, ends),
+            written: BytesMut::new(),
+            read: BytesMut::new(),
+        }
+    }
+
+    /// Returns a cast from the process `from`. Tests use its protocol as a sequence number.
+    fn message(&self, from: u64, number: u64, size: usize) -> Encoded {
+        let from = Some(Pid::new(self.queue.ends.local, from));
+        Encoded::new(from, number, None, Vec::new(), payload(size))
+    }
+
+    fn push(&self, to: u64, message: Encoded) -> Result<Option<Waiting>, RouteError> {
+        let to = Target::Process(Pid::new(self.queue.ends.remote, to));
+        self.queue.push(&to, &Signal::Message(message))
+    }
+
+    /// Casts until there is no room, and returns the number of casts.
+    fn flood(&self, to: u64, size: usize) -> usize {
+        std::iter::from_fn(|| self.push(to, self.message(1, 0, size)).ok()).count()
+    }
+
+    fn answer(&self, signal: &Signal) -> Result<(), RouteError> {
+        self.queue
+            .push(&Target::Node(self.queue.ends.remote), signal)
+            .map(drop)
+    }
+
+    fn write(&mut self) {
+        if self.queue.work() != Work::Wait {
+            self.queue.take(&mut self.written);
+        }
+    }
+
+    fn is_quiet(&self) -> bool {
+        self.written.is_empty() && self.queue.work() == Work::Wait
+    }
+
+    /// Reads up to `size` bytes from `peer`, and returns the messages that are complete.
+    fn read(&mut self, peer: &mut Self, size: usize) -> Result<Vec<(Target, Encoded)>, FlowError> {
+        let size = size.min(peer.written.len());
+        self.read.extend_from_slice(&peer.written.split_to(size));
+        let mut messages = Vec::new();
+        while let Some(frame) = self.frames.next(&mut self.read)? {
+            let signal = match frame {
+                Frame::Signal { to, signal } => Some((to, signal)),
+                Frame::Flow(frame) => self.inflow.handle(frame)?,
+                other => panic!("{other:?}"),
+            };
+            let Some((to, mut signal)) = signal else {
+                continue;
+            };
+            self.inflow.accept(&to, &mut signal)?;
+            if let Signal::Message(message) = signal {
+                messages.push((to, message));
+            }
+        }
+        Ok(messages)
+    }
+
+    /// Returns the messages in the next write of `peer`.
+    fn receive(&mut self, peer: &mut Self) -> Vec<Encoded> {
+        peer.write();
+        let messages = self.read(peer, usize::MAX).unwrap().into_iter();
+        messages.map(|(_, message)| message).collect()
+    }
+
+    fn receive_all(&mut self, peer: &mut Self) -> Vec<Encoded> {
+        let writes = std::iter::from_fn(|| (!peer.is_quiet()).then(|| self.receive(peer)));
+        writes.flatten().collect()
+    }
+}
+
+fn pair_with(budget: usize, uses_credit: bool) -> [End; 2] {
+    let [mut a, mut b] = [1, 2].map(|own| End::new(own, &Budget::new(budget).into(), uses_credit));
+    a.receive_all(&mut b);
+    [a, b]
+}
+
+fn pair() -> [End; 2] {
+    pair_with(LIMITS.memory_budget, true)
+}
+
+fn numbers(messages: &[Encoded]) -> Vec<u64> {
+    messages.iter().map(|message| message.protocol).collect()
+}
+
+fn reply(size: usize) -> Signal {
+    let (call, body) = (CallRef::from_bits(1), payload(size));
+    Signal::Reply { call, body }
+}
+
+#[test]
+fn contract_c63_a_blocked_receiver_holds_half_of_the_credit_that_is_left() {
+    let [mut a, mut b] = pair();
+    assert_eq!([1, 2, 3].map(|to| a.flood(to, 896)), [2_049, 1_024, 512]);
+    let mailboxes = b.receive_all(&mut a);
+    a.receive_all(&mut b);
+    assert_eq!(a.flood(1, 896), 0, "the messages are not handled yet");
+    assert_eq!(
+        a.flood(1, 16 * MIB),
+        1,
+        "large messages have their own window"
+    );
+    drop(mailboxes);
+    a.receive_all(&mut b);
+    assert_eq!(a.flood(1, 896), 2_049);
+}
+
+#[test]
+fn returned_credit_goes_to_waiting_messages_in_their_order() {
+    let [mut a, mut b] = pair();
+    a.push(1, a.message(1, 0, 0)).unwrap();
+    let mut mailbox = b.receive_all(&mut a);
+    Arc::clone(mailbox[0].credit.account().unwrap()).set_capacity(1);
+    a.receive_all(&mut b);
+    let waiting = [1, 2, 3].map(|number| {
+        let mut message = a.message(number, number, 0);
+        message.can_wait = true;
+        a.push(1, message).unwrap().unwrap()
+    });
+    assert_eq!(waiting[1].call_error(CallError::Timeout), CallError::Full);
+    for next in [1, 3] {
+        mailbox.clear();
+        a.receive_all(&mut b);
+        assert_eq!(a.flood(1, 0), 0);
+        mailbox = b.receive_all(&mut a);
+        assert_eq!(numbers(&mailbox), [next]);
+    }
+    assert_eq!(
+        waiting[2].call_error(CallError::Timeout),
+        CallError::Timeout
+    );
+}
+
+#[test]
+fn a_small_message_overtakes_large_ones_except_those_of_its_own_sender() {
+    let [mut a, mut b] = pair_with(usize::MAX, true);
+    for sender in 1..=5 {
+        a.push(sender, a.message(sender, sender, 16 * MIB)).unwrap();
+    }
+    assert_eq!(b.receive(&mut a), []);
+    a.push(1, a.message(1, 6, 10)).unwrap();
+    a.push(1, a.message(7, 7, 10)).unwrap();
+    a.push(1, a.message(8, 8, 100_000)).unwrap();
+    assert_eq!(numbers(&b.receive(&mut a)), [7]);
+    let rest = numbers(&b.receive_all(&mut a));
+    let place = |number| rest.iter().position(|it| *it == number).unwrap();
+    assert!(
+        rest.len() == 7 && place(8) == 0 && place(1) < place(6),
+        "{rest:?}"
+    );
+}
+
+#[test]
+fn the_confirmation_of_a_handover_follows_the_earlier_messages_of_all_senders() {
+    let [mut a, mut b] = pair_with(usize::MAX, true);
+    let messages = [
+        (Order::Plain, 8 * MIB),
+        (Order::ToMovable, MIB),
+        (Order::Confirmation, 1),
+    ];
+    for (number, (order, size)) in (1..).zip(messages) {
+        let mut message = a.message(number, number, size);
+        message.order = order;
+        a.push(number, message).unwrap();
+    }
+    assert_eq!(numbers(&b.receive_all(&mut a)), [2, 1, 3]);
+}
+
+#[test]
+fn contract_c63_too_many_replies_first_pause_calls_and_then_fail_only_themselves() {
+    let [mut a, mut b] = pair();
+    a.push(1, a.message(1, 0, 0)).unwrap();
+    let call = b.receive(&mut a).remove(0);
+    let is_congested = || call.credit.account().unwrap().is_congested(Waker::noop());
+    b.answer(&reply(16 * MIB)).unwrap();
+    assert!(!is_congested());
+    assert_eq!(
+        std::iter::from_fn(|| b.answer(&reply(MIB)).ok()).count(),
+        15
+    );
+    assert!(is_congested());
+    assert_eq!(b.answer(&reply(MIB)), Err(RouteError::Full));
+    b.answer(&reply(10)).unwrap();
+    b.push(1, b.message(1, 7, 10)).unwrap();
+    assert_eq!(numbers(&a.receive_all(&mut b)), [7]);
+    assert!(!is_congested());
+}
+
+#[tokio::test]
+async fn the_lane_ends_if_far_too_many_signals_are_not_read() {
+    let [a, _b] = pair();
+    let (call, error) = (
+        CallRef::from_bits(1),
+        CallError::Codec("x".repeat(8_192).into()),
+    );
+    let failure = Signal::CallFailed { call, error };
+    let queued = std::iter::from_fn(|| a.answer(&failure).ok()).count();
+    assert!((6_000..6_144).contains(&queued), "{queued}");
+    a.queue.overflowed().await;
+    assert_eq!(a.answer(&reply(1)), Err(RouteError::NoConnection));
+}
+
+#[test]
+fn the_message_that_exceeds_the_window_can_overtake_others() {
+    let [mut a, mut b] = pair();
+    for (from, to, size) in [(1, 1, 3 * MIB), (1, 2, 100_000), (2, 3, 2 * MIB)] {
+        a.push(to, a.message(from, to, size)).unwrap();
+    }
+    assert_eq!(numbers(&b.receive_all(&mut a)), [3, 1, 2]);
+}
+
+#[test]
+fn the_registry_has_credit_when_no_other_receiver_has() {
+    let [mut a, mut b] = pair();
+    let sent: usize = (0..20).map(|to| a.flood(to, 60_000)).sum();
+    assert_eq!(a.flood(20, 0), 0);
+    let (node, name) = (a.queue.ends.remote, "noex.registry".into());
+    let message = Signal::Message(a.message(1, 0, 100));
+    a.queue
+        .push(&Target::Named { node, name }, &message)
+        .unwrap();
+    assert_eq!(b.receive_all(&mut a).len(), sent + 1);
+}
+
+#[test]
+fn a_peer_that_breaks_a_rule_causes_an_error() {
+    let [mut a, mut b] = pair();
+    a.queue.resize_windows(usize::MAX);
+    a.flood(1, 60_000);
+    (0..100).for_each(|_| a.write());
+    assert_eq!(b.read(&mut a, usize::MAX), Err(FlowError::NoCredit));
+
+    let to = Target::Process(Pid::new(a.queue.ends.remote, 2));
+    let credit = Returned {
+        to,
+        size: Size::Small,
+        bytes: 128,
+        messages: 1,
+        capacity: 0,
+    };
+    assert_eq!(
+        a.inflow.handle(FlowFrame::Credit(credit)),
+        Err(FlowError::UnusedCredit)
+    );
+
+    let mut begin = |transfer, rest| {
+        let bytes = Bytes::new();
+        a.inflow.handle(FlowFrame::Chunk(Chunk {
+            transfer,
+            rest,
+            bytes,
+        }))
+    };
+    assert_eq!(begin(0, 17 * MIB), Err(FlowError::Chunk));
+    assert_eq!((1..10).find(|it| begin(*it, 16 * MIB).is_err()), Some(4));
+    assert_eq!(begin(1, MIB), Err(FlowError::Chunk));
+}
+
+#[test]
+fn a_peer_without_flow_control_gets_only_whole_signals() {
+    let [mut a, mut b] = pair_with(0, false);
+    assert_eq!(a.flood(1, MIB), 15);
+    a.write();
+    assert!(matches!(
+        b.frames.next(&mut a.written),
+        Ok(Some(Frame::Signal { .. }))
+    ));
+    assert_eq!(b.receive_all(&mut a).len(), 14);
+    assert!(b.is_quiet());
+}
+
+#[test]
+fn an_ending_lane_writes_what_is_queued_and_takes_nothing_more() {
+    let [mut a, mut b] = pair();
+    a.push(1, a.message(1, 7, 1)).unwrap();
+    a.queue.end();
+    assert_eq!(a.flood(1, 1), 0);
+    assert_eq!(numbers(&b.receive(&mut a)), [7]);
+    assert_eq!(a.queue.work(), Work::End);
+}
+
+/// A node in a random schedule.
+struct Node {
+    end: End,
+    budget: Arc<Budget>,
+    mailboxes: BTreeMap<Target, VecDeque<Encoded>>,
+    /// The message that each sender waits with. Such a sender sends nothing else.
+    waiting: BTreeMap<u64, (u64, Waiting)>,
+    /// The messages of the current session that have to arrive.
+    expected: BTreeSet<u64>,
+    /// The last message that has arrived from each sender.
+    last: BTreeMap<Option<Pid>, u64>,
+}
+
+impl Node {
+    fn new(own: u64) -> Self {
+        let budget = Arc::new(Budget::new(LIMITS.memory_budget));
+        Self {
+            end: End::new(own, &budget, true),
+            budget,
+            mailboxes: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            expected: BTreeSet::new(),
+            last: BTreeMap::new(),
+        }
+    }
+
+    fn send(&mut self, number: u64, rng: &mut StdRng) {
+        let sender = rng.random_range(1..20);
+        if let Some((number, waiting)) = self.waiting.remove(&sender)
+            && waiting.withdraw()
+        {
+            assert!(
+                self.expected.remove(&number),
+                "a withdrawn message has arrived"
+            );
+        }
+        let size = [0, 100, 30_000, 60_000, 60_000, 60_000, 400_000][rng.random_range(0..7)];
+        let mut message = self.end.message(sender, number, size);
+        message.can_wait = rng.random();
+        if let Ok(waiting) = self.end.push(rng.random_range(0..4), message) {
+            self.expected.insert(number);
+            self.waiting
+                .extend(waiting.map(|it| (sender, (number, it))));
+        }
+    }
+
+    fn read(&mut self, peer: &mut Self, size: usize) {
+        for (to, message) in self.end.read(&mut peer.end, size).unwrap() {
+            assert!(
+                peer.expected.remove(&message.protocol),
+                "duplicate or refused"
+            );
+            let last = self.last.insert(message.from, message.protocol);
+            assert!(last < Some(message.protocol), "out of order");
+            if matches!(to, Target::Process(pid) if pid.serial() == 3) {
+                Arc::clone(message.credit.account().unwrap()).set_capacity(2);
+            }
+            self.mailboxes.entry(to).or_default().push_back(message);
+        }
+        assert!(self.end.queue.returns.used() < 2 * WINDOW_MIN + MIB);
+    }
+
+    fn reset(&mut self) {
+        self.end = End::new(self.end.queue.ends.local.bits(), &self.budget, true);
+        let cx = std::task::Context::from_waker(Waker::noop());
+        for (_, waiting) in std::mem::take(&mut self.waiting).values() {
+            assert!(waiting.poll_sent(&cx).is_ready(), "endless wait");
+        }
+        self.expected.clear();
+    }
+}
+
+fn run_schedule(seed: u64) {
+    let mut rng = StdRng::seed_from_u64(seed);
+    let (mut a, mut b) = (&mut Node::new(1), &mut Node::new(2));
+    let (read_max, blocked) = (1 << rng.random_range(10..21), rng.random_range(0..4));
+    for number in 0..1_500 {
+        if rng.random() {
+            std::mem::swap(&mut a, &mut b);
+        }
+        match rng.random_range(0..1_000) {
+            0 => [&mut a, &mut b].into_iter().for_each(|node| node.reset()),
+            1..400 => a.send(number, &mut rng),
+            400..420 => a.end.answer(&reply(rng.random_range(0..200_000))).unwrap(),
+            420..700 => a.end.write(),
+            700..900 => a.read(b, rng.random_range(0..read_max)),
+            _ => a
+                .mailboxes
+                .values_mut()
+                .skip(blocked)
+                .for_each(|it| drop(it.pop_front())),
+        }
+    }
+    while [&a, &b]
+        .iter()
+        .any(|it| !it.end.is_quiet() || !it.mailboxes.is_empty())
+    {
+        a.mailboxes.clear();
+        a.end.write();
+        b.read(a, usize::MAX);
+        std::mem::swap(&mut a, &mut b);
+    }
+    for node in [a, b] {
+        assert_eq!(node.expected, BTreeSet::new(), "lost, or waiting forever");
+        let stats = node.end.queue.stats("a@b:1".parse().unwrap());
+        let in_use = (stats.unhandled_sent_bytes, stats.unhandled_received_bytes);
+        assert_eq!(
+            (in_use, node.budget.share()),
+            ((0, 0), LIMITS.memory_budget)
+        );
+    }
+}
+
+#[test]
+fn contract_c63_random_delays_resets_and_slow_readers_lose_no_message_and_no_credit() {
+    let is_long = std::env::var_os("NOEX_LONG_TESTS").is_some();
+    for seed in 0..if is_long { 1_000 } else { 40 } {
+        println!("seed {seed}");
+        run_schedule(seed);
+    }
+}

@@ -1,0 +1,310 @@
+//! Pure: `Scheduler`, the order in which the queued signals of a session are written.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use noex_core::flow::Order;
+use noex_core::{Signal, Target};
+
+use super::rules::{CHUNK_SIZE, UNFINISHED_MAX};
+use crate::proto::wire::{
+    Chunk, EncodeError, FlowFrame, SessionEnds, encode_head, encode_signal, payload_of, put_flow,
+};
+
+/// How many bytes can be queued without a look at their streams.
+const READY_SIZE_MAX: usize = 64 << 10;
+
+/// How many bytes are taken from the streams for one write.
+const WRITE_SIZE: usize = 128 << 10;
+
+/// Larger signals leave a part of [`UNFINISHED_MAX`] to the others. A larger reply counts as one of
+/// this size, so that a single one does not stop all calls.
+const BULK_SIZE: usize = 1 << 20;
+
+/// Signals that keep their order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stream {
+    /// The signals of the process with this serial number.
+    Process(u64),
+    /// The signals of a task outside of processes.
+    Task(u64),
+    /// The messages from outside of processes for the entities of a slot. While the slot moves,
+    /// they are held, and another task sends them.
+    Slot(u16),
+    /// The messages of the registry, which any task can send.
+    Registry,
+    /// All other signals.
+    Shared,
+}
+
+/// The bytes of some queued signals, by the limits that apply to them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Load {
+    pub(crate) messages: usize,
+    pub(crate) floods: usize,
+    /// Replies, and signals that are never refused.
+    pub(crate) others: usize,
+    /// Replies, each with at most [`BULK_SIZE`].
+    pub(crate) replies: usize,
+}
+
+impl Load {
+    fn add(&mut self, signal: &Signal, size: usize) {
+        match signal {
+            Signal::Message(_) => self.messages += size,
+            Signal::Flood { .. } => self.floods += size,
+            Signal::Reply { .. } => {
+                self.others += size;
+                self.replies += size.min(BULK_SIZE);
+            }
+            _ => self.others += size,
+        }
+    }
+
+    const fn subtract(&mut self, part: Self) {
+        self.messages -= part.messages;
+        self.floods -= part.floods;
+        self.others -= part.others;
+        self.replies -= part.replies;
+    }
+
+    pub(crate) const fn total(self) -> usize {
+        self.messages + self.floods + self.others
+    }
+}
+
+/// Some small signals of a stream, or one large signal.
+#[derive(Debug, Default)]
+struct Segment {
+    frames: BytesMut,
+    /// What is not written yet of the payload of a large signal.
+    payload: Bytes,
+    /// Set when the first chunk is written.
+    transfer: Option<u64>,
+    load: Load,
+    /// A clone of [`Scheduler::epoch`], if the segment has a message.
+    epoch: Option<Arc<()>>,
+}
+
+impl Segment {
+    /// Returns how many bytes the stream writes in its next turn.
+    fn turn_size(&self) -> u64 {
+        (self.frames.len() + self.payload.len().min(CHUNK_SIZE)) as u64
+    }
+}
+
+/// The queued signals of a session. Next is the stream that will have sent least after its turn.
+#[derive(Debug)]
+pub(crate) struct Scheduler {
+    ends: SessionEnds,
+    /// Whether the peer understands chunks.
+    pub(crate) uses_chunks: bool,
+    /// Small signals with nothing of their streams before them. They are written first. As long as
+    /// the connection keeps up, nothing else is used.
+    ready: Segment,
+    streams: BTreeMap<Stream, VecDeque<Segment>>,
+    /// The streams, by how much they will have sent after their next turns.
+    turns: BTreeSet<(u64, Stream)>,
+    /// How much a stream that was always busy has sent. New streams begin here.
+    clock: u64,
+    /// The streams that wait until a transfer is finished.
+    postponed: Vec<Stream>,
+    /// The size of the unfinished transfers.
+    unfinished: usize,
+    transfers: u64,
+    /// Counts the segments with messages since the last confirmation.
+    epoch: Arc<()>,
+    /// Confirmations of handovers. Each waits until no segment has its epoch.
+    confirmations: VecDeque<(Arc<()>, Segment)>,
+    load: Load,
+}
+
+impl Scheduler {
+    pub(crate) fn new(ends: SessionEnds) -> Self {
+        Self {
+            ends,
+            uses_chunks: true,
+            ready: Segment::default(),
+            streams: BTreeMap::new(),
+            turns: BTreeSet::new(),
+            clock: 0,
+            postponed: Vec::new(),
+            unfinished: 0,
+            transfers: 0,
+            epoch: Arc::default(),
+            confirmations: VecDeque::new(),
+            load: Load::default(),
+        }
+    }
+
+    /// Queues a signal. `stream` is only called if it is needed.
+    #[inline]
+    pub(crate) fn push(
+        &mut self,
+        to: &Target,
+        signal: &Signal,
+        stream: impl Fn() -> Stream,
+    ) -> Result<(), EncodeError> {
+        let is_first = || {
+            self.streams.is_empty()
+                || (order_of(signal) != Order::Confirmation
+                    && !self.streams.contains_key(&stream()))
+        };
+        if payload_of(signal).len() <= CHUNK_SIZE
+            && self.ready.frames.len() < READY_SIZE_MAX
+            && is_first()
+        {
+            append(&mut self.ready, &mut self.load, to, signal, self.ends)
+        } else {
+            self.push_to_stream(to, signal, stream())
+        }
+    }
+
+    fn push_to_stream(
+        &mut self,
+        to: &Target,
+        signal: &Signal,
+        stream: Stream,
+    ) -> Result<(), EncodeError> {
+        let (order, mut new) = (order_of(signal), Segment::default());
+        let fits = |last: &&mut Segment| {
+            let size = last.frames.len() + payload_of(signal).len();
+            size <= CHUNK_SIZE && last.payload.is_empty() && order != Order::Confirmation
+        };
+        let last = self.streams.get_mut(&stream).and_then(VecDeque::back_mut);
+        let segment = last.filter(fits).unwrap_or(&mut new);
+        append(segment, &mut self.load, to, signal, self.ends)?;
+        if matches!(signal, Signal::Message(_)) && order != Order::Confirmation {
+            segment.epoch.get_or_insert_with(|| Arc::clone(&self.epoch));
+        }
+        if order == Order::Confirmation {
+            self.confirmations
+                .push_back((std::mem::take(&mut self.epoch), new));
+        } else if !new.frames.is_empty() {
+            let segments = self.streams.entry(stream).or_default();
+            if segments.is_empty() {
+                self.turns.insert((self.clock + new.turn_size(), stream));
+            }
+            segments.push_back(new);
+        }
+        Ok(())
+    }
+
+    /// Appends the frames for the next write to `out`.
+    pub(crate) fn take(&mut self, out: &mut BytesMut) {
+        out.extend_from_slice(&self.ready.frames);
+        self.ready.frames.clear();
+        self.load.subtract(std::mem::take(&mut self.ready.load));
+        let end = out.len() + WRITE_SIZE;
+        while out.len() < end
+            && let Some((sent, stream)) = self.turns.pop_first()
+        {
+            self.take_turn(stream, sent, out);
+        }
+        let is_due = |(epoch, _): &mut (Arc<()>, Segment)| Arc::strong_count(epoch) == 1;
+        while let Some((_, confirmation)) = self.confirmations.pop_front_if(is_due) {
+            out.extend_from_slice(&confirmation.frames);
+            self.load.subtract(confirmation.load);
+        }
+    }
+
+    pub(crate) const fn load(&self) -> Load {
+        self.load
+    }
+
+    fn take_turn(&mut self, stream: Stream, sent: u64, out: &mut BytesMut) {
+        let segments = self.streams.remove(&stream);
+        let mut segments = segments.expect("each turn has a stream");
+        let segment = &mut segments[0];
+        let size = segment.turn_size();
+        if segment.payload.is_empty() || !self.uses_chunks {
+            out.extend_from_slice(&segment.frames);
+            out.extend_from_slice(&std::mem::take(&mut segment.payload));
+        } else if !self.put_chunk(segment, out) {
+            self.postponed.push(stream);
+            self.streams.insert(stream, segments);
+            return;
+        }
+        self.clock += size.div_ceil(self.turns.len() as u64 + 1);
+        if let Some(written) = segments.pop_front_if(|it| it.payload.is_empty()) {
+            self.load.subtract(written.load);
+        }
+        if let Some(next) = segments.front() {
+            // A stream that has fallen behind does not get to catch up at the cost of the others.
+            let sent = sent.max(self.clock.saturating_sub(size));
+            self.turns.insert((sent + next.turn_size(), stream));
+            self.streams.insert(stream, segments);
+        }
+    }
+
+    /// Appends the next chunk of a large signal. Returns `false` if its transfer can't begin yet.
+    fn put_chunk(&mut self, segment: &mut Segment, out: &mut BytesMut) -> bool {
+        let size = segment.load.total();
+        let (transfer, bytes) = if let Some(transfer) = segment.transfer {
+            (
+                transfer,
+                segment
+                    .payload
+                    .split_to(segment.payload.len().min(CHUNK_SIZE)),
+            )
+        } else {
+            let limit = if size > BULK_SIZE {
+                UNFINISHED_MAX / 2
+            } else {
+                UNFINISHED_MAX
+            };
+            if self.unfinished >= limit {
+                return false;
+            }
+            self.unfinished += size;
+            self.transfers += 1;
+            (
+                *segment.transfer.insert(self.transfers),
+                segment.frames.split().freeze(),
+            )
+        };
+        let rest = segment.payload.len();
+        let chunk = FlowFrame::Chunk(Chunk {
+            transfer,
+            rest,
+            bytes,
+        });
+        put_flow(&chunk, self.ends, out).expect("a chunk is small");
+        if rest == 0 {
+            self.unfinished -= size;
+            // The postponed streams try again first, in their order.
+            self.turns.extend((0..).zip(self.postponed.drain(..)));
+        }
+        true
+    }
+}
+
+/// Encodes a signal at the end of a segment. A large payload is not copied.
+#[inline]
+fn append(
+    segment: &mut Segment,
+    load: &mut Load,
+    to: &Target,
+    signal: &Signal,
+    ends: SessionEnds,
+) -> Result<(), EncodeError> {
+    let (before, payload) = (segment.frames.len(), payload_of(signal));
+    if payload.len() > CHUNK_SIZE {
+        encode_head(to, signal, ends, &mut segment.frames)?;
+        segment.payload = payload.clone();
+    } else {
+        encode_signal(to, signal, ends, &mut segment.frames)?;
+    }
+    let size = segment.frames.len() - before + segment.payload.len();
+    segment.load.add(signal, size);
+    load.add(signal, size);
+    Ok(())
+}
+
+const fn order_of(signal: &Signal) -> Order {
+    match signal {
+        Signal::Message(message) => message.order,
+        _ => Order::Plain,
+    }
+}

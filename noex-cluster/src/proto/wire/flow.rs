@@ -1,0 +1,114 @@
+//! Pure: the frames of the flow control. They are only sent if both nodes have this capability.
+
+use bytes::{BufMut, Bytes, BytesMut};
+use noex_core::Target;
+
+use super::address::{SessionEnds, put_target, take_target};
+use super::body::Body;
+use super::error::{EncodeError, WireError};
+use super::frame::put_frame;
+use super::varint::put_varint;
+
+const WINDOW: u8 = 5;
+const CREDIT: u8 = 6;
+const CHUNK: u8 = 7;
+
+/// A frame of the flow control.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum FlowFrame {
+    /// The new size of each of the reader's windows, in bytes.
+    Window(usize),
+    Credit(Returned),
+    Chunk(Chunk),
+}
+
+/// The window that a message uses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Size {
+    Small = 0,
+    Large = 1,
+}
+
+/// The credit of messages that have left the mailbox of one receiver.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Returned {
+    /// The receiver, as the messages have addressed it.
+    pub(crate) to: Target,
+    pub(crate) size: Size,
+    pub(crate) bytes: usize,
+    pub(crate) messages: usize,
+    /// The capacity of the mailbox, or 0 if it is the default or not known.
+    pub(crate) capacity: usize,
+}
+
+/// A part of the frames of one large signal.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Chunk {
+    /// The same for all chunks of the signal.
+    pub(crate) transfer: u64,
+    /// How many bytes follow in later chunks.
+    pub(crate) rest: usize,
+    pub(crate) bytes: Bytes,
+}
+
+/// Appends a frame.
+///
+/// # Errors
+/// [`EncodeError`]; nothing was appended.
+pub(crate) fn put_flow(
+    frame: &FlowFrame,
+    ends: SessionEnds,
+    out: &mut BytesMut,
+) -> Result<(), EncodeError> {
+    match frame {
+        FlowFrame::Window(size) => put_frame(WINDOW, out, |out| {
+            put_varint(out, *size as u64);
+            Ok(())
+        }),
+        FlowFrame::Credit(credit) => put_frame(CREDIT, out, |out| {
+            put_target(out, &credit.to, ends)?;
+            for number in [
+                credit.size as usize,
+                credit.bytes,
+                credit.messages,
+                credit.capacity,
+            ] {
+                put_varint(out, number as u64);
+            }
+            Ok(())
+        }),
+        FlowFrame::Chunk(chunk) => put_frame(CHUNK, out, |out| {
+            put_varint(out, chunk.transfer);
+            put_varint(out, chunk.rest as u64);
+            out.put_slice(&chunk.bytes);
+            Ok(())
+        }),
+    }
+}
+
+pub(super) fn take_flow(
+    kind: u8,
+    mut body: Body,
+    ends: SessionEnds,
+) -> Result<FlowFrame, WireError> {
+    let take_number = |body: &mut Body| body.take_count(u32::MAX as usize, "number");
+    let frame = match kind {
+        WINDOW => FlowFrame::Window(take_number(&mut body)?),
+        CREDIT => FlowFrame::Credit(Returned {
+            to: take_target(&mut body, ends)?,
+            size: [Size::Small, Size::Large][body.take_count(1, "window")?],
+            bytes: take_number(&mut body)?,
+            messages: take_number(&mut body)?,
+            capacity: take_number(&mut body)?,
+        }),
+        CHUNK => {
+            return Ok(FlowFrame::Chunk(Chunk {
+                transfer: body.take_varint()?,
+                rest: take_number(&mut body)?,
+                bytes: body.into_rest(),
+            }));
+        }
+        _ => return Err(WireError::UnknownKind(kind)),
+    };
+    body.finish().map(|()| frame)
+}

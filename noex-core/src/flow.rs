@@ -1,0 +1,209 @@
+//! What processes see of the flow control between nodes. The cluster implements the rest.
+//!
+//! A node needs *credit* to send a message to another one. The credit returns when the receiver has
+//! taken the message out of its mailbox. Without credit, a message is refused, or waits.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::signal::{Calls, Encoded};
+use crate::{CallError, Creation, LocalNode};
+
+/// Collects the credit that one receiver returns to one session.
+pub trait Account: Debug + Send + Sync {
+    /// Returns the node of the senders.
+    fn node(&self) -> Creation;
+
+    /// Returns the credit of one message.
+    fn release(self: Arc<Self>, cost: usize);
+
+    /// Tells the senders that the receiver's mailbox does not have the default capacity.
+    fn set_capacity(self: Arc<Self>, messages: u32);
+
+    /// Returns `true` if so many replies wait for the session that its calls should not be handled.
+    /// `waker` is then called when this changes.
+    fn is_congested(&self, waker: &Waker) -> bool;
+}
+
+/// The credit that a message from another node holds, if any. A message with credit is accepted
+/// even by a full mailbox. Dropping this returns the credit.
+#[derive(Debug, Default)]
+pub struct Credit {
+    account: Option<Arc<dyn Account>>,
+    cost: usize,
+}
+
+impl Credit {
+    pub(crate) const NONE: Self = Self {
+        account: None,
+        cost: 0,
+    };
+
+    /// Creates the credit of a message that costs this many bytes.
+    #[must_use]
+    pub fn new(account: Arc<dyn Account>, cost: usize) -> Self {
+        let account = Some(account);
+        Self { account, cost }
+    }
+
+    /// Returns the account, if the message was sent with credit.
+    #[must_use]
+    pub const fn account(&self) -> Option<&Arc<dyn Account>> {
+        self.account.as_ref()
+    }
+}
+
+impl Drop for Credit {
+    fn drop(&mut self) {
+        if let Some(account) = self.account.take().filter(|_| self.cost > 0) {
+            account.release(self.cost);
+        }
+    }
+}
+
+/// Only the original returns the credit.
+impl Clone for Credit {
+    fn clone(&self) -> Self {
+        let account = self.account.clone();
+        Self { account, cost: 0 }
+    }
+}
+
+/// Credit is not a part of the content of a message.
+impl PartialEq for Credit {
+    fn eq(&self, _other: &Self) -> bool {
+        true
+    }
+}
+
+/// How a message is ordered in the queue to another node. It always follows the earlier messages
+/// of its own sender.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(
+    clippy::exhaustive_enums,
+    reason = "a router must handle every variant"
+)]
+pub enum Order {
+    /// There is no other rule.
+    Plain,
+    /// The receiver can move to another node. A cast stops waiting for credit when any handover is
+    /// confirmed, so that its sender looks the receiver up again.
+    ToMovable,
+    /// The message confirms a handover, so it follows all queued messages.
+    Confirmation,
+}
+
+/// The sender's side of a message that waits for credit. Dropping it withdraws the message.
+#[derive(Debug)]
+pub struct Waiting(Arc<Mutex<State>>);
+
+/// The router's side of a message that waits for credit. Dropping it tells the sender that the
+/// message is not sent.
+#[derive(Debug)]
+pub struct Parked {
+    state: Arc<Mutex<State>>,
+    since: Instant,
+}
+
+#[derive(Debug)]
+struct State {
+    /// Its `can_wait` is `false` if it is detached.
+    message: Option<Encoded>,
+    /// Whether the message was sent. `None` while it waits.
+    is_sent: Option<bool>,
+    sender: Option<Waker>,
+}
+
+/// Lets a message wait for credit.
+#[must_use]
+pub fn park(message: Encoded) -> (Waiting, Parked) {
+    let state = Arc::new(Mutex::new(State {
+        message: Some(message),
+        is_sent: None,
+        sender: None,
+    }));
+    let since = Instant::now();
+    (Waiting(Arc::clone(&state)), Parked { state, since })
+}
+
+impl Waiting {
+    /// Waits until the message no longer waits. Returns `true` if it was sent.
+    pub fn poll_sent(&self, cx: &Context<'_>) -> Poll<bool> {
+        let mut state = self.0.lock();
+        state.sender = Some(cx.waker().clone());
+        state.is_sent.map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// Withdraws the message. Returns `false` if it was already sent.
+    pub fn withdraw(&self) -> bool {
+        let mut state = self.0.lock();
+        let (message, is_sent) = (
+            state.message.take_if(|it| it.can_wait),
+            state.is_sent == Some(true),
+        );
+        drop(state);
+        if let Some(calls @ Calls::Forwarded(_)) = message.map(|message| message.calls())
+            && let Some(node) = LocalNode::current()
+        {
+            node.fail_calls(calls, &CallError::Full);
+        }
+        !is_sent
+    }
+
+    /// Lets the message wait without its sender, until it is sent or its session is lost.
+    pub fn detach(self) {
+        if let Some(message) = &mut self.0.lock().message {
+            message.can_wait = false;
+        }
+    }
+
+    /// Returns the error of a call that has waited and then failed with `error`. If the call was
+    /// never sent, the error says so.
+    #[must_use]
+    pub fn call_error(&self, error: CallError) -> CallError {
+        match error {
+            _ if !self.withdraw() => error,
+            CallError::NoConnection { .. } => CallError::NoConnection { sent: false },
+            _ => CallError::Full,
+        }
+    }
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        self.withdraw();
+    }
+}
+
+impl Parked {
+    /// Returns the message, which then counts as sent, or `None` if it was withdrawn.
+    #[must_use]
+    pub fn take(self) -> Option<Encoded> {
+        let mut state = self.state.lock();
+        let mut message = state.message.take()?;
+        state.is_sent = Some(true);
+        if let Some(remaining) = &mut message.remaining {
+            *remaining = remaining.saturating_sub(self.since.elapsed());
+        }
+        Some(message)
+    }
+
+    /// Returns `true` if the message still waits, and `check` returns `true` for it.
+    pub fn waits_and(&self, check: impl FnOnce(&Encoded) -> bool) -> bool {
+        self.state.lock().message.as_ref().is_some_and(check)
+    }
+}
+
+impl Drop for Parked {
+    fn drop(&mut self) {
+        let mut state = self.state.lock();
+        state.is_sent.get_or_insert(false);
+        let sender = state.sender.take();
+        drop(state);
+        sender.into_iter().for_each(Waker::wake);
+    }
+}
