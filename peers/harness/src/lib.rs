@@ -5,6 +5,10 @@
 
 mod local;
 mod measure;
+mod remote;
+mod server_process;
 
 pub use local::{Local, local_main};
-pub use measure::{arg, emit, pct, rss_bytes, scaled, timed, tokio_rt, wanted};
+pub use measure::{arg, emit, pct, rss_bytes, scaled, timed, tokio_builder, tokio_rt, wanted};
+pub use remote::{Remote, remote_main};
+pub use server_process::ready;

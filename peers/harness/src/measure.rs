@@ -1,7 +1,7 @@
 //! Arguments, output, clocks and runtimes for all workloads.
 
 use std::future::Future;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 pub fn emit(peer: &str, rt: &str, fig: &str, value: f64, unit: &str) {
     use std::io::Write;
@@ -14,6 +14,15 @@ pub fn rss_bytes() -> u64 {
     let s = std::fs::read_to_string("/proc/self/statm").unwrap();
     let pages: u64 = s.split_whitespace().nth(1).unwrap().parse().unwrap();
     pages * 4096
+}
+
+/// The user and system time of all threads of a process. Linux reports it in steps of 10 ms.
+pub(crate) fn processor_time(id: u32) -> Duration {
+    let stat = std::fs::read_to_string(format!("/proc/{id}/stat")).expect("the process exists");
+    let (_, fields) = stat.rsplit_once(") ").expect("the name comes first");
+    let times = fields.split(' ').skip(11).take(2);
+    let ticks = times.map(|time| time.parse::<u64>().expect("a time is a number"));
+    Duration::from_millis(ticks.sum::<u64>() * 10)
 }
 
 /// `--name value` from the command line.
@@ -53,15 +62,15 @@ pub async fn timed<F: Future>(f: F) -> (f64, F::Output) {
 /// The tokio runtime of all peers that use tokio: `mt2` = multi_thread with 2 workers, `ct` =
 /// current_thread.
 pub fn tokio_rt(rt: &str) -> tokio::runtime::Runtime {
-    match rt {
-        "ct" => tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .unwrap(),
-        _ => tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(2)
-            .enable_all()
-            .build()
-            .unwrap(),
-    }
+    tokio_builder(rt).build().expect("the runtime starts")
+}
+
+/// The settings of [`tokio_rt`], for a peer that adds its own.
+pub fn tokio_builder(rt: &str) -> tokio::runtime::Builder {
+    let mut builder = match rt {
+        "ct" => tokio::runtime::Builder::new_current_thread(),
+        _ => tokio::runtime::Builder::new_multi_thread(),
+    };
+    builder.worker_threads(2).enable_all();
+    builder
 }

@@ -70,7 +70,7 @@ fn main() {
         });
         for (m, (p, rt), v) in rows {
             let f = floors.get(rt).or_else(|| floors.get("mt2"));
-            let x = match f {
+            let x = match f.filter(|floor| **floor > 0.0) {
                 Some(f) if rate => format!("{:.2}", f / m),
                 Some(f) => format!("{:.2}", m / f),
                 None => "-".into(),
