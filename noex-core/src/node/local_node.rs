@@ -311,7 +311,7 @@ impl LocalNode {
         to: &Target,
         message: Encoded,
     ) -> Result<Option<Waiting>, RouteError> {
-        if to.creation() == self.0.creation {
+        if to.creation() == self.creation() {
             return self.send(to, Signal::Message(message)).map(|()| None);
         }
         self.0.router.read_recursive().route_message(to, message)
