@@ -162,7 +162,8 @@ fn check_numbers(config: &ClusterConfig) -> Result<(), ConfigError> {
     if !((64 << 10)..=(1 << 30)).contains(&message) {
         return Err(ConfigError::MessageSizeMax(message));
     }
-    if queue < message {
+    // A queue of 16 MiB is enough for the default, which adds a few KiB to messages of this size.
+    if queue < message - message / 1_024 {
         return Err(ConfigError::SendQueueSizeMax { queue, message });
     }
     Ok(())

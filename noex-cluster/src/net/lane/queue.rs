@@ -330,7 +330,7 @@ impl LaneQueue {
             Signal::Reply { .. } => (load.others, (limit / 2).saturating_mul(5)),
             _ => return Ok(()),
         };
-        if queued + size > room {
+        if queued > 0 && queued + size > room {
             return Err(RouteError::Full);
         }
         Ok(())
