@@ -77,6 +77,10 @@ impl Cluster {
                 .partition(|(_, place)| place.starts_with(&format!("n{node} ")));
             end(&mut self.running[node]);
             calls.add(&self.running[node]);
+            if node == 0 {
+                // The other nodes must not depend on the restart. Later nodes come back at once.
+                agreed_places(&self.running[1..], self.workers, &gone).await;
+            }
             self.running[node] = self.plan(node).start();
             let after = self.places(&gone).await;
             for (worker, place) in others {
