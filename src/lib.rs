@@ -90,10 +90,10 @@ mod stopping;
 pub mod testing;
 
 pub use application::run_application;
-pub use bytes::Bytes;
 pub use node::Node;
 #[cfg(feature = "cluster")]
 pub use noex_cluster::ClusterConfig;
+pub use noex_core::codec::Bytes;
 pub use noex_core::mailbox::Info;
 pub use noex_core::{ExitReason, Pid, Wire, inspect};
 pub use noex_gen_server::{

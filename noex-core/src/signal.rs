@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use crate::TraceParent;
 use crate::call::{CallError, ReplyAddress};
+use crate::codec::Payload;
 use crate::exit::ExitReason;
 use crate::flow::{Credit, Order};
 use crate::id::{CallRef, Creation, EntityId, MonitorRef, Pid};
@@ -129,7 +130,7 @@ pub enum Signal {
         /// The call.
         call: CallRef,
         /// The encoded reply.
-        body: Bytes,
+        body: Payload,
     },
     /// A call from the target node failed.
     CallFailed {
@@ -175,7 +176,7 @@ pub struct Encoded {
     /// itself.
     pub replies: Vec<ReplyAddress>,
     /// The encoded message.
-    pub payload: Bytes,
+    pub payload: Payload,
     /// The trace to which a call belongs.
     pub trace: Option<Box<TraceParent>>,
     /// Whether the message waits if there is no credit for it. Not sent.
@@ -189,19 +190,19 @@ pub struct Encoded {
 impl Encoded {
     /// Creates an encoded message. It is a call if `remaining` is set, and a cast otherwise.
     #[must_use]
-    pub const fn new(
+    pub fn new(
         from: Option<Pid>,
         protocol: u64,
         remaining: Option<Duration>,
         replies: Vec<ReplyAddress>,
-        payload: Bytes,
+        payload: impl Into<Payload>,
     ) -> Self {
         Self {
             from,
             protocol,
             remaining,
             replies,
-            payload,
+            payload: payload.into(),
             trace: None,
             can_wait: false,
             order: Order::Plain,

@@ -30,7 +30,7 @@ pub(crate) struct Held {
 
 impl Held {
     pub(crate) fn size(&self) -> usize {
-        self.message.payload.len() + self.to.key.0.len() + OVERHEAD
+        self.message.payload.size() + self.to.key.0.len() + OVERHEAD
     }
 
     pub(crate) fn is_expired(&self, now: Instant) -> bool {

@@ -76,6 +76,7 @@ fn push<S: GenServer>(
         })
 }
 
+#[inline]
 fn encode<S: GenServer>(
     node: &LocalNode,
     target: &Target,

@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use tokio::time::Instant;
 
 use crate::mesh::{Mesh, ask};
+use crate::places::is_long;
 use crate::probe::{Probe, ProbeCall, ProbeCast};
 use crate::support::{Plan, TIMEOUT, config, eventually};
 
@@ -20,10 +21,6 @@ const SUSPENDED: Duration = Duration::from_secs(1);
 async fn start_on_b(name: &str) -> Pid {
     let start = |reply| ProbeCall::Start(name.to_owned(), reply);
     ask("probe-b", start).await.unwrap()
-}
-
-fn is_long() -> bool {
-    std::env::var_os("NOEX_LONG_TESTS").is_some()
 }
 
 /// Starts the node "b". Both nodes have the smallest windows, and tolerate long pauses.
@@ -186,10 +183,11 @@ async fn sixteen_mebibytes_pass_with_the_default_limits_also_without_flow_contro
         let mesh = Mesh::start_with(config.heartbeat_interval(TIMEOUT), [plan]).await;
         let _inside = mesh.enter();
         let text = "0123456789abcde\n".repeat(1 << 20);
-        for _ in 0..2 {
-            let echo = Probe::call(Global("probe-b"), |it| ProbeCall::Echo(text.clone(), it));
-            assert!(echo.timeout(TIMEOUT).await.unwrap() == text);
-        }
+        let parts = [&text[..100_000], "", "small", &text[7..40_000]];
+        let parts = Vec::from(parts.map(|it| noex::Bytes::from(it.to_owned())));
+        assert!(ask("probe-b", |it| ProbeCall::EchoBytes(parts.clone(), it)).await == parts);
+        let echo = Probe::call(Global("probe-b"), |it| ProbeCall::Echo(text.clone(), it));
+        assert!(echo.timeout(TIMEOUT).await.unwrap() == text);
     }
 }
 

@@ -27,6 +27,8 @@ pub(crate) enum ProbeCall {
     Where(ReplyTo<(NodeId, Pid)>),
     /// Returns this text.
     Echo(String, ReplyTo<String>),
+    /// Returns these bytes.
+    EchoBytes(Vec<noex::Bytes>, ReplyTo<Vec<noex::Bytes>>),
     /// Returns a text of this many bytes.
     Text(usize, ReplyTo<String>),
     /// Panics with this message.
@@ -167,6 +169,7 @@ impl GenServer for Probe {
             ProbeCall::Handled(reply) => return answer(reply, self.handled),
             ProbeCall::Where(reply) => reply.send((cx.node().id().clone(), cx.pid())),
             ProbeCall::Echo(text, reply) => reply.send(text),
+            ProbeCall::EchoBytes(bytes, reply) => reply.send(bytes),
             ProbeCall::Text(size, reply) => reply.send("x".repeat(size)),
             ProbeCall::Panic(message, _reply) => panic!("{message}"),
             ProbeCall::Never(reply) => self.kept.push(reply),

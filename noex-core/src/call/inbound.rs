@@ -5,14 +5,16 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
 use dashmap::DashMap;
+use smallvec::SmallVec;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::{CallError, ReplyAddress, SkipReason, deadline_after};
 use crate::TraceParent;
 use crate::codec::{self, Wire};
-use crate::flow::Account;
+use crate::flow::{Account, Credit};
 use crate::id::{Creation, Pid};
 use crate::node::LocalNode;
 use crate::process::{Unanswered, fail_unanswered};
@@ -23,79 +25,98 @@ use crate::signal::{Encoded, Signal, Target};
 /// message fails the calls that these handles answer.
 #[derive(Debug)]
 pub struct Inbound {
-    message: Encoded,
-    deadline: Option<Instant>,
-    replies: Vec<Option<InboundReply>>,
+    from: Option<Pid>,
+    protocol: u64,
+    payload: Bytes,
+    credit: Credit,
+    /// `None` for a cast without reply handles. Allocators are faster with small values.
+    call: Option<Box<InboundCall>>,
 }
 
-/// A reply handle that does not know the type of the reply. Dropping it fails the call.
 #[derive(Debug)]
-struct InboundReply(Option<RemoteReplier>);
+struct InboundCall {
+    deadline: Option<Instant>,
+    trace: Option<Box<TraceParent>>,
+    replies: SmallVec<[Option<RemoteReplier>; 1]>,
+}
 
-impl Drop for InboundReply {
+impl InboundCall {
+    fn take_replies(&mut self) -> impl Iterator<Item = RemoteReplier> {
+        self.replies.iter_mut().filter_map(Option::take)
+    }
+}
+
+impl Drop for InboundCall {
     fn drop(&mut self) {
-        if let Some(remote) = self.0.take() {
-            fail_unanswered(Unanswered::Remote(remote));
-        }
+        self.take_replies()
+            .map(Unanswered::Remote)
+            .for_each(fail_unanswered);
     }
 }
 
 impl Inbound {
-    pub(crate) fn new(node: &LocalNode, mut message: Encoded) -> Self {
-        let replies = std::mem::take(&mut message.replies)
-            .into_iter()
-            .map(|address| Some(InboundReply(Some(RemoteReplier::open(node, address)))))
-            .collect();
-        let deadline = message
-            .remaining
-            .map(|remaining| deadline_after(Instant::now(), remaining));
+    #[inline]
+    pub(crate) fn new(node: &LocalNode, message: Encoded) -> Self {
+        let open = |address: &ReplyAddress| Some(RemoteReplier::open(node, *address));
+        let call = (message.remaining.is_some() || !message.replies.is_empty()).then(|| {
+            Box::new(InboundCall {
+                deadline: message
+                    .remaining
+                    .map(|it| deadline_after(Instant::now(), it)),
+                trace: message.trace,
+                replies: message.replies.iter().map(open).collect(),
+            })
+        });
         Self {
-            message,
-            deadline,
-            replies,
+            from: message.from,
+            protocol: message.protocol,
+            payload: message.payload.into_bytes(),
+            credit: message.credit,
+            call,
         }
     }
 
     /// Returns `true` if the message is a call.
     #[must_use]
-    pub const fn is_call(&self) -> bool {
-        self.deadline.is_some()
+    #[inline]
+    pub fn is_call(&self) -> bool {
+        self.deadline().is_some()
     }
 
     /// Returns the sender, if it was a process.
     #[must_use]
     pub const fn from(&self) -> Option<Pid> {
-        self.message.from
+        self.from
     }
 
     /// Returns the hash that identifies the type of the message.
     #[must_use]
     pub const fn protocol(&self) -> u64 {
-        self.message.protocol
+        self.protocol
     }
 
     /// Returns the trace to which the message belongs.
     #[must_use]
     pub fn trace(&self) -> Option<TraceParent> {
-        self.message.trace.as_deref().copied()
+        self.call.as_ref()?.trace.as_deref().copied()
     }
 
     /// Returns the time at which the caller stops waiting, or `None` for a cast.
     #[must_use]
-    pub const fn deadline(&self) -> Option<Instant> {
-        self.deadline
+    #[inline]
+    pub fn deadline(&self) -> Option<Instant> {
+        self.call.as_ref()?.deadline
     }
 
     /// Returns why the caller no longer waits at `now`, or `None` if it still waits. A cast is
     /// never skipped.
     #[must_use]
     pub fn skip_reason(&self, now: Instant) -> Option<SkipReason> {
-        let deadline = self.deadline?;
-        let first = self
-            .replies
-            .first()
-            .and_then(Option::as_ref)
-            .and_then(|reply| reply.0.as_ref());
+        let call = self.call.as_ref()?;
+        let (deadline, first) = (
+            call.deadline?,
+            call.replies.first().and_then(Option::as_ref),
+        );
         if now >= deadline {
             Some(SkipReason::Expired)
         } else if first.is_some_and(RemoteReplier::is_wanted) {
@@ -111,47 +132,35 @@ impl Inbound {
     /// [`CallError::Codec`] if the message is not a `T`. The calls that are answered by its reply
     /// handles fail with the same error.
     pub fn decode<T: Wire>(mut self) -> Result<T, CallError> {
-        let mut remotes: Vec<_> = self
-            .replies
-            .iter_mut()
-            .map(|reply| reply.take().and_then(InboundReply::take))
-            .collect();
-        let decoded = codec::decode(&self.message.payload, &mut remotes);
-        let error = decoded.as_ref().err().cloned();
-        let unclaimed = error.unwrap_or(CallError::ReplyDropped);
-        remotes
-            .into_iter()
-            .flatten()
-            .for_each(|remote| remote.fail(unclaimed.clone()));
+        let replies = self.call.as_mut().map(|call| &mut *call.replies);
+        let decoded = codec::decode(&self.payload, replies.unwrap_or_default());
+        for unclaimed in self.call.iter_mut().flat_map(|call| call.take_replies()) {
+            let error = decoded.as_ref().err().cloned();
+            unclaimed.fail(error.unwrap_or(CallError::ReplyDropped));
+        }
         decoded
     }
 
     /// Fails the calls that are answered by the reply handles in the message.
-    pub fn fail(mut self, error: &CallError) {
-        let error = if self.is_call() && self.replies.len() == 1 {
+    pub fn fail(self, error: &CallError) {
+        let Some(mut call) = self.call else {
+            return;
+        };
+        let error = if call.deadline.is_some() && call.replies.len() == 1 {
             error.clone()
         } else {
             error.clone().forwarded()
         };
-        for reply in self.replies.drain(..).flatten() {
-            if let Some(remote) = reply.take() {
-                remote.fail(error.clone());
-            }
-        }
+        call.take_replies()
+            .for_each(|remote| remote.fail(error.clone()));
     }
 
-    pub(crate) fn account(&self) -> Option<&Arc<dyn Account>> {
-        self.message.credit.account()
+    pub(crate) const fn account(&self) -> Option<&Arc<dyn Account>> {
+        self.credit.account()
     }
 
-    pub(crate) fn size(&self) -> usize {
-        self.message.payload.len()
-    }
-}
-
-impl InboundReply {
-    fn take(mut self) -> Option<RemoteReplier> {
-        self.0.take()
+    pub(crate) const fn size(&self) -> usize {
+        self.payload.len()
     }
 }
 

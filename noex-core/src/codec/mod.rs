@@ -1,9 +1,13 @@
 //! The payload codec, which encodes messages for other nodes.
 
 mod node_local;
+mod parts;
 mod payload;
+mod shared_bytes;
 
 pub use node_local::NodeLocal;
+pub use parts::Payload;
 pub use payload::{Wire, decode_value, encode, encode_value};
+pub use shared_bytes::Bytes;
 
 pub(crate) use payload::{decode, destination, export, import, keep_dropped};

@@ -12,6 +12,7 @@ use rmp_serde::config::BytesMode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::parts::{Payload, PayloadWriter, SHARED_SIZE_MIN};
 use crate::call::{CallError, RemoteReplier, ReplyAddress};
 use crate::id::Creation;
 use crate::node::LocalNode;
@@ -48,6 +49,8 @@ enum Scope {
         /// Handles that were taken out of `given`, but dropped before the whole message was
         /// decoded.
         dropped: Vec<RemoteReplier>,
+        /// The payload, if it is large enough to be shared.
+        source: Option<Bytes>,
     },
 }
 
@@ -65,7 +68,7 @@ pub fn encode<T: Serialize + ?Sized>(
     node: &LocalNode,
     to: Creation,
     value: &T,
-) -> Result<(Bytes, Vec<ReplyAddress>), CallError> {
+) -> Result<(Payload, Vec<ReplyAddress>), CallError> {
     let scope = Scope::Encoding {
         node: node.clone(),
         to,
@@ -74,7 +77,7 @@ pub fn encode<T: Serialize + ?Sized>(
     };
     SCOPE.with_borrow_mut(|scopes| scopes.push(scope));
     let written = catch(|| {
-        let mut body = Vec::with_capacity(64);
+        let mut body = PayloadWriter::new();
         write(value, &mut body).map(|()| body)
     });
     let scope = SCOPE.with_borrow_mut(Vec::pop);
@@ -87,7 +90,7 @@ pub fn encode<T: Serialize + ?Sized>(
         return Err(CallError::Codec("internal error in the encoder".into()));
     };
     let error = match written {
-        Ok(Ok(body)) => return Ok((body.into(), replies)),
+        Ok(Ok(body)) => return Ok((body.finish(), replies)),
         Ok(Err(_)) if local_only => CallError::LocalOnly,
         Ok(Err(error)) => CallError::Codec(error.to_string().into()),
         Err(panic) => CallError::Codec(panic.to_string().into()),
@@ -116,7 +119,7 @@ pub fn encode_value<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, CallError
 /// # Errors
 /// [`CallError::Codec`] if the bytes are not a `T`.
 pub fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
-    decode(bytes, &mut [])
+    decode_from(bytes, None, &mut [])
 }
 
 #[inline]
@@ -129,19 +132,53 @@ fn write<T: Serialize + ?Sized>(
 }
 
 /// Decodes a `T`, and takes its reply handles out of `replies`.
+#[inline]
 pub(crate) fn decode<T: DeserializeOwned>(
+    body: &Bytes,
+    replies: &mut [Option<RemoteReplier>],
+) -> Result<T, CallError> {
+    decode_from(
+        body,
+        (body.len() >= SHARED_SIZE_MIN).then(|| body.clone()),
+        replies,
+    )
+}
+
+/// If `bytes` are at least a quarter of the payload that is being decoded, returns a slice of it.
+pub(super) fn slice_of_source(bytes: &[u8]) -> Option<Bytes> {
+    SCOPE.with_borrow(|scopes| {
+        let Scope::Decoding {
+            source: Some(source),
+            ..
+        } = scopes.last()?
+        else {
+            return None;
+        };
+        let is_part = source.as_ptr_range().contains(&bytes.as_ptr());
+        (is_part && bytes.len() >= source.len() / 4).then(|| source.slice_ref(bytes))
+    })
+}
+
+fn decode_from<T: DeserializeOwned>(
     body: &[u8],
+    source: Option<Bytes>,
     replies: &mut [Option<RemoteReplier>],
 ) -> Result<T, CallError> {
     let given = replies.iter_mut().map(Option::take).collect();
     let dropped = Vec::new();
-    SCOPE.with_borrow_mut(|scopes| scopes.push(Scope::Decoding { given, dropped }));
+    SCOPE.with_borrow_mut(|scopes| {
+        scopes.push(Scope::Decoding {
+            given,
+            dropped,
+            source,
+        });
+    });
     let read = catch(|| {
         let mut deserializer = rmp_serde::Deserializer::from_read_ref(body);
         deserializer.set_max_depth(DEPTH_MAX);
         T::deserialize(&mut deserializer)
     });
-    if let Some(Scope::Decoding { given, dropped }) = SCOPE.with_borrow_mut(Vec::pop) {
+    if let Some(Scope::Decoding { given, dropped, .. }) = SCOPE.with_borrow_mut(Vec::pop) {
         let mut dropped = dropped.into_iter();
         for (slot, left) in replies.iter_mut().zip(given) {
             *slot = left;

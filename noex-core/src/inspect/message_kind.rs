@@ -63,7 +63,7 @@ const KINDS: [MessageKind; 14] = [
 impl MessageKind {
     /// Returns the kind of a message from another node.
     #[must_use]
-    pub const fn of_encoded(message: &Inbound) -> Self {
+    pub fn of_encoded(message: &Inbound) -> Self {
         if message.is_call() {
             Self::RemoteCall
         } else {

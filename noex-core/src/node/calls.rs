@@ -17,6 +17,7 @@ impl LocalNode {
     /// [`CallError::NoProcess`] if the node of the process has restarted, otherwise the error that
     /// corresponds to the [`RouteError`]. The calls that are answered by the
     /// reply handles in the message fail with the same error.
+    #[inline]
     pub fn send_message(&self, target: &Target, message: Encoded) -> Result<(), CallError> {
         self.send_or_wait(target, message).map(drop)
     }
@@ -125,7 +126,7 @@ impl LocalNode {
     pub(super) fn deliver_answer(&self, from: Creation, answer: Signal) {
         match answer {
             Signal::Reply { call, body } => {
-                self.handle_step(from, call, Step::Answered(Answer::Reply(body)));
+                self.handle_step(from, call, Step::Answered(Answer::Reply(body.into_bytes())));
             }
             Signal::CallFailed { call, error } => {
                 self.handle_step(from, call, Step::Answered(Answer::Failed(error)));

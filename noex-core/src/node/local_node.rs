@@ -306,6 +306,7 @@ impl LocalNode {
     }
 
     /// Like [`send`](Self::send), for a message that may wait for credit.
+    #[inline]
     pub(super) fn route_message(
         &self,
         to: &Target,

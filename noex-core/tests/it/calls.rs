@@ -182,7 +182,7 @@ async fn a_node_that_does_not_hold_the_handle_can_t_answer() {
     let to = Target::Node(nodes[0].creation());
     let answer = |number: u8| Signal::Reply {
         call,
-        body: vec![number].into(),
+        body: bytes::Bytes::from(vec![number]).into(),
     };
     nodes[2].send(&to, answer(6)).unwrap();
     nodes[1].send(&to, answer(7)).unwrap();
@@ -197,7 +197,7 @@ impl Router for Narrow {
     fn route(&self, to: &Target, signal: Signal) -> Result<(), RouteError> {
         match signal {
             Signal::Reply { body, .. } => Err(RouteError::TooLarge {
-                size: body.len(),
+                size: body.size(),
                 limit: 0,
             }),
             signal => self.0.route(to, signal),

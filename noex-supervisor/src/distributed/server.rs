@@ -520,10 +520,10 @@ impl DistributedSupervisor {
             Ok(()) => {}
             // Other messages can use up all credit. The task ends at the time-out of the cast.
             Err(CastError::Full(message)) => {
-                drop(task::spawn(cx.node(), Self::cast_wait(*host, message)))
+                drop(task::spawn(cx.node(), Self::cast_wait(*host, message)));
             }
             Err(error) => {
-                tracing::debug!(supervisor = %self.name, %host, %error, "message not sent")
+                tracing::debug!(supervisor = %self.name, %host, %error, "message not sent");
             }
         }
     }

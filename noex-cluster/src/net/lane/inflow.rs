@@ -11,6 +11,11 @@ use super::returns::ReceiverAccount;
 use crate::proto::flow::{CHUNK_SIZE, FlowError, Reassembly, cost_of};
 use crate::proto::wire::{FlowFrame, frame_size_max};
 
+/// A payload is a slice of the read buffer, which it keeps alive while it waits in a mailbox. So it is
+/// copied, unless this many bytes before it were for the same receiver, which then needs most of the
+/// buffer anyway.
+const RUN_SIZE_MIN: usize = 128 << 10;
+
 /// The receiving side of a lane.
 #[derive(Debug)]
 pub(crate) struct Inflow {
@@ -20,6 +25,8 @@ pub(crate) struct Inflow {
     reassembly: Reassembly,
     /// The account of the last message. The next one often has the same receiver.
     last: Option<Arc<ReceiverAccount>>,
+    /// The cost of the messages for this account since the last other frame.
+    run: usize,
 }
 
 impl Inflow {
@@ -36,6 +43,7 @@ impl Inflow {
             queue,
             uses_credit,
             last: None,
+            run: 0,
         }
     }
 
@@ -44,6 +52,7 @@ impl Inflow {
         &mut self,
         frame: FlowFrame,
     ) -> Result<Option<(Target, Signal)>, FlowError> {
+        self.run = 0;
         match frame {
             FlowFrame::Window(size) => self.queue.resize_windows(size),
             FlowFrame::Credit(credit) => self.queue.release(&credit)?,
@@ -56,21 +65,24 @@ impl Inflow {
     #[inline]
     pub(crate) fn accept(&mut self, to: &Target, signal: &mut Signal) -> Result<(), FlowError> {
         let Signal::Message(message) = signal else {
+            self.run = 0;
             return Ok(());
         };
-        if message.payload.len() <= CHUNK_SIZE {
-            // While the message waits in a mailbox, a slice would keep the whole read buffer alive.
-            message.payload = Bytes::copy_from_slice(&message.payload);
-        }
         if self.uses_credit {
             let (returns, (size, cost)) = (&self.queue.returns, cost_of(to, message));
             returns.charge(size, cost, self.queue.limits.message_size_max)?;
-            self.last
-                .take_if(|last| last.to != *to || last.size != size);
-            let account = self
-                .last
-                .get_or_insert_with(|| returns.account(to.clone(), size));
+            let account = match &mut self.last {
+                Some(last) if last.to == *to && last.size == size => last,
+                other => {
+                    self.run = 0;
+                    other.insert(returns.account(to.clone(), size))
+                }
+            };
+            self.run = self.run.saturating_add(cost);
             message.credit = Credit::new(Arc::clone(account) as _, cost);
+        }
+        if message.payload.size() <= CHUNK_SIZE && self.run < RUN_SIZE_MIN {
+            message.payload = Bytes::copy_from_slice(message.payload.parts().1).into();
         }
         Ok(())
     }

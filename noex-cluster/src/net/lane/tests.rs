@@ -137,7 +137,7 @@ fn numbers(messages: &[Encoded]) -> Vec<u64> {
 }
 
 fn reply(size: usize) -> Signal {
-    let (call, body) = (CallRef::from_bits(1), payload(size));
+    let (call, body) = (CallRef::from_bits(1), payload(size).into());
     Signal::Reply { call, body }
 }
 

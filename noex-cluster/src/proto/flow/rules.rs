@@ -45,7 +45,7 @@ pub(crate) fn cost_of(to: &Target, message: &Encoded) -> (Size, usize) {
         Target::Entity { id, .. } => id.key.0.len(),
         _ => 0,
     };
-    let payload = message.payload.len();
+    let payload = message.payload.size();
     let size = if payload > SMALL_SIZE_MAX {
         Size::Large
     } else {

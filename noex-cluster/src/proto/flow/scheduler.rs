@@ -9,7 +9,8 @@ use noex_core::{Signal, Target};
 
 use super::rules::{CHUNK_SIZE, UNFINISHED_MAX};
 use crate::proto::wire::{
-    Chunk, EncodeError, FlowFrame, SessionEnds, encode_head, encode_signal, payload_of, put_flow,
+    Chunk, EncodeError, FlowFrame, SessionEnds, encode_head, encode_signal, message_size,
+    payload_of, put_flow,
 };
 
 /// How many bytes can be queued without a look at their streams.
@@ -79,7 +80,7 @@ impl Load {
 struct Segment {
     frames: BytesMut,
     /// What is not written yet of the payload of a large signal.
-    payload: Bytes,
+    payload: VecDeque<Bytes>,
     /// Set when the first chunk is written.
     transfer: Option<u64>,
     load: Load,
@@ -90,7 +91,16 @@ struct Segment {
 impl Segment {
     /// Returns how many bytes the stream writes in its next turn.
     fn turn_size(&self) -> u64 {
-        (self.frames.len() + self.payload.len().min(CHUNK_SIZE)) as u64
+        (self.frames.len() + self.payload_size().min(CHUNK_SIZE)) as u64
+    }
+
+    fn payload_size(&self) -> usize {
+        self.payload.iter().map(Bytes::len).sum()
+    }
+
+    fn take_chunk(&mut self) -> Bytes {
+        let whole = self.payload.pop_front_if(|part| part.len() <= CHUNK_SIZE);
+        whole.unwrap_or_else(|| self.payload[0].split_to(CHUNK_SIZE))
     }
 }
 
@@ -151,7 +161,7 @@ impl Scheduler {
                 || (order_of(signal) != Order::Confirmation
                     && !self.streams.contains_key(&stream()))
         };
-        if payload_of(signal).len() <= CHUNK_SIZE
+        if message_size(signal) <= CHUNK_SIZE
             && self.ready.frames.len() < READY_SIZE_MAX
             && is_first()
         {
@@ -169,7 +179,7 @@ impl Scheduler {
     ) -> Result<(), EncodeError> {
         let (order, mut new) = (order_of(signal), Segment::default());
         let fits = |last: &&mut Segment| {
-            let size = last.frames.len() + payload_of(signal).len();
+            let size = last.frames.len() + message_size(signal);
             size <= CHUNK_SIZE && last.payload.is_empty() && order != Order::Confirmation
         };
         let last = self.streams.get_mut(&stream).and_then(VecDeque::back_mut);
@@ -185,6 +195,13 @@ impl Scheduler {
             let segments = self.streams.entry(stream).or_default();
             if segments.is_empty() {
                 self.turns.insert((self.clock + new.turn_size(), stream));
+            }
+            if segments
+                .back()
+                .is_some_and(|it| it.frames.len() > CHUNK_SIZE / 2)
+            {
+                // The sender has filled one segment, and probably fills this one too.
+                new.frames.reserve(CHUNK_SIZE);
             }
             segments.push_back(new);
         }
@@ -220,7 +237,7 @@ impl Scheduler {
         let size = segment.turn_size();
         if segment.payload.is_empty() || !self.uses_chunks {
             out.extend_from_slice(&segment.frames);
-            out.extend_from_slice(&std::mem::take(&mut segment.payload));
+            out.extend(segment.payload.drain(..));
         } else if !self.put_chunk(segment, out) {
             self.postponed.push(stream);
             self.streams.insert(stream, segments);
@@ -242,12 +259,7 @@ impl Scheduler {
     fn put_chunk(&mut self, segment: &mut Segment, out: &mut BytesMut) -> bool {
         let size = segment.load.total();
         let (transfer, bytes) = if let Some(transfer) = segment.transfer {
-            (
-                transfer,
-                segment
-                    .payload
-                    .split_to(segment.payload.len().min(CHUNK_SIZE)),
-            )
+            (transfer, segment.take_chunk())
         } else {
             let limit = if size > BULK_SIZE {
                 UNFINISHED_MAX / 2
@@ -264,7 +276,7 @@ impl Scheduler {
                 segment.frames.split().freeze(),
             )
         };
-        let rest = segment.payload.len();
+        let rest = segment.payload_size();
         let chunk = FlowFrame::Chunk(Chunk {
             transfer,
             rest,
@@ -289,14 +301,17 @@ fn append(
     signal: &Signal,
     ends: SessionEnds,
 ) -> Result<(), EncodeError> {
-    let (before, payload) = (segment.frames.len(), payload_of(signal));
-    if payload.len() > CHUNK_SIZE {
+    let before = segment.frames.len();
+    if message_size(signal) > CHUNK_SIZE {
         encode_head(to, signal, ends, &mut segment.frames)?;
-        segment.payload = payload.clone();
+        segment.payload = payload_of(signal)
+            .filter(|it| !it.is_empty())
+            .cloned()
+            .collect();
     } else {
         encode_signal(to, signal, ends, &mut segment.frames)?;
     }
-    let size = segment.frames.len() - before + segment.payload.len();
+    let size = segment.frames.len() - before + segment.payload_size();
     segment.load.add(signal, size);
     load.add(signal, size);
     Ok(())

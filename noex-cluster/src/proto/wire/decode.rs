@@ -54,7 +54,7 @@ pub(super) fn decode_signal(
             let call = take_call(&mut body)?;
             Signal::Reply {
                 call,
-                body: body.into_rest(),
+                body: body.into_rest().into(),
             }
         }
         kind::CALL_FAILED => {

@@ -6,7 +6,7 @@ use noex_core::{Encoded, Signal, Target};
 use super::address::{SessionEnds, put_creation, put_sender, put_target};
 use super::error::EncodeError;
 use super::frame::{TRACE, put_frame, put_frame_head};
-use super::limits::REPLIES_MAX;
+use super::limits::{REPLIES_MAX, message_size};
 use super::msgpack::{put_call_error, put_reason};
 use super::varint::put_varint;
 
@@ -43,19 +43,21 @@ pub(crate) fn encode_signal(
     out: &mut BytesMut,
 ) -> Result<(), EncodeError> {
     encode_head(to, signal, ends, out)?;
-    out.extend_from_slice(payload_of(signal));
+    payload_of(signal).for_each(|part| out.extend_from_slice(part));
     Ok(())
 }
 
 /// Returns the bytes of the user at the end of a signal's frame.
-pub(crate) fn payload_of(signal: &Signal) -> &Bytes {
+#[inline]
+pub(crate) fn payload_of(signal: &Signal) -> impl Iterator<Item = &Bytes> {
     static NONE: Bytes = Bytes::new();
-    match signal {
-        Signal::Message(message) => &message.payload,
-        Signal::Reply { body, .. } => body,
-        Signal::Flood { payload, .. } => payload,
-        _ => &NONE,
-    }
+    let (earlier, last) = match signal {
+        Signal::Message(message) => message.payload.parts(),
+        Signal::Reply { body, .. } => body.parts(),
+        Signal::Flood { payload, .. } => (&[][..], payload),
+        _ => (&[][..], &NONE),
+    };
+    earlier.iter().chain(Some(last))
 }
 
 /// Like [`encode_signal`], but leaves out the [payload](payload_of), which has to follow.
@@ -75,7 +77,7 @@ pub(crate) fn encode_head(
             Ok(())
         })?;
     }
-    put_frame_head(kind, payload_of(signal).len(), out, |out| {
+    put_frame_head(kind, message_size(signal), out, |out| {
         put_target(out, to, ends)?;
         put_signal(signal, ends, out)
     })

@@ -37,8 +37,9 @@ pub(crate) const fn frame_size_max(message_size_max: usize) -> usize {
 }
 
 /// The bytes of a signal that count towards the size limit of messages: the user's payload.
+#[inline]
 pub(crate) fn message_size(signal: &Signal) -> usize {
-    payload_of(signal).len()
+    payload_of(signal).map(|part| part.len()).sum()
 }
 
 #[cfg(test)]
@@ -50,7 +51,7 @@ mod tests {
 
     #[test]
     fn only_the_payload_of_the_user_counts_towards_the_message_size() {
-        let body = Bytes::from_static(b"12345");
+        let body = Bytes::from_static(b"12345").into();
         let call = CallRef::from_bits(1);
         assert_eq!(message_size(&Signal::Reply { call, body }), 5);
         let error = noex_core::CallError::Codec("a long text".into());

@@ -120,7 +120,7 @@ fn a_payload_is_cut_out_without_copying() {
     let payload = Bytes::from(vec![9; 100_000]);
     let mut plain = write(&to_reader(Signal::Reply {
         call: CallRef::from_bits(1),
-        body: payload.clone(),
+        body: payload.clone().into(),
     }));
     let range = plain.as_ptr_range();
     let Ok(Some(Frame::Signal {
@@ -130,6 +130,7 @@ fn a_payload_is_cut_out_without_copying() {
     else {
         panic!("the frame is whole");
     };
+    let body = body.into_bytes();
     assert_eq!(body, payload);
     assert!(range.contains(&body.as_ptr()));
 }
@@ -399,7 +400,10 @@ fn signal() -> impl Strategy<Value = Signal> {
             reason
         }),
         reason().prop_map(|reason| Signal::Stop { reason }),
-        (call(), payload()).prop_map(|(call, body)| Signal::Reply { call, body }),
+        (call(), payload()).prop_map(|(call, body)| Signal::Reply {
+            call,
+            body: body.into()
+        }),
         (call(), call_error()).prop_map(|(call, error)| Signal::CallFailed { call, error }),
         (call(), creation()).prop_map(|(call, to)| Signal::CallMoved { call, to }),
         call().prop_map(|call| Signal::CallCancelled {

@@ -156,7 +156,7 @@ fn signals() -> Vec<(&'static str, Signal)> {
             "reply",
             Signal::Reply {
                 call,
-                body: Bytes::from_static(b"reply"),
+                body: Bytes::from_static(b"reply").into(),
             },
         ),
         (

@@ -1,0 +1,119 @@
+//! `Payload`: an encoded value, which can share memory with the `Bytes` in it.
+
+use std::cell::Cell;
+use std::io::{self, Write};
+
+use bytes::Bytes;
+
+/// Smaller [`Bytes`](super::Bytes) are copied into the payload, because that is faster.
+pub(super) const SHARED_SIZE_MIN: usize = 32 << 10;
+
+thread_local! {
+    /// The large `Bytes` that this thread is serializing. A serializer only sees a slice.
+    pub(super) static SERIALIZING: Cell<Option<Bytes>> = const { Cell::new(None) };
+}
+
+/// An encoded message or reply. Each large [`Bytes`](super::Bytes) in it is a part of its own.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[expect(clippy::box_collection, reason = "most payloads have only one part")]
+pub struct Payload {
+    earlier: Option<Box<Vec<Bytes>>>,
+    last: Bytes,
+}
+
+impl Payload {
+    /// Returns the size in bytes.
+    #[must_use]
+    #[inline]
+    pub fn size(&self) -> usize {
+        self.earlier_parts().iter().map(Bytes::len).sum::<usize>() + self.last.len()
+    }
+
+    /// Returns the parts in their order: all but the last one, and the last one.
+    #[must_use]
+    #[inline]
+    pub fn parts(&self) -> (&[Bytes], &Bytes) {
+        (self.earlier_parts(), &self.last)
+    }
+
+    /// Returns all bytes. They are only copied if there are several parts.
+    #[must_use]
+    #[inline]
+    pub fn into_bytes(self) -> Bytes {
+        let Some(mut parts) = self.earlier else {
+            return self.last;
+        };
+        parts.push(self.last);
+        parts.concat().into()
+    }
+
+    #[inline]
+    fn earlier_parts(&self) -> &[Bytes] {
+        self.earlier.as_deref().map_or(&[], Vec::as_slice)
+    }
+}
+
+impl From<Bytes> for Payload {
+    #[inline]
+    fn from(last: Bytes) -> Self {
+        Self {
+            earlier: None,
+            last,
+        }
+    }
+}
+
+/// Collects the output of the serializer.
+pub(super) struct PayloadWriter {
+    earlier: Vec<Bytes>,
+    last: Vec<u8>,
+}
+
+impl PayloadWriter {
+    #[inline]
+    pub(super) fn new() -> Self {
+        Self {
+            earlier: Vec::new(),
+            last: Vec::with_capacity(64),
+        }
+    }
+
+    #[inline]
+    pub(super) fn finish(self) -> Payload {
+        Payload {
+            earlier: (!self.earlier.is_empty()).then(|| Box::new(self.earlier)),
+            last: self.last.into(),
+        }
+    }
+
+    #[cold]
+    fn write_large(&mut self, bytes: &[u8]) {
+        match SERIALIZING.take().filter(|it| std::ptr::eq(&**it, bytes)) {
+            Some(shared) => self
+                .earlier
+                .extend([std::mem::take(&mut self.last).into(), shared]),
+            None => self.last.extend_from_slice(bytes),
+        }
+    }
+}
+
+impl Write for PayloadWriter {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if bytes.len() < SHARED_SIZE_MIN {
+            self.last.extend_from_slice(bytes);
+        } else {
+            self.write_large(bytes);
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
