@@ -193,7 +193,7 @@ pub fn lane(bytes: &[u8]) {
                 let size = if kind < 192 { 0 } else { PAYLOAD.len() };
                 let mut message =
                     Encoded::new(None, 0, None, Vec::new(), Bytes::from(&PAYLOAD[..size]));
-                message.can_wait = true;
+                message.flow.can_wait = true;
                 let to = Target::Process(Pid::new(PEER, (kind % 2).into()));
                 waiting.push(queue.push(&to, &Signal::Message(message)));
             }

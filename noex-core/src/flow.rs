@@ -19,7 +19,7 @@ pub trait Account: Debug + Send + Sync {
     fn node(&self) -> Creation;
 
     /// Returns the credit of one message.
-    fn release(self: Arc<Self>, cost: usize);
+    fn release(self: Arc<Self>, cost: u32);
 
     /// Tells the senders that the receiver's mailbox does not have the default capacity.
     fn set_capacity(self: Arc<Self>, messages: u32);
@@ -29,25 +29,32 @@ pub trait Account: Debug + Send + Sync {
     fn is_congested(&self, waker: &Waker) -> bool;
 }
 
-/// The credit that a message from another node holds, if any. A message with credit is accepted
-/// even by a full mailbox. Dropping this returns the credit.
-#[derive(Debug, Default)]
-pub struct Credit {
+/// What the flow control knows about a message. None of it is sent.
+///
+/// A received message can hold credit. It is then accepted even by a full mailbox. Dropping this
+/// returns the credit.
+#[derive(Debug)]
+pub struct MessageFlow {
+    /// Whether the message waits if there is no credit for it.
+    pub can_wait: bool,
+    /// Its place in the queue to the other node.
+    pub order: Order,
     account: Option<Arc<dyn Account>>,
-    cost: usize,
+    cost: u32,
 }
 
-impl Credit {
-    pub(crate) const NONE: Self = Self {
+impl MessageFlow {
+    pub(crate) const NEW: Self = Self {
+        can_wait: false,
+        order: Order::Plain,
         account: None,
         cost: 0,
     };
 
-    /// Creates the credit of a message that costs this many bytes.
-    #[must_use]
-    pub fn new(account: Arc<dyn Account>, cost: usize) -> Self {
-        let account = Some(account);
-        Self { account, cost }
+    /// Gives a received message the credit for this many bytes.
+    #[inline]
+    pub fn hold_credit(&mut self, account: Arc<dyn Account>, cost: u32) {
+        (self.account, self.cost) = (Some(account), cost);
     }
 
     /// Returns the account, if the message was sent with credit.
@@ -57,7 +64,8 @@ impl Credit {
     }
 }
 
-impl Drop for Credit {
+impl Drop for MessageFlow {
+    #[inline]
     fn drop(&mut self) {
         if let Some(account) = self.account.take().filter(|_| self.cost > 0) {
             account.release(self.cost);
@@ -66,15 +74,19 @@ impl Drop for Credit {
 }
 
 /// Only the original returns the credit.
-impl Clone for Credit {
+impl Clone for MessageFlow {
     fn clone(&self) -> Self {
         let account = self.account.clone();
-        Self { account, cost: 0 }
+        Self {
+            account,
+            cost: 0,
+            ..*self
+        }
     }
 }
 
-/// Credit is not a part of the content of a message.
-impl PartialEq for Credit {
+/// This is not a part of the content of a message.
+impl PartialEq for MessageFlow {
     fn eq(&self, _other: &Self) -> bool {
         true
     }
@@ -142,7 +154,7 @@ impl Waiting {
     pub fn withdraw(&self) -> bool {
         let mut state = self.0.lock();
         let (message, is_sent) = (
-            state.message.take_if(|it| it.can_wait),
+            state.message.take_if(|it| it.flow.can_wait),
             state.is_sent == Some(true),
         );
         drop(state);
@@ -157,7 +169,7 @@ impl Waiting {
     /// Lets the message wait without its sender, until it is sent or its session is lost.
     pub fn detach(self) {
         if let Some(message) = &mut self.0.lock().message {
-            message.can_wait = false;
+            message.flow.can_wait = false;
         }
     }
 

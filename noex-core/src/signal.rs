@@ -9,7 +9,7 @@ use crate::TraceParent;
 use crate::call::{CallError, ReplyAddress};
 use crate::codec::Payload;
 use crate::exit::ExitReason;
-use crate::flow::{Credit, Order};
+use crate::flow::MessageFlow;
 use crate::id::{CallRef, Creation, EntityId, MonitorRef, Pid};
 
 /// The target of a signal.
@@ -174,17 +174,13 @@ pub struct Encoded {
     /// The calls that are answered by the reply handles in the message. The payload contains each
     /// handle as an index into this list. If the message is a call, the first entry is the call
     /// itself.
-    pub replies: Vec<ReplyAddress>,
+    pub replies: Box<[ReplyAddress]>,
     /// The encoded message.
     pub payload: Payload,
     /// The trace to which a call belongs.
     pub trace: Option<Box<TraceParent>>,
-    /// Whether the message waits if there is no credit for it. Not sent.
-    pub can_wait: bool,
-    /// Its place in the queue to the other node. Not sent.
-    pub order: Order,
-    /// The credit that a received message holds.
-    pub credit: Credit,
+    /// What the flow control knows about the message.
+    pub flow: MessageFlow,
 }
 
 impl Encoded {
@@ -201,12 +197,10 @@ impl Encoded {
             from,
             protocol,
             remaining,
-            replies,
+            replies: replies.into(),
             payload: payload.into(),
             trace: None,
-            can_wait: false,
-            order: Order::Plain,
-            credit: Credit::NONE,
+            flow: MessageFlow::NEW,
         }
     }
 
@@ -215,7 +209,7 @@ impl Encoded {
     pub fn calls(&self) -> Calls {
         match self.replies[..] {
             [own] if self.remaining.is_some() => Calls::Own(own),
-            _ => Calls::Forwarded(self.replies.clone()),
+            _ => Calls::Forwarded(self.replies.to_vec()),
         }
     }
 }
@@ -228,4 +222,13 @@ pub enum Calls {
     Own(ReplyAddress),
     /// A server may have handled these calls, and passed on their handles.
     Forwarded(Vec<ReplyAddress>),
+}
+
+#[cfg(test)]
+mod tests {
+    /// A signal is moved many times on its way. A larger value is moved with a call to `memcpy`.
+    #[test]
+    fn a_signal_has_at_most_128_bytes() {
+        assert!(size_of::<super::Signal>() <= 128);
+    }
 }

@@ -45,7 +45,7 @@ impl Held {
     pub(crate) fn message_at(&self, now: Instant) -> Encoded {
         let mut message = self.message.clone();
         // It is too late to refuse the message.
-        message.can_wait = true;
+        message.flow.can_wait = true;
         message.remaining = message
             .remaining
             .map(|it| it.saturating_sub(now - self.since));

@@ -340,7 +340,7 @@ impl<E: Entity> Table<E> {
         message: Encoded,
     ) -> Result<Option<Waiting>, CallError> {
         // Credit already limits the messages from other nodes, and their senders were told `Ok`.
-        if self.held_bytes() >= HELD_BYTES_MAX && message.credit.account().is_none() {
+        if self.held_bytes() >= HELD_BYTES_MAX && message.flow.account().is_none() {
             return Err(CallError::Full);
         }
         let held = Held {

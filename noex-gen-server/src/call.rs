@@ -192,7 +192,7 @@ where
         let timeout = Some(self.options.timeout());
         let mut message =
             Encoded::new(current_pid(), protocol_of::<S>(), timeout, replies, payload);
-        (message.can_wait, message.order) = (true, self.to.order());
+        (message.flow.can_wait, message.flow.order) = (true, self.to.order());
         if self.to.can_move() {
             let handover = self
                 .handover

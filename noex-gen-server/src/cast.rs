@@ -85,7 +85,7 @@ fn encode<S: GenServer>(
 ) -> Result<Encoded, CallError> {
     let (payload, replies) = codec::encode(node, target.creation(), message)?;
     let mut message = Encoded::new(current_pid(), protocol_of::<S>(), None, replies, payload);
-    message.order = order;
+    message.flow.order = order;
     Ok(message)
 }
 
@@ -214,7 +214,7 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
     fn send(&self, node: &LocalNode, target: &Target) -> Result<Wait<S>, CallError> {
         let message = self.message.as_ref().expect("the cast is not finished");
         let mut encoded = encode::<S>(node, target, message, self.to.order())?;
-        encoded.can_wait = true;
+        encoded.flow.can_wait = true;
         // Reply handles fail with the first attempt.
         let can_retry = encoded.replies.is_empty();
         let is_up = || node.node_of(target.creation()).is_some();

@@ -150,7 +150,7 @@ impl<R: Wire> HandoverRetry<R> {
         // handle.
         let (_place, replies) = codec::encode(&sent.node, target.creation(), &reply_to)?;
         let mut message = sent.message.clone();
-        (message.remaining, message.replies) = (Some(options.timeout()), replies);
+        (message.remaining, message.replies) = (Some(options.timeout()), replies.into());
         Ok((reply, sent.node.send_or_wait(&target, message)?))
     }
 }

@@ -264,6 +264,7 @@ impl SecureReader {
     }
 
     /// Takes the next frame from what has been read, if it is complete.
+    #[inline]
     pub(super) fn take(&mut self) -> Result<Option<Frame>, StreamError> {
         let frame = self.frames.next(&mut self.plain);
         let frame = frame.map_err(|error| self.origin.wire_error(error))?;

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::{CallError, ReplyAddress, SkipReason, deadline_after};
 use crate::TraceParent;
 use crate::codec::{self, Wire};
-use crate::flow::{Account, Credit};
+use crate::flow::{Account, MessageFlow};
 use crate::id::{Creation, Pid};
 use crate::node::LocalNode;
 use crate::process::{Unanswered, fail_unanswered};
@@ -28,7 +28,7 @@ pub struct Inbound {
     from: Option<Pid>,
     protocol: u64,
     payload: Bytes,
-    credit: Credit,
+    flow: MessageFlow,
     /// `None` for a cast without reply handles. Allocators are faster with small values.
     call: Option<Box<InboundCall>>,
 }
@@ -71,7 +71,7 @@ impl Inbound {
             from: message.from,
             protocol: message.protocol,
             payload: message.payload.into_bytes(),
-            credit: message.credit,
+            flow: message.flow,
             call,
         }
     }
@@ -156,7 +156,7 @@ impl Inbound {
     }
 
     pub(crate) const fn account(&self) -> Option<&Arc<dyn Account>> {
-        self.credit.account()
+        self.flow.account()
     }
 
     pub(crate) const fn size(&self) -> usize {

@@ -14,11 +14,13 @@ thread_local! {
 }
 
 /// An encoded message or reply. Each large [`Bytes`](super::Bytes) in it is a part of its own.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[expect(clippy::box_collection, reason = "most payloads have only one part")]
-pub struct Payload {
-    earlier: Option<Box<Vec<Bytes>>>,
-    last: Bytes,
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Payload(Parts);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Parts {
+    One(Bytes),
+    Many(Vec<Bytes>),
 }
 
 impl Payload {
@@ -26,40 +28,34 @@ impl Payload {
     #[must_use]
     #[inline]
     pub fn size(&self) -> usize {
-        self.earlier_parts().iter().map(Bytes::len).sum::<usize>() + self.last.len()
+        self.parts().iter().map(Bytes::len).sum()
     }
 
-    /// Returns the parts in their order: all but the last one, and the last one.
+    /// Returns the parts in their order.
     #[must_use]
     #[inline]
-    pub fn parts(&self) -> (&[Bytes], &Bytes) {
-        (self.earlier_parts(), &self.last)
+    pub fn parts(&self) -> &[Bytes] {
+        match &self.0 {
+            Parts::One(part) => std::slice::from_ref(part),
+            Parts::Many(parts) => parts,
+        }
     }
 
     /// Returns all bytes. They are only copied if there are several parts.
     #[must_use]
     #[inline]
     pub fn into_bytes(self) -> Bytes {
-        let Some(mut parts) = self.earlier else {
-            return self.last;
-        };
-        parts.push(self.last);
-        parts.concat().into()
-    }
-
-    #[inline]
-    fn earlier_parts(&self) -> &[Bytes] {
-        self.earlier.as_deref().map_or(&[], Vec::as_slice)
+        match self.0 {
+            Parts::One(part) => part,
+            Parts::Many(parts) => parts.concat().into(),
+        }
     }
 }
 
 impl From<Bytes> for Payload {
     #[inline]
-    fn from(last: Bytes) -> Self {
-        Self {
-            earlier: None,
-            last,
-        }
+    fn from(bytes: Bytes) -> Self {
+        Self(Parts::One(bytes))
     }
 }
 
@@ -79,11 +75,12 @@ impl PayloadWriter {
     }
 
     #[inline]
-    pub(super) fn finish(self) -> Payload {
-        Payload {
-            earlier: (!self.earlier.is_empty()).then(|| Box::new(self.earlier)),
-            last: self.last.into(),
+    pub(super) fn finish(mut self) -> Payload {
+        if self.earlier.is_empty() {
+            return Payload(Parts::One(self.last.into()));
         }
+        self.earlier.push(self.last.into());
+        Payload(Parts::Many(self.earlier))
     }
 
     #[cold]

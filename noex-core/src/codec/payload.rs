@@ -11,6 +11,7 @@ use bytes::Bytes;
 use rmp_serde::config::BytesMode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use smallvec::SmallVec;
 
 use super::parts::{Payload, PayloadWriter, SHARED_SIZE_MIN};
 use crate::call::{CallError, RemoteReplier, ReplyAddress};
@@ -45,7 +46,7 @@ enum Scope {
         local_only: bool,
     },
     Decoding {
-        given: Vec<Option<RemoteReplier>>,
+        given: SmallVec<[Option<RemoteReplier>; 1]>,
         /// Handles that were taken out of `given`, but dropped before the whole message was
         /// decoded.
         dropped: Vec<RemoteReplier>,
@@ -211,6 +212,8 @@ pub(crate) fn export(address: ReplyAddress) -> Result<u32, &'static str> {
         Some(Scope::Encoding { replies, .. }) => {
             let index =
                 u32::try_from(replies.len()).map_err(|_too_many| "too many reply handles")?;
+            // The list becomes a boxed slice, which would be allocated again if it had spare room.
+            replies.reserve_exact(1);
             replies.push(address);
             Ok(index)
         }

@@ -136,7 +136,6 @@ mod tests {
         let is_part = |it: &Bytes| {
             payload
                 .parts()
-                .0
                 .iter()
                 .any(|part| part.as_ptr() == it.as_ptr())
         };

@@ -216,7 +216,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         let (payload, replies) = codec::encode(node, target.creation(), message)?;
         let number = const { protocol_id(P::NAME) };
         let mut message = Encoded::new(current_pid(), number, timeout, replies, payload);
-        message.can_wait = timeout.is_some();
+        message.flow.can_wait = timeout.is_some();
         node.send_or_wait(&target, message)
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use noex_core::flow::Credit;
 use noex_core::{Signal, Target};
 
 use super::queue::LaneQueue;
@@ -79,10 +78,11 @@ impl Inflow {
                 }
             };
             self.run = self.run.saturating_add(cost);
-            message.credit = Credit::new(Arc::clone(account) as _, cost);
+            let cost = u32::try_from(cost).map_err(|_too_large| FlowError::NoCredit)?;
+            message.flow.hold_credit(Arc::clone(account) as _, cost);
         }
         if message.payload.size() <= CHUNK_SIZE && self.run < RUN_SIZE_MIN {
-            message.payload = Bytes::copy_from_slice(message.payload.parts().1).into();
+            message.payload = Bytes::from(message.payload.parts().concat()).into();
         }
         Ok(())
     }

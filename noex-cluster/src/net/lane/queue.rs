@@ -118,7 +118,7 @@ impl LaneQueue {
             let (size, cost) = cost_of(to, message);
             match windows[size as usize].admit(to, cost, push) {
                 Some(pushed) => pushed.map_err(route_error)?,
-                None if message.can_wait => {
+                None if message.flow.can_wait => {
                     // Later, the sender could not be told that the message can't be encoded.
                     encode_head(to, signal, self.ends, &mut BytesMut::new())
                         .map_err(route_error)?;
@@ -129,11 +129,11 @@ impl LaneQueue {
                 }
                 None => return Err(RouteError::Full),
             }
-            if message.order == Order::Confirmation {
+            if message.flow.order == Order::Confirmation {
                 // These casts could arrive after their receiver has moved. Their senders look it up
                 // again. A call that arrives too late is refused, and sent again.
                 state.retain_waiting(|it| {
-                    it.order != Order::ToMovable || it.remaining.is_some() || !it.can_wait
+                    it.flow.order != Order::ToMovable || it.remaining.is_some() || !it.flow.can_wait
                 });
             }
         } else {

@@ -216,8 +216,8 @@ impl Account for ReceiverAccount {
         self.returns.ends.remote
     }
 
-    fn release(self: Arc<Self>, cost: usize) {
-        let added = ONE_MESSAGE + cost as u64;
+    fn release(self: Arc<Self>, cost: u32) {
+        let added = ONE_MESSAGE + u64::from(cost);
         let before = self.returned.fetch_add(added, AcqRel);
         let capacity = match self.capacity.load(Relaxed) {
             0 => CAPACITY_DEFAULT.get() as u64,

@@ -166,7 +166,11 @@ async fn write(
         match queue.work() {
             // Other tasks can queue more signals for the same write.
             Work::Write => yield_now().await,
-            Work::WriteSoon => drop(timeout(CREDIT_DELAY, until_write(&queue)).await),
+            Work::WriteSoon => {
+                // The credit of a call is usually followed by its reply, which needs no timer.
+                yield_now().await;
+                let _only_credit = timeout(CREDIT_DELAY, until_write(&queue)).await;
+            }
             Work::Wait => {
                 queue.changed().await;
                 continue;
@@ -194,7 +198,6 @@ async fn until_write(queue: &LaneQueue) {
     while queue.work() == Work::WriteSoon {
         queue.changed().await;
     }
-    yield_now().await;
 }
 
 /// Delivers the received signals until the peer ends the lane, and reports this end.

@@ -163,11 +163,11 @@ fn returned_credit_goes_to_waiting_messages_in_their_order() {
     let [mut a, mut b] = pair();
     a.push(1, a.message(1, 0, 0)).unwrap();
     let mut mailbox = b.receive_all(&mut a);
-    Arc::clone(mailbox[0].credit.account().unwrap()).set_capacity(1);
+    Arc::clone(mailbox[0].flow.account().unwrap()).set_capacity(1);
     a.receive_all(&mut b);
     let waiting = [1, 2, 3].map(|number| {
         let mut message = a.message(number, number, 0);
-        message.can_wait = true;
+        message.flow.can_wait = true;
         a.push(1, message).unwrap().unwrap()
     });
     assert_eq!(waiting[1].call_error(CallError::Timeout), CallError::Full);
@@ -213,7 +213,7 @@ fn the_confirmation_of_a_handover_follows_the_earlier_messages_of_all_senders() 
     ];
     for (number, (order, size)) in (1..).zip(messages) {
         let mut message = a.message(number, number, size);
-        message.order = order;
+        message.flow.order = order;
         a.push(number, message).unwrap();
     }
     assert_eq!(numbers(&b.receive_all(&mut a)), [2, 1, 3]);
@@ -224,7 +224,7 @@ fn contract_c63_too_many_replies_first_pause_calls_and_then_fail_only_themselves
     let [mut a, mut b] = pair();
     a.push(1, a.message(1, 0, 0)).unwrap();
     let call = b.receive(&mut a).remove(0);
-    let is_congested = || call.credit.account().unwrap().is_congested(Waker::noop());
+    let is_congested = || call.flow.account().unwrap().is_congested(Waker::noop());
     b.answer(&reply(16 * MIB)).unwrap();
     assert!(!is_congested());
     assert_eq!(
@@ -370,7 +370,7 @@ impl Node {
         }
         let size = [0, 100, 30_000, 60_000, 60_000, 60_000, 400_000][rng.random_range(0..7)];
         let mut message = self.end.message(sender, number, size);
-        message.can_wait = rng.random();
+        message.flow.can_wait = rng.random();
         if let Ok(waiting) = self.end.push(rng.random_range(0..4), message) {
             self.expected.insert(number);
             self.waiting
@@ -387,7 +387,7 @@ impl Node {
             let last = self.last.insert(message.from, message.protocol);
             assert!(last < Some(message.protocol), "out of order");
             if matches!(to, Target::Process(pid) if pid.serial() == 3) {
-                Arc::clone(message.credit.account().unwrap()).set_capacity(2);
+                Arc::clone(message.flow.account().unwrap()).set_capacity(2);
             }
             self.mailboxes.entry(to).or_default().push_back(message);
         }

@@ -319,7 +319,7 @@ fn append(
 
 const fn order_of(signal: &Signal) -> Order {
     match signal {
-        Signal::Message(message) => message.order,
+        Signal::Message(message) => message.flow.order,
         _ => Order::Plain,
     }
 }

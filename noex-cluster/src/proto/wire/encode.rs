@@ -50,14 +50,13 @@ pub(crate) fn encode_signal(
 /// Returns the bytes of the user at the end of a signal's frame.
 #[inline]
 pub(crate) fn payload_of(signal: &Signal) -> impl Iterator<Item = &Bytes> {
-    static NONE: Bytes = Bytes::new();
-    let (earlier, last) = match signal {
+    let parts = match signal {
         Signal::Message(message) => message.payload.parts(),
         Signal::Reply { body, .. } => body.parts(),
-        Signal::Flood { payload, .. } => (&[][..], payload),
-        _ => (&[][..], &NONE),
+        Signal::Flood { payload, .. } => std::slice::from_ref(payload),
+        _ => &[],
     };
-    earlier.iter().chain(Some(last))
+    parts.iter()
 }
 
 /// Like [`encode_signal`], but leaves out the [payload](payload_of), which has to follow.

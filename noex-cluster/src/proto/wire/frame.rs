@@ -73,6 +73,7 @@ impl FrameReader {
     /// # Errors
     /// [`WireError`] if the frame is invalid. A length over the limit is refused before any memory
     /// is reserved for it.
+    #[inline(always)]
     pub(crate) fn next(&mut self, plain: &mut BytesMut) -> Result<Option<Frame>, WireError> {
         while let Some(mut body) = self.next_body(plain)? {
             let kind = body.take_u8()?;
