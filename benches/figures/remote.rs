@@ -21,8 +21,7 @@ const CALLS: u32 = 20_000;
 const CASTS: u32 = 300_000;
 const CAST_SIZE: usize = 32;
 
-/// How many casts are sent before a call waits for all of them. There is no flow control between
-/// nodes yet, and a mailbox holds 65,536 messages.
+/// How many casts are sent before a call waits for all of them. The floor has no flow control.
 const WINDOW: u32 = 16_384;
 
 /// The server process. Dropping this kills it.

@@ -153,7 +153,8 @@ impl Local for P {
 
     async fn restarts(count: usize) -> Option<Vec<u64>> {
         let (born, mut births) = watch::channel(None);
-        let child = move || Counter::start(Some(noex::gen_server::NodeLocal(born.clone()))).on(node());
+        let child =
+            move || Counter::start(Some(noex::gen_server::NodeLocal(born.clone()))).on(node());
         let supervisor = Supervisor::builder()
             .intensity(count + 1, std::time::Duration::from_secs(3_600))
             .child(ChildSpec::new("counter", child));
