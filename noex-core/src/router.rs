@@ -53,7 +53,7 @@ pub trait Router: fmt::Debug + Send + Sync + 'static {
     fn route(&self, to: &Target, signal: Signal) -> Result<(), RouteError>;
 
     /// Like [`route`](Self::route). If there is no room and the message
-    /// [can wait](Encoded::can_wait), it is sent later, as long as the returned value exists.
+    /// [can wait](Encoded::flow), it is sent later, as long as the returned value exists.
     ///
     /// # Errors
     /// Returns a [`RouteError`] if the message was not sent and does not wait.

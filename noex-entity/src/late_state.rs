@@ -1,8 +1,9 @@
 //! The states of entities that are still busy when their slot moves.
 //!
 //! A slot can't wait for such an entity: its handler may itself wait for a call to the same slot,
-//! which is held until the slot has moved. So the slot moves without the state. On the new node, the
-//! entity's messages wait in its mailbox while it fetches the state from a `Keeper` on the old node.
+//! which is held until the slot has moved. So the slot moves without the state. On the new node,
+//! the entity's messages wait in its mailbox while it fetches the state from a `Keeper` on the old
+//! node.
 
 use std::time::Duration;
 

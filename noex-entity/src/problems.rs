@@ -37,7 +37,8 @@ impl Problem {
 
 pub(crate) struct Problems {
     entity: &'static str,
-    /// How often each problem has happened since its last log line, and when the next one is allowed.
+    /// How often each problem has happened since its last log line, and when the next one is
+    /// allowed.
     counts: Mutex<BTreeMap<Problem, (u64, Option<Instant>)>>,
 }
 

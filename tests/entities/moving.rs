@@ -5,7 +5,9 @@ use noex::prelude::*;
 use noex::testing::cluster;
 use tokio::time::sleep;
 
-use crate::support::{List, ListClient, for_keys, host, lists, millis, places, running, secs};
+use crate::support::{
+    List, ListCast, ListClient, for_keys, host, lists, millis, places, running, secs,
+};
 
 #[tokio::test(start_paused = true)]
 async fn contract_c59_a_rolling_restart_keeps_all_states_and_the_order_of_messages() {
@@ -253,4 +255,39 @@ async fn a_busy_entity_has_no_second_copy_after_its_next_node_has_crashed() {
         assert_eq!(running(&net, "a"), 0, "the old copy still runs");
     };
     let _may_fail = tokio::join!(net.run_on("c", busy.copy(1, secs(3))), stop, crash);
+}
+
+/// The simulated network has no flow control, so these nodes are connected by TCP.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cast_that_waits_for_credit_follows_its_entity() {
+    let config = |name| ClusterConfig::new(name).port(0).memory_budget(24 << 20);
+    let (old, list) = (Node::start(config("a")).await.unwrap(), List::of(1));
+    List::host("a".into()).start().on(&old).await.unwrap();
+    let process = noex_core::task::within(old.local(), list.locate())
+        .await
+        .unwrap();
+    let new = Node::start(config("b").seed(old.id().to_string()))
+        .await
+        .unwrap();
+    new.cluster().running().await;
+    let _inside = new.enter();
+    List::host("b".into()).await.unwrap();
+    assert_eq!(list.node().await.unwrap(), "a");
+    process.inspect().suspend();
+    let number = (0..100_000)
+        .find(|number| list.push(*number).is_err())
+        .unwrap();
+    // Wait until all casts have arrived, so that the confirmation of the handover is not late.
+    while (process.inspect().info().unwrap().mailbox.len as u64) < number {
+        sleep(millis(1)).await;
+    }
+    let waiting = async {
+        list.cast_wait(ListCast::Push { number })
+            .timeout(secs(30))
+            .await
+            .unwrap();
+        process.inspect().resume();
+    };
+    tokio::join!(biased; waiting, old.stop());
+    assert_eq!(list.numbers().await, Ok(Vec::from_iter(0..=number)));
 }

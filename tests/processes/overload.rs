@@ -154,7 +154,10 @@ async fn two_servers_that_wait_for_room_in_each_other_continue() {
     Probe::cast(far, ProbeCast::Flood(near.pid())).unwrap();
     near.inspect().resume();
     // The one that gives up first handles the casts of the other one, which then never gives up.
-    let counts = tokio::select! { counts = casts_of(near.pid()) => counts, counts = casts_of(far) => counts };
+    let counts = tokio::select! {
+        counts = casts_of(near.pid()) => counts,
+        counts = casts_of(far) => counts,
+    };
     assert!(counts[0] > 0);
 }
 

@@ -67,7 +67,8 @@ impl ReplyHandleOwner {
         }
     }
 
-    /// Replaces the node `planned` with `to`. Returns `false` if `planned` does not have the handle.
+    /// Replaces the node `planned` with `to`. Returns `false` if `planned` does not have the
+    /// handle.
     pub(crate) fn redirect(&mut self, planned: Creation, to: Creation) -> bool {
         let has_handle = self.holder == planned;
         if has_handle {

@@ -13,8 +13,8 @@ use super::payload::slice_of_source;
 /// Bytes for large messages. Cheap to clone.
 ///
 /// From 32 KiB on, they are not copied when their message is encoded for another node. The receiver
-/// gets a slice of the received message, unless it is less than a quarter of it: a small slice would
-/// keep a large buffer alive.
+/// gets a slice of the received message, unless it is less than a quarter of it: a small slice
+/// would keep a large buffer alive.
 ///
 /// The type wraps [`bytes::Bytes`], and has the same encoding as that type and `Vec<u8>`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -71,7 +71,8 @@ pub(super) struct MailboxExtras {
     senders: VecDeque<Waker>,
     /// Number of messages that were dropped because the mailbox was full.
     pub(super) dropped: u64,
-    /// The number of handled messages at which the overdraft is renewed, and how much of it is used.
+    /// The number of handled messages at which the overdraft is renewed, and how much of it is
+    /// used.
     pub(super) overdraft: (u64, u32),
     /// Calls that were skipped instead of handled.
     pub(super) skipped: SkippedCalls,

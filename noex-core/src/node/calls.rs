@@ -23,7 +23,7 @@ impl LocalNode {
     }
 
     /// Like [`send_message`](Self::send_message). If there is no room and the message
-    /// [can wait](Encoded::can_wait), it is sent later, as long as the returned value exists.
+    /// [can wait](Encoded::flow), it is sent later, as long as the returned value exists.
     ///
     /// # Errors
     /// The same as [`send_message`](Self::send_message).

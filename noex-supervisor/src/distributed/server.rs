@@ -200,7 +200,7 @@ pub async fn hand_over_children(node: &LocalNode, limit: Duration) {
     for (_, error) in calls.timeout(limit).await.failures {
         tracing::warn!(
             node = %node.id(), %error,
-            "handover not finished in time: the children and entities that are left stop with the node"
+            "handover not finished in time: remaining children and entities stop with the node"
         );
     }
 }

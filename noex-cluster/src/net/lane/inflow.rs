@@ -10,9 +10,9 @@ use super::returns::ReceiverAccount;
 use crate::proto::flow::{CHUNK_SIZE, FlowError, Reassembly, cost_of};
 use crate::proto::wire::{FlowFrame, frame_size_max};
 
-/// A payload is a slice of the read buffer, which it keeps alive while it waits in a mailbox. So it is
-/// copied, unless this many bytes before it were for the same receiver, which then needs most of the
-/// buffer anyway.
+/// A payload is a slice of the read buffer, which it keeps alive while it waits in a mailbox. So it
+/// is copied, unless this many bytes before it were for the same receiver, which then needs most of
+/// the buffer anyway.
 const RUN_SIZE_MIN: usize = 128 << 10;
 
 /// The receiving side of a lane.
