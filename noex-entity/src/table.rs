@@ -378,7 +378,13 @@ impl<E: Entity> Table<E> {
         }
         let now = now();
         for held in std::mem::take(&mut shard.held) {
-            let is_blocked = !shard.held.is_empty() || shard.route(node, held.from) == Route::Hold;
+            // Messages of this node must not hold back those of other nodes: once the slot is open,
+            // their next messages are delivered at once.
+            let is_blocked = match shard.route(node, held.from) {
+                Route::Hold => true,
+                Route::Node(_) => !shard.held.is_empty(),
+                Route::Here | Route::Refuse => false,
+            };
             let result = if node.is_cancelled(&held.message) {
                 Ok(None)
             } else if is_blocked {
@@ -496,4 +502,56 @@ impl<E: Entity> fmt::Debug for Table<E> {
 
 fn now() -> Instant {
     tokio::time::Instant::now().into_std()
+}
+
+#[cfg(test)]
+mod tests {
+    use noex_gen_server::{Context, Flow, GenServer};
+
+    use super::*;
+    use crate::key;
+
+    struct Idle;
+
+    impl GenServer for Idle {
+        type Args = ();
+        type Call = ();
+        type Cast = ();
+
+        async fn init((): (), _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+            Ok(Self)
+        }
+
+        async fn handle_call(&mut self, (): (), _cx: &mut Context<Self>) -> Flow {
+            Flow::Continue
+        }
+    }
+
+    impl Entity for Idle {
+        type Key = u8;
+        type Shared = ();
+
+        fn init_args(_key: u8, (): ()) {}
+    }
+
+    #[tokio::test]
+    async fn a_slot_that_opens_delivers_messages_of_other_nodes_while_its_own_still_wait() {
+        let node = LocalNode::start("a@localhost:1".parse().unwrap());
+        let (table, host) = (Table::<Idle>::of(&node).unwrap(), node.pid());
+        table.set_hosting(Some(Hosting {
+            host,
+            shared: (),
+            limit: 1,
+        }));
+        let id = Arc::new(key::id_of(0, key::encode(&1).unwrap()).unwrap());
+        let mut holder = ItemHolder::new(node.creation(), false);
+        holder.is_arriving = true;
+        table.holder_changed(&node, &id.slot.to_string(), Some((holder, host)));
+        let cast = || Encoded::new(None, 0, None, Vec::new(), bytes::Bytes::new());
+        table.send(&node, &id, cast()).unwrap();
+        let own = table.held_bytes();
+        table.deliver(&node, Creation::from_bits(7), &id, cast());
+        table.open(&node, id.slot, Vec::new());
+        assert_eq!((table.running(), table.held_bytes()), (1, own));
+    }
 }
