@@ -197,9 +197,7 @@ async fn our_casts(node: &Node, server: &ServerRef<Sum>) -> Duration {
         }
         let after = call(&server, 0).await;
         let lost = u64::from(CASTS) - (after - before) / (CAST_SIZE as u64 + 1);
-        if lost > 0 {
-            println!("  {lost} of {CASTS} casts found a full mailbox and were dropped");
-        }
+        assert_eq!(lost, 0, "casts were lost");
         start.elapsed() / CASTS
     });
     sent.await.expect("it does not panic")

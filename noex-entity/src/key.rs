@@ -1,4 +1,4 @@
-//! Pure: encodes keys, and finds their slots.
+//! Encodes keys, and finds their slots.
 
 use std::cell::RefCell;
 use std::hash::BuildHasher;

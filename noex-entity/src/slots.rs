@@ -202,12 +202,16 @@ impl<E: Entity> Servers for Slots<E> {
     }
 
     fn finish_handover(&self) -> Done {
-        let (entity, entities) = (E::protocol(), self.handed_over);
+        let (entity, moved_since_start) = (E::protocol(), self.handed_over);
         let (is_complete, late_states) = (self.started.is_empty(), self.late_states.clone());
         Box::pin(async move {
             late_states.all_released().await;
             if is_complete {
-                tracing::info!(entity, entities, "all entities have left this node");
+                tracing::info!(
+                    entity,
+                    moved_since_start,
+                    "all entities have left this node"
+                );
             }
         })
     }

@@ -146,6 +146,8 @@ impl<S: GenServer> Context<S> {
     /// As in OTP, every handled message restarts the time, including the messages of timers.
     /// `Info::Idle` is delivered once, and again only after another message was handled.
     ///
+    /// If an entity type has an idle time-out, its entities stop instead of receiving `Info::Idle`.
+    ///
     /// In OTP, each callback returns the time-out. Here it stays set until it is changed.
     pub fn set_idle_timeout(&self, after: Option<Duration>) {
         let after = after.map(|after| after.min(PERIODS.1));

@@ -278,7 +278,9 @@ async fn a_cast_that_waits_for_credit_follows_its_entity() {
         .find(|number| list.push(*number).is_err())
         .unwrap();
     // Wait until all casts have arrived, so that the confirmation of the handover is not late.
+    let began = tokio::time::Instant::now();
     while (process.inspect().info().unwrap().mailbox.len as u64) < number {
+        assert!(began.elapsed() < secs(30), "the casts did not arrive");
         sleep(millis(1)).await;
     }
     let waiting = async {

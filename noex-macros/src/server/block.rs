@@ -138,8 +138,8 @@ impl Server {
             #[allow(
                 dead_code, missing_debug_implementations, private_bounds,
                 private_interfaces, unconditional_recursion, unnameable_types, unreachable_code,
-                unreachable_pub, unused_imports, unused_qualifications, unused_variables,
-                clippy::all, clippy::pedantic, clippy::nursery, clippy::restriction
+                unreachable_pub, unused_imports, unused_parens, unused_qualifications,
+                unused_variables, clippy::all, clippy::pedantic, clippy::nursery, clippy::restriction
             )]
         }
     }

@@ -40,7 +40,6 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
     let allow_attribute = Server::allow_attribute();
     Ok(quote! {
         #[automatically_derived]
-        #[allow(unused_parens)]
         #allow_attribute
         impl #parameters ::noex::entity::Entity for #ty #clause {
             type Key = #key;

@@ -10,9 +10,8 @@ use super::returns::ReceiverAccount;
 use crate::proto::flow::{CHUNK_SIZE, FlowError, Reassembly, cost_of};
 use crate::proto::wire::{FlowFrame, frame_size_max};
 
-/// A payload is a slice of the read buffer, which it keeps alive while it waits in a mailbox. So it
-/// is copied, unless this many bytes before it were for the same receiver, which then needs most of
-/// the buffer anyway.
+/// Small payloads are copied, because a slice would keep the whole read buffer alive. After this
+/// many bytes in a row for one receiver, they are not copied: that receiver uses most of the buffer.
 const RUN_SIZE_MIN: usize = 128 << 10;
 
 /// The receiving side of a lane.
@@ -29,8 +28,8 @@ pub(crate) struct Inflow {
 }
 
 impl Inflow {
-    /// Opens a lane, whose other direction is `queue`. `uses_credit` says whether the peer has flow
-    /// control.
+    /// Creates the receiving side of a lane. `queue` is the sending side of the same lane.
+    /// `uses_credit` is `false` if the peer has no flow control.
     pub(crate) fn open(queue: Arc<LaneQueue>, uses_credit: bool) -> Self {
         if uses_credit {
             queue.returns.open();
