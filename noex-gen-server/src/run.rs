@@ -373,7 +373,9 @@ impl<C, T, I, V, D> HandlerFuture<C, T, I, V, D> {
         Self::Call { call }
     }
 
-    #[cold]
+    // If any constructor is not inlined, all handlers are built on the stack and then copied. The
+    // copy takes as long as the rest of a cast.
+    #[inline(always)]
     fn traced(call: C, trace: TraceParent) -> Self
     where
         C: Future,
