@@ -27,6 +27,10 @@ mod forming_a_cluster_cs {}
 #[doc = include_str!("../docs/guide/entities.md")]
 mod entities {}
 
+#[cfg(feature = "store")]
+#[doc = include_str!("../docs/guide/state-that-survives.md")]
+mod state_that_survives {}
+
 #[doc = include_str!("../docs/guide/looking-inside.md")]
 mod looking_inside {}
 

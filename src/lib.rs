@@ -85,7 +85,10 @@ mod private;
 #[cfg(doctest)]
 mod readme;
 mod run;
+#[cfg(feature = "testing")]
+mod simulated_store;
 mod stopping;
+pub mod store;
 #[cfg(feature = "testing")]
 pub mod testing;
 
@@ -296,6 +299,8 @@ pub use noex_macros::protocol;
 /// - `entity`: there is [a server for each key](entity). The first parameter of `init` is the key.
 ///   The others are passed to [`host`](entity::Entity::host).
 /// - `idle_timeout = Duration::from_secs(60)`: an entity stops when it gets no message for so long.
+/// - `durable`: the state is kept in the [`store`] of the node, and survives crashes. It needs
+///   `protocol`. With `format = 1`, programs with a lower number do not load the state.
 /// - `movable`: the state moves to another node when nodes join or stop gracefully; see
 ///   [`GenServer::STATE_CODEC`]. A crash loses the state.
 /// - `implements(Store, Audited)`: the [protocols](macro@protocol) that the server accepts.
@@ -487,6 +492,7 @@ pub mod prelude {
     pub use crate::private::InPrelude as _;
     pub use crate::process::{Down, Exit, NodeDownReason, NodeId, Pid};
     pub use crate::registry::{Global, Group, GroupEvent};
+    pub use crate::store::Alarm;
     pub use crate::supervisor::{
         Application, ApplicationError, ChildSpec, DistributedSupervisor,
         DistributedSupervisorClient, DynamicSupervisor, DynamicSupervisorClient, Restart, Shutdown,
@@ -504,9 +510,9 @@ pub mod prelude {
 #[doc(hidden)]
 pub mod __private {
     pub use crate::private::{
-        Module, NoMessage, SameAs, SameReply, convert_back, debug_text, exit_reason, info_as,
-        is_message, refuse_decode, refuse_encode, require_send, same, same_reply, state_codec,
-        unhandled, unhandled_continue,
+        Module, NoMessage, SameAs, SameReply, convert_back, debug_text, durable_codec, exit_reason,
+        info_as, is_message, refuse_decode, refuse_encode, require_send, same, same_reply,
+        state_codec, unhandled, unhandled_continue,
     };
     pub use crate::run::run;
     pub use noex_macros::implement;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use noex_cluster::{BindError, Cluster, ClusterConfig};
 use noex_core::process::EnterGuard;
 use noex_core::{ExitReason, LocalNode, NodeId};
-use noex_gen_server::ServerRef;
+use noex_gen_server::{ServerRef, Store};
 #[cfg(feature = "observe")]
 use noex_observe::Observer;
 use noex_registry::Registry;
@@ -43,9 +43,14 @@ const PROCESSES_DEADLINE: Duration = Duration::from_secs(16);
 /// How long a stopping node waits until it can send its last messages to entities that are moving.
 const HELD_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// How long a stopping node waits for its last writes to the store: at least, and at most.
+const STORE_TIMEOUT_MIN: Duration = Duration::from_millis(200);
+const STORE_TIMEOUT_MAX: Duration = Duration::from_secs(5);
+
 /// The maximum duration of [`Node::stop`].
 pub(crate) const STOP_TIMEOUT: Duration = PROCESSES_DEADLINE
     .saturating_add(LocalNode::KILL_TIMEOUT)
+    .saturating_add(STORE_TIMEOUT_MIN)
     .saturating_add(Cluster::STOP_TIMEOUT);
 
 // The application must have its full time-out, even if the steps before it use all of theirs.
@@ -108,6 +113,9 @@ impl Drop for Inner {
     fn drop(&mut self) {
         // Running processes keep the `LocalNode` alive, so without this it would never end.
         self.local.kill_processes();
+        if let Ok(store) = Store::of(&self.local) {
+            store.abort();
+        }
     }
 }
 
@@ -304,6 +312,7 @@ impl Node {
         wait_for_held_messages(local).await;
         let left = deadline.saturating_duration_since(Instant::now());
         let killed = local.stop_processes(PROCESS_TIMEOUT, left).await;
+        close_store(local, deadline).await;
         log_held_messages(local);
         tracing::info!(node = %self.id(), killed, "servers stopped: leaving the cluster");
         cluster.stop().await;
@@ -325,6 +334,15 @@ async fn wait_for_held_messages(node: &LocalNode) {
     let deadline = Instant::now() + HELD_TIMEOUT;
     while node.entity_tables().any(|it| it.held_bytes() > 0) && Instant::now() < deadline {
         sleep(HELD_TIMEOUT / 50).await;
+    }
+}
+
+async fn close_store(node: &LocalNode, deadline: Instant) {
+    if let Ok(store) = Store::of(node) {
+        let left = deadline.saturating_duration_since(Instant::now());
+        store
+            .close(left.clamp(STORE_TIMEOUT_MIN, STORE_TIMEOUT_MAX))
+            .await;
     }
 }
 

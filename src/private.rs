@@ -20,6 +20,12 @@ pub const fn state_codec<S: Wire>() -> Option<StateCodec<S>> {
     Some(StateCodec::SERDE)
 }
 
+/// Like [`state_codec`], for a durable server.
+#[must_use]
+pub const fn durable_codec<S: Wire>(format: u32) -> Option<StateCodec<S>> {
+    Some(StateCodec::durable(format))
+}
+
 /// Replaces [`ReplyTo::send`] if the reply can't be a message. Otherwise the compiler would report
 /// a missing method in addition to the error of [`is_message`].
 pub trait NoMessage<R> {

@@ -94,6 +94,8 @@ use crate::Node;
 use crate::cluster::{Cluster, ClusterEvent};
 use crate::node::start_servers;
 use crate::registry::Registry;
+use crate::simulated_store::SimulatedStore;
+use crate::store::{Store, StoreError};
 
 /// The seed of [`cluster`].
 const SEED_DEFAULT: u64 = 1;
@@ -120,6 +122,7 @@ pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
     let net = TestCluster {
         network: Arc::new(Network::new(seed)),
         nodes: Mutex::default(),
+        store: SimulatedStore::new(seed),
     };
     for index in 0..size {
         net.start(&name(index)).await;
@@ -136,6 +139,7 @@ pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
 pub struct TestCluster {
     network: Arc<Network>,
     nodes: Mutex<BTreeMap<String, Node>>,
+    store: SimulatedStore,
 }
 
 impl TestCluster {
@@ -260,6 +264,36 @@ impl TestCluster {
     /// Ends all cuts.
     pub fn heal(&self) {
         self.network.heal();
+        self.store.database().cut_off.clear();
+    }
+
+    /// Gives a node the [store](crate::store) of this cluster. The store is in memory, outlives all
+    /// nodes, and behaves like PostgreSQL.
+    ///
+    /// # Errors
+    /// [`StoreError`] if the node already has a store, or the store does not answer.
+    pub async fn open_store(&self, name: &str) -> Result<Store, StoreError> {
+        Store::open(self.node(name).local(), self.store.connect(name)).await
+    }
+
+    /// Cuts the connection between a node and the store.
+    pub fn cut_store(&self, name: &str) {
+        self.store
+            .database()
+            .cut_off
+            .insert(self.node(name).id().name().into());
+    }
+
+    /// Makes this share of the requests to the store fail, from 0.0 to 1.0. They still take effect,
+    /// up to 5 s later.
+    pub fn set_store_failure_rate(&self, rate: f64) {
+        self.store.database().failure_rate = rate;
+    }
+
+    /// Replaces the store with a replica that lacks the writes of the last `lag`, 10 s at most.
+    /// Requests in flight fail.
+    pub fn fail_over_store(&self, lag: Duration) {
+        self.store.database().fail_over(lag);
     }
 
     /// Waits until the cluster is at rest: no node is frozen, each node knows which others it can

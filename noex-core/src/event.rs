@@ -107,6 +107,18 @@ kinds! {
     StateRefused = "state_refused",
     /// A server has lost its state in a handover.
     StateLost = "state_lost",
+    /// The store does not answer, or can't write.
+    StoreUnavailable = "store_unavailable",
+    /// This node has lost its lease in the store, and has ended the servers that depended on it.
+    LeaseLost = "lease_lost",
+    /// A server can't start, because another node still has its claim in the store.
+    ClaimTaken = "claim_taken",
+    /// Two nodes run the same durable servers with different stores.
+    WrongStore = "wrong_store",
+    /// A durable server has ended, because its state could not be stored.
+    StateNotStored = "state_not_stored",
+    /// A cast of a durable server could not be sent after the state was stored.
+    CastDropped = "cast_dropped",
     /// A supervisor has reached its restart limit.
     SupervisorGaveUp = "supervisor_gave_up",
     /// A process of this node has lost its cluster-wide name to another process.
@@ -126,11 +138,20 @@ pub struct Event {
 }
 
 /// The events of a node.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct EventLog {
     counts: [AtomicU64; EventKind::Unknown as usize + 1],
     /// Not set until [`LocalNode::keep_events`] is called.
     kept: OnceLock<Mutex<BTreeMap<EventKind, VecDeque<Event>>>>,
+}
+
+impl Default for EventLog {
+    fn default() -> Self {
+        Self {
+            counts: std::array::from_fn(|_| AtomicU64::new(0)),
+            kept: OnceLock::new(),
+        }
+    }
 }
 
 impl LocalNode {

@@ -31,6 +31,8 @@
 
 pub mod call;
 pub mod codec;
+#[doc(hidden)]
+pub mod effects;
 pub mod event;
 pub mod exit;
 pub mod flow;

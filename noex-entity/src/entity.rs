@@ -4,6 +4,7 @@ use std::hash::Hash;
 use std::time::Duration;
 
 use noex_core::Wire;
+use noex_gen_server::store::is_durable;
 use noex_gen_server::{Context, GenServer};
 
 use crate::table::Table;
@@ -16,7 +17,8 @@ use crate::{AsKey, EntityRef, Host};
 /// side can have a server for the same key.
 ///
 /// If the state is [movable](GenServer::STATE_CODEC), it moves to another node when nodes join or
-/// stop gracefully. A crash loses the state, and the entity starts again on its next use.
+/// stop gracefully. A crash loses the state, and the entity starts again on its next use. A
+/// durable state survives both.
 pub trait Entity: GenServer {
     /// Identifies an entity. Keys are compared in their encoded form, which can have 1,024 bytes.
     type Key: Wire + Eq + Hash;
@@ -26,7 +28,13 @@ pub trait Entity: GenServer {
 
     /// Stops an entity, and drops its state, when it has handled no message for this long. If this
     /// is set, an entity can change its own time-out with [`Context::set_idle_timeout`].
-    const IDLE_TIMEOUT: Option<Duration> = None;
+    ///
+    /// The default is ten minutes for durable entities, which lose nothing, and `None` for others.
+    const IDLE_TIMEOUT: Option<Duration> = if is_durable::<Self>() {
+        Some(Duration::from_mins(10))
+    } else {
+        None
+    };
 
     /// Returns the arguments of [`init`](GenServer::init).
     fn init_args(key: Self::Key, shared: Self::Shared) -> Self::Args;

@@ -60,8 +60,8 @@ impl<E: Entity> EntityRef<E> {
         E::cast_wait(self, message)
     }
 
-    /// Stops the entity after it has handled all earlier messages, and drops its state. Like any
-    /// message, the request first starts the entity if it is not running.
+    /// Stops the entity after it has handled all earlier messages, and drops its state, unless it
+    /// is durable. Like any message, the request first starts the entity if it is not running.
     pub fn stop(&self) -> Stop<E, &Self> {
         E::stop(self)
     }
@@ -102,6 +102,10 @@ impl<E: Entity> Dest<E> for EntityRef<E> {
 
     fn can_move(&self) -> bool {
         true
+    }
+
+    fn to_boxed(&self) -> Option<Box<dyn Dest<E> + Send + Sync>> {
+        Some(Box::new(self.clone()))
     }
 
     fn holder_change(&self, _error: &CallError, refused_by: Option<Pid>) -> Option<HolderChange> {

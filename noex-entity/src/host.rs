@@ -5,7 +5,8 @@ use std::fmt;
 use std::pin::Pin;
 
 use noex_core::{ExitReason, LocalNode};
-use noex_gen_server::{ServerRef, Start, StartError};
+use noex_gen_server::store::is_durable;
+use noex_gen_server::{ServerRef, Start, StartError, Store};
 use noex_supervisor::DistributedSupervisor;
 use noex_supervisor::distributed::servers::{Settings, start_host};
 
@@ -23,7 +24,8 @@ const BATCH_SIZE: usize = 32;
 ///
 /// # Errors
 /// [`StartError::AlreadyStarted`] if the node already hosts the type. [`StartError::Init`] if it
-/// uses another entity type with the same [protocol name](noex_gen_server::GenServer::protocol).
+/// uses another entity type with the same [protocol name](noex_gen_server::GenServer::protocol), or
+/// if the type is durable and the node has no store.
 #[must_use = "nothing is started unless this is awaited"]
 pub struct Host<E: Entity> {
     shared: E::Shared,
@@ -74,7 +76,14 @@ impl<E: Entity> Host<E> {
                 shared,
                 limit,
             };
-            Ok(Box::new(Slots::new(node, table::<E>(node)?, hosting)))
+            let store = is_durable::<E>().then(|| Store::of(node)).transpose();
+            let store = store.map_err(ExitReason::error)?;
+            Ok(Box::new(Slots::new(
+                node,
+                table::<E>(node)?,
+                hosting,
+                store,
+            )))
         })
     }
 }

@@ -20,6 +20,7 @@ mod problems;
 mod host;
 mod slots;
 mod late_state;
+mod alarms;
 
 pub use entity::Entity;
 pub use entity_ref::EntityRef;

@@ -9,11 +9,12 @@ use noex_core::id::EncodedKey;
 use noex_core::process::Unstarted;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::Request;
-use noex_gen_server::entity::{ExitHook, Unhandled, start};
+use noex_gen_server::entity::{ExitHook, Unhandled, start, start_durable};
 use noex_gen_server::moving::FirstState;
+use noex_gen_server::store::{Place, is_durable};
 
 use crate::key::SLOTS;
-use crate::table::{Hosting, Table};
+use crate::table::{Hosting, Table, slot_name};
 use crate::{Entity, late_state};
 
 /// Why an entity is started.
@@ -46,6 +47,10 @@ impl<E: Entity> NewEntity<E> {
             origin,
             hosting,
         } = self;
+        let place = is_durable::<E>().then(|| Place {
+            item: slot_name::<E>(guard.slot()),
+            key: key.clone(),
+        });
         let first = async move {
             let moved = match origin {
                 Origin::FirstUse | Origin::Restart => None,
@@ -60,7 +65,11 @@ impl<E: Entity> NewEntity<E> {
             let key = decode_value(&key.0).map_err(invalid)?;
             Ok(FirstState::New(E::init_args(key, hosting.shared.clone())))
         };
-        start(process, first, guard);
+        if const { is_durable::<E>() } {
+            start_durable(process, place.expect("it is durable"), first, guard);
+        } else {
+            start(process, first, guard);
+        }
     }
 }
 
@@ -84,8 +93,11 @@ impl<E: Entity> EntryGuard<E> {
     fn with_table<T>(&self, work: impl FnOnce(&Table<E>, u16, u32) -> T) -> T {
         let node = LocalNode::current().expect("only its process uses a guard");
         let table = Table::of(&node).expect("the table has created the guard");
-        let slots = u32::from(SLOTS);
-        work(table, (self.place % slots) as u16, self.place / slots)
+        work(table, self.slot(), self.place / u32::from(SLOTS))
+    }
+
+    fn slot(&self) -> u16 {
+        (self.place % u32::from(SLOTS)) as u16
     }
 }
 
@@ -102,6 +114,11 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
         } else if !matches!(reason, ExitReason::NameConflict(_)) {
             let (entity, key) = (E::protocol(), self.with_table(Table::key));
             let (reason, dropped) = (reason.to_string(), process.mailbox().len());
+            let state = if is_durable::<E>() {
+                "unstored changes"
+            } else {
+                "state"
+            };
             report!(
                 warn,
                 process.node(),
@@ -110,7 +127,7 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
                 ?key,
                 reason,
                 dropped,
-                "entity failed: dropping its state and its messages; the next message starts it"
+                "entity failed: dropping its {state} and its messages; the next message starts it"
             );
         }
     }

@@ -93,7 +93,7 @@ impl Problems {
                 entity,
                 count,
                 "entities belong to another node after a partition or a pause: stopping them \
-                 here, and dropping their states"
+                 here, and dropping their states unless they are durable"
             ),
         }
     }

@@ -10,21 +10,25 @@ use noex_core::codec::{decode_value, encode_value};
 use noex_core::id::EncodedKey;
 use noex_core::node::EntityTable;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report, task};
+use noex_gen_server::Store;
 use noex_gen_server::moving::{LastState, decode_state};
+use noex_gen_server::store::{format_of, is_durable};
 use noex_supervisor::distributed::servers::{
     AnyState, Change, Decoded, Done, End, ItemEnded, ItemId, Servers,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot::error::TryRecvError;
+use tokio::task::JoinHandle;
 use tokio::task::coop::consume_budget;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::Entity;
+use crate::alarms::start_due;
 use crate::key::SLOTS;
 use crate::late_state::{self, LateStates};
 use crate::life::Origin;
-use crate::table::{Hosting, Leaving, Table, host_name};
+use crate::table::{Hosting, Leaving, Table, slot_name};
 
 /// How long a slot waits for its entities before it moves without them, and how much each entity
 /// adds to this time.
@@ -47,6 +51,9 @@ pub(crate) struct Slots<E: Entity> {
     late_states: LateStates,
     /// How many entities this host has handed over since it started.
     handed_over: usize,
+    /// The store of durable entities, and the task that looks for their alarms.
+    store: Option<Store>,
+    alarms: Option<JoinHandle<()>>,
 }
 
 /// The state of a slot on its way to another host: the keys of its entities, with their states.
@@ -60,9 +67,15 @@ enum EntityState {
 }
 
 impl<E: Entity> Slots<E> {
-    pub(crate) fn new(node: &LocalNode, table: &Table<E>, hosting: Hosting<E>) -> Self {
+    pub(crate) fn new(
+        node: &LocalNode,
+        table: &Table<E>,
+        hosting: Hosting<E>,
+        store: Option<Store>,
+    ) -> Self {
         let host = hosting.host;
         table.set_hosting(Some(hosting));
+        let alarms = |store| task::spawn(node, start_due(node.clone(), table.to_arc(), store));
         Self {
             node: node.clone(),
             host,
@@ -70,14 +83,23 @@ impl<E: Entity> Slots<E> {
             started: BTreeSet::new(),
             late_states: LateStates::new(host),
             handed_over: 0,
+            alarms: store.clone().map(alarms),
+            store,
         }
     }
 }
 
 impl<E: Entity> Servers for Slots<E> {
     fn items(&self) -> Vec<ItemId> {
-        let name = host_name::<E>();
-        (0..SLOTS).map(|it| format!("{name}/{it}").into()).collect()
+        (0..SLOTS).map(slot_name::<E>).collect()
+    }
+
+    fn store(&self) -> Option<&Store> {
+        self.store.as_ref()
+    }
+
+    fn format(&self, _item: &str) -> Option<u32> {
+        format_of::<E>()
     }
 
     fn start(&mut self, item: ItemId, state: Option<AnyState>) {
@@ -101,7 +123,12 @@ impl<E: Entity> Servers for Slots<E> {
         let (node, host, late_states) = (self.node.clone(), self.host, self.late_states.clone());
         // The task ends by itself, because it waits with a deadline.
         drop(task::spawn(&self.node, async move {
-            let state = collect_states(&node, leaving, &late_states).await;
+            let state = if is_durable::<E>() {
+                wait_for_durable(leaving, &late_states).await;
+                Bytes::new()
+            } else {
+                collect_states(&node, leaving, &late_states).await
+            };
             let ended = ItemEnded {
                 item,
                 is_restarted: true,
@@ -115,7 +142,7 @@ impl<E: Entity> Servers for Slots<E> {
     fn stop_all(&mut self) -> Done {
         let table = Arc::clone(&self.table);
         let (entity, count) = (E::protocol(), table.running());
-        if count > 0 && E::STATE_CODEC.is_some() {
+        if count > 0 && E::STATE_CODEC.is_some() && !is_durable::<E>() {
             report!(
                 warn,
                 self.node,
@@ -174,6 +201,11 @@ impl<E: Entity> Servers for Slots<E> {
 
     fn log(&self, change: Change, items: &[ItemId]) {
         let (entity, slots) = (E::protocol(), items.len());
+        let states = if is_durable::<E>() {
+            "their stored"
+        } else {
+            "new"
+        };
         match change {
             Change::Claimed => report!(
                 info,
@@ -182,7 +214,7 @@ impl<E: Entity> Servers for Slots<E> {
                 entity,
                 slots,
                 "taking slots that are new or have lost their node: their entities start here with \
-                 new states"
+                 {states} states"
             ),
             Change::Leaving => tracing::debug!(entity, slots, "moving slots to other nodes"),
             Change::TakenOver => {
@@ -220,6 +252,7 @@ impl<E: Entity> Servers for Slots<E> {
 /// The host is dropped before the registry releases its claims, even if it is killed.
 impl<E: Entity> Drop for Slots<E> {
     fn drop(&mut self) {
+        self.alarms.iter().for_each(JoinHandle::abort);
         self.table.set_hosting(None);
         (0..SLOTS).for_each(|slot| self.table.kill(slot));
     }
@@ -265,6 +298,22 @@ async fn collect_states(
         return Bytes::new();
     }
     encode_value(&states).expect("plain data can be encoded")
+}
+
+/// Waits for the durable entities of a slot. It is of no use to move the slot earlier, because they
+/// keep its claim in the store.
+async fn wait_for_durable(leaving: Vec<Leaving>, late_states: &LateStates) {
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    for mut entity in leaving {
+        if wait(&mut entity.state, deadline).await.is_err() {
+            // The keeper kills the entity if it stays busy.
+            late_states
+                .keep(entity)
+                .await
+                .into_iter()
+                .for_each(late_state::release);
+        }
+    }
 }
 
 /// Waits until an entity has ended, and returns its state, if it has sent one.

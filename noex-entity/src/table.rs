@@ -75,9 +75,14 @@ pub(crate) struct Leaving {
     pub(crate) state: LastState,
 }
 
-/// Returns the name of the hosts of `E`. The name of a slot adds a slash and its number.
+/// Returns the name of the hosts of `E`.
 pub(crate) fn host_name<E: Entity>() -> String {
     format!("entity:{}", E::protocol())
+}
+
+/// Returns the name of a slot, as an item of its host.
+pub(crate) fn slot_name<E: Entity>(slot: u16) -> Arc<str> {
+    format!("{}/{slot}", host_name::<E>()).into()
 }
 
 impl<E: Entity> Table<E> {

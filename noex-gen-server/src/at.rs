@@ -104,6 +104,10 @@ impl<S: GenServer, D: Dest<S>> Dest<S> for At<S, D> {
         self.to.can_move()
     }
 
+    fn to_boxed(&self) -> Option<Box<dyn Dest<S> + Send + Sync>> {
+        self.to.to_boxed()
+    }
+
     fn holder_change(&self, error: &CallError, refused_by: Option<Pid>) -> Option<HolderChange> {
         self.to.holder_change(error, refused_by)
     }

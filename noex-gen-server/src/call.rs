@@ -11,7 +11,7 @@ use noex_core::call::{CallEdge, CallGuard, ReplyFuture, Wait};
 use noex_core::flow::Waiting;
 use noex_core::mailbox::PushError;
 use noex_core::process::{Process, current_pid};
-use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Target, Wire, codec};
+use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Target, Wire, codec, effects};
 use tokio::time::Instant;
 
 use crate::call_stats::Meter;
@@ -115,6 +115,7 @@ where
 {
     #[inline]
     fn poll_call(&mut self, cx: &mut Context<'_>) -> Poll<Result<R, CallError>> {
+        ready!(effects::poll_earlier(cx));
         if self.handover.is_none()
             && let Some(make) = self.make.take()
         {

@@ -10,12 +10,13 @@ use std::time::Duration;
 use noex_core::flow::{Order, Waiting};
 use noex_core::mailbox::PushError;
 use noex_core::process::{Process, current_pid};
-use noex_core::{CallError, Encoded, LocalNode, Target, codec};
+use noex_core::{CallError, Encoded, LocalNode, Target, codec, effects};
 use tokio::time::{Sleep, sleep};
 
 use crate::call_stats::count_refused_cast;
 use crate::entity::table_address;
 use crate::request::protocol_of;
+use crate::store::hold_cast;
 use crate::{Address, CastError, Dest, GenServer, Request};
 
 /// How long a cast waits for room, unless it sets another time-out.
@@ -29,6 +30,9 @@ pub(crate) fn send<S: GenServer, D: Dest<S>>(
     to: &D,
     message: S::Cast,
 ) -> Result<(), CastError<S::Cast>> {
+    if effects::are_held() {
+        return hold_cast(to, message, Mode::HeldCast);
+    }
     if let Some(process) = to.as_local() {
         return push(process, message);
     }
@@ -113,9 +117,21 @@ pub struct CastWait<S: GenServer, D> {
     /// `None` after the message was queued.
     message: Option<S::Cast>,
     wait: Wait<S>,
+    mode: Mode,
     timeout: Duration,
     /// Created when the cast first has to wait.
     deadline: Option<Pin<Box<Sleep>>>,
+}
+
+/// Whether the sender was already told `Ok`, because a durable server has held the cast. Then a lack
+/// of room must not fail the cast.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Direct,
+    /// Does not delay the later effects of the server.
+    HeldCast,
+    /// Delays them while it waits for credit, which slows the server down.
+    HeldCastWait,
 }
 
 /// What a cast waits for.
@@ -141,6 +157,7 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
             to,
             message: Some(message),
             wait: Wait::Nothing,
+            mode: Mode::Direct,
             timeout: TIMEOUT_DEFAULT,
             deadline: None,
         }
@@ -150,6 +167,31 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
+    }
+
+    pub(crate) const fn mode(mut self, mode: Mode) -> Self {
+        self.mode = mode;
+        self
+    }
+
+    /// Like [`poll_queued`](Self::poll_queued), in a durable server.
+    #[cold]
+    fn poll_held(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CallError>> {
+        loop {
+            if let Wait::Retry(delay) = &mut self.wait {
+                ready!(delay.as_mut().poll(cx));
+            }
+            let message = self.message.take().expect("the cast is not finished");
+            let Err(error) = hold_cast(&self.to, message, Mode::HeldCastWait) else {
+                return Poll::Ready(Ok(()));
+            };
+            let cause = error.cause();
+            self.message = Some(error.into_message());
+            if cause != CallError::Full || !effects::has_room() {
+                return Poll::Ready(Err(cause));
+            }
+            self.wait = Wait::retry();
+        }
     }
 
     /// Tries to queue the message. Unless this succeeds, the message stays in `self`.
@@ -188,7 +230,11 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
         cx: &Context<'_>,
     ) -> Poll<Result<(), CallError>> {
         let request = Request::Cast(self.message.take().expect("the cast is not finished"));
-        let (request, outcome) = match process.mailbox().poll_push(request, cx) {
+        let pushed = match self.mode {
+            Mode::Direct => process.mailbox().poll_push(request, cx),
+            Mode::HeldCast | Mode::HeldCastWait => process.mailbox().push_accepted(request),
+        };
+        let (request, outcome) = match pushed {
             Ok(()) => return Poll::Ready(Ok(())),
             Err(PushError::Closed(request)) if self.to.as_entity().is_some() => {
                 // Try again with the next process of the entity.
@@ -220,6 +266,10 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
         let is_up = || node.node_of(target.creation()).is_some();
         match node.send_or_wait(target, encoded) {
             Ok(None) => Ok(Wait::Nothing),
+            Ok(Some(waiting)) if self.mode == Mode::HeldCast => {
+                waiting.detach();
+                Ok(Wait::Nothing)
+            }
             Ok(Some(waiting)) => Ok(Wait::Credit { waiting, can_retry }),
             Err(CallError::Full | CallError::NoConnection { .. }) if can_retry && is_up() => {
                 Ok(Wait::retry())
@@ -233,7 +283,11 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
             .deadline
             .get_or_insert_with(|| Box::pin(sleep(self.timeout)));
         ready!(deadline.as_mut().poll(cx));
-        Poll::Ready(match &self.wait {
+        Poll::Ready(match std::mem::replace(&mut self.wait, Wait::Nothing) {
+            Wait::Credit { waiting, .. } if self.mode == Mode::HeldCastWait => {
+                waiting.detach();
+                Ok(())
+            }
             Wait::Credit { waiting, .. } if !waiting.withdraw() => Ok(()),
             _ => Err(CallError::Full),
         })
@@ -251,7 +305,12 @@ impl<S: GenServer, D: Dest<S>> Future for CastWait<S, D> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        let outcome = match this.poll_queued(cx) {
+        let polled = if effects::are_held() {
+            this.poll_held(cx)
+        } else {
+            this.poll_queued(cx)
+        };
+        let outcome = match polled {
             Poll::Ready(outcome) => outcome,
             Poll::Pending => ready!(this.poll_deadline(cx)),
         };

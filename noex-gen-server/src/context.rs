@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use noex_core::call::{CallGuard, SkipReason};
 use noex_core::process::Process;
-use noex_core::{ExitReason, LocalNode, MonitorRef, Peer, Pid};
+use noex_core::{ExitReason, LocalNode, MonitorRef, Peer, Pid, effects};
 use once_cell::race::OnceBox;
 use tokio::time::Instant;
 
@@ -226,8 +226,16 @@ impl<S: GenServer> Context<S> {
     /// Asks `pid` to exit with this `reason`. [`ExitReason::Killed`] can't be
     /// [trapped](Self::trap_exit). [`ExitReason::Normal`] has no effect unless it is trapped.
     pub fn exit(&self, pid: Pid, reason: ExitReason) {
-        if let Err(error) = self.node().exit(self.pid(), pid, reason) {
-            tracing::debug!(process = %pid, %error, "could not send an exit signal");
+        let (node, from) = (self.node().clone(), self.pid());
+        let exit = move || {
+            if let Err(error) = node.exit(from, pid, reason) {
+                tracing::debug!(process = %pid, %error, "could not send an exit signal");
+            }
+        };
+        if effects::are_held() {
+            effects::hold(Box::pin(async move { exit() }));
+        } else {
+            exit();
         }
     }
 

@@ -46,6 +46,12 @@ pub trait Dest<S: GenServer> {
         false
     }
 
+    /// Returns a copy of an address that can move, for a cast that is sent later.
+    #[doc(hidden)]
+    fn to_boxed(&self) -> Option<Box<dyn Dest<S> + Send + Sync>> {
+        None
+    }
+
     /// Returns the place of messages to this address in the queue to another node.
     #[doc(hidden)]
     fn order(&self) -> Order {
@@ -143,6 +149,10 @@ impl<S: GenServer, D: Dest<S> + ?Sized> Dest<S> for &D {
 
     fn can_move(&self) -> bool {
         (**self).can_move()
+    }
+
+    fn to_boxed(&self) -> Option<Box<dyn Dest<S> + Send + Sync>> {
+        (**self).to_boxed()
     }
 
     fn holder_change(&self, error: &CallError, refused_by: Option<Pid>) -> Option<HolderChange> {

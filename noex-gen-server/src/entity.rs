@@ -16,6 +16,7 @@ use crate::inspect::process_type;
 use crate::moving::{FirstState, StopRequest};
 pub use crate::request::protocol_of;
 use crate::run::{ServerLoop, run_loop};
+use crate::store::{self, Place};
 use crate::{Accepted, Address, Context, Dest, Flow, GenServer, HolderChange, Request};
 
 /// How long a call waits before it is sent again, after another node did not accept it.
@@ -124,6 +125,23 @@ pub fn start<S: GenServer, O: ExitHook<S>>(
                 Ok(state) => Ok(run_loop(server, state, hook)),
                 Err(reason) => Err(server.end(reason, &hook)),
             }
+        })
+    });
+}
+
+/// Like [`start`], for a durable server. `first` is only used if the store has no state.
+pub fn start_durable<S: GenServer, O: ExitHook<S>>(
+    process: Unstarted<Request<S>>,
+    place: Place,
+    first: impl Future<Output = Result<FirstState<S, S::Args>, ExitReason>> + Send + 'static,
+    hook: O,
+) {
+    Accepted::<S>::register_all();
+    process.start(|receiver| {
+        Box::pin(async move {
+            let server = ServerLoop::new(receiver);
+            server.cx.set_idle_timeout(O::IDLE_TIMEOUT);
+            store::start(server, place, first.await, hook).await
         })
     });
 }

@@ -80,6 +80,16 @@ impl<C> CastError<C> {
         }
     }
 
+    /// Reverses [`of`](Self::of).
+    pub(crate) fn cause(&self) -> CallError {
+        match self {
+            Self::Full(_) => CallError::Full,
+            Self::NoProcess(_) => CallError::NoProcess,
+            Self::NoConnection(_) => CallError::NoConnection { sent: false },
+            Self::Other(_, error) => error.clone(),
+        }
+    }
+
     /// Returns the message.
     pub fn into_message(self) -> C {
         match self {

@@ -40,6 +40,8 @@ mod server_ref;
 mod start;
 mod stop;
 pub mod state_machine;
+#[doc(hidden)]
+pub mod store;
 pub mod task;
 mod timers;
 
@@ -62,3 +64,5 @@ pub use server::GenServer;
 pub use server_ref::ServerRef;
 pub use start::{Name, Start};
 pub use stop::Stop;
+#[doc(inline)]
+pub use store::{Alarm, StateInfo, Store, StoreError, StoreStats};

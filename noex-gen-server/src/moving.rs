@@ -15,6 +15,8 @@ use crate::{Context, GenServer, Request};
 pub struct StateCodec<S> {
     encode: fn(&S) -> Result<Bytes, CallError>,
     decode: fn(&[u8]) -> Result<S, CallError>,
+    /// `None` unless the server is durable.
+    pub(crate) format: Option<u32>,
 }
 
 impl<S: Wire> StateCodec<S> {
@@ -22,7 +24,19 @@ impl<S: Wire> StateCodec<S> {
     pub const SERDE: Self = Self {
         encode: encode_value,
         decode: decode_value,
+        format: None,
     };
+
+    /// Like [`SERDE`](Self::SERDE), and keeps the state in the [store](crate::Store) of the node,
+    /// under the [protocol name](GenServer::protocol) of the server. A program does not load states
+    /// that were stored with a higher `format`.
+    #[must_use]
+    pub const fn durable(format: u32) -> Self {
+        Self {
+            format: Some(format),
+            ..Self::SERDE
+        }
+    }
 }
 
 impl<S> fmt::Debug for StateCodec<S> {
@@ -40,6 +54,12 @@ pub fn decode_state<S: GenServer>(bytes: &[u8]) -> Result<Box<S>, CallError> {
         Some(codec) => (codec.decode)(bytes).map(Box::new),
         None => Err(CallError::Codec("the server is not movable".into())),
     }
+}
+
+pub(crate) fn encode_state<S: GenServer>(state: &S) -> Result<Bytes, CallError> {
+    (S::STATE_CODEC
+        .expect("the server is movable or durable")
+        .encode)(state)
 }
 
 /// Where the first state of a server comes from.
@@ -74,15 +94,17 @@ pub fn seal_and_stop<S: GenServer>(process: &Process<Request<S>>, reason: ExitRe
     rx
 }
 
-/// Drops the state of a server after `terminate`. If the server moves, sends the state.
+/// Drops the state of a server after `terminate`. If the server moves and is not durable, sends the
+/// state.
 pub(crate) fn release_state<S: GenServer>(state: S, reason: &ExitReason, cx: &Context<S>) {
-    let (Some(codec), ExitReason::Moved) = (S::STATE_CODEC, reason) else {
+    let (Some(StateCodec { format: None, .. }), ExitReason::Moved) = (S::STATE_CODEC, reason)
+    else {
         return;
     };
     let Some(tx) = cx.pending_work().take_state_sender() else {
         return;
     };
-    let encoded = (codec.encode)(&state);
+    let encoded = encode_state(&state);
     // The destructor must not run at the same time as the next process.
     drop(state);
     match encoded {

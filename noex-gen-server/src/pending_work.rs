@@ -4,6 +4,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +15,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::GenServer;
+use crate::store::Record;
 
 /// Work that a server has scheduled for itself: timers, values for `handle_continue`, the idle
 /// time-out, and freeing unused memory (`hibernate`).
@@ -25,6 +27,8 @@ pub(crate) struct PendingWork<S: GenServer> {
     /// Whether there is work to do between two messages.
     pending: AtomicBool,
     state: Mutex<State<S>>,
+    /// Only set for durable servers.
+    pub(crate) record: OnceLock<Arc<Record>>,
 }
 
 struct State<S: GenServer> {
@@ -76,6 +80,7 @@ impl<S: GenServer> PendingWork<S> {
         Self {
             pending: AtomicBool::new(false),
             state: Mutex::new(state),
+            record: OnceLock::new(),
         }
     }
 

@@ -9,7 +9,7 @@ use noex_core::call::{CallGuard, Inbound, ReplyTo};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::{DroppedReplies, Inbox, Receiver, catch};
-use noex_core::{CallError, ExitReason, NodeLocal, Panic, Pid, TraceParent, Traced};
+use noex_core::{CallError, ExitReason, NodeLocal, Panic, Pid, TraceParent, Traced, effects};
 use pin_project_lite::pin_project;
 use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
@@ -21,6 +21,7 @@ use crate::pending_work::Message;
 use crate::protocols::Decoder;
 use crate::request::protocol_of;
 use crate::start::FailedStart;
+use crate::store::{Alarm, AlarmTimer, is_durable};
 use crate::{Accepted, Context, Flow, GenServer, Name, Request, StartError};
 
 /// The arguments of [`serve`].
@@ -95,6 +96,25 @@ impl<S: GenServer> ServerLoop<S> {
         reason
     }
 
+    /// Ends the server after `terminate`.
+    fn finish(&mut self, state: S, reason: ExitReason, hook: &impl ExitHook<S>) -> ExitReason {
+        if const { is_durable::<S>() }
+            && let Err(reason) = self.cx.save(&state, Flow::Continue)
+        {
+            return self.fail(state, reason, hook);
+        }
+        release_state(state, &reason, &self.cx);
+        self.end(reason, hook)
+    }
+
+    /// Ends the server without `terminate`.
+    #[cold]
+    fn fail(&mut self, state: S, reason: ExitReason, hook: &impl ExitHook<S>) -> ExitReason {
+        // Ignore panics of the state's destructor: the exit reason is the first failure.
+        let _dropped = catch(|| drop(state));
+        self.end(reason, hook)
+    }
+
     /// Does the work that is due between two messages. Returns `true` if a continuation is queued.
     #[cold]
     fn do_pending_work(&mut self) -> bool {
@@ -112,6 +132,9 @@ impl<S: GenServer> ServerLoop<S> {
         place: &mut Option<Incoming<Request<S>>>,
         waker: &mut task::Context<'_>,
     ) -> Poll<()> {
+        if const { is_durable::<S>() } {
+            task::ready!(self.cx.record().effects.poll_room(waker));
+        }
         self.inbox.poll_next(self.cx.process(), place, waker)
     }
 }
@@ -180,12 +203,12 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
                 }
             };
             let flow = match handler.await {
-                Ok(flow) => flow,
-                Err(panic) => {
-                    // Ignore panics of the state's destructor: the exit reason is the first panic.
-                    let _dropped = catch(|| drop(state));
-                    return server.end(ExitReason::Panic(panic), &hook);
-                }
+                Ok(flow) if const { !is_durable::<S>() } => flow,
+                Ok(flow) => match server.cx.save(&state, flow) {
+                    Ok(flow) => flow,
+                    Err(reason) => return server.fail(state, reason, &hook),
+                },
+                Err(panic) => return server.fail(state, ExitReason::Panic(panic), &hook),
             };
             server.cx.set_deadline(Deadline::NONE);
             if let Flow::Stop(reason) = flow {
@@ -196,13 +219,12 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
         // `terminate` has run. Their calls then fail with the exit reason of the server.
         let _unanswered = DroppedReplies::take();
         state.terminate(&reason, &mut server.cx).await;
-        release_state(state, &reason, &server.cx);
-        server.end(reason, &hook)
+        server.finish(state, reason, &hook)
     }
 }
 
 /// Registers the server under its names, or reports the error to the starter.
-fn register<S: GenServer>(
+pub(crate) fn register<S: GenServer>(
     names: Vec<Box<dyn Name>>,
     cx: &Context<S>,
     ready: ReplyTo<Result<(), FailedStart>>,
@@ -210,7 +232,8 @@ fn register<S: GenServer>(
     for name in names {
         if let Err(error) = name.register(cx.node(), cx.pid()) {
             let error = StartError::of_name(&error, cx.pid());
-            ready.send(Err(NodeLocal(Box::new((error, Some(name))))));
+            // This runs in the starter, which can be a durable server.
+            effects::immediately(|| ready.send(Err(NodeLocal(Box::new((error, Some(name)))))));
             return None;
         }
     }
@@ -287,6 +310,13 @@ fn info_into_action<S: GenServer>(info: Info, cx: &Context<S>) -> Action<S> {
         Info::Describe(reply) => {
             cx.keep_idle_timer();
             Action::Describe(reply)
+        }
+        Info::Other(other) if is_durable::<S>() && other.is::<AlarmTimer>() => {
+            if cx.record().ring() {
+                return Action::Info(Info::Other(Box::new(Alarm)));
+            }
+            cx.keep_idle_timer();
+            Action::Nothing
         }
         Info::Other(other) => match other.downcast::<StopRequest>() {
             Ok(request) => {

@@ -75,6 +75,8 @@ pub trait GenServer: Sized + Send + 'static {
     ///
     /// This applies to entities and to children of a distributed supervisor, when a node joins or
     /// stops gracefully. A crash loses the state, and the server starts again with `init`.
+    ///
+    /// With [`StateCodec::durable`], or `#[noex::server(durable)]`, the state also survives a crash.
     const STATE_CODEC: Option<StateCodec<Self>> = None;
 
     /// Creates the state. The server handles no messages before this has finished.
@@ -86,8 +88,9 @@ pub trait GenServer: Sized + Send + 'static {
         cx: &mut Context<Self>,
     ) -> impl Future<Output = Result<Self, ExitReason>> + Send;
 
-    /// Runs instead of [`init`](Self::init) after the state has [moved](Self::STATE_CODEC) here.
-    /// Timers, monitors, links and group memberships don't move, so set them up again.
+    /// Runs instead of [`init`](Self::init) after the state has [moved](Self::STATE_CODEC) here, or
+    /// was loaded from the store. Timers, monitors, links and group memberships are not part of the
+    /// state, so set them up again.
     fn after_move(&mut self, cx: &mut Context<Self>) {
         let _unused = cx;
     }

@@ -18,6 +18,7 @@ use tokio::task::coop::poll_proceed;
 use crate::inspect::process_type;
 use crate::moving::FirstState;
 use crate::run::{StartArgs, serve};
+use crate::store::{is_durable, serve_named};
 use crate::{GenServer, HolderChange, Request, ServerRef, StartError};
 
 /// A name under which a server can be started: a local name such as `"counter"`, or a name of a
@@ -45,6 +46,12 @@ pub trait Name: fmt::Debug + Send + 'static {
     /// [`NameError`] if the name was not registered.
     fn register(&self, node: &LocalNode, pid: Pid) -> Result<(), NameError>;
 
+    /// Returns the key under which a durable server with this name stores its state. `None` if the
+    /// name does not identify one server.
+    fn as_key(&self) -> Option<&str> {
+        None
+    }
+
     /// Waits until `holder` no longer holds this name, and `node` can register it. If the holder is
     /// about to end, this also waits for its end, but only for a limited time. Returns `None` if
     /// only processes of one node can hold the name.
@@ -60,11 +67,19 @@ impl Name for String {
     fn register(&self, node: &LocalNode, pid: Pid) -> Result<(), NameError> {
         node.register(self, pid)
     }
+
+    fn as_key(&self) -> Option<&str> {
+        Some(self)
+    }
 }
 
 impl Name for &'static str {
     fn register(&self, node: &LocalNode, pid: Pid) -> Result<(), NameError> {
         node.register(self, pid)
+    }
+
+    fn as_key(&self) -> Option<&str> {
+        Some(self)
     }
 }
 
@@ -208,8 +223,11 @@ impl<S: GenServer> StartOptions<S> {
             ready: reply_to,
         };
         spawn_options.process_type = process_type::<S>();
-        let process =
-            node.spawn_with_init(spawn_options, |receiver| serve::<S>(receiver, start_args));
+        let process = if const { is_durable::<S>() } {
+            node.spawn_with_init(spawn_options, |receiver| serve_named(receiver, start_args))
+        } else {
+            node.spawn_with_init(spawn_options, |receiver| serve::<S>(receiver, start_args))
+        };
         Ok(Starting {
             process,
             parent,

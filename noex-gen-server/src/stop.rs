@@ -10,7 +10,7 @@ use std::time::Duration;
 use noex_core::call::ReplyFuture;
 use noex_core::id::EntityId;
 use noex_core::process::Process;
-use noex_core::{CallError, ExitReason, LocalNode, RouteError, Signal, Target};
+use noex_core::{CallError, ExitReason, LocalNode, RouteError, Signal, Target, effects};
 
 use crate::entity::locate;
 use crate::{Address, Dest, GenServer, Request};
@@ -160,6 +160,7 @@ impl<S: GenServer, D: Dest<S>> Future for Stop<S, D> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         if matches!(this.waiting, Waiting::NotStarted) {
+            ready!(effects::poll_earlier(cx));
             this.waiting = this.ask(cx.waker())?;
         }
         match &mut this.waiting {

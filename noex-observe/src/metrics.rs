@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use noex_cluster::{NodeStatus, Status};
 use noex_core::{EventKind, LocalNode};
 use noex_gen_server::call_stats::{self, DURATION_BOUNDS};
+use noex_gen_server::{Store, StoreStats};
 use noex_registry::Registry;
 use noex_supervisor::distributed::DistributedChildInfo;
 
@@ -25,6 +26,7 @@ pub(crate) async fn render(state: &State) -> String {
     sessions(&mut out, state.sessions());
     processes(&mut out, state);
     calls(&mut out);
+    store(&mut out, &state.node);
     open_and_lost_messages(&mut out, &state.node);
     registry(&mut out, &state.node).await;
     placement(
@@ -77,6 +79,33 @@ fn node(out: &mut Exposition, state: &State) {
     for kind in EventKind::ALL {
         out.sample(&[("event", kind.name())], node.event_count(*kind));
     }
+}
+
+/// A node without a store has no samples.
+fn store(out: &mut Exposition, node: &LocalNode) {
+    let stats = Store::of(node).ok().map(|store| store.stats());
+    let mut metric = |name, help, value: fn(StoreStats) -> f64| {
+        out.metric(name, help);
+        stats.into_iter().for_each(|stats| out.value(value(stats)));
+    };
+    metric(
+        "noex_store_available",
+        "1 if durable servers can answer.",
+        |it| it.is_available.into(),
+    );
+    metric("noex_store_commits_total", "Transactions.", |it| {
+        it.commits as f64
+    });
+    metric(
+        "noex_store_rows_total",
+        "States and claims written.",
+        |it| it.rows as f64,
+    );
+    metric(
+        "noex_store_commit_seconds_total",
+        "Time spent on transactions.",
+        |it| it.commit_time.as_secs_f64(),
+    );
 }
 
 /// Returns `None` on systems other than Linux.

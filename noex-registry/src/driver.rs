@@ -263,7 +263,10 @@ fn send(node: &LocalNode, to: Creation, message: Message) {
     };
     let remote = RemoteRegistry { node, to, order };
     let from = node.creation();
-    match RegistryServer::cast(remote, Envelope { from, message }) {
+    // This can run within a handler of a durable server.
+    #[expect(clippy::result_large_err, reason = "the error contains the message")]
+    let cast = || RegistryServer::cast(remote, Envelope { from, message });
+    match noex_core::effects::immediately(cast) {
         Ok(()) => {}
         // Sending it again later does not help, because the message would be too large again.
         Err(CastError::Other(_, error @ CallError::TooLarge { .. })) => tracing::warn!(

@@ -113,6 +113,10 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
         true
     }
 
+    fn to_boxed(&self) -> Option<Box<dyn Dest<S> + Send + Sync>> {
+        Some(Box::new(Global(self.0.as_ref().to_owned())))
+    }
+
     fn holder_change(&self, error: &CallError, refused_by: Option<Pid>) -> Option<HolderChange> {
         let registry = registry_of(&LocalNode::current()?)?;
         let name = self.0.as_ref().to_owned();
@@ -148,6 +152,10 @@ impl<N: AsRef<str>> Whereis for Global<N> {
 impl<N: AsRef<str> + fmt::Debug + Send + 'static> Name for Global<N> {
     fn register(&self, node: &LocalNode, pid: Pid) -> Result<(), NameError> {
         register_on(node, self.0.as_ref(), pid)
+    }
+
+    fn as_key(&self) -> Option<&str> {
+        Some(self.0.as_ref())
     }
 
     fn released(&self, node: &LocalNode, holder: Pid) -> Option<HolderChange> {

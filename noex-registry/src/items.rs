@@ -107,4 +107,8 @@ impl Name for Item {
         node.require_lease(pid);
         registry.run_item(&self.0, pid)
     }
+
+    fn as_key(&self) -> Option<&str> {
+        Some(&self.0)
+    }
 }

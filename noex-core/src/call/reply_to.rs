@@ -9,6 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::CallError;
 use super::cell::{Handle, Replier};
 use crate::codec::{self, Wire};
+use crate::effects;
 use crate::process::{Unanswered, fail_unanswered};
 
 /// Answers a call (OTP's `From`): now or later, from any process on any node.
@@ -45,8 +46,19 @@ impl<R: Send + 'static> ReplyTo<R> {
 impl<R: Wire> ReplyTo<R> {
     /// Sends the reply. It is dropped if the caller no longer waits. The call fails if the caller
     /// is on another node and the reply can't be encoded.
+    ///
+    /// In a durable server, the reply leaves when the state of the server is stored.
     #[inline]
-    pub fn send(mut self, reply: R) {
+    pub fn send(self, reply: R) {
+        if effects::are_held() {
+            self.hold(Ok(reply));
+        } else {
+            self.send_now(reply);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn send_now(mut self, reply: R) {
         if let Some((remote, reply)) = self.0.reply(reply) {
             remote.reply(&reply);
         }
@@ -55,12 +67,26 @@ impl<R: Wire> ReplyTo<R> {
     /// Fails the call with `error`. An error that would tell the caller that the call was not
     /// handled is wrapped in [`CallError::Forwarded`].
     pub fn fail(mut self, error: CallError) {
+        if effects::are_held() {
+            return self.hold(Err(error));
+        }
         let error = error.forwarded();
         match self.0.take_own() {
             Some(Replier::Local(replier)) => replier.fail(error),
             Some(Replier::Remote(remote)) => remote.fail(error),
             None => {}
         }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn hold(self, reply: Result<R, CallError>) {
+        effects::hold(Box::pin(async move {
+            match reply {
+                Ok(reply) => self.send_now(reply),
+                Err(error) => self.fail(error),
+            }
+        }));
     }
 }
 

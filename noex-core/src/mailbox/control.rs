@@ -96,7 +96,7 @@ impl Observers {
     /// Sends the exit reason to all observers.
     pub(crate) fn notify(self, reason: &ExitReason) {
         for observer in self.first.into_iter().chain(self.others) {
-            observer.send(reason.clone());
+            observer.send_now(reason.clone());
         }
     }
 }

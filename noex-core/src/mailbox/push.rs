@@ -66,6 +66,23 @@ impl<M> Mailbox<M> {
         }
     }
 
+    /// Like [`push`](Self::push), but exceeds the capacity instead of refusing the message.
+    ///
+    /// # Errors
+    /// Returns the message in [`PushError::Closed`] if the process has ended.
+    pub fn push_accepted(&self, message: M) -> Result<(), PushError<M>> {
+        let message = match self.push(message) {
+            Err(PushError::Full(message)) => message,
+            outcome => return outcome,
+        };
+        let state = self.state.lock();
+        if state.sealed {
+            return Err(PushError::Closed(message));
+        }
+        self.enqueue(state, || Incoming::Message(message));
+        Ok(())
+    }
+
     /// Returns `true` if a message from this node may exceed the capacity. Other nodes can keep a
     /// mailbox full, because their messages have credit. Senders of this node then get one capacity
     /// more, and again when the receiver has handled what was queued.

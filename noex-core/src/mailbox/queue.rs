@@ -210,6 +210,13 @@ impl<M> Mailbox<M> {
         self.state.lock().closed
     }
 
+    /// Returns `true` if the mailbox is full, and refuses messages because of that.
+    #[must_use]
+    pub fn is_refusing(&self) -> bool {
+        let state = self.state.lock();
+        state.overflow == Overflow::Refuse && !self.has_room(&state)
+    }
+
     pub(crate) fn is_sealed(&self) -> bool {
         self.state.lock().sealed
     }

@@ -3,8 +3,11 @@
 //! If a node is paused for a while, other nodes replace such processes. When the node runs again,
 //! its old copies must not answer calls before it has found out whether they were replaced. A task
 //! that suspends them could run too late, so each of them checks the lease itself.
+//!
+//! A node with a store has a second lease, which it renews there. The processes that depend on it
+//! are *fenced*: without this lease, they also pause in the middle of a handler.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -12,12 +15,16 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::LocalNode;
+use crate::exit::ExitReason;
 use crate::id::Pid;
 
 #[derive(Debug)]
 pub(super) struct Lease {
     /// The uptime of the node at which the lease ends, in microseconds.
     end: AtomicU64,
+    /// The same for the lease in the store.
+    store_end: AtomicU64,
+    fenced: Mutex<BTreeSet<Pid>>,
     /// The processes that wait for the next renewal.
     waiting: Mutex<BTreeMap<Pid, Waker>>,
 }
@@ -27,8 +34,32 @@ impl Lease {
     pub(super) const fn new() -> Self {
         Self {
             end: AtomicU64::new(u64::MAX),
+            store_end: AtomicU64::new(u64::MAX),
+            fenced: Mutex::new(BTreeSet::new()),
             waiting: Mutex::new(BTreeMap::new()),
         }
+    }
+
+    fn wake_all(&self) {
+        let waiting = std::mem::take(&mut *self.waiting.lock());
+        waiting.into_values().for_each(Waker::wake);
+    }
+
+    fn is_fenced_off(&self, pid: Pid, now: u64) -> bool {
+        now > self.store_end.load(Ordering::Acquire) && self.fenced.lock().contains(&pid)
+    }
+
+    /// Returns `Pending` if the lease has ended. The next renewal wakes the process.
+    fn poll(&self, pid: Pid, waker: &Waker, has_ended: impl Fn() -> bool) -> Poll<()> {
+        if has_ended() {
+            let mut waiting = self.waiting.lock();
+            // Check again under the lock, so that no renewal is missed.
+            if has_ended() {
+                waiting.insert(pid, waker.clone());
+                return Poll::Pending;
+            }
+        }
+        Poll::Ready(())
     }
 }
 
@@ -47,23 +78,62 @@ impl LocalNode {
     pub fn renew_lease(&self, end: Duration) {
         let lease = &self.inner().lease;
         lease.end.store(micros(end), Ordering::Release);
-        let waiting = std::mem::take(&mut *lease.waiting.lock());
-        waiting.into_values().for_each(Waker::wake);
+        lease.wake_all();
     }
 
-    /// Returns `Pending` if the lease has ended. The next renewal wakes the process.
+    /// Like [`renew_lease`](Self::renew_lease), for the lease in the store.
+    #[doc(hidden)]
+    pub fn renew_store_lease(&self, end: Duration) {
+        let lease = &self.inner().lease;
+        lease.store_end.store(micros(end), Ordering::Release);
+        lease.wake_all();
+    }
+
+    /// Makes a process depend on the lease in the store, until [`unfence`](Self::unfence).
+    #[doc(hidden)]
+    pub fn fence(&self, pid: Pid) {
+        self.inner().lease.fenced.lock().insert(pid);
+        self.require_lease(pid);
+    }
+
+    /// Forgets a fenced process.
+    #[doc(hidden)]
+    pub fn unfence(&self, pid: Pid) {
+        self.inner().lease.fenced.lock().remove(&pid);
+    }
+
+    /// Ends all fenced processes.
+    #[doc(hidden)]
+    pub fn end_fenced(&self, reason: &ExitReason) {
+        let fenced = self.inner().lease.fenced.lock().clone();
+        for pid in fenced {
+            self.end_process(pid, reason.clone());
+        }
+    }
+
+    /// Ends a process of this node without `terminate`, even if it traps exits.
+    #[doc(hidden)]
+    pub fn end_process(&self, pid: Pid, reason: ExitReason) {
+        if let Some(process) = self.process(pid) {
+            process.request_exit(reason);
+        }
+    }
+
+    /// Waits until a process may take a message.
     pub(crate) fn poll_lease(&self, pid: Pid, cx: &Context<'_>) -> Poll<()> {
         let (lease, now) = (&self.inner().lease, micros(self.uptime()));
-        let has_ended = || now > lease.end.load(Ordering::Acquire);
-        if has_ended() {
-            let mut waiting = lease.waiting.lock();
-            // Check again under the lock, so that no renewal is missed.
-            if has_ended() {
-                waiting.insert(pid, cx.waker().clone());
-                return Poll::Pending;
-            }
+        let has_ended = || now > lease.end.load(Ordering::Acquire) || lease.is_fenced_off(pid, now);
+        lease.poll(pid, cx.waker(), has_ended)
+    }
+
+    /// Waits until a process may be polled.
+    pub(crate) fn poll_fence(&self, pid: Pid, waker: &Waker) -> Poll<()> {
+        let lease = &self.inner().lease;
+        if lease.store_end.load(Ordering::Relaxed) == u64::MAX {
+            return Poll::Ready(());
         }
-        Poll::Ready(())
+        let now = micros(self.uptime());
+        lease.poll(pid, waker, || lease.is_fenced_off(pid, now))
     }
 }
 

@@ -4,9 +4,11 @@ use std::any::Any;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::call::deadline_after;
+use crate::effects;
 use crate::id::{Pid, TimerRef};
 use crate::node::LocalNode;
 use crate::process::{AnyProcess, Process};
@@ -60,7 +62,15 @@ impl LocalNode {
         message: Box<dyn Any + Send>,
     ) -> TimerRef {
         let at = deadline_after(Instant::now(), delay);
-        self.start_owned(owner, at, self.timer_message(to, Some(message)))
+        let mut message = self.timer_message(to, Some(message));
+        if effects::are_held() {
+            let (tx, rx) = oneshot::channel();
+            message.stored = Some(rx);
+            effects::hold(Box::pin(async move {
+                let _cancelled = tx.send(());
+            }));
+        }
+        self.start_owned(owner, at, message)
     }
 
     /// Cancels a timer of `owner` and returns the remaining time. Returns `None` if the timer was
@@ -97,6 +107,10 @@ impl LocalNode {
         // Without a process, the timer has no effect when it is due.
         let missing = || Weak::<Process<()>>::new() as Weak<dyn AnyProcess>;
         let to = process.map_or_else(missing, |process| Arc::downgrade(&process));
-        TimerMessage { to, message }
+        TimerMessage {
+            to,
+            message,
+            stored: None,
+        }
     }
 }

@@ -88,7 +88,7 @@ impl<M: Send + 'static> Process<M> {
     ) -> ReplyFuture<ExitReason> {
         let (ended, observer, _guard) = ReplyFuture::new(&self.node, timeout, caller);
         if let Err(observer) = self.mailbox.stop(reason, observer) {
-            observer.send(ExitReason::NoProcess);
+            observer.send_now(ExitReason::NoProcess);
         }
         ended
     }
@@ -196,7 +196,7 @@ impl<M: Send + 'static> AnyProcess for Process<M> {
 
     fn observe_end(&self, observer: ReplyTo<ExitReason>) {
         if let Err((observer, reason)) = self.mailbox.observe_end(observer) {
-            observer.send(reason);
+            observer.send_now(reason);
         }
     }
 

@@ -12,7 +12,7 @@ use super::spawn::Phases;
 use super::{AnyProcess, Scope, Unanswered, catch};
 use crate::call::CallError;
 use crate::exit::ExitReason;
-use crate::mailbox::{EXIT, UNBOUND};
+use crate::mailbox::{EXIT, LEASED, UNBOUND};
 
 pin_project! {
     /// Runs the body of a process within its scope. Catches panics, handles exit requests, and
@@ -92,6 +92,10 @@ where
             finish(&process, reason, None, this.body);
             return Poll::Ready(());
         }
+        if flags & LEASED != 0 && waker.is_some_and(|waker| is_paused(&*process, waker)) {
+            *this.process = Some(process);
+            return Poll::Pending;
+        }
         let mut scope = Scope::Process(process);
         let (polled, unanswered) = scope.run(|| catch(|| poll(this.body.as_mut())));
         let Scope::Process(process) = scope else {
@@ -124,6 +128,15 @@ where
         begin_time_slice();
         self.step(Some(cx.waker()), |body| body.poll(cx))
     }
+}
+
+/// Returns `true` if a process must not run now, because of the lease in the store.
+#[inline(never)]
+fn is_paused(process: &dyn AnyProcess, waker: &Waker) -> bool {
+    // The processes of a lost lease are asked to exit just before the next lease begins. The request
+    // has woken the task.
+    process.node().poll_fence(process.pid(), waker).is_pending()
+        || process.control_flags() & EXIT != 0
 }
 
 #[cold]

@@ -13,6 +13,7 @@ use tokio::runtime::Handle;
 
 use super::run::ProcessTask;
 use super::{AnyProcess, Process, Receiver, catch};
+use crate::effects;
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::inspect::ProcessType;
@@ -193,7 +194,7 @@ impl LocalNode {
             .is_starting()
             .then(|| InlineStartGuard::enter(self.runtime()));
         if let Some(_guard) = guard.flatten()
-            && task.as_mut().poll_start().is_ready()
+            && effects::immediately(|| task.as_mut().poll_start()).is_ready()
         {
             return;
         }

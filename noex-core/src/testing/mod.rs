@@ -10,3 +10,5 @@ mod rng;
 
 pub(crate) use control::TestControl;
 pub use network::Network;
+#[doc(hidden)]
+pub use rng::Rng;

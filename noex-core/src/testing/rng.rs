@@ -6,10 +6,11 @@ use std::time::Duration;
 /// The generator SplitMix64 of Steele et al., "Fast Splittable Pseudorandom Number Generators"
 /// (2014).
 #[derive(Debug)]
-pub(super) struct Rng(u64);
+pub struct Rng(u64);
 
 impl Rng {
-    pub(super) const fn new(seed: u64) -> Self {
+    /// Creates a generator.
+    pub const fn new(seed: u64) -> Self {
         Self(seed)
     }
 
@@ -21,7 +22,7 @@ impl Rng {
     }
 
     /// Returns a time within `range`, in whole microseconds.
-    pub(super) fn duration(&mut self, range: &RangeInclusive<Duration>) -> Duration {
+    pub fn duration(&mut self, range: &RangeInclusive<Duration>) -> Duration {
         let width = range.end().saturating_sub(*range.start()).as_micros();
         let width = u64::try_from(width).unwrap_or(u64::MAX - 1);
         *range.start() + Duration::from_micros(self.next() % (width + 1))

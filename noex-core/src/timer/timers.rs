@@ -9,28 +9,41 @@ use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::oneshot::error::TryRecvError;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use super::queue::TimerQueue;
 use crate::id::{Pid, TimerRef};
 use crate::mailbox::Info;
 use crate::process::AnyProcess;
+use crate::task;
 
 /// What a timer does when it is due.
 pub(crate) struct TimerMessage {
     pub(crate) to: Weak<dyn AnyProcess>,
     /// The message to post. If `None`, the number of the timer is posted.
     pub(crate) message: Option<Box<dyn Any + Send>>,
+    /// If a durable server has started the timer, this tells when its state is stored.
+    pub(crate) stored: Option<oneshot::Receiver<()>>,
 }
 
 impl TimerMessage {
     fn send(self, timer: TimerRef) {
         // If the process has ended, nothing is posted.
-        if let Some(process) = self.to.upgrade() {
-            let message = self.message.map(Info::Other);
-            process.post(message.unwrap_or(Info::Timer(timer)));
+        let Some(process) = self.to.upgrade() else {
+            return;
+        };
+        let info = self.message.map_or(Info::Timer(timer), Info::Other);
+        if let Some(mut stored) = self.stored
+            && let Err(error) = stored.try_recv()
+        {
+            // The task ends by itself, at the latest when the server has ended.
+            return drop(task::spawn(&process.node().clone(), async move {
+                error == TryRecvError::Empty && stored.await.is_ok() && process.post(info)
+            }));
         }
+        process.post(info);
     }
 }
 

@@ -4,12 +4,12 @@ use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, ReplyFuture};
 use noex_core::flow::Waiting;
-use noex_core::{CallError, ReplyTo, Wire};
+use noex_core::{CallError, ReplyTo, Wire, effects};
 use tokio::time::Instant;
 
 use super::protocol_ref::ProtocolAddress;
@@ -121,6 +121,7 @@ where
                 .options
                 .map_error(Pin::new(reply).poll(cx), &mut self.waiting);
         }
+        ready!(effects::poll_earlier(cx));
         let state = match std::mem::replace(&mut self.state, State::Done) {
             State::Made(make) => self.send(make, cx.waker())?,
             state => state,
@@ -166,9 +167,9 @@ where
             ProtocolAddress::Remote(node) => {
                 let (reply, reply_to, _guard) = self.options.open(CallEdge::none(), &node, caller);
                 let call = self.meter.wrap::<P, _, _>(make, variant_name)(reply_to);
-                self.waiting = self
-                    .to
-                    .send_encoded(&node, &call, Some(self.options.timeout()))?;
+                self.waiting =
+                    self.to
+                        .send_encoded(&node, &call, Some(self.options.timeout()), true)?;
                 Ok(State::Sent(reply))
             }
         }

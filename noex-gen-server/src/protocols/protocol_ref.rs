@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use noex_core::flow::Waiting;
 use noex_core::process::current_pid;
-use noex_core::{CallError, Encoded, LocalNode, Pid, ReplyTo, Target, Wire, codec};
+use noex_core::{CallError, Encoded, LocalNode, Pid, ReplyTo, Target, Wire, codec, effects};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::protocol_target::ProtocolTarget;
 use super::{Accepts, Protocol, ProtocolCall, protocol_target};
 use crate::request::protocol_id;
+use crate::store::report_dropped;
 use crate::{CastError, ServerRef, Whereis};
 
 /// A pid with the protocol that its server accepts. Does not depend on the type of the server.
@@ -165,18 +166,41 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     /// # Errors
     /// [`CastError`] if the message was not queued. The error contains the message.
     pub fn cast(&self, message: P::Cast) -> Result<(), CastError<P::Cast>> {
+        if effects::are_held() {
+            return self.hold_cast(message);
+        }
         if let Some(target) = &self.target {
             return target.cast(message);
         }
         match self.resolve() {
             Ok(ProtocolAddress::Local(target)) => target.cast(message),
             Ok(ProtocolAddress::Remote(node)) => {
-                let sent = self.send_encoded(&node, &message, None);
+                let sent = self.send_encoded(&node, &message, None, false);
                 sent.map(drop)
                     .map_err(|error| CastError::of(message, error))
             }
             Err(error) => Err(CastError::of(message, error)),
         }
+    }
+
+    /// Holds a cast of a durable server until its state is stored.
+    #[cold]
+    fn hold_cast(&self, message: P::Cast) -> Result<(), CastError<P::Cast>> {
+        let local = self.target.clone().map(ProtocolAddress::Local);
+        let node = match local.map_or_else(|| self.resolve(), Ok) {
+            Ok(ProtocolAddress::Local(target)) => return target.hold_cast(message),
+            Ok(ProtocolAddress::Remote(node)) if effects::has_room() => node,
+            Ok(ProtocolAddress::Remote(_)) => return Err(CastError::Full(message)),
+            Err(error) => return Err(CastError::of(message, error)),
+        };
+        let this = self.clone();
+        effects::hold(Box::pin(async move {
+            match this.send_encoded(&node, &message, None, true) {
+                Ok(waiting) => waiting.into_iter().for_each(Waiting::detach),
+                Err(error) => report_dropped(P::NAME, &CastError::of((), error)),
+            }
+        }));
+        Ok(())
     }
 
     fn new(pid: Pid, target: Option<Arc<dyn ProtocolTarget<P>>>) -> Self {
@@ -211,12 +235,13 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         node: &LocalNode,
         message: &impl Wire,
         timeout: Option<Duration>,
+        can_wait: bool,
     ) -> Result<Option<Waiting>, CallError> {
         let target = Target::Process(self.pid);
         let (payload, replies) = codec::encode(node, target.creation(), message)?;
         let number = const { protocol_id(P::NAME) };
         let mut message = Encoded::new(current_pid(), number, timeout, replies, payload);
-        message.flow.can_wait = timeout.is_some();
+        message.flow.can_wait = can_wait;
         node.send_or_wait(&target, message)
     }
 }

@@ -13,7 +13,7 @@ use parking_lot::RwLock;
 
 use super::{Accepts, Protocol};
 use crate::call_stats::count_refused_cast;
-use crate::{CastError, Request};
+use crate::{CastError, Request, ServerRef};
 
 /// A server of this node that accepts the protocol `P`, independent of its type. Messages are
 /// queued as messages of the server's own type, without encoding or boxing them.
@@ -31,6 +31,8 @@ pub(super) trait ProtocolTarget<P: Protocol + ?Sized>: Send + Sync {
         cx: &mut Context<'_>,
     ) -> Poll<Result<(), CallError>>;
     fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
+    /// Holds a cast of a durable server until its state is stored.
+    fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
 }
 
 /// A request that waits for room in the mailbox of a `ProtocolTarget`. Only the target that has
@@ -85,6 +87,13 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
                 CastError::Full(into_cast::<P, S>(request))
             }
             PushError::Closed(request) => CastError::NoProcess(into_cast::<P, S>(request)),
+        })
+    }
+
+    fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
+        S::cast(ServerRef::local(self), S::wrap_cast(cast)).map_err(|error| {
+            let (cause, cast) = (error.cause(), Request::Cast(error.into_message()));
+            CastError::of(into_cast::<P, S>(cast), cause)
         })
     }
 }

@@ -17,6 +17,10 @@ pub(crate) struct Arguments {
     pub(crate) idle_timeout: Option<Expr>,
     /// The keyword `movable`: the state can move to another node.
     pub(crate) movable: Option<Ident>,
+    /// The keyword `durable`: the state is kept in the store.
+    pub(crate) durable: Option<Ident>,
+    /// The format number of the stored state.
+    pub(crate) format: Option<Expr>,
     /// The name that identifies the messages of this server on the wire.
     pub(crate) protocol: Option<LitStr>,
     /// The protocols that the server accepts.
@@ -33,6 +37,8 @@ impl Parse for Arguments {
             entity: None,
             idle_timeout: None,
             movable: None,
+            durable: None,
+            format: None,
             protocol: None,
             implements: Vec::new(),
             vis: parse_quote!(pub),
@@ -44,6 +50,11 @@ impl Parse for Arguments {
                 "debug" => arguments.debug = Some(key),
                 "entity" => arguments.entity = Some(key),
                 "movable" => arguments.movable = Some(key),
+                "durable" => arguments.durable = Some(key),
+                "format" => {
+                    input.parse::<Token![=]>()?;
+                    arguments.format = Some(input.parse()?);
+                }
                 "idle_timeout" => {
                     input.parse::<Token![=]>()?;
                     arguments.idle_timeout = Some(input.parse()?);
@@ -59,7 +70,7 @@ impl Parse for Arguments {
                 }
                 _ => {
                     let hint = "unknown argument; write `local`, `debug`, `entity`, `movable`, \
-                                `idle_timeout = Duration::from_secs(60)`, \
+                                `durable`, `format = 1`, `idle_timeout = Duration::from_secs(60)`, \
                                 `protocol = \"name\"`, `implements(Store)`, \
                                 `vis = pub(crate)`, or no argument";
                     return Err(Error::new(key.span(), hint));
@@ -69,7 +80,23 @@ impl Parse for Arguments {
                 input.parse::<Token![,]>()?;
             }
         }
+        check_durable(&arguments)?;
         Ok(arguments)
+    }
+}
+
+fn check_durable(arguments: &Arguments) -> syn::Result<()> {
+    match (&arguments.durable, &arguments.format) {
+        (Some(durable), _) if arguments.protocol.is_none() => {
+            let hint = "stored states are found by the name of the protocol, which must never \
+                        change: add `protocol = \"cart\"`";
+            Err(Error::new(durable.span(), hint))
+        }
+        (None, Some(format)) => {
+            let hint = "only a stored state has a format: add `durable`";
+            Err(Error::new_spanned(format, hint))
+        }
+        _ => Ok(()),
     }
 }
 

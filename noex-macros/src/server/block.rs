@@ -25,6 +25,8 @@ pub(crate) struct Server {
     pub(crate) entity: Option<Ident>,
     pub(crate) idle_timeout: Option<Expr>,
     pub(crate) movable: Option<Ident>,
+    pub(crate) durable: Option<Ident>,
+    pub(crate) format: Option<Expr>,
     pub(crate) protocol: Option<LitStr>,
     pub(crate) implements: Vec<Path>,
     pub(crate) init: Init,
@@ -40,10 +42,10 @@ impl Server {
             debug,
             entity,
             idle_timeout,
-            movable,
             protocol,
             implements,
             vis,
+            ..
         } = arguments;
         let ty = (*block.self_ty).clone();
         let mut errors = Vec::new();
@@ -92,7 +94,9 @@ impl Server {
                 debug,
                 entity,
                 idle_timeout,
-                movable,
+                movable: arguments.movable,
+                durable: arguments.durable,
+                format: arguments.format,
                 protocol,
                 implements,
                 init,

@@ -130,10 +130,18 @@ fn first_continuation(server: &Server) -> TokenStream {
 }
 
 /// Generates the items for a state that can move. If the state can't be encoded, the compiler
-/// reports that at the keyword `movable`.
+/// reports that at the keyword `movable` or `durable`.
 fn movable(server: &Server) -> Option<TokenStream> {
-    let keyword = server.movable.as_ref()?;
-    let codec = quote_spanned! { keyword.span()=> ::noex::__private::state_codec::<Self>() };
+    let span = server.durable.as_ref().or(server.movable.as_ref())?.span();
+    let codec = if server.durable.is_some() {
+        let format = server
+            .format
+            .as_ref()
+            .map_or_else(|| quote! { 0 }, |it| quote! { #it });
+        quote_spanned! { span=> ::noex::__private::durable_codec::<Self>(#format) }
+    } else {
+        quote_spanned! { span=> ::noex::__private::state_codec::<Self>() }
+    };
     let (cx, continues) = (local("cx"), first_continuation(server));
     Some(quote! {
         const STATE_CODEC: ::core::option::Option<::noex::gen_server::StateCodec<Self>> = #codec;
@@ -218,7 +226,10 @@ fn arm(server: &Server, handler: &Handler) -> TokenStream {
             flow_of(handler, &handled)
         }
     };
-    quote! { #(#cfgs)* #pattern => { #body } }
+    let cx = local("cx");
+    let read_only =
+        (server.durable.is_some() && !handler.is_mut).then(|| quote! { #cx.set_read_only(); });
+    quote! { #(#cfgs)* #pattern => { #read_only #body } }
 }
 
 /// Generates the call of the handler with `inputs`. If its future is not `Send`, the compiler

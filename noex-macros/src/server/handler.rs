@@ -35,6 +35,8 @@ pub(crate) struct Handler {
     /// The `cfg` attributes of the method.
     pub(crate) cfgs: Vec<Attribute>,
     pub(crate) is_async: bool,
+    /// Whether it takes `&mut self`.
+    pub(crate) is_mut: bool,
     pub(crate) inputs: Vec<Input>,
     pub(crate) takes_context: bool,
     pub(crate) outcome: Outcome,
@@ -106,6 +108,9 @@ impl Handler {
             name: signature.ident.clone(),
             docs: attributes("doc"),
             cfgs: attributes("cfg"),
+            is_mut: inputs
+                .receiver
+                .is_some_and(|it| matches!(it.kind, ReceiverKind::Reference(.., Some(_)))),
             is_async: signature.asyncness.is_some(),
             takes_context: inputs.takes_context,
             inputs: named,

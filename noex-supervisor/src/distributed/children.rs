@@ -7,10 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, Signal, Target, report};
-use noex_gen_server::StartError;
 use noex_gen_server::moving::LastState;
+use noex_gen_server::store::Claim;
 use noex_gen_server::task::Task;
+use noex_gen_server::{StartError, Store};
 use noex_registry::Item;
+use tokio::sync::oneshot;
 
 use super::servers::{AnyState, Cause, Change, Decoded, Done, End, ItemEnded, ItemId, Servers};
 use crate::stop_child::{stop_child_with, stop_children};
@@ -40,6 +42,10 @@ pub(super) struct Children {
     /// reported before its start.
     ended_early: BTreeMap<Pid, ExitReason>,
     tasks: Tasks,
+    /// The store of the node, if it is shared or a child is durable.
+    store: Option<Store>,
+    /// Dropping an entry ends the wait for the claim of this item in the store.
+    claiming: BTreeMap<ItemId, oneshot::Sender<()>>,
 }
 
 /// The server of an item that this node holds.
@@ -75,6 +81,14 @@ impl Children {
                 return Err(ExitReason::error(text));
             }
         }
+        let store = if specs
+            .values()
+            .any(|it| it.movable.is_some_and(|it| it.format.is_some()))
+        {
+            Some(Store::of(node).map_err(ExitReason::error)?)
+        } else {
+            Store::of(node).ok().filter(|it| it.backend().is_shared())
+        };
         Ok(Self {
             node: node.clone(),
             host,
@@ -85,10 +99,31 @@ impl Children {
             items_by_pid: BTreeMap::new(),
             ended_early: BTreeMap::new(),
             tasks: Tasks::default(),
+            store,
+            claiming: BTreeMap::new(),
         })
     }
 
+    /// Returns a future that waits for the claim of an item, if there is a store.
+    fn claim(
+        &mut self,
+        item: &ItemId,
+    ) -> impl Future<Output = Result<Option<Claim>, ExitReason>> + use<> {
+        let (store, item, (tx, stopped)) =
+            (self.store.clone(), Arc::clone(item), oneshot::channel());
+        self.claiming.insert(Arc::clone(&item), tx);
+        async move {
+            let Some(store) = store else { return Ok(None) };
+            tokio::select! {
+                biased;
+                claim = store.claim(&item) => claim.map(Some).map_err(ExitReason::error),
+                _ = stopped => Err(ExitReason::Shutdown),
+            }
+        }
+    }
+
     fn started(&mut self, Started { item, result }: Started) {
+        self.claiming.remove(&item);
         let end = match self.servers.remove(&item) {
             Some(Server::Starting(end)) => end,
             Some(Server::Running(_) | Server::Moving(..)) | None => None,
@@ -155,14 +190,19 @@ impl Servers for Children {
         tracing::debug!(%supervisor, child = spec.id(), "starting child on this node");
         self.servers
             .insert(Arc::clone(&item), Server::Starting(None));
+        let claim = self.claim(&item);
         // The closure that starts the child must run in a process, because it may use the current
         // node. It runs in a process of its own, so that a slow `init` does not delay the other
         // children.
         drop(Task::spawn_child(&self.node, host, None, async move {
             let has_moved = state.is_some();
-            let result = spec
-                .start_item(host, (Item(Arc::clone(&item)), state))
-                .await;
+            let result = match claim.await {
+                Ok(claim) => {
+                    spec.start_item(host, (Item(Arc::clone(&item)), state, claim))
+                        .await
+                }
+                Err(reason) => Err(FailedStart::Other(StartError::Init(reason))),
+            };
             if has_moved && result.is_err() {
                 report!(
                     error, node, EventKind::StateLost, %item,
@@ -178,6 +218,7 @@ impl Servers for Children {
             Some(Server::Running(pid) | Server::Moving(pid, _)) => *pid,
             Some(Server::Starting(requested)) => {
                 *requested = Some(end);
+                self.claiming.remove(&item);
                 return;
             }
             None => return,
@@ -253,6 +294,14 @@ impl Servers for Children {
                 );
             }
         }
+    }
+
+    fn store(&self) -> Option<&Store> {
+        self.store.as_ref()
+    }
+
+    fn format(&self, item: &str) -> Option<u32> {
+        self.specs.get(item)?.movable?.format
     }
 
     fn can_finish(&self, item: &str) -> bool {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report, task};
+use noex_gen_server::store::NewerFormat;
 use noex_gen_server::{CastError, Context, Flow, GenServer, ServerRef, Start};
 use noex_registry::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder, Registry};
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,9 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The children that are taken over within this time share a log line.
 const TAKEOVER_LOG_DELAY: Duration = Duration::from_millis(100);
 
+/// How often a host checks its store.
+const STORE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
 /// Runs children on many nodes. Each child runs on one node at a time.
 ///
 /// Start a supervisor with the same name and the same children on each node that should run some of
@@ -48,6 +52,8 @@ const TAKEOVER_LOG_DELAY: Duration = Duration::from_millis(100);
 /// - During a network partition, a child can run on both sides. When the partition ends, the one on
 ///   the larger side stays, and the other ends with
 ///   [`ExitReason::NameConflict`](noex_core::ExitReason::NameConflict).
+/// - If the nodes share a [store](noex_gen_server::Store), a child never runs on two nodes. In
+///   return, it starts about 3 s after a crash, and pauses while the store is unavailable.
 ///
 /// Each child has the cluster-wide name `supervisor/child`, besides those that it is started with.
 ///
@@ -103,7 +109,30 @@ pub struct DistributedSupervisor {
     handed_over: Vec<ReplyTo<()>>,
     /// The items that were taken over from other nodes, and are not logged yet.
     taken_over: Vec<ItemId>,
+    /// The stores of the other hosts that have durable servers.
+    stores: BTreeMap<Creation, HostStore>,
+    role: Role,
 }
+
+/// Whether a host takes items.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Active,
+    /// Not until its node can reach the store again.
+    CutOff,
+    /// Never again, because its node stops.
+    Stopping,
+}
+
+/// The store of a host, and the format numbers of its durable items.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct HostStore {
+    id: u64,
+    formats: BTreeMap<ItemId, u32>,
+}
+
+/// Posted to a host when it is time to check its store.
+struct CheckStore;
 
 /// The arguments of a [`DistributedSupervisor`]. Created by its
 /// [builder](DistributedSupervisor::builder).
@@ -155,6 +184,12 @@ enum Content {
     StateRefused(ItemId),
     /// The sender has too few items, and asks the receiver to hand over some of these.
     Pull(Vec<ItemId>),
+    /// Sent to each new host before `Items`, if the sender has durable servers.
+    Store(HostStore),
+    /// The sender could not renew this lease in the store.
+    LeaseOverdue(u64),
+    /// The answer to `LeaseOverdue`, if the sender can reach the store and the lease is gone.
+    LeaseRemoved(u64),
 }
 
 /// What the tasks of a supervisor post to it.
@@ -528,6 +563,53 @@ impl DistributedSupervisor {
         }
     }
 
+    fn handle_message(&mut self, from: Creation, content: Content, cx: &Context<Self>) {
+        let input = match content {
+            Content::Items(items) => {
+                self.lists.insert(from, items.into_iter().collect());
+                return self.update_host(from, cx);
+            }
+            Content::Store(store) => return self.store_announced(from, store, cx),
+            Content::LeaseOverdue(lease) => {
+                if self.servers.store().is_some_and(|it| it.is_removed(lease)) {
+                    self.send(from, Content::LeaseRemoved(lease), cx);
+                }
+                return;
+            }
+            Content::LeaseRemoved(lease) => {
+                return self
+                    .servers
+                    .store()
+                    .into_iter()
+                    .for_each(|it| it.cut_off(lease));
+            }
+            Content::Offer {
+                item,
+                attempt,
+                history,
+                state_size,
+                is_forced,
+            } => {
+                let offer = Offer {
+                    from,
+                    attempt,
+                    history,
+                    state_size,
+                    is_forced,
+                };
+                Input::Offered { item, offer }
+            }
+            Content::Refused { item, attempt } => Input::OfferRefused { item, attempt },
+            Content::StateRefused(item) => Input::StateRefused { item, by: from },
+            Content::Pull(items) => Input::Pulled {
+                items,
+                by: from,
+                pinned: self.servers.pinned(),
+            },
+        };
+        self.handle(input, cx);
+    }
+
     fn host_joined(&mut self, host: Pid, cx: &Context<Self>) {
         let node = host.creation();
         let Some(id) = cx.node().node_of(node).filter(|_| host != cx.pid()) else {
@@ -536,13 +618,33 @@ impl DistributedSupervisor {
         let is_up = |node: &Creation| cx.node().node_of(*node).is_some();
         self.hosts.retain(|node, _| is_up(node));
         self.lists.retain(|node, _| is_up(node));
+        self.stores.retain(|node, _| is_up(node));
         self.hosts.insert(node, host);
         let seed = Seed::of_node(&id);
         self.handle(Input::HostUp { node, seed }, cx);
-        if let Some(items) = self.lists.get(&node).cloned() {
-            self.handle(Input::HostItems { node, items }, cx);
+        self.update_host(node, cx);
+        if let Some(store) = self.own_store() {
+            self.send(node, Content::Store(store), cx);
         }
         self.send(node, Content::Items(self.servers.items()), cx);
+    }
+
+    /// Tells the placement which items another host can run.
+    fn update_host(&mut self, node: Creation, cx: &Context<Self>) {
+        let Some(mut items) = self.lists.get(&node).cloned() else {
+            return;
+        };
+        if self.has_other_store(node) {
+            items.clear();
+        }
+        for item in &items {
+            if self.format_on(node, item) < self.servers.format(item) {
+                let (item, by) = (Arc::clone(item), node);
+                self.placement
+                    .handle_input(Input::StateRefused { item, by }, now());
+            }
+        }
+        self.handle(Input::HostItems { node, items }, cx);
     }
 
     fn host_left(&mut self, host: Pid, cx: &Context<Self>) {
@@ -613,6 +715,8 @@ impl DistributedSupervisor {
                 GroupEvent::Joined { pid, .. } => self.host_joined(pid, cx),
                 GroupEvent::Left { pid, .. } => self.host_left(pid, cx),
             }
+        } else if posted.is::<NewerFormat>() {
+            self.give_to_newer_host(*posted.downcast()?, cx);
         } else if posted.is::<Tick>() {
             self.timer.fired();
             self.placement.handle_timeout(now());
@@ -638,6 +742,98 @@ impl DistributedSupervisor {
             pid: self.registry.whereis(item),
         });
         children.collect()
+    }
+
+    // ---- the store ----
+
+    fn own_store(&self) -> Option<HostStore> {
+        let id = self.servers.store()?.backend().id();
+        let with_format = |item: ItemId| self.servers.format(&item).map(|format| (item, format));
+        let formats: BTreeMap<_, _> = self
+            .servers
+            .items()
+            .into_iter()
+            .filter_map(with_format)
+            .collect();
+        (!formats.is_empty()).then_some(HostStore { id, formats })
+    }
+
+    fn format_on(&self, node: Creation, item: &str) -> Option<u32> {
+        self.stores.get(&node)?.formats.get(item).copied()
+    }
+
+    fn has_other_store(&self, node: Creation) -> bool {
+        let stores = self.servers.store().zip(self.stores.get(&node));
+        stores.is_some_and(|(own, other)| own.backend().id() != other.id)
+    }
+
+    fn store_announced(&mut self, from: Creation, store: HostStore, cx: &Context<Self>) {
+        self.stores.insert(from, store);
+        if self.has_other_store(from) {
+            let (supervisor, other) = (&self.name, cx.node().node_of(from));
+            report!(
+                error, cx.node(), EventKind::WrongStore, %supervisor, other?,
+                "another node runs the same durable servers with another store: the node that has \
+                 none of them yet stops hosting them; a file serves one node, so use PostgreSQL"
+            );
+        }
+    }
+
+    fn give_to_newer_host(
+        &mut self,
+        NewerFormat { item, format, .. }: NewerFormat,
+        cx: &Context<Self>,
+    ) {
+        let can_load = |node: &Creation| {
+            self.placement.is_host(*node) && self.format_on(*node, &item) >= Some(format)
+        };
+        if let Some(to) = self.stores.keys().copied().find(can_load) {
+            self.handle(Input::Unloadable { item, to }, cx);
+        }
+    }
+
+    /// Leaves the items to the other hosts while only they can reach the store. If no host can reach
+    /// it, all items stay where they are.
+    fn check_store(&mut self, cx: &Context<Self>) -> Result<(), ExitReason> {
+        let store = self
+            .servers
+            .store()
+            .expect("only hosts with a store check it");
+        let mut others = self
+            .hosts
+            .keys()
+            .copied()
+            .filter(|it| self.placement.is_host(*it));
+        if let Some(lease) = store.overdue_lease() {
+            // The random numbers of the nodes make this a random choice.
+            for node in others.clone().take(3) {
+                self.send(node, Content::LeaseOverdue(lease), cx);
+            }
+        }
+        let mut holders = self.placement.holders().filter_map(|(_, holder)| holder);
+        if others.any(|node| self.has_other_store(node))
+            && holders.all(|holder| holder.node != cx.node().creation())
+        {
+            return Err(ExitReason::error("another host has another store"));
+        }
+        drop(holders);
+        let group = local_name(&self.name);
+        match (self.role, store.is_cut_off()) {
+            (Role::Active, true) => {
+                self.role = Role::CutOff;
+                self.registry.leave(&group, cx.pid());
+                self.handle(Input::Stop, cx);
+            }
+            (Role::CutOff, false) => {
+                self.role = Role::Active;
+                self.registry
+                    .join(&group, cx.pid())
+                    .map_err(ExitReason::error)?;
+                self.handle(Input::Resume, cx);
+            }
+            (Role::Active, false) | (Role::CutOff, true) | (Role::Stopping, _) => {}
+        }
+        Ok(())
     }
 }
 
@@ -673,6 +869,8 @@ impl GenServer for DistributedSupervisor {
             tasks: Tasks::default(),
             handed_over: Vec::new(),
             taken_over: Vec::new(),
+            stores: BTreeMap::new(),
+            role: Role::Active,
             name,
             registry,
         };
@@ -691,6 +889,9 @@ impl GenServer for DistributedSupervisor {
         if has_items {
             let joined = registry.join(&group, cx.pid());
             joined.map_err(ExitReason::error)?;
+        }
+        if has_items && supervisor.servers.store().is_some() {
+            cx.send_interval(STORE_CHECK_INTERVAL, || CheckStore);
         }
         if settings.rebalances {
             // A deployment can stop the next node as soon as this one has started. That node must
@@ -711,6 +912,7 @@ impl GenServer for DistributedSupervisor {
             DistributedSupervisorCall::HandOver(reply) => {
                 self.registry.leave(&local_name(&self.name), cx.pid());
                 self.handed_over.push(reply);
+                self.role = Role::Stopping;
                 self.handle(Input::Stop, cx);
             }
             DistributedSupervisorCall::State(chunk, reply) => {
@@ -731,42 +933,17 @@ impl GenServer for DistributedSupervisor {
         if let Some(host) = host {
             self.hosts.entry(from).or_insert(host);
         }
-        let input = match content {
-            Content::Items(items) => {
-                let items: BTreeSet<ItemId> = items.into_iter().collect();
-                self.lists.insert(from, items.clone());
-                Input::HostItems { node: from, items }
-            }
-            Content::Offer {
-                item,
-                attempt,
-                history,
-                state_size,
-                is_forced,
-            } => {
-                let offer = Offer {
-                    from,
-                    attempt,
-                    history,
-                    state_size,
-                    is_forced,
-                };
-                Input::Offered { item, offer }
-            }
-            Content::Refused { item, attempt } => Input::OfferRefused { item, attempt },
-            Content::StateRefused(item) => Input::StateRefused { item, by: from },
-            Content::Pull(items) => Input::Pulled {
-                items,
-                by: from,
-                pinned: self.servers.pinned(),
-            },
-        };
-        self.handle(input, cx);
+        self.handle_message(from, content, cx);
         Flow::Continue
     }
 
     async fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> Flow {
         let unknown = match info {
+            Info::Other(posted) if posted.is::<CheckStore>() => {
+                return self
+                    .check_store(cx)
+                    .map_or_else(Flow::Stop, |()| Flow::Continue);
+            }
             Info::Other(posted) => self.handle_posted(posted, cx).err().map(Info::Other),
             other => Some(other),
         };

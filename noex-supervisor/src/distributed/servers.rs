@@ -9,6 +9,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, ExitReason, LocalNode, Pid};
+use noex_gen_server::Store;
 
 pub use super::placement::{ItemId, Settings};
 pub use super::server::start_host;
@@ -48,6 +49,12 @@ pub trait Servers: Debug + Send {
     fn can_finish(&self, _item: &str) -> bool {
         false
     }
+
+    /// Returns the store, if the servers depend on it.
+    fn store(&self) -> Option<&Store>;
+
+    /// Returns the format number of an item, if its servers are durable.
+    fn format(&self, item: &str) -> Option<u32>;
 
     /// Handles a message that the host does not know.
     fn handle_info(&mut self, _info: Info) {}

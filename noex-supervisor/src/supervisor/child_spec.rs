@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use noex_core::{CallError, ExitReason, LocalNode, Pid};
 use noex_gen_server::moving::{LastState, decode_state, seal_and_stop};
+use noex_gen_server::store::{Claim, format_of};
 use noex_gen_server::task::Task;
 use noex_gen_server::{GenServer, Start, StartError};
 use noex_registry::Item;
@@ -24,14 +25,16 @@ pub(crate) type ChildId = Arc<str>;
 type StartChild = dyn Fn(Pid, Option<Placed>) -> StartFuture + Send + Sync;
 
 /// What a distributed supervisor adds to the start of a child: the cluster-wide name that it holds
-/// for the child, and the child's state if that has moved here.
-type Placed = (Item, Option<AnyState>);
+/// for the child, the child's state if that has moved here, and its claim in a shared store.
+type Placed = (Item, Option<AnyState>, Option<Claim>);
 
 /// The functions that move the state of a child. They hide the type of its server.
 pub(crate) struct Movable {
     /// Asks the child to stop and send its state. Returns `None` if it has already ended.
     pub(crate) stop: fn(&LocalNode, Pid) -> Option<LastState>,
     pub(crate) decode: fn(&[u8]) -> Result<AnyState, CallError>,
+    /// The format number, if the child is durable.
+    pub(crate) format: Option<u32>,
 }
 
 impl Movable {
@@ -45,6 +48,7 @@ impl Movable {
                     ))
                 },
                 decode: |bytes| Ok(decode_state::<S>(bytes)?),
+                format: format_of::<S>(),
             }),
             None => None,
         }
@@ -155,10 +159,14 @@ impl ChildSpec {
     where
         F: Future<Output: Send> + Send + 'static,
     {
-        let begin = move |parent, _item| -> StartFuture {
+        let begin = move |parent, placed: Option<Placed>| -> StartFuture {
             let spawned = catch_panic(&make).and_then(|future| {
                 let node = LocalNode::current().ok_or(StartError::NoNode)?;
-                Ok(Task::spawn_child(&node, parent, None, future).pid())
+                let pid = Task::spawn_child(&node, parent, None, future).pid();
+                if let Some((_, _, Some(claim))) = placed {
+                    claim.bind(pid);
+                }
+                Ok(pid)
             });
             Box::pin(ready(spawned.map_err(FailedStart::Other)))
         };
@@ -242,8 +250,8 @@ impl ChildSpec {
     }
 }
 
-fn with_placement<S: GenServer>(start: Start<S>, (item, state): Placed) -> Start<S> {
-    let start = start.first_name(item);
+fn with_placement<S: GenServer>(start: Start<S>, (item, state, claim): Placed) -> Start<S> {
+    let start = claim.into_iter().fold(start.first_name(item), Start::name);
     match state {
         Some(state) => start.moved(state.downcast().expect("the same child has decoded it")),
         None => start,

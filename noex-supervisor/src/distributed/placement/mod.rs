@@ -146,8 +146,12 @@ pub enum Input {
         by: Creation,
         pinned: BTreeSet<ItemId>,
     },
-    /// Hand over all items, because this host is about to stop.
+    /// Hand over an item to the host `to`, because this host can't load its stored state.
+    Unloadable { item: ItemId, to: Creation },
+    /// Hand over all items, because this host is about to stop, or can't reach the store.
     Stop,
+    /// Run items again after [`Input::Stop`].
+    Resume,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -370,12 +374,9 @@ impl Placement {
                 }
             }
             Input::Pulled { items, by, pinned } => self.pulled_by(by, &items, &pinned),
-            Input::Stop => {
-                self.is_stopping = true;
-                (self.claims_at, self.balance_at) = (None, None);
-                self.hand_over_batch(now);
-                self.check_handed_over(now);
-            }
+            Input::Unloadable { item, to } => self.give_away(item, to),
+            Input::Stop => self.stop(now),
+            Input::Resume => self.resume(now),
         }
     }
 
@@ -427,6 +428,11 @@ impl Placement {
     /// Returns `true` if this host waits for the answer to this attempt to offer an item.
     pub fn is_offered(&self, item: &str, attempt: u32) -> bool {
         matches!(self.state(item), Some(State::Offered { attempt: it, .. }) if it == attempt)
+    }
+
+    /// Returns `true` if `node` is a host that is not stopping.
+    pub fn is_host(&self, node: Creation) -> bool {
+        self.hosts.contains_key(&node)
     }
 
     /// Returns the holder of an item.
@@ -662,6 +668,28 @@ impl Placement {
     }
 
     // ---- handover ----
+
+    fn stop(&mut self, now: Instant) {
+        self.is_stopping = true;
+        (self.claims_at, self.balance_at) = (None, None);
+        self.hand_over_batch(now);
+        self.check_handed_over(now);
+    }
+
+    fn resume(&mut self, now: Instant) {
+        (self.is_stopping, self.batch_at) = (false, None);
+        self.balance_at = self.settings.rebalances.then(|| now + CALM);
+        self.hosts_changed(now);
+    }
+
+    fn give_away(&mut self, item: ItemId, to: Creation) {
+        if matches!(
+            self.state(&item),
+            Some(State::Running { .. } | State::Waiting)
+        ) {
+            self.begin_handover(vec![(item, to)]);
+        }
+    }
 
     fn hand_over_batch(&mut self, now: Instant) {
         self.batch_at = None;

@@ -1,0 +1,245 @@
+//! `Effects`: what a durable server has sent, held until its state is stored.
+//!
+//! ```text
+//!   hold ──► current ── seal(version) ──► queue ── stored(version) ──► sent, in order
+//! ```
+//!
+//! Replies, casts, exit signals and timers check [`are_held`]. For all other code, this check of a
+//! thread-local flag is the only cost. This module is not part of the public API.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::{fmt, mem};
+
+use parking_lot::Mutex;
+
+use crate::process::{AnyProcess, Process, Scope, catch};
+use crate::{CallError, ExitReason, task};
+
+/// A server takes no further message while this many effects wait for the store.
+const QUEUED_MAX: usize = 1_024;
+
+/// Casts are refused after one handler has had this many effects.
+const CURRENT_MAX: usize = 65_536;
+
+/// Sends something when it is polled. Most effects are ready at their first poll.
+pub type Effect = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+thread_local! {
+    static ARE_HELD: Cell<bool> = const { Cell::new(false) };
+    static CURRENT: RefCell<Option<Arc<Effects>>> = const { RefCell::new(None) };
+}
+
+/// Returns `true` if the running code must [`hold`] its effects.
+#[inline]
+#[must_use]
+pub fn are_held() -> bool {
+    ARE_HELD.get()
+}
+
+/// Holds an effect of the current handler. Requires [`are_held`].
+pub fn hold(effect: Effect) {
+    with_current(|effects| effects.state.lock().current.push(effect));
+}
+
+/// Returns `true` if the current handler may hold another cast. Requires [`are_held`].
+#[must_use]
+pub fn has_room() -> bool {
+    with_current(|effects| effects.state.lock().current.len() < CURRENT_MAX)
+}
+
+/// Waits until the effects of earlier handlers are sent, so that a call does not overtake them.
+#[inline]
+pub fn poll_earlier(cx: &Context<'_>) -> Poll<()> {
+    #[cold]
+    fn poll(cx: &Context<'_>) -> Poll<()> {
+        with_current(|effects| effects.poll_sent(cx))
+    }
+    if are_held() {
+        poll(cx)
+    } else {
+        Poll::Ready(())
+    }
+}
+
+/// Runs `work` without holding its effects. This is for code of noex that runs within a handler.
+#[inline]
+pub fn immediately<T>(work: impl FnOnce() -> T) -> T {
+    let _restore = RestoreFlag(ARE_HELD.replace(false));
+    work()
+}
+
+fn with_current<T>(work: impl FnOnce(&Effects) -> T) -> T {
+    CURRENT.with_borrow(|effects| work(effects.as_ref().expect("effects are held")))
+}
+
+/// The effects of one process. They outlive the process while its changes are being stored. Calls
+/// that are unanswered when this is dropped fail with [`CallError::Exited`].
+pub struct Effects {
+    process: Arc<dyn AnyProcess>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The effects of the handler that is running.
+    current: Vec<Effect>,
+    /// The effects of earlier handlers, each with the version of the state that it waits for.
+    queue: VecDeque<(u64, Effect)>,
+    /// The latest version that a handler has left, and the latest one that is stored.
+    sealed: u64,
+    stored: u64,
+    /// Only one thread sends at a time, which keeps the order.
+    is_sending: bool,
+    waiters: Vec<Waker>,
+}
+
+impl Effects {
+    /// Creates an empty list of effects.
+    pub fn new<M: Send + 'static>(process: Arc<Process<M>>) -> Arc<Self> {
+        let state = Mutex::default();
+        Arc::new(Self { process, state })
+    }
+
+    /// Runs `future`, and holds its effects.
+    pub async fn holding<F: Future>(self: &Arc<Self>, future: F) -> F::Output {
+        let mut future = pin!(future);
+        poll_fn(|cx| {
+            let _flag = RestoreFlag(ARE_HELD.replace(true));
+            let _current = RestoreCurrent(CURRENT.replace(Some(Arc::clone(self))));
+            future.as_mut().poll(cx)
+        })
+        .await
+    }
+
+    /// Sends the effects of the current handler as soon as this version of the state is stored.
+    pub fn seal(self: &Arc<Self>, version: u64) {
+        self.change(|state| {
+            state.sealed = version;
+            let effects = state.current.drain(..);
+            state.queue.extend(effects.map(|effect| (version, effect)));
+        });
+    }
+
+    /// Sends the effects that have waited for this version of the state.
+    pub fn stored(self: &Arc<Self>, version: u64) {
+        self.change(|state| state.stored = version);
+    }
+
+    /// Drops the effects of the current handler, because it has failed.
+    pub fn discard(&self) {
+        let current = mem::take(&mut self.state.lock().current);
+        drop(current);
+    }
+
+    /// Waits until all sealed versions are stored, and their effects are sent.
+    pub fn poll_sent(&self, cx: &Context<'_>) -> Poll<()> {
+        self.poll_until(cx, |it| it.stored >= it.sealed && !it.is_sending)
+    }
+
+    /// Waits until the server may take its next message.
+    pub fn poll_room(&self, cx: &Context<'_>) -> Poll<()> {
+        self.poll_until(cx, |it| it.queue.len() < QUEUED_MAX)
+    }
+
+    fn poll_until(&self, cx: &Context<'_>, is_ready: fn(&State) -> bool) -> Poll<()> {
+        let mut state = self.state.lock();
+        if is_ready(&state) {
+            return Poll::Ready(());
+        }
+        if !state.waiters.iter().any(|it| it.will_wake(cx.waker())) {
+            state.waiters.push(cx.waker().clone());
+        }
+        Poll::Pending
+    }
+
+    fn change(self: &Arc<Self>, change: impl FnOnce(&mut State)) {
+        let mut state = self.state.lock();
+        change(&mut state);
+        if !mem::replace(&mut state.is_sending, true) {
+            drop(state);
+            self.send_all();
+        }
+    }
+
+    /// Sends the effects that are due. If one has to wait, a task continues.
+    fn send_all(self: &Arc<Self>) {
+        while let Some(mut effect) = self.next_due() {
+            let mut cx = Context::from_waker(Waker::noop());
+            if self.poll_effect(&mut effect, &mut cx).is_pending() {
+                let this = Arc::clone(self);
+                // The task ends by itself, because effects wait with a deadline.
+                return drop(task::spawn(self.process.node(), async move {
+                    poll_fn(|cx| this.poll_effect(&mut effect, cx)).await;
+                    this.send_all();
+                }));
+            }
+        }
+    }
+
+    fn next_due(&self) -> Option<Effect> {
+        let mut state = self.state.lock();
+        let stored = state.stored;
+        let next = state.queue.pop_front_if(|(version, _)| *version <= stored);
+        if next.is_none() {
+            state.is_sending = false;
+            let waiters = mem::take(&mut state.waiters);
+            drop(state);
+            waiters.into_iter().for_each(Waker::wake);
+        }
+        next.map(|(_, effect)| effect)
+    }
+
+    fn poll_effect(&self, effect: &mut Effect, cx: &mut Context<'_>) -> Poll<()> {
+        let polled = self.as_process(&CallError::ReplyDropped, || effect.as_mut().poll(cx));
+        polled.unwrap_or(Poll::Ready(()))
+    }
+
+    /// Runs `work` with the process as the sender. Calls that it drops fail with `error`. Returns
+    /// `None` if the destructor of a message panics.
+    fn as_process<T>(&self, error: &CallError, work: impl FnOnce() -> T) -> Option<T> {
+        let mut scope = Scope::Process(Arc::clone(&self.process));
+        let (result, unanswered) = scope.run(|| catch(|| immediately(work)));
+        for call in unanswered.into_iter().flatten() {
+            call.fail(error.clone());
+        }
+        result.ok()
+    }
+}
+
+impl Drop for Effects {
+    fn drop(&mut self) {
+        let state = mem::take(self.state.get_mut());
+        if !state.current.is_empty() || !state.queue.is_empty() {
+            let reason = ExitReason::error("the store has not confirmed the state");
+            self.as_process(&CallError::Exited(reason), || drop(state));
+        }
+    }
+}
+
+impl fmt::Debug for Effects {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Effects({})", self.process.pid())
+    }
+}
+
+struct RestoreFlag(bool);
+
+impl Drop for RestoreFlag {
+    #[inline]
+    fn drop(&mut self) {
+        ARE_HELD.set(self.0);
+    }
+}
+
+struct RestoreCurrent(Option<Arc<Effects>>);
+
+impl Drop for RestoreCurrent {
+    fn drop(&mut self) {
+        CURRENT.set(self.0.take());
+    }
+}

@@ -1,0 +1,176 @@
+//! `Backend`: what a file or a database has to do. This is not part of the public API.
+#![expect(
+    clippy::exhaustive_structs,
+    clippy::exhaustive_enums,
+    reason = "only noex-store uses them"
+)]
+
+use std::fmt::Debug;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use noex_core::CallError;
+use noex_core::codec::decode_value;
+use noex_core::id::EncodedKey;
+use serde::de::DeserializeOwned;
+use thiserror::Error;
+
+/// The answer of a backend. If the future is dropped, the request may still take effect.
+pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, BackendError>> + Send + 'a>>;
+
+/// A file or a database. It does not retry, and fails a request that gets no answer in time.
+pub trait Backend: Debug + Send + Sync + 'static {
+    /// Returns the random number that the store got when it was created.
+    fn id(&self) -> u64;
+
+    /// Returns `true` if several nodes can use the store. Otherwise there is only one lease at a
+    /// time, which needs no renewal and has a higher number than all earlier ones.
+    fn is_shared(&self) -> bool;
+
+    /// Creates a lease with a number that was never used before.
+    fn begin_lease(&self) -> Answer<'_, u64>;
+
+    /// Raises the beat of `lease`, and removes the `expired` leases unless their beats have changed.
+    /// Returns all leases that are left. This must not wait for reads or writes.
+    fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>>;
+
+    /// Removes `lease`, and closes the file or the connections.
+    fn close(&self, lease: u64) -> Answer<'_, ()>;
+
+    /// Writes rows in one transaction, during which `lease` exists. The keys are distinct and
+    /// sorted. Returns the keys of the rows that [may not replace](Row::replaces) the stored ones.
+    fn write(&self, lease: u64, rows: Arc<[Row]>) -> Answer<'_, Vec<Key>>;
+
+    /// Returns the row of each key. A deleted state can be missing, or be a row without data.
+    fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>>;
+
+    /// Lists states that are not deleted.
+    fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>>;
+
+    /// Returns the kinds of all rows, sorted.
+    fn kinds(&self) -> Answer<'_, Vec<String>>;
+}
+
+/// Why a request has failed.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum BackendError {
+    /// The request had no effect.
+    #[error("the lease of this node no longer exists")]
+    LeaseLost,
+    /// The request may have taken effect, or may still do so.
+    #[error("{0}")]
+    Unavailable(String),
+    /// One of the rows can never be written. The request had no effect.
+    #[error("{0}")]
+    BadData(String),
+}
+
+/// Identifies a row.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Key {
+    /// The protocol name of the server.
+    pub kind: Arc<str>,
+    /// The key of the entity, or the name of the server.
+    pub key: EncodedKey,
+}
+
+/// A state, or a claim.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Row {
+    /// Identifies the row.
+    pub key: Key,
+    /// Counts the writes of the row.
+    pub version: u64,
+    /// The format number of the program that has written it.
+    pub format: u32,
+    /// The time of the alarm, in milliseconds since 1970. At most `i64::MAX`.
+    pub due: Option<u64>,
+    /// `None` if the state is deleted. A shared store keeps such a row for a day, so that a delayed
+    /// copy of an earlier write does not create the state again.
+    pub data: Option<Bytes>,
+}
+
+impl Row {
+    /// Returns `true` if this row may replace the stored one: if it follows it, or if the same lease
+    /// has written both and this one is not older. Any row may replace a missing one.
+    #[must_use]
+    pub const fn replaces(&self, stored_version: u64, is_same_lease: bool) -> bool {
+        self.version == stored_version + 1 || is_same_lease && self.version >= stored_version
+    }
+}
+
+/// A row that was read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredRow {
+    /// The row.
+    pub row: Row,
+    /// The lease that has written the row, if it still existed when the row was read.
+    pub lease: Option<u64>,
+}
+
+/// A lease, and how often it was renewed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Beat {
+    /// The number of the lease.
+    pub lease: u64,
+    /// The number of its renewals.
+    pub beat: u64,
+}
+
+/// Selects states of one kind.
+#[derive(Debug, Clone)]
+pub struct Scan {
+    /// The protocol name of the server.
+    pub kind: Arc<str>,
+    /// Only states with an alarm at or before this time, ordered by alarm and key. If this is
+    /// `None`, all states, ordered by key.
+    pub due_by: Option<u64>,
+    /// The last state of the previous page.
+    pub after: Option<StateInfo>,
+    /// The maximum number of states.
+    pub limit: usize,
+}
+
+/// An entry in a list of stored states.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StateInfo {
+    #[doc(hidden)]
+    pub key: EncodedKey,
+    /// How often the state was written.
+    pub version: u64,
+    /// The format number of the program that has written it.
+    pub format: u32,
+    /// The size of the encoded state, in bytes.
+    pub size: usize,
+    #[doc(hidden)]
+    pub due: Option<u64>,
+}
+
+impl StateInfo {
+    /// Returns the key of the entity, or the name of the server.
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] if the key is not a `K`.
+    pub fn key<K: DeserializeOwned>(&self) -> Result<K, CallError> {
+        decode_value(&self.key.0)
+    }
+
+    /// Returns the time of the alarm, if one is set.
+    #[must_use]
+    pub fn alarm(&self) -> Option<SystemTime> {
+        self.due.and_then(time_of)
+    }
+}
+
+/// Converts a time since 1970 to the unit of [`Row::due`]. Rounds up, so that no alarm is early.
+#[must_use]
+pub fn due_of(time: Duration) -> u64 {
+    let millis = time.as_nanos().div_ceil(1_000_000);
+    i64::try_from(millis).unwrap_or(i64::MAX).unsigned_abs()
+}
+
+pub(super) fn time_of(due: u64) -> Option<SystemTime> {
+    SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(due))
+}

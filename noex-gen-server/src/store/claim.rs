@@ -1,0 +1,200 @@
+//! `Claim`: the right of a node to run an item, which is a slot of entities or a name.
+//!
+//! Placement decides where an item should run. The claim is the lock that keeps it from running on
+//! two nodes. It is a row, and its version is the epoch. A node takes the claim for the first server
+//! of the item, and releases it after the last one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use noex_core::{EventKind, ExitReason, LocalNode, NameError, Pid, report, task};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep};
+
+use super::backend::{BackendError, Key, Row, StoredRow};
+use super::lease::{Lease, Writer};
+use crate::Name;
+
+/// The kind of the rows of claims.
+pub(super) const CLAIMS: &str = "noex.claim";
+
+/// The limits of the delay between two attempts to take a claim that another node has.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
+
+/// A longer wait for a claim is logged. The lease of a crashed node has expired by then.
+const REPORT_DELAY: Duration = Duration::from_secs(5);
+
+/// The node holds an item while a clone of this exists, or until it loses its lease.
+#[derive(Debug, Clone)]
+pub struct Claim {
+    pub(super) lease: Arc<Lease>,
+    pub(super) epoch: u64,
+    _wanted: Option<watch::Receiver<Option<u64>>>,
+}
+
+impl Claim {
+    /// Waits until the node holds `item`. Returns `None` if the lease ends first.
+    pub(super) async fn acquire(lease: Arc<Lease>, item: &Arc<str>) -> Option<Self> {
+        if !lease.is_shared() {
+            // The only lease of a file covers all items.
+            let epoch = lease.number;
+            return Some(Self {
+                lease,
+                epoch,
+                _wanted: None,
+            });
+        }
+        let mut wanted = lease.with(|state| {
+            let epoch = state.claims.entry(Arc::clone(item)).or_insert_with(|| {
+                let epoch = watch::Sender::new(None);
+                let holder = Holder {
+                    lease: Arc::clone(&lease),
+                    item: Arc::clone(item),
+                    epoch: epoch.clone(),
+                };
+                drop(task::spawn(&lease.node, holder.run()));
+                epoch
+            });
+            epoch.subscribe()
+        })?;
+        let epoch = (*wanted.wait_for(Option::is_some).await.ok()?)?;
+        Some(Self {
+            lease,
+            epoch,
+            _wanted: Some(wanted),
+        })
+    }
+
+    /// Lets a process run only under this claim, and keeps the claim until the process has ended.
+    pub fn bind(self, pid: Pid) {
+        let node = self.lease.node.clone();
+        let (ended, fenced) = (node.ended(pid), self.fence(pid));
+        drop(task::spawn(&node, async move {
+            ended.await;
+            drop(fenced);
+        }));
+    }
+
+    pub(super) fn fence(self, pid: Pid) -> Fenced {
+        let node = &self.lease.node;
+        if self.lease.with(|_| node.fence(pid)).is_none() {
+            node.end_process(pid, ExitReason::error(BackendError::LeaseLost));
+        }
+        Fenced { claim: self, pid }
+    }
+}
+
+/// Binds a server to the claim before its `init` runs.
+impl Name for Claim {
+    fn register(&self, _node: &LocalNode, pid: Pid) -> Result<(), NameError> {
+        self.clone().bind(pid);
+        Ok(())
+    }
+}
+
+/// A claim, with a process that pauses while the lease is overdue, and ends if it is lost.
+#[derive(Debug)]
+pub(super) struct Fenced {
+    pub(super) claim: Claim,
+    pub(super) pid: Pid,
+}
+
+impl Drop for Fenced {
+    fn drop(&mut self) {
+        self.claim.lease.node.unfence(self.pid);
+    }
+}
+
+/// The task that takes and releases one claim. It ends when no server wants the claim.
+struct Holder {
+    lease: Arc<Lease>,
+    item: Arc<str>,
+    epoch: watch::Sender<Option<u64>>,
+}
+
+impl Holder {
+    async fn run(self) -> Option<()> {
+        let (mut since, mut is_reported) = (Instant::now(), false);
+        while !self.remove_if_unwanted()? {
+            let stored = self.lease.read(self.key()).await.ok()?;
+            let epoch = stored.as_ref().map_or(0, |it| it.row.version) + 1;
+            let name = Bytes::from(self.lease.node.id().to_string());
+            if let Some(holder) = stored.and_then(|it| self.other_holder(it)) {
+                if !is_reported && since.elapsed() >= REPORT_DELAY {
+                    is_reported = true;
+                    self.report_taken(&holder);
+                }
+                sleep((since.elapsed() / 4).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX)).await;
+            } else if self.write(epoch, name).await? {
+                self.epoch.send_replace(Some(epoch));
+                while !self.withdraw_if_unwanted()? {
+                    self.epoch.closed().await;
+                }
+                self.write(epoch + 1, Bytes::new()).await?;
+                since = Instant::now();
+            }
+        }
+        Some(())
+    }
+
+    /// Returns the name of the node that has the claim, if that is another node with a lease.
+    fn other_holder(&self, stored: StoredRow) -> Option<Bytes> {
+        stored.lease.filter(|lease| *lease != self.lease.number)?;
+        stored.row.data.filter(|name| !name.is_empty())
+    }
+
+    /// Writes the name of the holder, which is empty for a free item. Returns `false` if another
+    /// node has written this version first.
+    async fn write(&self, version: u64, holder: Bytes) -> Option<bool> {
+        let row = Row {
+            key: self.key(),
+            version,
+            format: 0,
+            due: None,
+            data: Some(holder),
+        };
+        let (tx, mut rx) = mpsc::channel(1);
+        self.lease.write(row, Arc::new(tx)).ok()?;
+        rx.recv().await
+    }
+
+    // The next two methods take the lock of the lease, because servers subscribe under it.
+
+    fn remove_if_unwanted(&self) -> Option<bool> {
+        self.lease
+            .with(|state| self.epoch.is_closed() && state.claims.remove(&self.item).is_some())
+    }
+
+    fn withdraw_if_unwanted(&self) -> Option<bool> {
+        self.lease
+            .with(|_| self.epoch.is_closed() && self.epoch.send_replace(None).is_some())
+    }
+
+    fn key(&self) -> Key {
+        Key {
+            kind: CLAIMS.into(),
+            key: self.item.as_bytes().into(),
+        }
+    }
+
+    fn report_taken(&self, holder: &[u8]) {
+        let (item, holder) = (&self.item, String::from_utf8_lossy(holder));
+        report!(
+            warn, self.lease.node, EventKind::ClaimTaken, %item, %holder,
+            "server not started yet: another node still runs this item; check for a long handler, \
+             a network partition, or a second cluster with the same store"
+        );
+    }
+}
+
+impl Writer for mpsc::Sender<bool> {
+    fn stored(&self, _version: u64) {
+        let _holder_has_ended = self.try_send(true);
+    }
+
+    fn refused(&self, _reason: &str) {
+        let _holder_has_ended = self.try_send(false);
+    }
+}

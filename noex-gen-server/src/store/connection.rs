@@ -1,0 +1,110 @@
+//! `Connection`: retries the requests to a backend, and logs its outages.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::{EventKind, LocalNode, report};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::backend::{Backend, BackendError};
+
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// The minimum time between two log lines about the same outage.
+const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// What a node has written to its store.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StoreStats {
+    /// The number of transactions.
+    pub commits: u64,
+    /// The number of rows in them.
+    pub rows: u64,
+    /// The time that they took, including retries.
+    pub commit_time: Duration,
+    /// Whether the node has a lease, and no request is being retried.
+    pub is_available: bool,
+}
+
+/// A backend, with what outlives a lease.
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) backend: Arc<dyn Backend>,
+    stats: Mutex<StoreStats>,
+    /// When the current outage was last logged.
+    reported: Mutex<Option<Instant>>,
+    /// Each request that is being retried has a clone of this.
+    retrying: Arc<()>,
+}
+
+impl Connection {
+    pub(super) fn new(backend: Arc<dyn Backend>) -> Self {
+        Self {
+            backend,
+            stats: Mutex::default(),
+            reported: Mutex::default(),
+            retrying: Arc::default(),
+        }
+    }
+
+    /// Repeats a request until its outcome is known.
+    pub(super) async fn retry<T, F>(
+        &self,
+        node: &LocalNode,
+        mut request: impl FnMut() -> F,
+    ) -> Result<T, BackendError>
+    where
+        F: Future<Output = Result<T, BackendError>>,
+    {
+        let mut retrying = None;
+        let outcome = loop {
+            match request().await {
+                Err(BackendError::Unavailable(error)) => {
+                    retrying = Some(Arc::clone(&self.retrying));
+                    self.report_outage(node, &error);
+                }
+                outcome => break outcome,
+            }
+            sleep(RETRY_DELAY).await;
+        };
+        drop(retrying);
+        if self.is_available() && self.reported.lock().take().is_some() {
+            tracing::info!("store available again");
+        }
+        outcome
+    }
+
+    pub(super) fn count_commit(&self, rows: usize, time: Duration) {
+        let mut stats = self.stats.lock();
+        stats.commits += 1;
+        stats.rows += rows as u64;
+        stats.commit_time += time;
+    }
+
+    pub(super) fn stats(&self) -> StoreStats {
+        StoreStats {
+            is_available: self.is_available(),
+            ..*self.stats.lock()
+        }
+    }
+
+    fn is_available(&self) -> bool {
+        Arc::strong_count(&self.retrying) == 1
+    }
+
+    fn report_outage(&self, node: &LocalNode, error: &str) {
+        let mut reported = self.reported.lock();
+        if reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
+            *reported = Some(Instant::now());
+            report!(
+                error,
+                node,
+                EventKind::StoreUnavailable,
+                error,
+                "store unavailable: retrying; durable servers answer when it is back"
+            );
+        }
+    }
+}

@@ -1,0 +1,330 @@
+//! `Store`: the store of a node, and the task that gets a new lease when one is lost.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::codec::decode_value;
+use noex_core::id::EncodedKey;
+use noex_core::{EventKind, ExitReason, LocalNode, report, task};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use thiserror::Error;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::backend::{Backend, BackendError, Key, Scan, StateInfo, due_of};
+use super::claim::{CLAIMS, Claim};
+use super::connection::{Connection, StoreStats};
+use super::lease::Lease;
+use crate::GenServer;
+
+/// The number of states in a page of a list.
+const PAGE_SIZE: usize = 1_000;
+
+/// The file or the database that keeps the states of a node's durable servers.
+///
+/// This is a cheap handle. Its methods show what is stored, and start no servers.
+#[derive(Debug, Clone)]
+pub struct Store {
+    connection: Arc<Connection>,
+    status: watch::Sender<Status>,
+}
+
+/// ```text
+///   Leased ── lease removed ──────────────► Lost ───┬── new lease ──► Leased
+///      └───── another node reports that ──► CutOff ─┘
+///   any status ── the node stops ──► Closed
+/// ```
+#[derive(Debug, Clone)]
+enum Status {
+    Leased(Arc<Lease>),
+    /// Servers that start wait for the next lease.
+    Lost,
+    /// Other nodes can reach the store, and this one can't. Servers fail to start.
+    CutOff,
+    Closed,
+}
+
+/// Why a store could not be opened or read.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum StoreError {
+    /// The node has no store.
+    #[error(
+        "this node has no store: enable the feature `store` of noex, and set \
+         NOEX_STORE=file:data.redb or call Node::open_store"
+    )]
+    NoStore,
+    /// The address of the store is not valid, or the node already has a store.
+    #[error("invalid store: {0}")]
+    Invalid(String),
+    /// The store can't be used at the moment.
+    #[error("store unavailable: {0}")]
+    Unavailable(String),
+    /// The file is damaged, or is not a store. It was not changed.
+    #[error("store damaged: {0}")]
+    Damaged(String),
+    /// A key can't be encoded, or a state can't be decoded.
+    #[error("{0}")]
+    Codec(String),
+}
+
+impl From<BackendError> for StoreError {
+    fn from(error: BackendError) -> Self {
+        Self::Unavailable(error.to_string())
+    }
+}
+
+impl Store {
+    /// Returns the store of the current node.
+    ///
+    /// # Errors
+    /// [`StoreError::NoStore`] if there is none.
+    pub fn current() -> Result<Self, StoreError> {
+        Self::of(&LocalNode::current().ok_or(StoreError::NoStore)?)
+    }
+
+    /// Returns the store of `node`.
+    ///
+    /// # Errors
+    /// [`StoreError::NoStore`] if there is none.
+    pub fn of(node: &impl AsRef<LocalNode>) -> Result<Self, StoreError> {
+        let store = node.as_ref().extension().map(Arc::unwrap_or_clone);
+        store.ok_or(StoreError::NoStore)
+    }
+
+    /// Returns the stored state of the entity with this key, or of the server with this name.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`], or [`StoreError::Codec`] if the state is not an `S`.
+    pub async fn read<S>(&self, key: impl Serialize) -> Result<Option<S>, StoreError>
+    where
+        S: GenServer + DeserializeOwned,
+    {
+        self.read_as(S::protocol(), encode_key(&key)?).await
+    }
+
+    /// Returns the protocol names of all servers that have stored states.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the store does not answer.
+    pub async fn kinds(&self) -> Result<Vec<String>, StoreError> {
+        let mut kinds = self.backend().kinds().await?;
+        kinds.retain(|kind| kind != CLAIMS);
+        Ok(kinds)
+    }
+
+    /// Lists up to 1,000 states of the servers with the protocol name `kind`. To get the next ones,
+    /// pass the last entry as `after`.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the store does not answer.
+    pub async fn states(
+        &self,
+        kind: &str,
+        after: Option<StateInfo>,
+    ) -> Result<Vec<StateInfo>, StoreError> {
+        self.scan(kind, None, after).await
+    }
+
+    /// Like [`states`](Self::states), for the states with an alarm. The earliest alarm is first.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the store does not answer.
+    pub async fn alarms(
+        &self,
+        kind: &str,
+        after: Option<StateInfo>,
+    ) -> Result<Vec<StateInfo>, StoreError> {
+        self.scan(kind, Some(due_of(Duration::MAX)), after).await
+    }
+
+    /// Returns what this node has written.
+    #[must_use]
+    pub fn stats(&self) -> StoreStats {
+        let mut stats = self.connection.stats();
+        stats.is_available &= self.lease().is_some_and(|lease| lease.is_valid());
+        stats
+    }
+}
+
+/// These methods are for the other crates of noex.
+#[doc(hidden)]
+impl Store {
+    /// Makes `backend` the store of `node`.
+    pub async fn open(node: &LocalNode, backend: Arc<dyn Backend>) -> Result<Self, StoreError> {
+        if Self::of(node).is_ok() {
+            return Err(StoreError::Invalid("this node already has a store".into()));
+        }
+        let connection = Arc::new(Connection::new(backend));
+        let lease = Lease::begin(node, &connection).await?;
+        let status = watch::Sender::new(Status::Leased(Arc::clone(&lease)));
+        let store = Self { connection, status };
+        node.extend(Arc::new(store.clone()));
+        // The task ends when the store is closed.
+        drop(task::spawn(node, store.clone().run(lease)));
+        Ok(store)
+    }
+
+    /// Finishes the queued writes and removes the lease, so that other nodes need not wait for it.
+    pub async fn close(&self, limit: Duration) {
+        let closed = async {
+            let Some(lease) = self.lease() else {
+                return Ok(());
+            };
+            lease.flushed().await;
+            self.abort();
+            self.backend().close(lease.number).await
+        };
+        if !matches!(timeout(limit, closed).await, Ok(Ok(()))) {
+            tracing::warn!(
+                "store not closed gracefully: changes that were not answered yet may be missing"
+            );
+        }
+        self.abort();
+    }
+
+    /// Stops using the store at once.
+    pub fn abort(&self) {
+        if let Status::Leased(lease) = self.status.send_replace(Status::Closed) {
+            lease.end(&ExitReason::Shutdown);
+        }
+    }
+
+    /// Waits until this node holds `item` in the store.
+    pub async fn claim(&self, item: &Arc<str>) -> Result<Claim, StoreError> {
+        let mut changes = self.status.subscribe();
+        loop {
+            let status = changes.borrow_and_update().clone();
+            let claim = match status {
+                Status::Leased(lease) => Claim::acquire(lease, item).await,
+                Status::Lost => None,
+                Status::CutOff | Status::Closed => {
+                    return Err(StoreError::Unavailable("this node has no lease".into()));
+                }
+            };
+            match claim {
+                Some(claim) => return Ok(claim),
+                None => changes.changed().await.expect("`self` has the sender"),
+            }
+        }
+    }
+
+    /// Returns the lease of this node if it was not renewed in time. It may still exist.
+    #[must_use]
+    pub fn overdue_lease(&self) -> Option<u64> {
+        let lease = self.lease().filter(|lease| !lease.is_valid());
+        lease.map(|lease| lease.number)
+    }
+
+    /// Returns `true` if this node can reach the store, and the lease of another node is not there.
+    #[must_use]
+    pub fn is_removed(&self, lease: u64) -> bool {
+        self.lease().is_some_and(|own| own.is_removed(lease))
+    }
+
+    /// Gives up an overdue lease, because another node has reported that it is removed.
+    pub fn cut_off(&self, lease: u64) {
+        if self.overdue_lease() == Some(lease) {
+            self.set_status(Status::CutOff);
+        }
+    }
+
+    /// Returns `true` from [`cut_off`](Self::cut_off) until the node has a new lease.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        matches!(*self.status.borrow(), Status::CutOff)
+    }
+
+    #[must_use]
+    pub fn backend(&self) -> &dyn Backend {
+        &*self.connection.backend
+    }
+
+    /// Returns a stored state as any type that can be decoded from it.
+    pub async fn read_as<T: DeserializeOwned>(
+        &self,
+        kind: &str,
+        key: EncodedKey,
+    ) -> Result<Option<T>, StoreError> {
+        let kind = kind.into();
+        let stored = self.backend().read(&[Key { kind, key }]).await?.pop();
+        let data = stored.flatten().and_then(|stored| stored.row.data);
+        let state = data.map(|data| decode_value(&data)).transpose();
+        state.map_err(|error| StoreError::Codec(error.to_string()))
+    }
+
+    /// Returns a page of a [`Scan`].
+    pub async fn scan(
+        &self,
+        kind: &str,
+        due_by: Option<u64>,
+        after: Option<StateInfo>,
+    ) -> Result<Vec<StateInfo>, StoreError> {
+        let scan = Scan {
+            kind: kind.into(),
+            due_by,
+            after,
+            limit: PAGE_SIZE,
+        };
+        Ok(self.backend().scan(&scan).await?)
+    }
+
+    fn lease(&self) -> Option<Arc<Lease>> {
+        match &*self.status.borrow() {
+            Status::Leased(lease) => Some(Arc::clone(lease)),
+            Status::Lost | Status::CutOff | Status::Closed => None,
+        }
+    }
+
+    fn set_status(&self, next: Status) {
+        self.status.send_modify(|status| {
+            if !matches!(status, Status::Closed) {
+                *status = next;
+            }
+        });
+    }
+
+    async fn until(&self, is_reached: fn(&Status) -> bool) {
+        drop(self.status.subscribe().wait_for(is_reached).await);
+    }
+
+    /// Runs one lease after the other, until the store is closed.
+    async fn run(self, mut lease: Arc<Lease>) {
+        let node = lease.node.clone();
+        let leases = async {
+            loop {
+                tokio::select! {
+                    biased;
+                    () = self.until(|status| matches!(status, Status::CutOff)) => {}
+                    () = lease.run() => self.set_status(Status::Lost),
+                }
+                report!(
+                    warn,
+                    node,
+                    EventKind::LeaseLost,
+                    "lease in the store lost, because this node was paused or could not reach the \
+                     store: ending its servers; they start again from their stored states"
+                );
+                lease.end(&ExitReason::error(BackendError::LeaseLost));
+                let begin = || Lease::begin(&node, &self.connection);
+                let next = self.connection.retry(&node, begin).await;
+                lease = next.expect("`begin` only fails if the store is unavailable");
+                self.set_status(Status::Leased(Arc::clone(&lease)));
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.until(|status| matches!(status, Status::Closed)) => {}
+            () = leases => {}
+        }
+    }
+}
+
+/// Encodes a key in the same way as noex-entity.
+pub(super) fn encode_key(key: &impl Serialize) -> Result<EncodedKey, StoreError> {
+    match rmp_serde::to_vec(key) {
+        Ok(bytes) => Ok(EncodedKey::from(&*bytes)),
+        Err(error) => Err(StoreError::Codec(error.to_string())),
+    }
+}

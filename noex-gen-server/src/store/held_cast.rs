@@ -1,0 +1,87 @@
+//! The casts of a durable server, which are sent when its state is stored.
+
+use std::sync::Arc;
+
+use noex_core::mailbox::Mailbox;
+use noex_core::{CallError, EventKind, LocalNode, effects, report};
+
+use crate::cast::Mode;
+use crate::{Address, CastError, CastWait, Dest, GenServer};
+
+/// Holds a cast, unless it would be refused now.
+#[cold]
+#[inline(never)]
+pub(crate) fn hold_cast<S: GenServer>(
+    to: &dyn Dest<S>,
+    message: S::Cast,
+    mode: Mode,
+) -> Result<(), CastError<S::Cast>> {
+    let to = match owned(to) {
+        Ok(to) => to,
+        Err(error) => return Err(CastError::of(message, error)),
+    };
+    effects::hold(Box::pin(async move {
+        if let Err(error) = CastWait::new(&*to, message).mode(mode).await {
+            report_dropped(S::protocol(), &error);
+        }
+    }));
+    Ok(())
+}
+
+/// Fails if a mailbox of this node would refuse a cast now. Otherwise the held cast is later queued
+/// even if the mailbox has become full.
+fn check_room<M>(mailbox: &Mailbox<M>) -> Result<(), CallError> {
+    match (mailbox.is_closed(), mailbox.is_refusing()) {
+        (true, _) => Err(CallError::NoProcess),
+        (false, true) => Err(CallError::Full),
+        (false, false) => Ok(()),
+    }
+}
+
+/// Logs that a held cast was not sent. As with any cast, the end of its receiver is not logged.
+pub(crate) fn report_dropped<C>(to: &str, error: &CastError<C>) {
+    if !matches!(error, CastError::NoProcess(_))
+        && let Some(node) = LocalNode::current()
+    {
+        report!(
+            warn, node, EventKind::CastDropped, to, %error,
+            "cast of a durable server dropped: it could not be sent after the state was stored"
+        );
+    }
+}
+
+fn owned<S: GenServer>(to: &dyn Dest<S>) -> Result<Box<dyn Dest<S> + Send + Sync>, CallError> {
+    if !effects::has_room() {
+        return Err(CallError::Full);
+    }
+    let address = to.resolve().and_then(|address| match &address {
+        Address::Local(process) => check_room(process.mailbox()).map(|()| address),
+        Address::Remote { node, target } => {
+            let is_up = node.node_of(target.creation()).is_some();
+            is_up
+                .then_some(address)
+                .ok_or(CallError::NoConnection { sent: false })
+        }
+    });
+    match (address, to.to_boxed()) {
+        (Ok(_) | Err(CallError::Draining), Some(name)) => Ok(name),
+        (Err(CallError::NoProcess), Some(name)) if to.as_entity().is_some() => Ok(name),
+        (Ok(address), None) => Ok(Box::new(Resolved(address))),
+        (Err(error), _) => Err(error),
+    }
+}
+
+/// An address that does not move.
+struct Resolved<S: GenServer>(Address<S>);
+
+impl<S: GenServer> Dest<S> for Resolved<S> {
+    fn resolve(&self) -> Result<Address<S>, CallError> {
+        Ok(match &self.0 {
+            Address::Local(process) => Address::Local(Arc::clone(process)),
+            Address::Remote { node, target } => Address::Remote {
+                node: node.clone(),
+                target: target.clone(),
+            },
+        })
+    }
+}

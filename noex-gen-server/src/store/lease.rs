@@ -1,0 +1,247 @@
+//! `Lease`: the right of a node to write, and the reads and writes that it makes under it.
+//!
+//! Nothing outlives a lease: its servers end, and its queued requests are dropped.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+use std::fmt;
+use std::future::pending;
+use std::sync::Arc;
+
+use noex_core::{ExitReason, LocalNode};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot, watch};
+use tokio::time::{Instant, sleep_until};
+
+use super::backend::{BackendError, Key, Row, StoredRow};
+use super::connection::Connection;
+use super::lease_watch::{LeaseWatch, OWN_LEASE_TIME};
+use super::write_queue::WriteQueue;
+
+/// The maximum number of keys in one read.
+const READ_KEYS_MAX: usize = 64;
+
+/// Receives the outcomes of writes.
+pub(super) trait Writer: Send + Sync {
+    fn stored(&self, version: u64);
+    fn refused(&self, reason: &str);
+
+    /// Returns `true` if an earlier write was refused. The next one must not be sent then: its
+    /// version could happen to follow that of another owner.
+    fn has_failed(&self) -> bool {
+        false
+    }
+}
+
+type Write = (Row, Arc<dyn Writer>);
+
+pub(super) struct Lease {
+    pub(super) number: u64,
+    pub(super) node: LocalNode,
+    connection: Arc<Connection>,
+    /// `None` after the lease has ended.
+    state: Mutex<Option<State>>,
+    has_writes: Notify,
+    has_reads: Notify,
+}
+
+/// The queues have no limit of their own, because each server has at most one entry in them.
+pub(super) struct State {
+    /// The epoch of each item that servers want. `None` while the node does not hold the item.
+    pub(super) claims: BTreeMap<Arc<str>, watch::Sender<Option<u64>>>,
+    /// The keys that are in use, each with the processes that want it next.
+    pub(super) locked: BTreeMap<Key, Vec<oneshot::Sender<Infallible>>>,
+    writes: WriteQueue<Arc<dyn Writer>>,
+    reads: VecDeque<(Key, oneshot::Sender<Option<StoredRow>>)>,
+    /// These are dropped when no write is left.
+    flushes: Vec<oneshot::Sender<Infallible>>,
+    /// `None` if the lease needs no renewal.
+    valid_until: Option<Instant>,
+    watch: LeaseWatch,
+}
+
+impl Lease {
+    pub(super) async fn begin(
+        node: &LocalNode,
+        connection: &Arc<Connection>,
+    ) -> Result<Arc<Self>, BackendError> {
+        let sent = Instant::now();
+        let number = connection.backend.begin_lease().await;
+        let state = State {
+            claims: BTreeMap::new(),
+            locked: BTreeMap::new(),
+            writes: WriteQueue::new(),
+            reads: VecDeque::new(),
+            flushes: Vec::new(),
+            valid_until: None,
+            watch: LeaseWatch::default(),
+        };
+        let lease = Self {
+            number: number.map_err(|error| BackendError::Unavailable(error.to_string()))?,
+            node: node.clone(),
+            connection: Arc::clone(connection),
+            state: Mutex::new(Some(state)),
+            has_writes: Notify::new(),
+            has_reads: Notify::new(),
+        };
+        if lease.is_shared() {
+            lease.extend(sent);
+        }
+        Ok(Arc::new(lease))
+    }
+
+    /// Renews the lease, and sends the queued requests. Returns when the lease is lost.
+    pub(super) async fn run(&self) {
+        tokio::select! {
+            biased;
+            _lost = self.renew_forever() => {}
+            _lost = self.read_forever() => {}
+            _lost = self.write_forever() => {}
+        }
+    }
+
+    /// Ends the servers of this lease, and drops its queued requests.
+    pub(super) fn end(&self, reason: &ExitReason) {
+        let state = self.state.lock().take();
+        self.node.end_fenced(reason);
+        drop(state);
+    }
+
+    /// Runs `work` under the lock. Returns `None` if the lease has ended.
+    pub(super) fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> Option<T> {
+        self.state.lock().as_mut().map(work)
+    }
+
+    pub(super) fn is_shared(&self) -> bool {
+        self.connection.backend.is_shared()
+    }
+
+    /// Returns `true` if no other node can have removed the lease yet.
+    pub(super) fn is_valid(&self) -> bool {
+        self.with(|state| state.valid_until.is_none_or(|end| Instant::now() <= end)) == Some(true)
+    }
+
+    pub(super) fn is_removed(&self, other: u64) -> bool {
+        self.with(|state| state.watch.is_removed(other, Instant::now().into_std())) == Some(true)
+    }
+
+    /// Queues a row, and returns its version. See [`WriteQueue::push`].
+    pub(super) fn write(&self, row: Row, writer: Arc<dyn Writer>) -> Result<u64, BackendError> {
+        let version = self.with(|state| state.writes.push(row, writer));
+        self.has_writes.notify_one();
+        version.ok_or(BackendError::LeaseLost)
+    }
+
+    pub(super) async fn read(&self, key: Key) -> Result<Option<StoredRow>, BackendError> {
+        let (tx, rx) = oneshot::channel();
+        self.with(|state| state.reads.push_back((key, tx)));
+        self.has_reads.notify_one();
+        rx.await.map_err(|_dropped| BackendError::LeaseLost)
+    }
+
+    /// Waits until all queued writes have an outcome.
+    pub(super) async fn flushed(&self) {
+        let (tx, rx) = oneshot::channel();
+        self.with(|state| state.flushes.push(tx));
+        self.has_writes.notify_one();
+        let Err(_dropped) = rx.await;
+    }
+
+    /// Records that a renewal that was `sent` at this time has succeeded.
+    fn extend(&self, sent: Instant) {
+        let end = sent + OWN_LEASE_TIME;
+        self.with(|state| state.valid_until = Some(end));
+        self.node.renew_store_lease(end - self.node.started());
+    }
+
+    async fn renew_forever(&self) -> Option<Infallible> {
+        if !self.is_shared() {
+            return pending().await;
+        }
+        let renew = || async {
+            let sent = Instant::now();
+            let expired = self.with(|state| state.watch.expired(sent.into_std()));
+            let expired = expired.ok_or(BackendError::LeaseLost)?;
+            let beats = self.connection.backend.renew(self.number, &expired).await?;
+            self.extend(sent);
+            Ok(beats)
+        };
+        loop {
+            let beats = self.connection.retry(&self.node, renew).await.ok()?;
+            let now = Instant::now().into_std();
+            let next = self.with(|state| state.watch.handle_answer(&beats, now))?;
+            sleep_until(next.into()).await;
+        }
+    }
+
+    async fn read_forever(&self) -> Option<Infallible> {
+        loop {
+            let (keys, readers): (Vec<_>, Vec<_>) = self.with(|state| {
+                let count = state.reads.len().min(READ_KEYS_MAX);
+                state.reads.drain(..count).unzip()
+            })?;
+            if keys.is_empty() {
+                self.has_reads.notified().await;
+                continue;
+            }
+            let read = || self.connection.backend.read(&keys);
+            let rows = self.connection.retry(&self.node, read).await.ok()?;
+            for (reader, row) in readers.into_iter().zip(rows) {
+                let _reader_has_ended = reader.send(row);
+            }
+        }
+    }
+
+    /// Sends one batch at a time. The rows that arrive meanwhile form the next one.
+    async fn write_forever(&self) -> Option<Infallible> {
+        loop {
+            let mut batch = self.with(|state| {
+                if state.writes.is_empty() {
+                    state.flushes.clear();
+                }
+                state.writes.take_batch()
+            })?;
+            if batch.is_empty() {
+                self.has_writes.notified().await;
+                continue;
+            }
+            batch.retain(|(_, writer)| !writer.has_failed());
+            let mut parts = vec![&batch[..]];
+            while let Some(part) = parts.pop() {
+                match (self.commit(part).await, part) {
+                    (Ok(()), _) => {}
+                    (Err(BackendError::LeaseLost), _) => return None,
+                    (Err(error), [(_, writer)]) => writer.refused(&error.to_string()),
+                    // Find the bad row, so that only its server ends.
+                    (Err(_), _) => parts.extend(part.chunks(1)),
+                }
+            }
+        }
+    }
+
+    async fn commit(&self, batch: &[Write]) -> Result<(), BackendError> {
+        let rows: Arc<[Row]> = batch.iter().map(|(row, _)| row.clone()).collect();
+        let write = || {
+            self.connection
+                .backend
+                .write(self.number, Arc::clone(&rows))
+        };
+        let began = Instant::now();
+        let refused = self.connection.retry(&self.node, write).await?;
+        self.connection.count_commit(rows.len(), began.elapsed());
+        for (row, writer) in batch {
+            if refused.contains(&row.key) {
+                writer.refused("the store has another version of it");
+            } else {
+                writer.stored(row.version);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for Lease {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Lease({})", self.number)
+    }
+}

@@ -1,0 +1,284 @@
+//! `Record`: the stored state and the alarm of one running server.
+
+use std::collections::btree_map::Entry;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use std::{fmt, mem};
+
+use bytes::Bytes;
+use noex_core::effects::{self, Effects};
+use noex_core::id::EncodedKey;
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, TimerRef, report};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+use super::backend::{BackendError, Key, Row};
+use super::claim::Fenced;
+use super::lease::{Lease, Writer};
+
+/// The maximum size of an encoded state.
+const STATE_SIZE_MAX: usize = 1 << 20;
+
+/// How often a distant alarm is compared with the wall clock, which can jump.
+const ALARM_CHECK_INTERVAL: Duration = Duration::from_mins(1);
+
+/// Where the state of a server is stored.
+#[derive(Debug)]
+#[expect(clippy::exhaustive_structs, reason = "noex-entity creates it")]
+pub struct Place {
+    /// What the node must claim: the slot of the entity, or the name of the server.
+    pub item: Arc<str>,
+    /// The key of the entity, or the name of the server.
+    pub key: EncodedKey,
+}
+
+/// Posted to the parent of a server that did not start, because a newer program has stored its state.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct NewerFormat {
+    /// The item of the server.
+    pub item: Arc<str>,
+    /// The format number of the state.
+    pub format: u32,
+}
+
+/// Posted to a server when its alarm may be due.
+pub(crate) struct AlarmTimer;
+
+/// The row of one server. On each node, only one record of a key exists at a time.
+pub(crate) struct Record {
+    pub(crate) effects: Arc<Effects>,
+    key: Key,
+    format: u32,
+    /// Has a random key, so that no input can be chosen to make two states look the same.
+    hasher: RandomState,
+    state: Mutex<State>,
+    has_failed: AtomicBool,
+    fenced: Fenced,
+}
+
+#[derive(Default)]
+struct State {
+    /// The version, the hash and the alarm of the last row that was read or queued.
+    version: u64,
+    written: (Option<u64>, Option<u64>),
+    due: Option<u64>,
+    timer: Option<TimerRef>,
+    /// The current handler handles the alarm. Its end clears the alarm, unless it sets another one.
+    is_ringing: bool,
+    /// The current handler can't change the state.
+    is_read_only: bool,
+    is_deleted: bool,
+}
+
+impl Record {
+    /// Waits until the previous record of the key is gone, and reads the row.
+    pub(super) async fn open(
+        fenced: Fenced,
+        key: Key,
+        format: u32,
+        effects: Arc<Effects>,
+    ) -> Result<(Arc<Self>, Option<Row>), BackendError> {
+        lock_key(&fenced.claim.lease, &key).await?;
+        let record = Arc::new(Self {
+            effects,
+            key: key.clone(),
+            format,
+            hasher: RandomState::new(),
+            state: Mutex::default(),
+            has_failed: AtomicBool::new(false),
+            fenced,
+        });
+        let row = record.lease().read(key).await?.map(|stored| stored.row);
+        if let Some(row) = &row {
+            record.state.lock().version = row.version;
+            record.effects.stored(row.version);
+        }
+        Ok((record, row))
+    }
+
+    /// Records the state that was loaded. It must be encoded again for this, because the stored
+    /// bytes can differ, for example in the order of a map.
+    pub(super) fn loaded(&self, encoded: &Bytes, due: Option<u64>) {
+        self.state.lock().written = (Some(self.hasher.hash_one(encoded)), due);
+        self.set_alarm(due);
+    }
+
+    /// Like [`save`](Self::save), at the end of a handler.
+    pub(super) fn end_handler(
+        self: &Arc<Self>,
+        encode: &dyn Fn() -> Result<Bytes, CallError>,
+    ) -> Result<(), ExitReason> {
+        let mut state = self.state.lock();
+        if mem::take(&mut state.is_ringing) {
+            state.due = None;
+        }
+        let is_unchanged =
+            mem::take(&mut state.is_read_only) && !state.is_deleted && state.due == state.written.1;
+        let version = state.version;
+        drop(state);
+        if is_unchanged && self.lease().is_valid() {
+            self.effects.seal(version);
+            return Ok(());
+        }
+        self.save(encode)
+    }
+
+    /// Queues the state if it has changed. The effects so far are sent when it is stored.
+    pub(super) fn save(
+        self: &Arc<Self>,
+        encode: &dyn Fn() -> Result<Bytes, CallError>,
+    ) -> Result<(), ExitReason> {
+        let data = (!self.is_deleted()).then(encode).transpose();
+        let data = data.map_err(|error| self.not_stored(&error.to_string()))?;
+        if let Some(size) = data
+            .as_ref()
+            .map(Bytes::len)
+            .filter(|it| *it > STATE_SIZE_MAX)
+        {
+            let reason = format!(
+                "it has {size} bytes, and the limit is 1 MiB; split it into several entities"
+            );
+            return Err(self.not_stored(&reason));
+        }
+        let mut state = self.state.lock();
+        let due = state.due.filter(|_| data.is_some());
+        let written = (data.as_ref().map(|data| self.hasher.hash_one(data)), due);
+        // If the node was paused during the handler, another node may have a newer state. Then even
+        // a read is only answered after the store has accepted a write.
+        if written != state.written || !self.lease().is_valid() {
+            let row = Row {
+                key: self.key.clone(),
+                version: state.version + 1,
+                format: self.format,
+                due,
+                data,
+            };
+            let queued = self.lease().write(row, Arc::clone(self) as _);
+            (state.version, state.written) = (queued.map_err(ExitReason::error)?, written);
+        }
+        let version = state.version;
+        drop(state);
+        self.effects.seal(version);
+        Ok(())
+    }
+
+    pub(crate) fn set_read_only(&self) {
+        self.state.lock().is_read_only = true;
+    }
+
+    pub(super) fn delete(&self) {
+        self.state.lock().is_deleted = true;
+    }
+
+    pub(super) fn is_deleted(&self) -> bool {
+        self.state.lock().is_deleted
+    }
+
+    pub(super) const fn epoch(&self) -> u64 {
+        self.fenced.claim.epoch
+    }
+
+    pub(super) fn alarm(&self) -> Option<u64> {
+        let state = self.state.lock();
+        state.due.filter(|_| !state.is_ringing)
+    }
+
+    pub(super) fn set_alarm(&self, due: Option<u64>) {
+        let (node, pid) = (self.node(), self.fenced.pid);
+        let mut state = self.state.lock();
+        if let Some(timer) = state.timer {
+            node.cancel_timer(pid, timer);
+        }
+        let start_timer = |due| {
+            let delay = self.time_until(due).min(ALARM_CHECK_INTERVAL);
+            effects::immediately(|| node.post_after(pid, pid, delay, Box::new(AlarmTimer)))
+        };
+        (state.due, state.timer, state.is_ringing) = (due, due.map(start_timer), false);
+    }
+
+    /// Handles an [`AlarmTimer`]. Returns `true` if the server has to handle its alarm now.
+    pub(crate) fn ring(&self) -> bool {
+        let due = self.alarm();
+        let is_due = due.is_some_and(|due| self.time_until(due).is_zero());
+        if is_due {
+            self.state.lock().is_ringing = true;
+        } else {
+            self.set_alarm(due);
+            self.set_read_only();
+        }
+        is_due
+    }
+
+    fn time_until(&self, due: u64) -> Duration {
+        Duration::from_millis(due).saturating_sub(self.node().wall_clock())
+    }
+
+    /// Logs that the state was not stored, and returns the exit reason of the server.
+    fn not_stored(&self, reason: &str) -> ExitReason {
+        let Key { kind, key } = &self.key;
+        report!(
+            error, self.node(), EventKind::StateNotStored, %kind, ?key, reason,
+            "state not stored: ending the server; the store keeps the previous state"
+        );
+        ExitReason::error(format_args!("{self} was not stored: {reason}"))
+    }
+
+    fn lease(&self) -> &Lease {
+        &self.fenced.claim.lease
+    }
+
+    fn node(&self) -> &LocalNode {
+        &self.lease().node
+    }
+}
+
+impl Writer for Record {
+    fn stored(&self, version: u64) {
+        self.effects.stored(version);
+    }
+
+    fn refused(&self, reason: &str) {
+        self.has_failed.store(true, Ordering::Relaxed);
+        self.node()
+            .end_process(self.fenced.pid, self.not_stored(reason));
+    }
+
+    fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for Record {
+    fn drop(&mut self) {
+        self.lease().with(|state| state.locked.remove(&self.key));
+    }
+}
+
+impl fmt::Display for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the state of {} {:?}", self.key.kind, self.key.key)
+    }
+}
+
+async fn lock_key(lease: &Lease, key: &Key) -> Result<(), BackendError> {
+    loop {
+        let unlocked = lease.with(|state| match state.locked.entry(key.clone()) {
+            Entry::Vacant(entry) => {
+                entry.insert(Vec::new());
+                None
+            }
+            Entry::Occupied(mut entry) => {
+                let (tx, rx) = oneshot::channel();
+                entry.get_mut().push(tx);
+                Some(rx)
+            }
+        });
+        match unlocked.ok_or(BackendError::LeaseLost)? {
+            Some(unlocked) => drop(unlocked.await),
+            None => return Ok(()),
+        }
+    }
+}

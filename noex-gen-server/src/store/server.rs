@@ -1,0 +1,246 @@
+//! The life cycle of a durable server, and the methods of its context.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use noex_core::effects::Effects;
+use noex_core::mailbox::Info;
+use noex_core::process::{DroppedReplies, Receiver};
+use noex_core::{ExitReason, NodeLocal};
+
+use super::backend::{Key, Row, due_of, time_of};
+use super::handle::{Store, encode_key};
+use super::record::{NewerFormat, Place, Record};
+use crate::entity::ExitHook;
+use crate::moving::{FirstState, decode_state, encode_state};
+use crate::run::{ServerLoop, StartArgs, register, run_loop};
+use crate::{Accepted, Context, Flow, GenServer, Request, StartError};
+
+/// The message that a durable server receives when its [alarm](Context::alarm_at) is due. Handle it
+/// with `#[info] fn ring(&mut self, _alarm: Alarm)`.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Alarm;
+
+/// Returns the format number of a durable server, and `None` for other servers.
+#[must_use]
+pub const fn format_of<S: GenServer>() -> Option<u32> {
+    match S::STATE_CODEC {
+        Some(codec) => codec.format,
+        None => None,
+    }
+}
+
+/// Returns `true` if the state of an `S` is kept in the store.
+#[must_use]
+pub const fn is_durable<S: GenServer>() -> bool {
+    format_of::<S>().is_some()
+}
+
+/// Methods of durable servers. A program that calls them for another server does not build.
+impl<S: GenServer> Context<S> {
+    /// Stores the state in the middle of a handler, and sends the replies and casts so far. Use it
+    /// before something that can't be taken back, such as a call: `cx.commit(self).await`.
+    ///
+    /// This waits for as long as the store is unavailable. If the store refuses the state, the
+    /// server ends, and the rest of the handler does not run.
+    ///
+    /// # Panics
+    /// Panics if the state can't be encoded, or is larger than 1 MiB.
+    #[expect(clippy::panic, reason = "the handler must not continue")]
+    pub fn commit(&self, state: &S) -> impl Future<Output = ()> + Send + use<'_, S> {
+        let record = self.checked_record();
+        if let Err(reason) = record.save(&|| encode_state(state)) {
+            panic!("{reason}");
+        }
+        poll_fn(|cx| record.effects.poll_sent(cx))
+    }
+
+    /// Delivers an [`Alarm`] at `time`, or as soon after it as possible. A server has one alarm, so
+    /// this replaces an earlier one.
+    ///
+    /// The alarm is stored with the state. It starts an entity that is not running. It is cleared
+    /// together with the changes of its handler, so these happen exactly once. If the handler
+    /// fails, or its node crashes before they are stored, it runs again.
+    pub fn alarm_at(&self, time: SystemTime) {
+        let time = time
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
+        self.checked_record().set_alarm(Some(due_of(time)));
+    }
+
+    /// Like [`alarm_at`](Self::alarm_at), for the time that is `delay` from now. In the clusters of
+    /// `noex::testing`, this follows the paused clock.
+    pub fn alarm_after(&self, delay: Duration) {
+        let time = self.node().wall_clock().saturating_add(delay);
+        self.checked_record().set_alarm(Some(due_of(time)));
+    }
+
+    /// Removes the alarm.
+    pub fn cancel_alarm(&self) {
+        self.checked_record().set_alarm(None);
+    }
+
+    /// Returns the time of the alarm, if one is set.
+    #[must_use]
+    pub fn alarm(&self) -> Option<SystemTime> {
+        self.checked_record().alarm().and_then(time_of)
+    }
+
+    /// Removes the state and the alarm from the store when the handler ends, and then stops the
+    /// server. Its next start runs `init`.
+    pub fn delete_state(&self) {
+        self.checked_record().delete();
+    }
+
+    /// Returns a number that is higher than that of all earlier copies of this server on other nodes.
+    ///
+    /// Pass it to other systems as a fencing token. If they refuse numbers below the highest one that
+    /// they have seen, a handler that continues after its node was paused can do no harm there.
+    #[must_use]
+    pub fn epoch(&self) -> u64 {
+        self.checked_record().epoch()
+    }
+
+    /// Skips the encoding of the state after the current handler, which takes `&self`.
+    #[doc(hidden)]
+    pub fn set_read_only(&self) {
+        self.checked_record().set_read_only();
+    }
+
+    /// Queues the state after a callback. Returns what the server does next.
+    pub(crate) fn save(&self, state: &S, flow: Flow) -> Result<Flow, ExitReason> {
+        self.record().end_handler(&|| encode_state(state))?;
+        Ok(match flow {
+            Flow::Continue if self.record().is_deleted() => Flow::Stop(ExitReason::Normal),
+            flow => flow,
+        })
+    }
+
+    pub(crate) fn record(&self) -> &Arc<Record> {
+        self.pending_work()
+            .record
+            .get()
+            .expect("a durable server has a record")
+    }
+
+    fn checked_record(&self) -> &Arc<Record> {
+        const {
+            assert!(
+                is_durable::<S>(),
+                "this method needs #[noex::server(durable)]"
+            );
+        }
+        self.record()
+    }
+}
+
+/// Like [`serve`](crate::run::serve), for a durable server. Its first name is the key of its state.
+pub(crate) fn serve_named<S: GenServer>(
+    receiver: Receiver<Request<S>>,
+    StartArgs {
+        first,
+        names,
+        ready,
+    }: StartArgs<S>,
+) -> impl Future<Output = Result<impl Future<Output = ExitReason> + Send, ExitReason>> + Send {
+    Accepted::<S>::register_all();
+    let server = ServerLoop::new(receiver);
+    let item: Option<Arc<str>> = names.iter().find_map(|it| it.as_key()).map(Arc::from);
+    let ready = register(names, &server.cx, ready);
+    Box::pin(async move {
+        let ready = ready.ok_or(ExitReason::Normal)?;
+        let started = async {
+            let unnamed = "a durable server needs a name as the key of its state: add `.name(…)`";
+            let item = item.ok_or_else(|| ExitReason::error(unnamed))?;
+            let key = encode_key(&item).map_err(ExitReason::error)?;
+            start(server, Place { item, key }, Ok(first), ()).await
+        };
+        let started = started.await;
+        let failed = |reason: &ExitReason| Box::new((StartError::Init(reason.clone()), None));
+        ready.send(
+            started
+                .as_ref()
+                .map(drop)
+                .map_err(failed)
+                .map_err(NodeLocal),
+        );
+        started
+    })
+}
+
+/// Loads or creates the state of a server, and returns the future that runs its message loop.
+pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
+    mut server: ServerLoop<S>,
+    place: Place,
+    first: Result<FirstState<S, S::Args>, ExitReason>,
+    hook: O,
+) -> Result<impl Future<Output = ExitReason> + Send, ExitReason> {
+    let effects = Effects::new(Arc::clone(server.cx.process()));
+    let state = async {
+        let state = match (first?, load(&server.cx, place, &effects).await?) {
+            (_, Some(state)) | (FirstState::Moved(state), None) => server.resume(*state),
+            (FirstState::New(args), None) => S::init(args, &mut server.cx).await?,
+        };
+        // The state from `init` is stored too, because `init` may return another one next time.
+        server.cx.save(&state, Flow::Continue).map(|_| state)
+    };
+    let state = effects.holding(state).await;
+    let state = state.map_err(|reason| server.end(reason, &hook))?;
+    // The process keeps its record until it ends, so that the end of the lease still reaches it.
+    let record = Arc::clone(server.cx.record());
+    let running = Box::pin(run_loop(server, state, hook));
+    Ok(async move {
+        let effects = &record.effects;
+        let reason = effects.holding(running).await;
+        effects.discard();
+        // The end of the process is an effect as well. Unanswered calls fail with its reason.
+        let _unanswered = DroppedReplies::take();
+        poll_fn(|cx| effects.poll_sent(cx)).await;
+        reason
+    })
+}
+
+/// Gives the server its record, and returns the stored state.
+async fn load<S: GenServer>(
+    cx: &Context<S>,
+    Place { item, key }: Place,
+    effects: &Arc<Effects>,
+) -> Result<Option<Box<S>>, ExitReason> {
+    let store = Store::of(cx.node()).map_err(ExitReason::error)?;
+    let claim = store.claim(&item).await.map_err(ExitReason::error)?;
+    let (kind, own_format) = (S::protocol().into(), format_of::<S>().unwrap_or_default());
+    let opened = Record::open(
+        claim.fence(cx.pid()),
+        Key { kind, key },
+        own_format,
+        Arc::clone(effects),
+    );
+    let (record, row) = opened.await.map_err(ExitReason::error)?;
+    let record = cx.pending_work().record.get_or_init(|| record);
+    let Some(Row {
+        data: Some(data),
+        format,
+        due,
+        ..
+    }) = row
+    else {
+        return Ok(None);
+    };
+    if format > own_format {
+        if let Some(parent) = cx.parent() {
+            cx.node()
+                .post(parent, Info::Other(Box::new(NewerFormat { item, format })));
+        }
+        return Err(ExitReason::error(format_args!(
+            "{record} has format {format}, but this program has format {own_format}"
+        )));
+    }
+    let state = decode_state::<S>(&data).map_err(|error| {
+        let hint = "give new fields #[serde(default)]";
+        ExitReason::error(format_args!("{record} can't be loaded: {error}; {hint}"))
+    })?;
+    record.loaded(&encode_state(&*state).map_err(ExitReason::error)?, due);
+    Ok(Some(state))
+}

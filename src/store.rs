@@ -1,0 +1,45 @@
+//! State that survives crashes and restarts.
+//!
+//! A server with `#[noex::server(durable, protocol = "…")]` keeps its state in the *store* of its
+//! node. Its replies and casts leave only when the state is stored, so no answered change is lost.
+//!
+//! | store | feature | for |
+//! |---|---|---|
+//! | `NOEX_STORE=file:data.redb` | `store` | one node |
+//! | `NOEX_STORE=postgres://user@host/database` | `postgres` | a cluster |
+//!
+//! [`#[noex::main]`](crate::main) reads the variable. Other programs call `Node::open_store`. The
+//! chapter "State that survives" of the guide explains the rest.
+//!
+//! # Examples
+//! ```
+//! use std::time::Duration;
+//!
+//! use noex::prelude::*;
+//!
+//! #[derive(Serialize, Deserialize)]
+//! struct Cart {
+//!     items: Vec<String>,
+//! }
+//!
+//! #[noex::server(entity, durable, protocol = "cart")]
+//! impl Cart {
+//!     fn init(_customer: String) -> Self {
+//!         Self { items: Vec::new() }
+//!     }
+//!
+//!     #[call]
+//!     fn add(&mut self, item: String, cx: &mut Context<Self>) -> usize {
+//!         cx.alarm_after(Duration::from_hours(24));
+//!         self.items.push(item);
+//!         self.items.len()
+//!     }
+//!
+//!     #[info]
+//!     fn expire(&self, _alarm: Alarm, cx: &mut Context<Self>) {
+//!         cx.delete_state();
+//!     }
+//! }
+//! ```
+
+pub use noex_gen_server::{Alarm, StateInfo, Store, StoreError, StoreStats};
