@@ -329,10 +329,14 @@ pub(crate) async fn start_servers(node: &LocalNode) -> Arc<Registry> {
     registry.expect("a new node has no other registry")
 }
 
-/// Waits until the node holds no more messages for entities, for a limited time.
+/// Waits until the node holds no more messages for servers that move, for a limited time.
 async fn wait_for_held_messages(node: &LocalNode) {
     let deadline = Instant::now() + HELD_TIMEOUT;
-    while node.entity_tables().any(|it| it.held_bytes() > 0) && Instant::now() < deadline {
+    let holds_messages = || {
+        node.entity_tables().any(|it| it.held_bytes() > 0)
+            || Store::of(node).is_ok_and(|store| store.has_held_casts())
+    };
+    while holds_messages() && Instant::now() < deadline {
         sleep(HELD_TIMEOUT / 50).await;
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   hold ──► current ── seal(version) ──► queue ── stored(version) ──► sent, in order
+//!                                                                   └─► delayed casts
 //! ```
 //!
 //! Replies, casts, exit signals and timers check [`are_held`]. For all other code, this check of a
@@ -10,9 +11,9 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::{fmt, mem};
 
 use parking_lot::Mutex;
@@ -26,8 +27,13 @@ const QUEUED_MAX: usize = 1_024;
 /// Casts are refused after one handler has had this many effects.
 const CURRENT_MAX: usize = 65_536;
 
-/// Sends something when it is polled. Most effects are ready at their first poll.
-pub type Effect = Pin<Box<dyn Future<Output = ()> + Send>>;
+/// Sends a cast. It can have to wait, for a limited time.
+type Cast = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+enum Effect {
+    Cast(Cast),
+    Other(Box<dyn FnOnce() + Send>),
+}
 
 thread_local! {
     static ARE_HELD: Cell<bool> = const { Cell::new(false) };
@@ -42,8 +48,13 @@ pub fn are_held() -> bool {
 }
 
 /// Holds an effect of the current handler. Requires [`are_held`].
-pub fn hold(effect: Effect) {
-    with_current(|effects| effects.state.lock().current.push(effect));
+pub fn hold(send: Box<dyn FnOnce() + Send>) {
+    with_current(|effects| effects.state.lock().current.push(Effect::Other(send)));
+}
+
+/// Like [`hold`]. If the cast has to wait, it delays later casts and calls, but no replies.
+pub fn hold_cast(send: Cast) {
+    with_current(|effects| effects.state.lock().current.push(Effect::Cast(send)));
 }
 
 /// Returns `true` if the current handler may hold another cast. Requires [`are_held`].
@@ -95,6 +106,8 @@ struct State {
     stored: u64,
     /// Only one thread sends at a time, which keeps the order.
     is_sending: bool,
+    /// The casts after one that waits. `None` if no cast waits.
+    delayed: Option<VecDeque<Cast>>,
     waiters: Vec<Waker>,
 }
 
@@ -106,14 +119,14 @@ impl Effects {
     }
 
     /// Runs `future`, and holds its effects.
-    pub async fn holding<F: Future>(self: &Arc<Self>, future: F) -> F::Output {
-        let mut future = pin!(future);
-        poll_fn(|cx| {
-            let _flag = RestoreFlag(ARE_HELD.replace(true));
-            let _current = RestoreCurrent(CURRENT.replace(Some(Arc::clone(self))));
-            future.as_mut().poll(cx)
-        })
-        .await
+    pub fn holding<F: Future>(
+        self: &Arc<Self>,
+        future: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        Holding {
+            effects: Arc::clone(self),
+            future: Some(Box::pin(future)),
+        }
     }
 
     /// Sends the effects of the current handler as soon as this version of the state is stored.
@@ -138,12 +151,20 @@ impl Effects {
 
     /// Waits until all sealed versions are stored, and their effects are sent.
     pub fn poll_sent(&self, cx: &Context<'_>) -> Poll<()> {
+        ready!(self.poll_stored(cx));
+        self.poll_until(cx, |it| it.delayed.is_none())
+    }
+
+    /// Like [`poll_sent`](Self::poll_sent), but does not wait for delayed casts.
+    pub fn poll_stored(&self, cx: &Context<'_>) -> Poll<()> {
         self.poll_until(cx, |it| it.stored >= it.sealed && !it.is_sending)
     }
 
     /// Waits until the server may take its next message.
     pub fn poll_room(&self, cx: &Context<'_>) -> Poll<()> {
-        self.poll_until(cx, |it| it.queue.len() < QUEUED_MAX)
+        self.poll_until(cx, |it| {
+            it.queue.len() + it.delayed.as_ref().map_or(0, VecDeque::len) < QUEUED_MAX
+        })
     }
 
     fn poll_until(&self, cx: &Context<'_>, is_ready: fn(&State) -> bool) -> Poll<()> {
@@ -166,19 +187,46 @@ impl Effects {
         }
     }
 
-    /// Sends the effects that are due. If one has to wait, a task continues.
+    fn enter(self: &Arc<Self>) -> (RestoreFlag, RestoreCurrent) {
+        let before = CURRENT.replace(Some(Arc::clone(self)));
+        (RestoreFlag(ARE_HELD.replace(true)), RestoreCurrent(before))
+    }
+
     fn send_all(self: &Arc<Self>) {
-        while let Some(mut effect) = self.next_due() {
-            let mut cx = Context::from_waker(Waker::noop());
-            if self.poll_effect(&mut effect, &mut cx).is_pending() {
-                let this = Arc::clone(self);
-                // The task ends by itself, because effects wait with a deadline.
-                return drop(task::spawn(self.process.node(), async move {
-                    poll_fn(|cx| this.poll_effect(&mut effect, cx)).await;
-                    this.send_all();
-                }));
+        while let Some(effect) = self.next_due() {
+            match effect {
+                Effect::Cast(cast) => self.send_cast(cast),
+                Effect::Other(send) => drop(self.as_process(&CallError::ReplyDropped, send)),
             }
         }
+    }
+
+    fn send_cast(self: &Arc<Self>, mut cast: Cast) {
+        if let Some(delayed) = &mut self.state.lock().delayed {
+            return delayed.push_back(cast);
+        }
+        if self
+            .poll_cast(&mut cast, &mut Context::from_waker(Waker::noop()))
+            .is_ready()
+        {
+            return;
+        }
+        self.state.lock().delayed = Some([cast].into());
+        let this = Arc::clone(self);
+        drop(task::spawn(self.process.node(), async move {
+            while let Some(mut cast) = this.next_delayed() {
+                poll_fn(|cx| this.poll_cast(&mut cast, cx)).await;
+            }
+        }));
+    }
+
+    fn next_delayed(self: &Arc<Self>) -> Option<Cast> {
+        let mut next = None;
+        self.change(|state| {
+            next = state.delayed.as_mut().and_then(VecDeque::pop_front);
+            state.delayed.take_if(|_| next.is_none());
+        });
+        next
     }
 
     fn next_due(&self) -> Option<Effect> {
@@ -194,8 +242,8 @@ impl Effects {
         next.map(|(_, effect)| effect)
     }
 
-    fn poll_effect(&self, effect: &mut Effect, cx: &mut Context<'_>) -> Poll<()> {
-        let polled = self.as_process(&CallError::ReplyDropped, || effect.as_mut().poll(cx));
+    fn poll_cast(&self, cast: &mut Cast, cx: &mut Context<'_>) -> Poll<()> {
+        let polled = self.as_process(&CallError::ReplyDropped, || cast.as_mut().poll(cx));
         polled.unwrap_or(Poll::Ready(()))
     }
 
@@ -224,6 +272,32 @@ impl Drop for Effects {
 impl fmt::Debug for Effects {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Effects({})", self.process.pid())
+    }
+}
+
+/// Holds the effects of a future, including those of its destructors.
+struct Holding<F> {
+    effects: Arc<Effects>,
+    future: Option<Pin<Box<F>>>,
+}
+
+impl<F: Future> Future for Holding<F> {
+    type Output = F::Output;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
+        let _held = self.effects.enter();
+        self.future
+            .as_mut()
+            .expect("only `drop` takes it")
+            .as_mut()
+            .poll(cx)
+    }
+}
+
+impl<F> Drop for Holding<F> {
+    fn drop(&mut self) {
+        let _held = self.effects.enter();
+        self.future = None;
     }
 }
 

@@ -124,7 +124,7 @@ impl<E: Entity> Servers for Slots<E> {
         // The task ends by itself, because it waits with a deadline.
         drop(task::spawn(&self.node, async move {
             let state = if is_durable::<E>() {
-                wait_for_durable(leaving, &late_states).await;
+                wait_for_durable(&node, leaving, &late_states).await;
                 Bytes::new()
             } else {
                 collect_states(&node, leaving, &late_states).await
@@ -140,7 +140,7 @@ impl<E: Entity> Servers for Slots<E> {
     }
 
     fn stop_all(&mut self) -> Done {
-        let table = Arc::clone(&self.table);
+        let (node, table) = (self.node.clone(), Arc::clone(&self.table));
         let (entity, count) = (E::protocol(), table.running());
         if count > 0 && E::STATE_CODEC.is_some() && !is_durable::<E>() {
             report!(
@@ -161,6 +161,8 @@ impl<E: Entity> Servers for Slots<E> {
             let ended = async {
                 for entity in leaving {
                     let _no_state = entity.state.await;
+                    // A durable entity still sends its last effects.
+                    node.ended(entity.pid).await;
                 }
             };
             if timeout(STOP_TIMEOUT, ended).await.is_err() {
@@ -302,16 +304,36 @@ async fn collect_states(
 
 /// Waits for the durable entities of a slot. It is of no use to move the slot earlier, because they
 /// keep its claim in the store.
-async fn wait_for_durable(leaving: Vec<Leaving>, late_states: &LateStates) {
-    let deadline = Instant::now() + STOP_TIMEOUT;
-    for mut entity in leaving {
-        if wait(&mut entity.state, deadline).await.is_err() {
+async fn wait_for_durable(node: &LocalNode, leaving: Vec<Leaving>, late_states: &LateStates) {
+    let is_cut_off = Store::of(node).is_ok_and(|store| store.is_cut_off());
+    let deadline = Instant::now()
+        + if is_cut_off {
+            Duration::ZERO
+        } else {
+            STOP_TIMEOUT
+        };
+    for entity in leaving {
+        if timeout_at(deadline, node.ended(entity.pid)).await.is_ok() {
+            continue;
+        }
+        if let Some(info) = node
+            .process_info(entity.pid)
+            .filter(|it| it.mailbox.handled == 0)
+        {
+            // It could get the claim after the next host, and handle old messages after newer ones.
+            node.end_process(entity.pid, ExitReason::Killed);
+            let (key, dropped) = (entity.key, info.mailbox.len.saturating_sub(1));
+            report!(
+                warn,
+                node,
+                EventKind::EntityFailed,
+                ?key,
+                dropped,
+                "entity could not load its state before its slot moved: dropping its messages"
+            );
+        } else if let Some(keeper) = late_states.keep(entity).await {
             // The keeper kills the entity if it stays busy.
-            late_states
-                .keep(entity)
-                .await
-                .into_iter()
-                .for_each(late_state::release);
+            late_state::release(keeper);
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::store::hold_cast;
 use crate::{Address, CastError, Dest, GenServer, Request};
 
 /// How long a cast waits for room, unless it sets another time-out.
-const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
 /// How soon a cast tries again if nothing can tell it when there is room.
 const RETRY_DELAY: Duration = Duration::from_millis(5);
@@ -128,9 +128,9 @@ pub struct CastWait<S: GenServer, D> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
     Direct,
-    /// Does not delay the later effects of the server.
+    /// Leaves the wait for credit to the queue of the session.
     HeldCast,
-    /// Delays them while it waits for credit, which slows the server down.
+    /// Waits for credit, which slows the server down.
     HeldCastWait,
 }
 

@@ -233,7 +233,7 @@ impl<S: GenServer> Context<S> {
             }
         };
         if effects::are_held() {
-            effects::hold(Box::pin(async move { exit() }));
+            effects::hold(Box::new(exit));
         } else {
             exit();
         }

@@ -104,6 +104,10 @@ impl<S: GenServer> ServerLoop<S> {
             return self.fail(state, reason, hook);
         }
         release_state(state, &reason, &self.cx);
+        if const { is_durable::<S>() } {
+            // The destructor of the state can have sent casts.
+            self.cx.record().seal();
+        }
         self.end(reason, hook)
     }
 
@@ -125,6 +129,18 @@ impl<S: GenServer> ServerLoop<S> {
         self.cx.pending_work().has_continuation()
     }
 
+    /// Makes a durable server wait while too many of its effects are held.
+    #[expect(
+        clippy::needless_pass_by_ref_mut,
+        reason = "a shared reference would not be `Send`"
+    )]
+    fn poll_room(&mut self, waker: &task::Context<'_>) -> Poll<()> {
+        if const { is_durable::<S>() } {
+            return self.cx.record().effects.poll_room(waker);
+        }
+        Poll::Ready(())
+    }
+
     // A method, so that the closure in `run_loop` captures one reference instead of two. The
     // closure is stored for as long as the server waits.
     fn poll_next(
@@ -132,9 +148,7 @@ impl<S: GenServer> ServerLoop<S> {
         place: &mut Option<Incoming<Request<S>>>,
         waker: &mut task::Context<'_>,
     ) -> Poll<()> {
-        if const { is_durable::<S>() } {
-            task::ready!(self.cx.record().effects.poll_room(waker));
-        }
+        task::ready!(self.poll_room(waker));
         self.inbox.poll_next(self.cx.process(), place, waker)
     }
 }
@@ -157,6 +171,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
                 // Yield: a server that calls `continue_with` in each `handle_continue` would block
                 // other tasks, and could not be killed.
                 consume_budget().await;
+                poll_fn(|waker| server.poll_room(waker)).await;
             }
             // The handler is awaited after the `match`. Awaiting it in the arms would keep the
             // message in this future for as long as the handler runs.

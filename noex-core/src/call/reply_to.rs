@@ -81,11 +81,9 @@ impl<R: Wire> ReplyTo<R> {
     #[cold]
     #[inline(never)]
     fn hold(self, reply: Result<R, CallError>) {
-        effects::hold(Box::pin(async move {
-            match reply {
-                Ok(reply) => self.send_now(reply),
-                Err(error) => self.fail(error),
-            }
+        effects::hold(Box::new(move || match reply {
+            Ok(reply) => self.send_now(reply),
+            Err(error) => self.fail(error),
         }));
     }
 }

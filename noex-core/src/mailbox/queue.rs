@@ -217,7 +217,9 @@ impl<M> Mailbox<M> {
         state.overflow == Overflow::Refuse && !self.has_room(&state)
     }
 
-    pub(crate) fn is_sealed(&self) -> bool {
+    /// Returns `true` if the process has ended or is about to end, and takes no more messages.
+    #[must_use]
+    pub fn is_sealed(&self) -> bool {
         self.state.lock().sealed
     }
 

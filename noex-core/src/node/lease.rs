@@ -5,7 +5,8 @@
 //! that suspends them could run too late, so each of them checks the lease itself.
 //!
 //! A node with a store has a second lease, which it renews there. The processes that depend on it
-//! are *fenced*: without this lease, they also pause in the middle of a handler.
+//! are *fenced*, and so are their descendants: without this lease, they also pause in the
+//! middle of a handler.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +18,7 @@ use parking_lot::Mutex;
 use super::LocalNode;
 use crate::exit::ExitReason;
 use crate::id::Pid;
+use crate::process::AnyProcess;
 
 #[derive(Debug)]
 pub(super) struct Lease {
@@ -43,10 +45,6 @@ impl Lease {
     fn wake_all(&self) {
         let waiting = std::mem::take(&mut *self.waiting.lock());
         waiting.into_values().for_each(Waker::wake);
-    }
-
-    fn is_fenced_off(&self, pid: Pid, now: u64) -> bool {
-        now > self.store_end.load(Ordering::Acquire) && self.fenced.lock().contains(&pid)
     }
 
     /// Returns `Pending` if the lease has ended. The next renewal wakes the process.
@@ -105,7 +103,8 @@ impl LocalNode {
     /// Ends all fenced processes.
     #[doc(hidden)]
     pub fn end_fenced(&self, reason: &ExitReason) {
-        let fenced = self.inner().lease.fenced.lock().clone();
+        let mut fenced = self.processes();
+        fenced.retain(|pid| self.is_fenced(*pid));
         for pid in fenced {
             self.end_process(pid, reason.clone());
         }
@@ -119,10 +118,31 @@ impl LocalNode {
         }
     }
 
+    /// Fences a new process if its parent is fenced.
+    #[inline]
+    pub(super) fn inherit_fence(&self, process: &dyn AnyProcess) {
+        if self.inner().lease.store_end.load(Ordering::Relaxed) != u64::MAX
+            && process
+                .parent()
+                .is_some_and(|parent| self.is_fenced(parent))
+        {
+            process.require_lease();
+        }
+    }
+
+    fn is_fenced(&self, pid: Pid) -> bool {
+        let mut line = std::iter::successors(Some(pid), |pid| self.process(*pid)?.parent());
+        line.any(|pid| self.inner().lease.fenced.lock().contains(&pid))
+    }
+
+    fn is_fenced_off(&self, pid: Pid, now: u64) -> bool {
+        now > self.inner().lease.store_end.load(Ordering::Acquire) && self.is_fenced(pid)
+    }
+
     /// Waits until a process may take a message.
     pub(crate) fn poll_lease(&self, pid: Pid, cx: &Context<'_>) -> Poll<()> {
         let (lease, now) = (&self.inner().lease, micros(self.uptime()));
-        let has_ended = || now > lease.end.load(Ordering::Acquire) || lease.is_fenced_off(pid, now);
+        let has_ended = || now > lease.end.load(Ordering::Acquire) || self.is_fenced_off(pid, now);
         lease.poll(pid, cx.waker(), has_ended)
     }
 
@@ -133,7 +153,7 @@ impl LocalNode {
             return Poll::Ready(());
         }
         let now = micros(self.uptime());
-        lease.poll(pid, waker, || lease.is_fenced_off(pid, now))
+        lease.poll(pid, waker, || self.is_fenced_off(pid, now))
     }
 }
 

@@ -410,6 +410,7 @@ impl LocalNode {
     }
 
     pub(crate) fn process_started(&self, process: Arc<dyn AnyProcess>) {
+        self.inherit_fence(&*process);
         self.0.processes.insert(process.pid().serial(), process);
     }
 

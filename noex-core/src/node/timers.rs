@@ -66,7 +66,7 @@ impl LocalNode {
         if effects::are_held() {
             let (tx, rx) = oneshot::channel();
             message.stored = Some(rx);
-            effects::hold(Box::pin(async move {
+            effects::hold(Box::new(move || {
                 let _cancelled = tx.send(());
             }));
         }

@@ -194,7 +194,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
             Err(error) => return Err(CastError::of(message, error)),
         };
         let this = self.clone();
-        effects::hold(Box::pin(async move {
+        effects::hold_cast(Box::pin(async move {
             match this.send_encoded(&node, &message, None, true) {
                 Ok(waiting) => waiting.into_iter().for_each(Waiting::detach),
                 Err(error) => report_dropped(P::NAME, &CastError::of((), error)),

@@ -34,6 +34,8 @@ pub trait Backend: Debug + Send + Sync + 'static {
 
     /// Raises the beat of `lease`, and removes the `expired` leases unless their beats have changed.
     /// Returns all leases that are left. This must not wait for reads or writes.
+    ///
+    /// Like `write`, it fails with [`BackendError::LeaseLost`] if `lease` does not exist.
     fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>>;
 
     /// Removes `lease`, and closes the file or the connections.

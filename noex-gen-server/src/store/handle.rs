@@ -28,6 +28,8 @@ const PAGE_SIZE: usize = 1_000;
 pub struct Store {
     connection: Arc<Connection>,
     status: watch::Sender<Status>,
+    /// Each cast that is not sent yet has a receiver of this channel.
+    pub(super) held_casts: watch::Sender<()>,
 }
 
 /// ```text
@@ -38,9 +40,9 @@ pub struct Store {
 #[derive(Debug, Clone)]
 enum Status {
     Leased(Arc<Lease>),
-    /// Servers that start wait for the next lease.
-    Lost,
-    /// Other nodes can reach the store, and this one can't. Servers fail to start.
+    /// This lease is gone. Servers that start wait for the next one.
+    Lost(u64),
+    /// Other nodes can reach the store, and this one can't. Its hosts hand over their items.
     CutOff,
     Closed,
 }
@@ -159,7 +161,11 @@ impl Store {
         let connection = Arc::new(Connection::new(backend));
         let lease = Lease::begin(node, &connection).await?;
         let status = watch::Sender::new(Status::Leased(Arc::clone(&lease)));
-        let store = Self { connection, status };
+        let store = Self {
+            connection,
+            status,
+            held_casts: watch::Sender::new(()),
+        };
         node.extend(Arc::new(store.clone()));
         // The task ends when the store is closed.
         drop(task::spawn(node, store.clone().run(lease)));
@@ -184,6 +190,12 @@ impl Store {
         self.abort();
     }
 
+    /// Returns `true` if a cast of a durable server is not sent yet.
+    #[must_use]
+    pub fn has_held_casts(&self) -> bool {
+        !self.held_casts.is_closed()
+    }
+
     /// Stops using the store at once.
     pub fn abort(&self) {
         if let Status::Leased(lease) = self.status.send_replace(Status::Closed) {
@@ -198,9 +210,9 @@ impl Store {
             let status = changes.borrow_and_update().clone();
             let claim = match status {
                 Status::Leased(lease) => Claim::acquire(lease, item).await,
-                Status::Lost => None,
-                Status::CutOff | Status::Closed => {
-                    return Err(StoreError::Unavailable("this node has no lease".into()));
+                Status::Lost(_) | Status::CutOff => None,
+                Status::Closed => {
+                    return Err(StoreError::Unavailable("this node has stopped".into()));
                 }
             };
             match claim {
@@ -213,8 +225,11 @@ impl Store {
     /// Returns the lease of this node if it was not renewed in time. It may still exist.
     #[must_use]
     pub fn overdue_lease(&self) -> Option<u64> {
-        let lease = self.lease().filter(|lease| !lease.is_valid());
-        lease.map(|lease| lease.number)
+        match &*self.status.borrow() {
+            Status::Leased(lease) => (!lease.is_valid()).then_some(lease.number),
+            Status::Lost(lease) => Some(*lease),
+            Status::CutOff | Status::Closed => None,
+        }
     }
 
     /// Returns `true` if this node can reach the store, and the lease of another node is not there.
@@ -273,7 +288,7 @@ impl Store {
     fn lease(&self) -> Option<Arc<Lease>> {
         match &*self.status.borrow() {
             Status::Leased(lease) => Some(Arc::clone(lease)),
-            Status::Lost | Status::CutOff | Status::Closed => None,
+            Status::Lost(_) | Status::CutOff | Status::Closed => None,
         }
     }
 
@@ -297,7 +312,7 @@ impl Store {
                 tokio::select! {
                     biased;
                     () = self.until(|status| matches!(status, Status::CutOff)) => {}
-                    () = lease.run() => self.set_status(Status::Lost),
+                    () = lease.run() => self.set_status(Status::Lost(lease.number)),
                 }
                 report!(
                     warn,

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use noex_core::mailbox::Mailbox;
 use noex_core::{CallError, EventKind, LocalNode, effects, report};
+use tokio::time::Instant;
 
-use crate::cast::Mode;
-use crate::{Address, CastError, CastWait, Dest, GenServer};
+use crate::cast::{Mode, TIMEOUT_DEFAULT};
+use crate::{Address, CastError, CastWait, Dest, GenServer, Store};
 
 /// Holds a cast, unless it would be refused now.
 #[cold]
@@ -20,8 +21,18 @@ pub(crate) fn hold_cast<S: GenServer>(
         Ok(to) => to,
         Err(error) => return Err(CastError::of(message, error)),
     };
-    effects::hold(Box::pin(async move {
-        if let Err(error) = CastWait::new(&*to, message).mode(mode).await {
+    let held = Instant::now();
+    let unsent = Store::current().map(|store| store.held_casts.subscribe());
+    effects::hold_cast(Box::pin(async move {
+        let _unsent = unsent;
+        // The waits of many casts to the same missing server must not add up.
+        let waited = (mode == Mode::HeldCast).then(|| held.elapsed());
+        let timeout = TIMEOUT_DEFAULT.saturating_sub(waited.unwrap_or_default());
+        if let Err(error) = CastWait::new(&*to, message)
+            .mode(mode)
+            .timeout(timeout)
+            .await
+        {
             report_dropped(S::protocol(), &error);
         }
     }));
@@ -31,7 +42,7 @@ pub(crate) fn hold_cast<S: GenServer>(
 /// Fails if a mailbox of this node would refuse a cast now. Otherwise the held cast is later queued
 /// even if the mailbox has become full.
 fn check_room<M>(mailbox: &Mailbox<M>) -> Result<(), CallError> {
-    match (mailbox.is_closed(), mailbox.is_refusing()) {
+    match (mailbox.is_sealed(), mailbox.is_refusing()) {
         (true, _) => Err(CallError::NoProcess),
         (false, true) => Err(CallError::Full),
         (false, false) => Ok(()),

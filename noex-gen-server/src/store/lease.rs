@@ -11,6 +11,7 @@ use std::sync::Arc;
 use noex_core::{ExitReason, LocalNode};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep_until};
 
 use super::backend::{BackendError, Key, Row, StoredRow};
@@ -20,6 +21,13 @@ use super::write_queue::WriteQueue;
 
 /// The maximum number of keys in one read.
 const READ_KEYS_MAX: usize = 64;
+
+/// Returns `true` if a server has ended only because its node has lost its lease. Supervisors do not
+/// count this as a failure of the server.
+#[must_use]
+pub fn is_lease_lost(reason: &ExitReason) -> bool {
+    matches!(reason, ExitReason::Error(_)) && *reason == ExitReason::error(BackendError::LeaseLost)
+}
 
 /// Receives the outcomes of writes.
 pub(super) trait Writer: Send + Sync {
@@ -235,6 +243,8 @@ impl Lease {
             } else {
                 writer.stored(row.version);
             }
+            // Sending the effects of a whole batch must not delay the renewal.
+            consume_budget().await;
         }
         Ok(())
     }

@@ -25,6 +25,7 @@ pub use backend::StateInfo;
 pub use claim::Claim;
 pub use connection::StoreStats;
 pub use handle::{Store, StoreError};
+pub use lease::is_lease_lost;
 pub use record::{NewerFormat, Place};
 pub use server::{Alarm, format_of, is_durable};
 

@@ -8,10 +8,12 @@ use std::time::Duration;
 use std::{fmt, mem};
 
 use bytes::Bytes;
+use noex_core::codec::decode_value;
 use noex_core::effects::{self, Effects};
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, TimerRef, report};
 use parking_lot::Mutex;
+use serde::de::IgnoredAny;
 use tokio::sync::oneshot;
 
 use super::backend::{BackendError, Key, Row};
@@ -101,8 +103,14 @@ impl Record {
 
     /// Records the state that was loaded. It must be encoded again for this, because the stored
     /// bytes can differ, for example in the order of a map.
-    pub(super) fn loaded(&self, encoded: &Bytes, due: Option<u64>) {
-        self.state.lock().written = (Some(self.hasher.hash_one(encoded)), due);
+    pub(super) fn loaded(&self, stored: &Bytes, encoded: &Bytes, due: Option<u64>) {
+        // If a field was added, its default has to be stored, because it can be random.
+        let written = if stored.len() == encoded.len() {
+            encoded
+        } else {
+            stored
+        };
+        self.state.lock().written = (Some(self.hasher.hash_one(written)), due);
         self.set_alarm(due);
     }
 
@@ -117,10 +125,9 @@ impl Record {
         }
         let is_unchanged =
             mem::take(&mut state.is_read_only) && !state.is_deleted && state.due == state.written.1;
-        let version = state.version;
         drop(state);
         if is_unchanged && self.lease().is_valid() {
-            self.effects.seal(version);
+            self.seal();
             return Ok(());
         }
         self.save(encode)
@@ -149,6 +156,10 @@ impl Record {
         // If the node was paused during the handler, another node may have a newer state. Then even
         // a read is only answered after the store has accepted a write.
         if written != state.written || !self.lease().is_valid() {
+            // Only the decoder limits the depth of a value.
+            if let Some(Err(error)) = data.as_deref().map(decode_value::<IgnoredAny>) {
+                return Err(self.not_stored(&format!("it could not be loaded again: {error}")));
+            }
             let row = Row {
                 key: self.key.clone(),
                 version: state.version + 1,
@@ -159,10 +170,15 @@ impl Record {
             let queued = self.lease().write(row, Arc::clone(self) as _);
             (state.version, state.written) = (queued.map_err(ExitReason::error)?, written);
         }
-        let version = state.version;
         drop(state);
-        self.effects.seal(version);
+        self.seal();
         Ok(())
+    }
+
+    /// Sends the effects so far as soon as the last queued state is stored.
+    pub(crate) fn seal(&self) {
+        let version = self.state.lock().version;
+        self.effects.seal(version);
     }
 
     pub(crate) fn set_read_only(&self) {

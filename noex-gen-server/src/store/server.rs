@@ -8,6 +8,7 @@ use noex_core::effects::Effects;
 use noex_core::mailbox::Info;
 use noex_core::process::{DroppedReplies, Receiver};
 use noex_core::{ExitReason, NodeLocal};
+use tokio::time::timeout;
 
 use super::backend::{Key, Row, due_of, time_of};
 use super::handle::{Store, encode_key};
@@ -16,6 +17,10 @@ use crate::entity::ExitHook;
 use crate::moving::{FirstState, decode_state, encode_state};
 use crate::run::{ServerLoop, StartArgs, register, run_loop};
 use crate::{Accepted, Context, Flow, GenServer, Request, StartError};
+
+/// How long the end of a server waits for delayed casts. Their receivers may be moving, and may
+/// themselves wait for this server to move.
+const LAST_CASTS_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The message that a durable server receives when its [alarm](Context::alarm_at) is due. Handle it
 /// with `#[info] fn ring(&mut self, _alarm: Alarm)`.
@@ -62,7 +67,8 @@ impl<S: GenServer> Context<S> {
     ///
     /// The alarm is stored with the state. It starts an entity that is not running. It is cleared
     /// together with the changes of its handler, so these happen exactly once. If the handler
-    /// fails, or its node crashes before they are stored, it runs again.
+    /// fails, or its node crashes before they are stored, it runs again, including a part before
+    /// a [`commit`](Self::commit).
     pub fn alarm_at(&self, time: SystemTime) {
         let time = time
             .duration_since(SystemTime::UNIX_EPOCH)
@@ -88,8 +94,8 @@ impl<S: GenServer> Context<S> {
         self.checked_record().alarm().and_then(time_of)
     }
 
-    /// Removes the state and the alarm from the store when the handler ends, and then stops the
-    /// server. Its next start runs `init`.
+    /// Removes the state and the alarm from the store with the next commit, and stops the server
+    /// after the handler. Its next start runs `init`.
     pub fn delete_state(&self) {
         self.checked_record().delete();
     }
@@ -184,20 +190,28 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
             (FirstState::New(args), None) => S::init(args, &mut server.cx).await?,
         };
         // The state from `init` is stored too, because `init` may return another one next time.
-        server.cx.save(&state, Flow::Continue).map(|_| state)
+        match server.cx.save(&state, Flow::Continue)? {
+            Flow::Continue => Ok(state),
+            Flow::Stop(reason) => Err(reason),
+        }
     };
     let state = effects.holding(state).await;
     let state = state.map_err(|reason| server.end(reason, &hook))?;
     // The process keeps its record until it ends, so that the end of the lease still reaches it.
     let record = Arc::clone(server.cx.record());
-    let running = Box::pin(run_loop(server, state, hook));
+    let running = effects.holding(run_loop(server, state, hook));
     Ok(async move {
         let effects = &record.effects;
-        let reason = effects.holding(running).await;
+        let reason = running.await;
         effects.discard();
         // The end of the process is an effect as well. Unanswered calls fail with its reason.
         let _unanswered = DroppedReplies::take();
-        poll_fn(|cx| effects.poll_sent(cx)).await;
+        poll_fn(|cx| effects.poll_stored(cx)).await;
+        let _sent_later = Box::pin(timeout(
+            LAST_CASTS_TIMEOUT,
+            poll_fn(|cx| effects.poll_sent(cx)),
+        ))
+        .await;
         reason
     })
 }
@@ -241,6 +255,10 @@ async fn load<S: GenServer>(
         let hint = "give new fields #[serde(default)]";
         ExitReason::error(format_args!("{record} can't be loaded: {error}; {hint}"))
     })?;
-    record.loaded(&encode_state(&*state).map_err(ExitReason::error)?, due);
+    record.loaded(
+        &data,
+        &encode_state(&*state).map_err(ExitReason::error)?,
+        due,
+    );
     Ok(Some(state))
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, Signal, Target, report};
 use noex_gen_server::moving::LastState;
-use noex_gen_server::store::Claim;
+use noex_gen_server::store::{Claim, is_lease_lost};
 use noex_gen_server::task::Task;
 use noex_gen_server::{StartError, Store};
 use noex_registry::Item;
@@ -170,7 +170,7 @@ impl Children {
             Some(Server::Starting(_) | Server::Running(_)) | None => Bytes::new(),
         };
         let ended = ItemEnded {
-            is_restarted: self.specs[&item].restart.applies_to(&reason),
+            is_restarted: self.specs[&item].restart.applies_to(&reason) || is_lease_lost(&reason),
             item,
             state,
             cause: Some(Cause::Exited(pid, reason)),

@@ -36,6 +36,9 @@ const TAKEOVER_LOG_DELAY: Duration = Duration::from_millis(100);
 /// How often a host checks its store.
 const STORE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
+/// How many other hosts are asked about an overdue lease in each check.
+const ASKED_HOSTS: usize = 3;
+
 /// Runs children on many nodes. Each child runs on one node at a time.
 ///
 /// Start a supervisor with the same name and the same children on each node that should run some of
@@ -111,6 +114,7 @@ pub struct DistributedSupervisor {
     taken_over: Vec<ItemId>,
     /// The stores of the other hosts that have durable servers.
     stores: BTreeMap<Creation, HostStore>,
+    own_store: Option<HostStore>,
     role: Role,
 }
 
@@ -128,7 +132,28 @@ enum Role {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct HostStore {
     id: u64,
+    /// If hosts have different stores, a shared one wins, and then that of the oldest host.
+    is_shared: bool,
+    since: Duration,
     formats: BTreeMap<ItemId, u32>,
+}
+
+impl HostStore {
+    fn of(servers: &dyn Servers, node: &LocalNode) -> Option<Self> {
+        let backend = servers.store()?.backend();
+        let with_format = |item: ItemId| servers.format(&item).map(|format| (item, format));
+        let formats: BTreeMap<_, _> = servers
+            .items()
+            .into_iter()
+            .filter_map(with_format)
+            .collect();
+        (!formats.is_empty()).then(|| Self {
+            id: backend.id(),
+            is_shared: backend.is_shared(),
+            since: node.wall_clock(),
+            formats,
+        })
+    }
 }
 
 /// Posted to a host when it is time to check its store.
@@ -623,7 +648,7 @@ impl DistributedSupervisor {
         let seed = Seed::of_node(&id);
         self.handle(Input::HostUp { node, seed }, cx);
         self.update_host(node, cx);
-        if let Some(store) = self.own_store() {
+        if let Some(store) = self.own_store.clone() {
             self.send(node, Content::Store(store), cx);
         }
         self.send(node, Content::Items(self.servers.items()), cx);
@@ -746,18 +771,6 @@ impl DistributedSupervisor {
 
     // ---- the store ----
 
-    fn own_store(&self) -> Option<HostStore> {
-        let id = self.servers.store()?.backend().id();
-        let with_format = |item: ItemId| self.servers.format(&item).map(|format| (item, format));
-        let formats: BTreeMap<_, _> = self
-            .servers
-            .items()
-            .into_iter()
-            .filter_map(with_format)
-            .collect();
-        (!formats.is_empty()).then_some(HostStore { id, formats })
-    }
-
     fn format_on(&self, node: Creation, item: &str) -> Option<u32> {
         self.stores.get(&node)?.formats.get(item).copied()
     }
@@ -773,8 +786,8 @@ impl DistributedSupervisor {
             let (supervisor, other) = (&self.name, cx.node().node_of(from));
             report!(
                 error, cx.node(), EventKind::WrongStore, %supervisor, other?,
-                "another node runs the same durable servers with another store: the node that has \
-                 none of them yet stops hosting them; a file serves one node, so use PostgreSQL"
+                "another node runs the same durable servers with another store: one of the two \
+                 stops hosting them; give all nodes the same PostgreSQL database"
             );
         }
     }
@@ -799,24 +812,25 @@ impl DistributedSupervisor {
             .servers
             .store()
             .expect("only hosts with a store check it");
-        let mut others = self
+        let others = self
             .hosts
             .keys()
             .copied()
             .filter(|it| self.placement.is_host(*it));
         if let Some(lease) = store.overdue_lease() {
-            // The random numbers of the nodes make this a random choice.
-            for node in others.clone().take(3) {
+            let turn = cx.node().uptime().div_duration_f64(STORE_CHECK_INTERVAL) as usize;
+            let first = turn * ASKED_HOSTS % self.hosts.len().max(1);
+            for node in others.clone().cycle().skip(first).take(ASKED_HOSTS) {
                 self.send(node, Content::LeaseOverdue(lease), cx);
             }
         }
-        let mut holders = self.placement.holders().filter_map(|(_, holder)| holder);
-        if others.any(|node| self.has_other_store(node))
-            && holders.all(|holder| holder.node != cx.node().creation())
-        {
-            return Err(ExitReason::error("another host has another store"));
+        let stores = others
+            .filter_map(|node| self.stores.get(&node))
+            .chain(&self.own_store);
+        let right = stores.min_by_key(|it| (!it.is_shared, it.since, it.id));
+        if right.is_some_and(|right| right.id != store.backend().id()) {
+            return Err(ExitReason::error("the other hosts have another store"));
         }
-        drop(holders);
         let group = local_name(&self.name);
         match (self.role, store.is_cut_off()) {
             (Role::Active, true) => {
@@ -860,6 +874,7 @@ impl GenServer for DistributedSupervisor {
         let has_items = !items.is_empty();
         let mut supervisor = Self {
             placement: Placement::new(me, items, settings, now()),
+            own_store: HostStore::of(&*servers, cx.node()),
             timer: MachineTimer::new(cx.node(), cx.pid()),
             servers,
             transfers: Transfers::default(),

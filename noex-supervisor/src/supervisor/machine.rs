@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use noex_core::{ExitReason, Pid};
 use noex_gen_server::StartError;
+use noex_gen_server::store::is_lease_lost;
 
 use super::child_spec::{ChildId, ChildSpec};
 use super::children::{Child, ChildState, Children};
@@ -212,8 +213,7 @@ impl Machine {
             return;
         };
         match &self.work {
-            Work::Starting | Work::Restarting(_)
-                if matches!(error, StartError::Init(ExitReason::NameConflict(_))) =>
+            Work::Starting | Work::Restarting(_) if matches!(&error, StartError::Init(reason) if is_name_lost(reason)) =>
             {
                 self.name_lost(id, now);
             }
@@ -271,7 +271,7 @@ impl Machine {
             self.is_done |= is_significant && auto_shutdown.is_due(self.children.significant());
             return;
         }
-        if matches!(reason, ExitReason::NameConflict(_)) {
+        if is_name_lost(reason) {
             return self.name_lost(id, now);
         }
         if self.work == Work::Idle && self.rules.restart_delay.first.is_zero() {
@@ -659,4 +659,9 @@ impl Machine {
             self.steps.push_back(step);
         }
     }
+}
+
+/// Returns `true` if a child has ended because it has lost its name, in the registry or in the store.
+fn is_name_lost(reason: &ExitReason) -> bool {
+    matches!(reason, ExitReason::NameConflict(_)) || is_lease_lost(reason)
 }
