@@ -1,4 +1,4 @@
-//! Entities and movable children, on several nodes within one test.
+//! Entities, movable children and durable servers, on several nodes within one test.
 
 #![expect(
     clippy::panic,
@@ -18,3 +18,7 @@ mod load;
 mod checker;
 mod checker_tests;
 mod simulation;
+
+mod durable;
+mod durable_cluster;
+mod durable_simulation;

@@ -36,7 +36,7 @@ const QUIET: Duration = secs(2);
 
 #[test]
 fn contract_c59_random_schedules_lose_only_what_a_crashed_node_had() {
-    let (seeds, results) = (Mutex::new(seeds()), Mutex::new(Vec::new()));
+    let (seeds, results) = (Mutex::new(seeds(SEEDS_DEFAULT)), Mutex::new(Vec::new()));
     let work = || {
         for seed in std::iter::from_fn(|| seeds.lock().unwrap().next()) {
             let totals = run(seed);
@@ -63,9 +63,9 @@ fn contract_c59_random_schedules_lose_only_what_a_crashed_node_had() {
     assert!(failed.is_empty(), "set {SEEDS} to one of {failed:?}");
 }
 
-fn seeds() -> Range<u64> {
+pub(crate) fn seeds(default: Range<u64>) -> Range<u64> {
     let Ok(text) = std::env::var(SEEDS) else {
-        return SEEDS_DEFAULT;
+        return default;
     };
     let parse = |number: &str| number.parse().unwrap();
     match text.split_once("..") {
