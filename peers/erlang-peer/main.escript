@@ -1,0 +1,46 @@
+#!/usr/bin/env escript
+%% Erlang/OTP between two nodes with two schedulers each, over its default transport, which has no
+%% encryption. Takes `--only` and `--scale`, and prints the same lines as the Rust harness.
+%%
+%% This script controls both nodes through their stdin, so they end when it ends. They need no epmd.
+
+main(Arguments) ->
+    Figure = option("--only", Arguments, undefined),
+    Scale = number(option("--scale", Arguments, "1")),
+    Flags = tuning(Figure) ++ flags(),
+    Server = start_node(server, Flags),
+    Client = start_node(client, ["-dist_listen", "false" | Flags]),
+    {ok, Counter} = peer:call(Server, counter, start, []),
+    Results = peer:call(Client, workloads, measure, [Figure, Counter, Scale], infinity),
+    [io:format("erlang\tS2\t~s~s\t~.3f\t~s~n", [Figure, Suffix, float(Value), Unit])
+     || {Suffix, Value, Unit} <- Results].
+
+start_node(Name, Flags) ->
+    {ok, Peer, _Node} = peer:start(#{name => Name, host => "127.0.0.1", longnames => true,
+                                     connection => standard_io, args => Flags}),
+    Peer.
+
+%% A larger send buffer (KiB) makes small casts faster, but delays calls during large casts.
+tuning("R3." ++ _) -> ["+zdbbl", "32768"];
+tuning(_) -> [].
+
+flags() ->
+    ["+S", "2:2",
+     "-pa", filename:join(filename:dirname(escript:script_name()), "ebin"),
+     "-setcookie", integer_to_list(rand:uniform(1 bsl 128), 36),
+     "-start_epmd", "false",
+     "-erl_epmd_port", integer_to_list(free_port()),
+     "-kernel", "inet_dist_use_interface", "{127,0,0,1}"].
+
+free_port() ->
+    {ok, Listener} = gen_tcp:listen(0, [{ip, loopback}]),
+    {ok, Port} = inet:port(Listener),
+    ok = gen_tcp:close(Listener),
+    Port.
+
+option(Name, [Name, Value | _], _) -> Value;
+option(Name, [_ | Rest], Default) -> option(Name, Rest, Default);
+option(_, [], Default) -> Default.
+
+number(Text) ->
+    try list_to_float(Text) catch error:badarg -> list_to_integer(Text) end.
