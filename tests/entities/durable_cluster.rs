@@ -256,6 +256,7 @@ async fn children_that_cast_to_each_other_while_they_move_lose_nothing() {
             .unwrap();
     }
     net.stop("a").await;
+    net.settle().await;
     for name in ["s/x", "s/y"] {
         assert_eq!(
             net.run_on("b", Purse::at(Global(name)).coins()).await,
