@@ -9,6 +9,8 @@ use std::time::Duration;
 use noex_cluster::{BindError, Cluster, ClusterConfig};
 use noex_core::process::EnterGuard;
 use noex_core::{ExitReason, LocalNode, NodeId};
+#[cfg(feature = "store")]
+use noex_gen_server::StoreError;
 use noex_gen_server::{ServerRef, Store};
 #[cfg(feature = "observe")]
 use noex_observe::Observer;
@@ -216,6 +218,25 @@ impl Node {
         let start = || Observer::start(self.local(), self.cluster().clone());
         let observer = self.0.observer.get_or_try_init(start).await;
         observer.expect("the node has no other observer").clone()
+    }
+
+    /// Opens the [store](crate::store) for the durable servers of this node, and creates its file
+    /// or tables if necessary. Call it before you start such servers or a distributed supervisor.
+    ///
+    /// `url` is `file:data.redb`, or `postgres://user:password@host/database` with the feature
+    /// `postgres`. The store is closed when the node [stops](Self::stop).
+    ///
+    /// # Errors
+    /// - [`StoreError::Invalid`] if the URL is not valid, or the node already has a store.
+    /// - [`StoreError::Unavailable`] if the file is in use or can't be written, or if the database
+    ///   does not accept the connection. This method does not retry.
+    /// - [`StoreError::Damaged`] if the file is damaged.
+    #[cfg(feature = "store")]
+    pub async fn open_store(&self, url: &str) -> Result<Store, StoreError> {
+        if Store::of(self).is_ok() {
+            return Err(StoreError::Invalid("this node already has a store".into()));
+        }
+        Store::open(self.local(), noex_store::open(url).await?).await
     }
 
     /// Waits until the node has joined its cluster, or runs alone.

@@ -113,10 +113,8 @@ where
     if bound.set(node.local().clone()).is_err() {
         return refuse("this runtime already has a node");
     }
-    if let Some(address) = std::env::var_os("NOEX_HTTP").filter(|it| !it.is_empty())
-        && let Err(error) = serve_http(&node, &address.to_string_lossy()).await
-    {
-        let code = refuse(&format!("NOEX_HTTP `{}`: {error}", address.display()));
+    if let Err(error) = start_services(&node).await {
+        let code = refuse(&error);
         node.stop().await;
         return code;
     }
@@ -169,6 +167,34 @@ async fn start_node() -> Result<Node, BindError> {
 #[cfg(not(feature = "cluster"))]
 async fn start_node() -> Result<Node, std::convert::Infallible> {
     Ok(Node::start_local().await)
+}
+
+/// Starts the optional parts of a node that the environment asks for.
+async fn start_services(node: &Node) -> Result<(), String> {
+    let variable = |name| std::env::var_os(name).filter(|it| !it.is_empty());
+    if let Some(address) = variable("NOEX_HTTP") {
+        let served = serve_http(node, &address.to_string_lossy()).await;
+        served.map_err(|error| format!("NOEX_HTTP `{}`: {error}", address.display()))?;
+    }
+    if let Some(url) = variable("NOEX_STORE") {
+        // The URL is not logged, because it can contain a password.
+        let url = url.to_str().ok_or("NOEX_STORE: not valid UTF-8")?;
+        let opened = open_store(node, url).await;
+        opened.map_err(|error| format!("NOEX_STORE: {error}"))?;
+    }
+    Ok(())
+}
+
+#[cfg(feature = "store")]
+async fn open_store(node: &Node, url: &str) -> Result<(), crate::store::StoreError> {
+    node.open_store(url).await.map(drop)
+}
+
+#[cfg(not(feature = "store"))]
+fn open_store(_node: &Node, _url: &str) -> std::future::Ready<Result<(), &'static str>> {
+    std::future::ready(Err(
+        "the program was built without the feature `store` (for a file) or `postgres` of noex",
+    ))
 }
 
 #[cfg(feature = "observe")]

@@ -1,0 +1,108 @@
+//! `StagedFile`: keeps the first changes to a file in memory.
+//!
+//! redb writes the header of a file while it opens it, even if it then finds the file damaged.
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use redb::backends::FileBackend;
+use redb::{BackendError, StorageBackend};
+
+#[derive(Debug, Clone)]
+pub(super) struct StagedFile {
+    file: Arc<FileBackend>,
+    /// `None` after the changes were applied. Later ones go to the file directly.
+    changes: Arc<Mutex<Option<Vec<Change>>>>,
+}
+
+#[derive(Debug)]
+enum Change {
+    Write(u64, Vec<u8>),
+    SetLen(u64),
+    Sync,
+}
+
+impl StagedFile {
+    pub(super) fn new(file: File) -> Self {
+        Self {
+            file: Arc::new(FileBackend::new(file)),
+            changes: Arc::new(Mutex::new(Some(Vec::new()))),
+        }
+    }
+
+    /// Makes the changes in their original order, so that redb can recover from a crash in between.
+    pub(super) fn apply(&self) -> Result<(), BackendError> {
+        let mut changes = self.changes.lock();
+        for change in changes.iter().flatten() {
+            match change {
+                Change::Write(offset, data) => self.file.write(*offset, data)?,
+                Change::SetLen(len) => self.file.set_len(*len)?,
+                Change::Sync => self.file.sync_data()?,
+            }
+        }
+        *changes = None;
+        Ok(())
+    }
+}
+
+impl StorageBackend for StagedFile {
+    fn len(&self) -> Result<u64, BackendError> {
+        let after = |len: u64, change: &Change| match change {
+            Change::Write(offset, data) => len.max(offset + data.len() as u64),
+            Change::SetLen(len) => *len,
+            Change::Sync => len,
+        };
+        Ok(self.changes.lock().iter().flatten().fold(self.file.len()?, after))
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        if self.changes.lock().as_ref().is_none_or(Vec::is_empty) {
+            return self.file.read(offset, out);
+        }
+        let end = offset.saturating_add(out.len() as u64);
+        if end > self.len()? {
+            return Err(io::Error::from(ErrorKind::UnexpectedEof).into());
+        }
+        let index_of = |position: u64| (position.clamp(offset, end) - offset) as usize;
+        out.fill(0);
+        self.file.read(offset, &mut out[..index_of(self.file.len()?)])?;
+        for change in self.changes.lock().iter().flatten() {
+            match change {
+                Change::Write(start, data) => {
+                    let data = data.iter().skip(offset.saturating_sub(*start) as usize);
+                    let pairs = out[index_of(*start)..].iter_mut().zip(data);
+                    pairs.for_each(|(out, byte)| *out = *byte);
+                }
+                Change::SetLen(len) => out[index_of(*len)..].fill(0),
+                Change::Sync => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        match &mut *self.changes.lock() {
+            Some(changes) => changes.push(Change::SetLen(len)),
+            None => self.file.set_len(len)?,
+        }
+        Ok(())
+    }
+
+    fn sync_data(&self) -> Result<(), BackendError> {
+        match &mut *self.changes.lock() {
+            Some(changes) => changes.push(Change::Sync),
+            None => self.file.sync_data()?,
+        }
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        match &mut *self.changes.lock() {
+            Some(changes) => changes.push(Change::Write(offset, data.to_vec())),
+            None => self.file.write(offset, data)?,
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,75 @@
+//! `Address`: a parsed `postgres://` URL.
+
+use std::time::Duration;
+use std::{env, fmt};
+
+use percent_encoding::percent_decode_str;
+use tokio_postgres::Config;
+use tokio_postgres::config::{Host, LoadBalanceHosts, TargetSessionAttrs};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use super::connection::describe;
+use super::tls::TlsOptions;
+
+#[derive(Clone)]
+pub(super) struct Address {
+    pub(super) config: Config,
+    pub(super) tls: MakeRustlsConnect,
+}
+
+impl Address {
+    pub(super) fn parse(url: &str) -> Result<Self, String> {
+        let (base, query) = url.split_once('?').unwrap_or((url, ""));
+        // Otherwise a part of the password would be taken for a host, and appear in errors.
+        if base.matches('@').count() > 1 || query.contains('@') {
+            return Err("in a user name, password or option, write `@` as %40 and `?` as %3F".into());
+        }
+        // tokio-postgres leaves the verification of certificates to its caller.
+        let (mut tls, mut others) = (TlsOptions::default(), Vec::new());
+        for option in query.split('&') {
+            match option.split_once('=') {
+                Some(("sslmode", mode)) => tls.mode = Some(mode.into()),
+                Some(("sslrootcert", path)) => {
+                    tls.roots = Some(percent_decode_str(path).decode_utf8_lossy().into());
+                }
+                Some(_) | None => others.push(option),
+            }
+        }
+        let url = format!("{base}?{}", others.join("&"));
+        let mut config: Config = url.parse().map_err(|error| describe(&error))?;
+        let (mode, tls) = tls.build()?;
+        config.ssl_mode(mode);
+        // A standby would answer reads with stale states.
+        config.target_session_attrs(TargetSessionAttrs::ReadWrite);
+        if config.get_hosts().len() > 1 {
+            // In a fixed order, a host that hangs during the login would hide the ones after it.
+            config.load_balance_hosts(LoadBalanceHosts::Random);
+        }
+        if config.get_application_name().is_none() {
+            config.application_name("noex");
+        }
+        if let (None, Ok(password)) = (config.get_password(), env::var("PGPASSWORD")) {
+            config.password(password);
+        }
+        Ok(Self { config, tls })
+    }
+
+    /// Returns the sum of the connect time-outs. `default` is used unless the URL has its own.
+    pub(super) fn time_for_all_hosts(&self, default: Duration) -> Duration {
+        let each = self.config.get_connect_timeout().unwrap_or(&default);
+        each.saturating_mul(self.config.get_hosts().len() as u32)
+    }
+}
+
+/// Shows only the hosts and the database.
+impl fmt::Debug for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let hosts = self.config.get_hosts().iter().map(|host| match host {
+            Host::Tcp(name) => name.clone(),
+            #[cfg(unix)]
+            Host::Unix(path) => path.display().to_string(),
+        });
+        let database = self.config.get_dbname().unwrap_or_default();
+        write!(f, "postgres://{}/{database}", Vec::from_iter(hosts).join(","))
+    }
+}

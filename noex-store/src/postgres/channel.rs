@@ -1,0 +1,101 @@
+//! `Channel`: a connection that is replaced after a failure.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_gen_server::store::backend::BackendError;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use tokio_postgres::Row;
+
+use super::address::Address;
+use super::connection::{Connection, Parameters, within};
+
+/// The time for a TCP connection to one host, unless the URL has a `connect_timeout`. It is short,
+/// because the retries of the operating system would notice the end of an outage late.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The additional time for DNS, TLS and the login.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(super) struct Channel {
+    address: Address,
+    store_id: i64,
+    request_timeout: Duration,
+    current: Mutex<Option<Arc<Connection>>>,
+    /// Lets one request connect at a time. It is closed with the channel.
+    connecting: Semaphore,
+}
+
+impl Channel {
+    pub(super) fn new(first: Connection, address: Address, store_id: i64, request_timeout: Duration) -> Self {
+        Self {
+            address,
+            store_id,
+            request_timeout,
+            current: Mutex::new(Some(Arc::new(first))),
+            connecting: Semaphore::new(1),
+        }
+    }
+
+    /// Runs a statement. Concurrent statements are pipelined.
+    pub(super) async fn execute(&self, sql: &'static str, parameters: Parameters<'_>) -> Result<Vec<Row>, BackendError> {
+        let connection = match self.connected() {
+            Some(connection) => connection,
+            None => {
+                let limit = self.address.time_for_all_hosts(CONNECT_TIMEOUT) + LOGIN_TIMEOUT;
+                within(limit, Box::pin(self.reconnect())).await?
+            }
+        };
+        let rows = within(self.request_timeout, connection.query(sql, parameters)).await;
+        // Even a server that answers may be the wrong one by now, for example a former primary.
+        if let Err(BackendError::Unavailable(_)) = rows {
+            self.current.lock().take_if(|it| Arc::ptr_eq(it, &connection));
+            connection.abort();
+        }
+        rows
+    }
+
+    /// Like [`execute`](Self::execute), but only fails with [`BackendError::Unavailable`].
+    pub(super) async fn query(&self, sql: &'static str, parameters: Parameters<'_>) -> Result<Vec<Row>, BackendError> {
+        let rows = self.execute(sql, parameters).await;
+        rows.map_err(|error| BackendError::Unavailable(error.to_string()))
+    }
+
+    /// Fails the running statements. The next one connects again.
+    pub(super) fn disconnect(&self) {
+        if let Some(connection) = self.current.lock().take() {
+            connection.abort();
+        }
+    }
+
+    pub(super) async fn close(&self) {
+        self.connecting.close();
+        let connection = self.current.lock().take();
+        if let Some(connection) = connection.and_then(Arc::into_inner) {
+            connection.close().await;
+        }
+    }
+
+    fn connected(&self) -> Option<Arc<Connection>> {
+        self.current.lock().clone().filter(|it| !it.is_closed())
+    }
+
+    async fn reconnect(&self) -> Result<Arc<Connection>, BackendError> {
+        let Ok(_permit) = self.connecting.acquire().await else {
+            return Err(BackendError::Unavailable("the store is closed".into()));
+        };
+        if let Some(connection) = self.connected() {
+            return Ok(connection);
+        }
+        let connection = Arc::new(Connection::open(&self.address, CONNECT_TIMEOUT).await?);
+        if connection.store_id().await? != self.store_id {
+            return Err(BackendError::Unavailable(
+                "the database now has another store; restart this node if that is intended".into(),
+            ));
+        }
+        *self.current.lock() = Some(Arc::clone(&connection));
+        Ok(connection)
+    }
+}

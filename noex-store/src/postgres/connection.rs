@@ -1,0 +1,124 @@
+//! `Connection`: one connection to the primary, with its prepared statements.
+
+use std::collections::BTreeMap;
+use std::error::Error as _;
+use std::time::Duration;
+
+use noex_core::task;
+use noex_gen_server::store::backend::BackendError;
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+use tokio_postgres::types::ToSql;
+use tokio_postgres::{Client, Error, Row, Statement};
+
+use super::address::Address;
+use super::sql;
+
+/// The classes of SQLSTATE that a row can cause: invalid data, a constraint, and a size limit.
+const BAD_DATA: [&str; 3] = ["22", "23", "54"];
+
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
+
+pub(super) type Parameters<'a> = &'a [&'a (dyn ToSql + Sync)];
+
+#[derive(Debug)]
+pub(super) struct Connection {
+    client: Client,
+    statements: Mutex<BTreeMap<&'static str, Statement>>,
+    driver: Driver,
+}
+
+/// The task that has the socket. If it fails, the requests of the client fail too.
+#[derive(Debug)]
+struct Driver(JoinHandle<Result<(), Error>>);
+
+impl Connection {
+    /// `connect_timeout` is used unless the address has its own.
+    pub(super) async fn open(address: &Address, connect_timeout: Duration) -> Result<Self, BackendError> {
+        let mut config = address.config.clone();
+        if config.get_connect_timeout().is_none() {
+            config.connect_timeout(connect_timeout);
+        }
+        let connected = config.connect(address.tls.clone()).await;
+        let (client, driver) = connected.map_err(|it| unavailable(&it))?;
+        let connection = Self {
+            client,
+            statements: Mutex::default(),
+            driver: Driver(task::spawn_on(&Handle::current(), driver)),
+        };
+        connection.run_script(sql::SETTINGS).await?;
+        Ok(connection)
+    }
+
+    /// Tells the server, which would otherwise log a lost connection.
+    pub(super) async fn close(mut self) {
+        drop(self.client);
+        let _closed_anyway = timeout(CLOSE_TIMEOUT, &mut self.driver.0).await;
+    }
+
+    pub(super) async fn query(&self, sql: &'static str, parameters: Parameters<'_>) -> Result<Vec<Row>, BackendError> {
+        let statement = self.prepare(sql).await.map_err(|it| unavailable(&it))?;
+        let rows = self.client.query(&statement, parameters).await;
+        rows.map_err(|error| match error.code().and_then(|it| it.code().get(..2)) {
+            Some(class) if BAD_DATA.contains(&class) => BackendError::BadData(describe(&error)),
+            Some(_) | None => unavailable(&error),
+        })
+    }
+
+    /// Runs several statements in one transaction.
+    pub(super) async fn run_script(&self, sql: &str) -> Result<(), BackendError> {
+        self.client.batch_execute(sql).await.map_err(|it| unavailable(&it))
+    }
+
+    pub(super) async fn store_id(&self) -> Result<i64, BackendError> {
+        let row = self.client.query_typed_one(sql::STORE_ID, &[]).await;
+        row.and_then(|row| row.try_get(0)).map_err(|it| unavailable(&it))
+    }
+
+    pub(super) fn abort(&self) {
+        self.driver.0.abort();
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.client.is_closed()
+    }
+
+    async fn prepare(&self, sql: &'static str) -> Result<Statement, Error> {
+        if let Some(statement) = self.statements.lock().get(sql) {
+            return Ok(statement.clone());
+        }
+        let statement = self.client.prepare(sql).await?;
+        self.statements.lock().insert(sql, statement.clone());
+        Ok(statement)
+    }
+}
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+pub(super) async fn within<T>(
+    limit: Duration,
+    request: impl Future<Output = Result<T, BackendError>>,
+) -> Result<T, BackendError> {
+    timeout(limit, request).await.map_err(|_elapsed| {
+        BackendError::Unavailable(format!("no answer from the database within {limit:?}"))
+    })?
+}
+
+/// Leaves out the details of a server's error, because they can contain a state.
+pub(super) fn describe(error: &Error) -> String {
+    match (error.as_db_error(), error.source()) {
+        (Some(error), _) => error.message().into(),
+        (None, Some(source)) => format!("{error}: {source}"),
+        (None, None) => error.to_string(),
+    }
+}
+
+fn unavailable(error: &Error) -> BackendError {
+    BackendError::Unavailable(describe(error))
+}

@@ -1,0 +1,221 @@
+//! `PostgresStore`: translates requests into statements.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use noex_core::id::Creation;
+use noex_core::task;
+use noex_gen_server::StoreError;
+use noex_gen_server::store::backend::{
+    Answer, Backend, BackendError, Beat, Key, Row, Scan, StateInfo, StoredRow,
+};
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+use super::address::Address;
+use super::channel::Channel;
+use super::connection::{Connection, Parameters, within};
+use super::sql;
+
+/// The time for the first connections and the schema.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// After this time, a renewal on a new connection can still save the lease.
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Longer than the `statement_timeout`, so that the server's own error arrives first.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// How often a node removes the rows of states that were deleted more than a day ago.
+const PURGE_INTERVAL: Duration = Duration::from_mins(10);
+
+/// Has three connections, so that neither a renewal nor a read waits for a batch.
+#[derive(Debug)]
+pub(crate) struct PostgresStore {
+    id: i64,
+    leases: Channel,
+    writes: Arc<Channel>,
+    reads: Channel,
+    purge: JoinHandle<()>,
+}
+
+impl PostgresStore {
+    pub(crate) async fn open(url: &str) -> Result<Self, StoreError> {
+        let address = Address::parse(url).map_err(StoreError::Invalid)?;
+        let opened = within(OPEN_TIMEOUT, Box::pin(Self::connect(&address))).await;
+        opened.map_err(|error| StoreError::Unavailable(format!("{address:?}: {error}")))
+    }
+
+    async fn connect(address: &Address) -> Result<Self, BackendError> {
+        let connect = || Connection::open(address, OPEN_TIMEOUT / 5);
+        let (leases, writes, reads) = tokio::try_join!(connect(), connect(), connect())?;
+        let id = match writes.store_id().await {
+            Ok(id) => id,
+            Err(_no_schema) => create_schema(&writes, address).await?,
+        };
+        let channel = |first, timeout| Channel::new(first, address.clone(), id, timeout);
+        let writes = Arc::new(channel(writes, REQUEST_TIMEOUT));
+        Ok(Self {
+            id,
+            leases: channel(leases, RENEWAL_TIMEOUT),
+            reads: channel(reads, REQUEST_TIMEOUT),
+            purge: task::spawn_on(&Handle::current(), purge(Arc::clone(&writes))),
+            writes,
+        })
+    }
+}
+
+impl Backend for PostgresStore {
+    fn id(&self) -> u64 {
+        self.id.cast_unsigned()
+    }
+
+    fn is_shared(&self) -> bool {
+        true
+    }
+
+    fn begin_lease(&self) -> Answer<'_, u64> {
+        Box::pin(async {
+            // A sequence could repeat a number after a fail-over.
+            let lease = Creation::random().bits();
+            self.leases.query(sql::BEGIN_LEASE, &[&lease.cast_signed()]).await?;
+            Ok(lease)
+        })
+    }
+
+    fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
+        Box::pin(async move {
+            let ids = column(expired, |it| it.lease.cast_signed());
+            let beats = column(expired, |it| it.beat.cast_signed());
+            let rows = self.leases.query(sql::RENEW, &[&lease.cast_signed(), &ids, &beats]).await;
+            if rows.is_err() {
+                // The other connections are probably dead too, and would take longer to notice.
+                self.writes.disconnect();
+                self.reads.disconnect();
+            }
+            let beats = column(&rows?, |row| Beat { lease: number(row, 0), beat: number(row, 1) });
+            let exists = beats.iter().any(|it| it.lease == lease);
+            exists.then_some(beats).ok_or(BackendError::LeaseLost)
+        })
+    }
+
+    fn close(&self, lease: u64) -> Answer<'_, ()> {
+        Box::pin(async move {
+            self.purge.abort();
+            let ended = self.leases.query(sql::END_LEASE, &[&lease.cast_signed()]).await;
+            tokio::join!(self.leases.close(), self.writes.close(), self.reads.close());
+            ended.map(drop)
+        })
+    }
+
+    fn write(&self, lease: u64, rows: Arc<[Row]>) -> Answer<'_, Vec<Key>> {
+        Box::pin(async move {
+            let parameters: Parameters<'_> = &[
+                &lease.cast_signed(),
+                &column(&rows, |it| &*it.key.kind),
+                &column(&rows, |it| &*it.key.key.0),
+                &column(&rows, |it| it.version.cast_signed()),
+                &column(&rows, |it| i64::from(it.format)),
+                &column(&rows, |it| it.due.map(u64::cast_signed)),
+                &column(&rows, |it| it.data.as_deref()),
+            ];
+            let answer = self.writes.execute(sql::WRITE, parameters).await?;
+            let refused: Vec<i64> = answer.first().ok_or(BackendError::LeaseLost)?.get(0);
+            Ok(column(&refused, |index| rows[*index as usize].key.clone()))
+        })
+    }
+
+    fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>> {
+        Box::pin(async move {
+            // PostgreSQL has no text with a NUL. Such a kind must not fail the other keys.
+            let kinds = column(keys, |it| Some(&*it.kind).filter(|kind| !kind.contains('\0')));
+            let encoded = column(keys, |it| &*it.key.0);
+            let mut stored = vec![None; keys.len()];
+            for found in self.reads.query(sql::READ, &[&kinds, &encoded]).await? {
+                let (index, lease) = (number(&found, 0) as usize, optional_number(&found, 5));
+                let row = Row {
+                    key: keys[index].clone(),
+                    version: number(&found, 1),
+                    format: number(&found, 2) as u32,
+                    due: optional_number(&found, 3),
+                    data: found.get::<_, Option<Vec<u8>>>(4).map(Bytes::from),
+                };
+                stored[index] = Some(StoredRow { row, lease });
+            }
+            Ok(stored)
+        })
+    }
+
+    fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {
+        Box::pin(async move {
+            let (kind, limit, after) = (&*scan.kind, scan.limit as i64, scan.after.as_ref());
+            // Appending a zero gives the next possible key.
+            let key = after.map_or_else(Vec::new, |it| [&*it.key.0, &[0]].concat());
+            let due = after.and_then(|it| it.due).unwrap_or(0).cast_signed();
+            let rows = match scan.due_by.map(u64::cast_signed) {
+                Some(by) => self.reads.query(sql::ALARMS, &[&kind, &key, &limit, &due, &by]).await,
+                None => self.reads.query(sql::STATES, &[&kind, &key, &limit]).await,
+            };
+            Ok(column(&rows?, |row| StateInfo {
+                key: row.get::<_, &[u8]>(0).into(),
+                version: number(row, 1),
+                format: number(row, 2) as u32,
+                due: optional_number(row, 3),
+                size: number(row, 4) as usize,
+            }))
+        })
+    }
+
+    fn kinds(&self) -> Answer<'_, Vec<String>> {
+        Box::pin(async {
+            let rows = self.reads.query(sql::KINDS, &[]).await?;
+            Ok(column(&rows, |row| row.get(0)))
+        })
+    }
+}
+
+impl Drop for PostgresStore {
+    fn drop(&mut self) {
+        self.purge.abort();
+    }
+}
+
+/// Returns the id of the new store. If several nodes do this at once, all but one wait for its
+/// transaction, fail, and find its id.
+async fn create_schema(connection: &Connection, address: &Address) -> Result<i64, BackendError> {
+    match (connection.run_script(sql::SCHEMA).await, connection.store_id().await) {
+        (Err(not_created), Err(not_read)) => Err(BackendError::Unavailable(format!(
+            "the tables can't be read ({not_read}) or created ({not_created}); have the owner of \
+             the database run this:\n\n{}\n{} {:?};",
+            sql::SCHEMA,
+            sql::GRANT,
+            address.config.get_user().unwrap_or("user"),
+        ))),
+        (_, id) => id,
+    }
+}
+
+async fn purge(channel: Arc<Channel>) {
+    loop {
+        match channel.query(sql::PURGE, &[]).await {
+            Ok(purged) if !purged.is_empty() => continue,
+            Ok(_) => {}
+            Err(error) => tracing::warn!(%error, "deleted states not purged: trying again later"),
+        }
+        sleep(PURGE_INTERVAL).await;
+    }
+}
+
+fn column<'a, T, V>(items: &'a [T], value: impl Fn(&'a T) -> V) -> Vec<V> {
+    items.iter().map(value).collect()
+}
+
+fn number(row: &tokio_postgres::Row, index: usize) -> u64 {
+    row.get::<_, i64>(index).cast_unsigned()
+}
+
+fn optional_number(row: &tokio_postgres::Row, index: usize) -> Option<u64> {
+    row.get::<_, Option<i64>>(index).map(i64::cast_unsigned)
+}
