@@ -154,6 +154,11 @@ impl HostStore {
             formats,
         })
     }
+
+    fn wins_over(&self, other: &Self) -> bool {
+        let rank = |it: &Self| (!it.is_shared, it.since, it.id);
+        self.id != other.id && rank(self) < rank(other)
+    }
 }
 
 /// Posted to a host when it is time to check its store.
@@ -820,16 +825,9 @@ impl DistributedSupervisor {
         if let Some(lease) = store.overdue_lease() {
             let turn = cx.node().uptime().div_duration_f64(STORE_CHECK_INTERVAL) as usize;
             let first = turn * ASKED_HOSTS % self.hosts.len().max(1);
-            for node in others.clone().cycle().skip(first).take(ASKED_HOSTS) {
+            for node in others.cycle().skip(first).take(ASKED_HOSTS) {
                 self.send(node, Content::LeaseOverdue(lease), cx);
             }
-        }
-        let stores = others
-            .filter_map(|node| self.stores.get(&node))
-            .chain(&self.own_store);
-        let right = stores.min_by_key(|it| (!it.is_shared, it.since, it.id));
-        if right.is_some_and(|right| right.id != store.backend().id()) {
-            return Err(ExitReason::error("the other hosts have another store"));
         }
         let group = local_name(&self.name);
         match (self.role, store.is_cut_off()) {
@@ -948,7 +946,14 @@ impl GenServer for DistributedSupervisor {
         if let Some(host) = host {
             self.hosts.entry(from).or_insert(host);
         }
+        // This can't wait: if the other host left meanwhile, this one would take its items.
+        let has_wrong_store = matches!(
+            (&content, &self.own_store), (Content::Store(other), Some(own)) if other.wins_over(own)
+        );
         self.handle_message(from, content, cx);
+        if has_wrong_store {
+            return Flow::Stop(ExitReason::error("the other hosts have another store"));
+        }
         Flow::Continue
     }
 
