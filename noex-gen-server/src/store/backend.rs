@@ -38,7 +38,7 @@ pub trait Backend: Debug + Send + Sync + 'static {
     /// Like `write`, it fails with [`BackendError::LeaseLost`] if `lease` does not exist.
     fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>>;
 
-    /// Removes `lease`, and closes the file or the connections.
+    /// Removes `lease`, and closes the file or the connections. A file can be closed twice.
     fn close(&self, lease: u64) -> Answer<'_, ()>;
 
     /// Writes rows in one transaction, during which `lease` exists. The keys are distinct and

@@ -333,6 +333,10 @@ impl Store {
             () = self.until(|status| matches!(status, Status::Closed)) => {}
             () = leases => {}
         }
+        // After `abort`, handles of this store must not keep the file from the next node.
+        if !lease.is_shared() {
+            let _already_closed = self.backend().close(lease.number).await;
+        }
     }
 }
 
