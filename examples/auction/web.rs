@@ -12,17 +12,35 @@ use axum::{Json, Router};
 use futures_util::{StreamExt, stream};
 use noex::prelude::*;
 use noex::registry::Subscription;
+use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-use crate::room::{Bid, Name, Room, RoomClient, TooLow, View, viewers};
+use crate::auction::{Bid, Name, Refusal, View, viewers};
+use crate::room::{Room, RoomClient};
 
 /// If a room publishes nothing for this long, its viewers ask it. So they notice a move or a crash,
 /// and the room is not idle.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long a load balancer needs to notice that `/readyz` fails.
+const DRAIN_DELAY: Duration = Duration::from_secs(2);
+
 type Failure = (StatusCode, String);
 
-pub(crate) fn routes() -> Router {
+/// Serves requests until the program is asked to stop.
+pub(crate) async fn serve() -> std::io::Result<()> {
+    let addr = std::env::var("HTTP_ADDR").unwrap_or_else(|_| "127.0.0.1:3000".into());
+    let listener = TcpListener::bind(addr).await?;
+    tracing::info!(addr = %listener.local_addr()?, "serving requests");
+    axum::serve(listener, routes())
+        .with_graceful_shutdown(async {
+            shutdown_signal().await;
+            tokio::time::sleep(DRAIN_DELAY).await;
+        })
+        .await
+}
+
+fn routes() -> Router {
     Router::new()
         .route("/", get(Html(include_str!("page.html"))))
         .route("/rooms/{name}/bids", post(bid))
@@ -32,8 +50,12 @@ pub(crate) fn routes() -> Router {
 
 /// Places a bid. If the room is moving, the call waits until it runs on its next node.
 async fn bid(Path(name): Path<Name>, Json(bid): Json<Bid>) -> Result<(), Failure> {
-    let reply = Room::of(name).bid(bid).await.map_err(unavailable)?;
-    reply.map_err(|TooLow { highest }| (StatusCode::CONFLICT, format!("Bid more than {highest}.")))
+    let refusal = match Room::of(name).bid(bid).await.map_err(unavailable)? {
+        Ok(_view) => return Ok(()),
+        Err(Refusal::TooLow { highest }) => format!("Bid more than {highest}."),
+        Err(Refusal::Sold { price }) => format!("Already sold for {price}."),
+    };
+    Err((StatusCode::CONFLICT, refusal))
 }
 
 /// Returns the current view of a room and the later ones, as server-sent events.
@@ -66,7 +88,7 @@ impl Viewer {
             let view = match timeout(REFRESH_INTERVAL, self.updates.recv()).await {
                 Ok(None) => return None,
                 Ok(Some(view)) if view.bid_count > self.bid_count => Some(view),
-                // An update with fewer bids is outdated, or the room has started again.
+                // An update without a new bid can be outdated, so ask the room.
                 Ok(Some(_)) | Err(_) => self.room.view().await.ok(),
             };
             if let Some(view) = view {

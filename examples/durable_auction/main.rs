@@ -1,0 +1,26 @@
+//! The auction house of `examples/auction` with durable rooms: a crash loses no bid, and an auction
+//! ends five minutes after its first bid. Set `NOEX_STORE`, and open <http://localhost:3000>.
+
+#[path = "../auction/auction.rs"]
+mod auction;
+mod room;
+#[path = "../auction/web.rs"]
+mod web;
+
+use std::time::Duration;
+
+use noex::prelude::*;
+
+use crate::room::Room;
+
+const AUCTION_DURATION: Duration = Duration::from_mins(5);
+
+/// Limits the memory of a node, but not the store. A real program would only open rooms that are in
+/// its catalogue.
+const ROOMS_MAX: usize = 100_000;
+
+#[noex::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    Room::host(AUCTION_DURATION).limit(ROOMS_MAX).await?;
+    Ok(web::serve().await?)
+}
