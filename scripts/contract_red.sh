@@ -150,8 +150,8 @@ build() {
     local package=$1 target=$2
     (
         cd "$tree"
-        if [[ $package == noex ]]; then
-            cargo build --quiet --package noex --examples || exit 1
+        if [[ $package == noex || $package == noex-store ]]; then
+            cargo build --quiet --package "$package" --examples || exit 1
         fi
         cargo test --quiet --package "$package" $(selected "$target") --no-run
     )

@@ -15,9 +15,9 @@ use crate::file::FileStore;
 pub async fn open(url: &str) -> Result<Arc<dyn Backend>, StoreError> {
     let (scheme, rest) = url.split_once(':').unwrap_or_default();
     match (scheme, rest.strip_prefix("//")) {
-        ("file", path) if !path.unwrap_or(rest).is_empty() => {
-            Ok(Arc::new(FileStore::open(path.unwrap_or(rest).into()).await?))
-        }
+        ("file", path) if !path.unwrap_or(rest).is_empty() => Ok(Arc::new(
+            FileStore::open(path.unwrap_or(rest).into()).await?,
+        )),
         ("postgres" | "postgresql", Some(_)) => open_postgres(url).await,
         _ => Err(StoreError::Invalid(
             "write `file:data.redb` or `postgres://user:password@host/database`".into(),

@@ -46,7 +46,9 @@ impl FileStore {
             }
             Err(error) => drop(opened.send(Err(error))),
         };
-        let thread = thread::Builder::new().name("noex-store".into()).spawn(serve);
+        let thread = thread::Builder::new()
+            .name("noex-store".into())
+            .spawn(serve);
         thread.map_err(|error| StoreError::Unavailable(error.to_string()))?;
         let id = id.await.expect("the thread answers")?;
         Ok(Self { id, requests })

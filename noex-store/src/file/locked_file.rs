@@ -105,7 +105,13 @@ fn is_missing(path: &Path) -> bool {
 fn create(path: &Path) -> Result<(), Error> {
     let draft_path = path.with_added_extension("noex-new");
     let mut options = File::options();
-    let draft = LockedFile::lock(options.read(true).write(true).create(true).open(&draft_path)?)?;
+    let draft = LockedFile::lock(
+        options
+            .read(true)
+            .write(true)
+            .create(true)
+            .open(&draft_path)?,
+    )?;
     // Another node may have had the lock first.
     if is_missing(path) {
         draft.file.set_len(0)?;

@@ -54,7 +54,12 @@ impl StorageBackend for StagedFile {
             Change::SetLen(len) => *len,
             Change::Sync => len,
         };
-        Ok(self.changes.lock().iter().flatten().fold(self.file.len()?, after))
+        Ok(self
+            .changes
+            .lock()
+            .iter()
+            .flatten()
+            .fold(self.file.len()?, after))
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
@@ -67,7 +72,8 @@ impl StorageBackend for StagedFile {
         }
         let index_of = |position: u64| (position.clamp(offset, end) - offset) as usize;
         out.fill(0);
-        self.file.read(offset, &mut out[..index_of(self.file.len()?)])?;
+        self.file
+            .read(offset, &mut out[..index_of(self.file.len()?)])?;
         for change in self.changes.lock().iter().flatten() {
             match change {
                 Change::Write(start, data) => {

@@ -29,7 +29,9 @@ pub(super) struct Tables {
 impl Tables {
     pub(super) fn create(database: Database) -> Result<Self, Error> {
         let transaction = begin_write(&database)?;
-        transaction.open_table(STORE)?.insert((), (Creation::random().bits(), 0))?;
+        transaction
+            .open_table(STORE)?
+            .insert((), (Creation::random().bits(), 0))?;
         transaction.open_table(STATES)?;
         transaction.open_table(ALARMS)?;
         transaction.commit()?;
@@ -41,7 +43,11 @@ impl Tables {
         transaction.open_table(STATES)?;
         let store = transaction.open_table(STORE)?.get(())?.map(|it| it.value());
         let (id, lease) = store.ok_or_else(|| Error::Corrupted("the store has no id".into()))?;
-        Ok(Self { database, id, lease: Cell::new(lease) })
+        Ok(Self {
+            database,
+            id,
+            lease: Cell::new(lease),
+        })
     }
 
     pub(super) const fn id(&self) -> u64 {
@@ -50,7 +56,9 @@ impl Tables {
 
     pub(super) fn begin_lease(&self) -> Result<u64, Error> {
         let (transaction, lease) = (begin_write(&self.database)?, self.lease.get() + 1);
-        transaction.open_table(STORE)?.insert((), (self.id, lease))?;
+        transaction
+            .open_table(STORE)?
+            .insert((), (self.id, lease))?;
         transaction.commit()?;
         self.lease.set(lease);
         Ok(lease)
@@ -69,9 +77,10 @@ impl Tables {
             let (kind, key) = key_of(&row.key);
             // Refusals are rare, so undoing them is cheaper than a lookup before each write.
             let old = match &row.data {
-                Some(data) => {
-                    states.insert((kind, key), (row.version, lease, row.format, row.due, &**data))?
-                }
+                Some(data) => states.insert(
+                    (kind, key),
+                    (row.version, lease, row.format, row.due, &**data),
+                )?,
                 None => states.remove((kind, key))?,
             };
             let old_due = match old.as_ref().map(|it| it.value()) {
@@ -107,7 +116,13 @@ impl Tables {
             let (version, lease, format, due, data) = state.value();
             let data = Some(Bytes::copy_from_slice(data));
             Ok(Some(StoredRow {
-                row: Row { key, version, format, due, data },
+                row: Row {
+                    key,
+                    version,
+                    format,
+                    due,
+                    data,
+                },
                 lease: (lease == self.lease.get()).then_some(lease),
             }))
         };
@@ -122,7 +137,10 @@ impl Tables {
             None => Included((kind, &[][..])),
         };
         let mut page = Vec::new();
-        for entry in states.range((start, Excluded((&*next_kind, &[][..]))))?.take(scan.limit) {
+        for entry in states
+            .range((start, Excluded((&*next_kind, &[][..]))))?
+            .take(scan.limit)
+        {
             let (key, state) = entry?;
             page.push(info(key.value().1, state.value()));
         }
@@ -131,17 +149,27 @@ impl Tables {
 
     pub(super) fn alarms(&self, scan: &Scan, due_by: u64) -> Result<Vec<StateInfo>, Error> {
         let transaction = self.database.begin_read()?;
-        let (states, alarms) = (transaction.open_table(STATES)?, transaction.open_table(ALARMS)?);
+        let (states, alarms) = (
+            transaction.open_table(STATES)?,
+            transaction.open_table(ALARMS)?,
+        );
         let kind = scan.kind.as_bytes();
         let start = match &scan.after {
             Some(after) => Excluded((kind, after.due.unwrap_or(0), &*after.key.0)),
             None => Included((kind, 0, &[][..])),
         };
         let mut page = Vec::new();
-        for entry in alarms.range((start, Excluded((kind, due_by + 1, &[][..]))))?.take(scan.limit) {
+        for entry in alarms
+            .range((start, Excluded((kind, due_by + 1, &[][..]))))?
+            .take(scan.limit)
+        {
             let (alarm, _) = entry?;
             let key = alarm.value().2;
-            page.extend(states.get((kind, key))?.map(|state| info(key, state.value())));
+            page.extend(
+                states
+                    .get((kind, key))?
+                    .map(|state| info(key, state.value())),
+            );
         }
         Ok(page)
     }
@@ -175,5 +203,11 @@ fn successor(bytes: &[u8]) -> Vec<u8> {
 }
 
 fn info(key: &[u8], (version, _, format, due, data): State<'_>) -> StateInfo {
-    StateInfo { key: key.into(), version, format, size: data.len(), due }
+    StateInfo {
+        key: key.into(),
+        version,
+        format,
+        size: data.len(),
+        due,
+    }
 }

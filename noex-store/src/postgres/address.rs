@@ -22,7 +22,9 @@ impl Address {
         let (base, query) = url.split_once('?').unwrap_or((url, ""));
         // Otherwise a part of the password would be taken for a host, and appear in errors.
         if base.matches('@').count() > 1 || query.contains('@') {
-            return Err("in a user name, password or option, write `@` as %40 and `?` as %3F".into());
+            return Err(
+                "in a user name, password or option, write `@` as %40 and `?` as %3F".into(),
+            );
         }
         // tokio-postgres leaves the verification of certificates to its caller.
         let (mut tls, mut others) = (TlsOptions::default(), Vec::new());
@@ -70,6 +72,10 @@ impl fmt::Debug for Address {
             Host::Unix(path) => path.display().to_string(),
         });
         let database = self.config.get_dbname().unwrap_or_default();
-        write!(f, "postgres://{}/{database}", Vec::from_iter(hosts).join(","))
+        write!(
+            f,
+            "postgres://{}/{database}",
+            Vec::from_iter(hosts).join(",")
+        )
     }
 }

@@ -29,7 +29,12 @@ pub(super) struct Channel {
 }
 
 impl Channel {
-    pub(super) fn new(first: Connection, address: Address, store_id: i64, request_timeout: Duration) -> Self {
+    pub(super) fn new(
+        first: Connection,
+        address: Address,
+        store_id: i64,
+        request_timeout: Duration,
+    ) -> Self {
         Self {
             address,
             store_id,
@@ -40,7 +45,11 @@ impl Channel {
     }
 
     /// Runs a statement. Concurrent statements are pipelined.
-    pub(super) async fn execute(&self, sql: &'static str, parameters: Parameters<'_>) -> Result<Vec<Row>, BackendError> {
+    pub(super) async fn execute(
+        &self,
+        sql: &'static str,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
         let connection = match self.connected() {
             Some(connection) => connection,
             None => {
@@ -51,14 +60,20 @@ impl Channel {
         let rows = within(self.request_timeout, connection.query(sql, parameters)).await;
         // Even a server that answers may be the wrong one by now, for example a former primary.
         if let Err(BackendError::Unavailable(_)) = rows {
-            self.current.lock().take_if(|it| Arc::ptr_eq(it, &connection));
+            self.current
+                .lock()
+                .take_if(|it| Arc::ptr_eq(it, &connection));
             connection.abort();
         }
         rows
     }
 
     /// Like [`execute`](Self::execute), but only fails with [`BackendError::Unavailable`].
-    pub(super) async fn query(&self, sql: &'static str, parameters: Parameters<'_>) -> Result<Vec<Row>, BackendError> {
+    pub(super) async fn query(
+        &self,
+        sql: &'static str,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
         let rows = self.execute(sql, parameters).await;
         rows.map_err(|error| BackendError::Unavailable(error.to_string()))
     }

@@ -36,7 +36,10 @@ struct Driver(JoinHandle<Result<(), Error>>);
 
 impl Connection {
     /// `connect_timeout` is used unless the address has its own.
-    pub(super) async fn open(address: &Address, connect_timeout: Duration) -> Result<Self, BackendError> {
+    pub(super) async fn open(
+        address: &Address,
+        connect_timeout: Duration,
+    ) -> Result<Self, BackendError> {
         let mut config = address.config.clone();
         if config.get_connect_timeout().is_none() {
             config.connect_timeout(connect_timeout);
@@ -58,23 +61,33 @@ impl Connection {
         let _closed_anyway = timeout(CLOSE_TIMEOUT, &mut self.driver.0).await;
     }
 
-    pub(super) async fn query(&self, sql: &'static str, parameters: Parameters<'_>) -> Result<Vec<Row>, BackendError> {
+    pub(super) async fn query(
+        &self,
+        sql: &'static str,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
         let statement = self.prepare(sql).await.map_err(|it| unavailable(&it))?;
         let rows = self.client.query(&statement, parameters).await;
-        rows.map_err(|error| match error.code().and_then(|it| it.code().get(..2)) {
-            Some(class) if BAD_DATA.contains(&class) => BackendError::BadData(describe(&error)),
-            Some(_) | None => unavailable(&error),
-        })
+        rows.map_err(
+            |error| match error.code().and_then(|it| it.code().get(..2)) {
+                Some(class) if BAD_DATA.contains(&class) => BackendError::BadData(describe(&error)),
+                Some(_) | None => unavailable(&error),
+            },
+        )
     }
 
     /// Runs several statements in one transaction.
     pub(super) async fn run_script(&self, sql: &str) -> Result<(), BackendError> {
-        self.client.batch_execute(sql).await.map_err(|it| unavailable(&it))
+        self.client
+            .batch_execute(sql)
+            .await
+            .map_err(|it| unavailable(&it))
     }
 
     pub(super) async fn store_id(&self) -> Result<i64, BackendError> {
         let row = self.client.query_typed_one(sql::STORE_ID, &[]).await;
-        row.and_then(|row| row.try_get(0)).map_err(|it| unavailable(&it))
+        row.and_then(|row| row.try_get(0))
+            .map_err(|it| unavailable(&it))
     }
 
     pub(super) fn abort(&self) {

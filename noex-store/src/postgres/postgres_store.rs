@@ -80,7 +80,9 @@ impl Backend for PostgresStore {
         Box::pin(async {
             // A sequence could repeat a number after a fail-over.
             let lease = Creation::random().bits();
-            self.leases.query(sql::BEGIN_LEASE, &[&lease.cast_signed()]).await?;
+            self.leases
+                .query(sql::BEGIN_LEASE, &[&lease.cast_signed()])
+                .await?;
             Ok(lease)
         })
     }
@@ -89,13 +91,19 @@ impl Backend for PostgresStore {
         Box::pin(async move {
             let ids = column(expired, |it| it.lease.cast_signed());
             let beats = column(expired, |it| it.beat.cast_signed());
-            let rows = self.leases.query(sql::RENEW, &[&lease.cast_signed(), &ids, &beats]).await;
+            let rows = self
+                .leases
+                .query(sql::RENEW, &[&lease.cast_signed(), &ids, &beats])
+                .await;
             if rows.is_err() {
                 // The other connections are probably dead too, and would take longer to notice.
                 self.writes.disconnect();
                 self.reads.disconnect();
             }
-            let beats = column(&rows?, |row| Beat { lease: number(row, 0), beat: number(row, 1) });
+            let beats = column(&rows?, |row| Beat {
+                lease: number(row, 0),
+                beat: number(row, 1),
+            });
             let exists = beats.iter().any(|it| it.lease == lease);
             exists.then_some(beats).ok_or(BackendError::LeaseLost)
         })
@@ -104,7 +112,10 @@ impl Backend for PostgresStore {
     fn close(&self, lease: u64) -> Answer<'_, ()> {
         Box::pin(async move {
             self.purge.abort();
-            let ended = self.leases.query(sql::END_LEASE, &[&lease.cast_signed()]).await;
+            let ended = self
+                .leases
+                .query(sql::END_LEASE, &[&lease.cast_signed()])
+                .await;
             tokio::join!(self.leases.close(), self.writes.close(), self.reads.close());
             ended.map(drop)
         })
@@ -130,7 +141,9 @@ impl Backend for PostgresStore {
     fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>> {
         Box::pin(async move {
             // PostgreSQL has no text with a NUL. Such a kind must not fail the other keys.
-            let kinds = column(keys, |it| Some(&*it.kind).filter(|kind| !kind.contains('\0')));
+            let kinds = column(keys, |it| {
+                Some(&*it.kind).filter(|kind| !kind.contains('\0'))
+            });
             let encoded = column(keys, |it| &*it.key.0);
             let mut stored = vec![None; keys.len()];
             for found in self.reads.query(sql::READ, &[&kinds, &encoded]).await? {
@@ -155,7 +168,11 @@ impl Backend for PostgresStore {
             let key = after.map_or_else(Vec::new, |it| [&*it.key.0, &[0]].concat());
             let due = after.and_then(|it| it.due).unwrap_or(0).cast_signed();
             let rows = match scan.due_by.map(u64::cast_signed) {
-                Some(by) => self.reads.query(sql::ALARMS, &[&kind, &key, &limit, &due, &by]).await,
+                Some(by) => {
+                    self.reads
+                        .query(sql::ALARMS, &[&kind, &key, &limit, &due, &by])
+                        .await
+                }
                 None => self.reads.query(sql::STATES, &[&kind, &key, &limit]).await,
             };
             Ok(column(&rows?, |row| StateInfo {
@@ -185,7 +202,10 @@ impl Drop for PostgresStore {
 /// Returns the id of the new store. If several nodes do this at once, all but one wait for its
 /// transaction, fail, and find its id.
 async fn create_schema(connection: &Connection, address: &Address) -> Result<i64, BackendError> {
-    match (connection.run_script(sql::SCHEMA).await, connection.store_id().await) {
+    match (
+        connection.run_script(sql::SCHEMA).await,
+        connection.store_id().await,
+    ) {
         (Err(not_created), Err(not_read)) => Err(BackendError::Unavailable(format!(
             "the tables can't be read ({not_read}) or created ({not_created}); have the owner of \
              the database run this:\n\n{}\n{} {:?};",

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{
+    WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
+};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -37,6 +39,10 @@ struct Verifier {
 impl TlsOptions {
     pub(super) fn build(&self) -> Result<(SslMode, MakeRustlsConnect), String> {
         let (mode, check) = self.parse()?;
+        #[expect(
+            deprecated,
+            reason = "ring has no post-quantum algorithms, but the cluster already builds it"
+        )]
         let provider = ring::default_provider();
         let algorithms = provider.signature_verification_algorithms;
         let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
@@ -55,17 +61,25 @@ impl TlsOptions {
             (Some("disable"), _) => (SslMode::Disable, Check::Nothing),
             (None | Some("allow" | "prefer"), None) => (SslMode::Prefer, Check::Nothing),
             (Some("require"), None) => (SslMode::Require, Check::Nothing),
-            (None | Some("verify-full"), roots) => {
-                (SslMode::Require, Check::IssuerAndName(load(roots.unwrap_or("system"))?))
-            }
+            (None | Some("verify-full"), roots) => (
+                SslMode::Require,
+                Check::IssuerAndName(load(roots.unwrap_or("system"))?),
+            ),
             (Some("allow" | "prefer" | "require" | "verify-ca"), None | Some("system")) => {
-                return Err("the system's certificates need sslmode=verify-full; for other modes, \
-                            set sslrootcert to a file".into());
+                return Err(
+                    "the system's certificates need sslmode=verify-full; for other modes, \
+                            set sslrootcert to a file"
+                        .into(),
+                );
             }
             (Some("allow" | "prefer"), Some(file)) => (SslMode::Prefer, Check::Issuer(load(file)?)),
-            (Some("require" | "verify-ca"), Some(file)) => (SslMode::Require, Check::Issuer(load(file)?)),
+            (Some("require" | "verify-ca"), Some(file)) => {
+                (SslMode::Require, Check::Issuer(load(file)?))
+            }
             (Some(_), _) => {
-                return Err("sslmode must be disable, prefer, require, verify-ca or verify-full".into());
+                return Err(
+                    "sslmode must be disable, prefer, require, verify-ca or verify-full".into(),
+                );
             }
         })
     }
@@ -92,7 +106,10 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let (parsed, all) = (ParsedCertificate::try_from(certificate)?, self.algorithms.all);
+        let (parsed, all) = (
+            ParsedCertificate::try_from(certificate)?,
+            self.algorithms.all,
+        );
         if let Check::Issuer(roots) | Check::IssuerAndName(roots) = &self.check {
             verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, all)?;
         }

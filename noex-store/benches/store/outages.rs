@@ -1,0 +1,113 @@
+//! The longest time for which an entity gives no answers, in a cluster of three processes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rustix::process::Signal;
+use tokio::time::sleep;
+
+use crate::nodes::Nodes;
+use crate::postgres_server::{PostgresServer, url_of};
+use crate::protocol::{ACCOUNTS, Event, Plan, Run, TICKERS};
+use crate::proxy::{Cut, Proxy};
+
+const OUTAGE: Duration = Duration::from_secs(10);
+
+pub(crate) async fn measure() {
+    let Some(mut server) = PostgresServer::new().await else {
+        return;
+    };
+    let proxy = Proxy::start(server.port).await;
+    let plan = Plan {
+        min_hosts: 3,
+        pause: Duration::from_millis(20),
+        ..Plan::default()
+    };
+    let nodes = &mut Nodes::new(url_of(proxy.port), plan);
+    nodes.program = std::env::current_exe().unwrap();
+    nodes.fill().await;
+    println!(
+        "\n{:<32} without answers  failed calls  restarts  goal",
+        "after"
+    );
+    line(nodes, ("no fault", ""), async |_, _| {
+        sleep(OUTAGE / 10).await
+    })
+    .await;
+    for _ in 0..3 {
+        line(
+            nodes,
+            ("an orderly restart", "≤ 0.1 s, no failed call"),
+            Nodes::stop,
+        )
+        .await;
+    }
+    line(nodes, ("kill -9", "≤ 4 s"), async |nodes, run| {
+        nodes.kill(run)
+    })
+    .await;
+    line(nodes, ("SIGSTOP", ""), async |nodes, run| {
+        nodes.signal(run, Signal::STOP);
+        nodes.served(Some(run)).await;
+        nodes.signal(run, Signal::CONT);
+    })
+    .await;
+    line(
+        nodes,
+        ("one node cut off from the store", ""),
+        async |nodes, run| {
+            proxy.cut(Cut::FromProcess(nodes.running[&run].child.id()));
+            nodes.served(Some(run)).await;
+            proxy.cut(Cut::Nothing);
+        },
+    )
+    .await;
+    line(
+        nodes,
+        ("the store silent for 10 s", "≤ 11 s, no restart"),
+        async |_, _| {
+            proxy.cut(Cut::All);
+            sleep(OUTAGE).await;
+            proxy.cut(Cut::Nothing);
+        },
+    )
+    .await;
+    line(
+        nodes,
+        ("the store stopped for 10 s", "≤ 11 s, no restart"),
+        async |_, _| {
+            let outage = sleep(OUTAGE);
+            server.stop(Signal::INT);
+            outage.await;
+            server.start(&[]).await;
+        },
+    )
+    .await;
+}
+
+/// Measures a fault of the node with the most accounts.
+async fn line(
+    nodes: &mut Nodes,
+    (name, goal): (&str, &str),
+    fault: impl AsyncFnOnce(&mut Nodes, Run),
+) {
+    let (first, victim) = (nodes.history().len(), nodes.busiest());
+    nodes.served(None).await;
+    fault(nodes, victim).await;
+    nodes.fill().await;
+    let (mut answered, mut copies) = (BTreeMap::new(), BTreeSet::new());
+    let (mut gap, mut failed) = (Duration::ZERO, 0);
+    for entry in &nodes.history()[first..] {
+        match &entry.event {
+            Event::Answered { item, .. } => {
+                let previous = answered.insert(item, entry.at).unwrap_or(entry.at);
+                gap = gap.max(entry.at.saturating_sub(previous));
+            }
+            Event::Handling { copy, .. } => copies.extend([copy]),
+            Event::Failed { .. } => failed += 1,
+            Event::Obeyed | Event::Sold { .. } => {}
+        }
+    }
+    let (gap, restarts) = (gap.as_secs_f64(), copies.len() - ACCOUNTS - TICKERS);
+    println!("{name:<32}{gap:>14.3} s{failed:>14}{restarts:>10}  {goal}");
+}

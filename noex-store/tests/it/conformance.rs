@@ -1,0 +1,254 @@
+//! What every backend has to do. The simulated store is included, so that simulations mean something.
+
+use std::sync::Arc;
+
+use noex_gen_server::store::backend::{Backend, BackendError, Beat, Key, Row, Scan, StateInfo};
+use tempfile::TempDir;
+
+use crate::postgres_server::PostgresServer;
+
+#[tokio::test]
+async fn the_file_conforms() {
+    let folder = TempDir::new().unwrap();
+    let url = format!("file://{}/data", folder.path().display());
+    conforms(&*noex_store::open(&url).await.unwrap()).await;
+}
+
+#[tokio::test]
+async fn postgres_conforms() {
+    if let Some(server) = PostgresServer::new().await {
+        conforms(&*noex_store::open(&server.url()).await.unwrap()).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_simulated_store_conforms() {
+    let net = noex::testing::cluster(1).await;
+    conforms(net.open_store("a").await.unwrap().backend()).await;
+}
+
+async fn conforms(store: &dyn Backend) {
+    kinds_are_distinct_and_sorted(store).await;
+    rows_are_read_as_they_were_written(store).await;
+    a_row_follows_the_stored_one_or_replaces_one_of_its_lease(store).await;
+    a_removed_lease_writes_nothing(store).await;
+    a_deleted_state_is_gone_and_can_be_created_again(store).await;
+    scans_are_ordered_and_paged(store).await;
+    if store.is_shared() {
+        only_a_lease_that_stands_still_is_removed(store).await;
+    }
+    store
+        .close(store.begin_lease().await.unwrap())
+        .await
+        .unwrap();
+}
+
+async fn kinds_are_distinct_and_sorted(store: &dyn Backend) {
+    assert_eq!(store.kinds().await.unwrap(), [""; 0]);
+    let rows = [
+        ("B", b"1"),
+        ("a", b"1"),
+        ("a", b"2"),
+        ("ab", b"1"),
+        ("ä", b"1"),
+    ];
+    write_all(store, rows.map(|(kind, key)| row(kind, key, 1))).await;
+    assert_eq!(store.kinds().await.unwrap(), ["B", "a", "ab", "ä"]);
+}
+
+async fn rows_are_read_as_they_were_written(store: &dyn Backend) {
+    let smallest = Row {
+        data: Some([][..].into()),
+        due: Some(0),
+        ..row("read", b"", 1)
+    };
+    let largest = Row {
+        data: Some(vec![0xff; 1 << 20].into()),
+        due: Some(i64::MAX as u64),
+        format: u32::MAX,
+        ..row("read", &rand::random::<[u8; 1_024]>(), 1 << 40)
+    };
+    write_all(store, []).await;
+    write_all(store, [smallest.clone(), largest.clone()]).await;
+    let keys = [&largest, &row("no\0kind", b"", 1), &smallest, &smallest].map(|it| it.key.clone());
+    let rows = store
+        .read(&keys)
+        .await
+        .unwrap()
+        .into_iter()
+        .map(|it| Some(it?.row));
+    assert!(rows.eq([Some(largest), None, Some(smallest.clone()), Some(smallest)]));
+}
+
+async fn a_row_follows_the_stored_one_or_replaces_one_of_its_lease(store: &dyn Backend) {
+    for (kind, accepted) in [("same lease", 5..=7), ("other lease", 6..=6)] {
+        let old = [4, 5, 6, 7].map(|key| Row {
+            due: Some(1),
+            ..row(kind, &[key], 5)
+        });
+        let new = [4, 5, 6, 7].map(|key| row(kind, &[key], key.into()));
+        let mut lease = write_all(store, old.clone()).await;
+        if kind == "other lease" {
+            lease = store.begin_lease().await.unwrap();
+        }
+        // A batch that is sent again has the same outcome.
+        for _ in 0..2 {
+            let refused = store.write(lease, new.clone().into()).await.unwrap();
+            for (old, new) in old.iter().zip(&new) {
+                let is_accepted = accepted.contains(&new.version);
+                assert_eq!(refused.contains(&new.key), !is_accepted, "{new:?}");
+                assert_eq!(
+                    &read(store, new).await.unwrap(),
+                    if is_accepted { new } else { old }
+                );
+            }
+            assert_eq!(list(store, kind, Some(1)).await.len(), refused.len());
+        }
+    }
+}
+
+async fn a_removed_lease_writes_nothing(store: &dyn Backend) {
+    let first = row("lease", b"a", 1);
+    let keys = [first.key.clone()];
+    let writer = async || store.read(&keys).await.unwrap().remove(0).unwrap().lease;
+    let lease = write_all(store, [first.clone()]).await;
+    assert_eq!(writer().await, Some(lease));
+
+    let next = store.begin_lease().await.unwrap();
+    assert!(store.is_shared() || next > lease);
+    store.renew(next, &[Beat { lease, beat: 0 }]).await.unwrap();
+    assert_eq!(writer().await, None);
+    let late = [row("lease", b"a", 2), row("lease", b"b", 1)];
+    assert_eq!(
+        store.write(lease, late.clone().into()).await,
+        Err(BackendError::LeaseLost)
+    );
+    assert_eq!(read(store, &late[0]).await, Some(first));
+    assert_eq!(read(store, &late[1]).await, None);
+}
+
+async fn a_deleted_state_is_gone_and_can_be_created_again(store: &dyn Backend) {
+    let first = Row {
+        due: Some(1),
+        ..row("delete", b"a", 1)
+    };
+    let lease = write_all(store, [first.clone()]).await;
+    let deleted = Row {
+        data: None,
+        ..row("delete", b"a", 2)
+    };
+    assert_eq!(store.write(lease, [deleted].into()).await, Ok(vec![]));
+    if store.is_shared() {
+        let refused = store.write(lease, [first.clone()].into()).await.unwrap();
+        assert_eq!(
+            refused.len(),
+            1,
+            "a delayed write has created the state again"
+        );
+    }
+    let stored = read(store, &first).await;
+    assert!(stored.as_ref().is_none_or(|it| it.data.is_none()));
+    assert_eq!(list(store, "delete", None).await, []);
+
+    let again = row("delete", b"a", stored.map_or(0, |it| it.version) + 1);
+    write_all(store, [again.clone()]).await;
+    assert_eq!(read(store, &first).await, Some(again));
+    assert_eq!(list(store, "delete", Some(1)).await, []);
+}
+
+async fn scans_are_ordered_and_paged(store: &dyn Backend) {
+    let keys: [&[u8]; 6] = [b"", b"a", b"a\0", b"ab", b"b", b"\xff"];
+    let alarms = [Some(300), Some(2), Some(2), None, Some(301), Some(0)];
+    let with_alarm = |kind, key, version, due| Row {
+        due,
+        format: 7,
+        ..row(kind, key, version)
+    };
+    for kind in ["sca", "scan", "scan2"] {
+        write_all(store, keys.map(|key| with_alarm(kind, key, 1, Some(2)))).await;
+    }
+    write_all(
+        store,
+        [0, 1, 2, 3, 4, 5].map(|it| with_alarm("scan", keys[it], 2, alarms[it])),
+    )
+    .await;
+    let info = |it: usize| StateInfo {
+        key: keys[it].into(),
+        version: 2,
+        format: 7,
+        size: 9,
+        due: alarms[it],
+    };
+    assert_eq!(
+        list(store, "scan", None).await,
+        [0, 1, 2, 3, 4, 5].map(info)
+    );
+    assert_eq!(list(store, "scan", Some(300)).await, [5, 1, 2, 0].map(info));
+    assert_eq!(
+        list(store, "scan", Some(i64::MAX as u64)).await,
+        [5, 1, 2, 0, 4].map(info)
+    );
+}
+
+async fn only_a_lease_that_stands_still_is_removed(store: &dyn Backend) {
+    let (own, other) = tokio::try_join!(store.begin_lease(), store.begin_lease()).unwrap();
+    let beat = |lease, beat| Beat { lease, beat };
+    store.renew(other, &[]).await.unwrap();
+    let beats = store
+        .renew(own, &[beat(other, 0), beat(own, 0)])
+        .await
+        .unwrap();
+    assert!(beats.contains(&beat(other, 1)) && beats.contains(&beat(own, 1)));
+    let beats = store.renew(own, &[beat(other, 1)]).await.unwrap();
+    assert!(beats.iter().all(|it| it.lease != other));
+    // A removed lease can't remove others.
+    assert_eq!(
+        store.renew(other, &[beat(own, 2)]).await,
+        Err(BackendError::LeaseLost)
+    );
+    assert!(store.renew(own, &[]).await.unwrap().contains(&beat(own, 3)));
+}
+
+pub(crate) fn row(kind: &str, key: &[u8], version: u64) -> Row {
+    Row {
+        key: Key {
+            kind: kind.into(),
+            key: key.into(),
+        },
+        version,
+        format: 0,
+        due: None,
+        data: Some(format!("version {version}").into()),
+    }
+}
+
+/// Writes rows under a new lease, and returns this lease.
+pub(crate) async fn write_all(store: &dyn Backend, rows: impl Into<Arc<[Row]>>) -> u64 {
+    let lease = store.begin_lease().await.unwrap();
+    assert_eq!(store.write(lease, rows.into()).await, Ok(vec![]));
+    lease
+}
+
+/// Returns the stored row with the key of `row`.
+pub(crate) async fn read(store: &dyn Backend, row: &Row) -> Option<Row> {
+    let mut stored = store.read(std::slice::from_ref(&row.key)).await.unwrap();
+    Some(stored.remove(0)?.row)
+}
+
+async fn list(store: &dyn Backend, kind: &str, due_by: Option<u64>) -> Vec<StateInfo> {
+    let mut all = Vec::new();
+    loop {
+        let scan = Scan {
+            kind: kind.into(),
+            due_by,
+            after: all.last().cloned(),
+            limit: 2,
+        };
+        let page = store.scan(&scan).await.unwrap();
+        assert!(page.len() <= 2 && page.iter().all(|it| !all.contains(it)));
+        if page.is_empty() {
+            return all;
+        }
+        all.extend(page);
+    }
+}

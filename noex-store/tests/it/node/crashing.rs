@@ -1,0 +1,91 @@
+//! `Crashing`: a real backend that kills its process at a chosen step.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use noex_gen_server::store::backend::{
+    Answer, Backend, Beat, Key, Row, Scan, StateInfo, StoredRow,
+};
+use parking_lot::Mutex;
+use rustix::process::{Signal, getpid, kill_process};
+use tokio::time::Instant;
+
+use crate::protocol::Step;
+
+pub(crate) static CRASH_AT: Mutex<Option<Step>> = Mutex::new(None);
+
+static LAST_COMMIT_TIME: Mutex<Duration> = Mutex::new(Duration::ZERO);
+
+pub(crate) fn reach(step: Step) {
+    if *CRASH_AT.lock() == Some(step) {
+        crash();
+    }
+}
+
+pub(crate) fn crash() {
+    kill_process(getpid(), Signal::KILL).unwrap();
+}
+
+#[derive(Debug)]
+pub(crate) struct Crashing(pub(crate) Arc<dyn Backend>);
+
+impl Backend for Crashing {
+    fn write(&self, lease: u64, rows: Arc<[Row]>) -> Answer<'_, Vec<Key>> {
+        let steps = |row: &Row| match (&*row.key.kind, row.data.as_deref()) {
+            ("noex.claim", Some([])) => (Step::BeforeRelease, Step::AfterRelease),
+            ("noex.claim", _) => (Step::BeforeClaim, Step::AfterClaim),
+            _ => (Step::BeforeCommit, Step::AfterCommit),
+        };
+        Box::pin(async move {
+            rows.iter().for_each(|row| reach(steps(row).0));
+            if *CRASH_AT.lock() == Some(Step::InCommit) {
+                let delay = LAST_COMMIT_TIME.lock().mul_f64(rand::random());
+                thread::spawn(move || (thread::sleep(delay), crash()));
+            }
+            let began = Instant::now();
+            let refused = self.0.write(lease, Arc::clone(&rows)).await?;
+            *LAST_COMMIT_TIME.lock() = began.elapsed();
+            rows.iter().for_each(|row| reach(steps(row).1));
+            Ok(refused)
+        })
+    }
+
+    fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>> {
+        Box::pin(async {
+            let rows = self.0.read(keys).await?;
+            if keys.iter().any(|key| &*key.kind == "account") {
+                reach(Step::AfterLoad);
+            }
+            Ok(rows)
+        })
+    }
+
+    fn id(&self) -> u64 {
+        self.0.id()
+    }
+
+    fn is_shared(&self) -> bool {
+        self.0.is_shared()
+    }
+
+    fn begin_lease(&self) -> Answer<'_, u64> {
+        self.0.begin_lease()
+    }
+
+    fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
+        self.0.renew(lease, expired)
+    }
+
+    fn close(&self, lease: u64) -> Answer<'_, ()> {
+        self.0.close(lease)
+    }
+
+    fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {
+        self.0.scan(scan)
+    }
+
+    fn kinds(&self) -> Answer<'_, Vec<String>> {
+        self.0.kinds()
+    }
+}

@@ -1,0 +1,19 @@
+//! The node that the tests start. The benchmark includes the same modules.
+#![expect(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    reason = "a test program, in real time"
+)]
+
+#[path = "../../../../examples/auction/auction.rs"]
+mod auction;
+#[path = "../../../../examples/durable_auction/room.rs"]
+mod room;
+
+mod program;
+mod crashing;
+mod protocol;
+
+fn main() -> std::process::ExitCode {
+    program::main()
+}
