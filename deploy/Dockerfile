@@ -3,10 +3,13 @@
 FROM rust:1.95-slim-trixie AS build
 WORKDIR /source
 COPY . .
-RUN cargo build --release --locked --example service
+ARG EXAMPLE=service
+ARG FEATURES=default
+RUN cargo build --release --locked --example "$EXAMPLE" --features "$FEATURES" \
+    && cp "target/release/examples/$EXAMPLE" /service
 
 FROM debian:trixie-slim
-COPY --from=build /source/target/release/examples/service /service
+COPY --from=build /service /service
 USER 10001:10001
 # Requests, other nodes, and health and metrics.
 EXPOSE 3000 4369 9464

@@ -95,3 +95,16 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'No node runs some children of {{ $labels.supervisor }}'
+
+      - alert: NoexStoreUnavailable
+        expr: noex_store_available == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Durable servers on {{ $labels.instance }} wait for their store'
+
+      - alert: NoexStoreTrouble
+        expr: increase(noex_events_total{event=~"lease_lost|claim_taken|wrong_store|state_not_stored|cast_dropped"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} reports {{ $labels.event }}'

@@ -150,6 +150,35 @@ fn contract_c73_the_network_policy_allows_only_nodes_dns_requests_and_metrics() 
     }
 }
 
+#[test]
+fn the_variant_with_a_database_fits_the_files_that_it_extends() {
+    let services = Manifest::read("postgres/compose.yaml").at("services");
+    let database = services.pairs("database.environment");
+    let (user, name) = (&database["POSTGRES_USER"], &database["POSTGRES_DB"]);
+    for node in ["a", "b", "c"] {
+        let variables = services.at(node).pairs("environment");
+        assert_eq!(
+            variables["NOEX_STORE"],
+            format!("postgres://{user}@database/{name}")
+        );
+        assert_eq!(variables["PGPASSWORD"], database["POSTGRES_PASSWORD"]);
+    }
+
+    let overlay = Manifest::read("postgres/kustomization.yaml");
+    let read = |path| Manifest::read(&format!("postgres/{}", overlay.text(path)));
+    let (policy, patch) = (read("resources.1"), read("patches.0.path"));
+    assert_eq!(
+        policy.pairs("spec.podSelector.matchLabels"),
+        Manifest::pod().pairs("metadata.labels")
+    );
+    for path in ["metadata.name", "spec.template.spec.containers.0.name"] {
+        assert_eq!(
+            patch.text(path),
+            Manifest::kubernetes("stateful-set").text(path)
+        );
+    }
+}
+
 /// The other end of a connection with one of the pods.
 #[derive(Debug)]
 enum Peer<'a> {
