@@ -1,7 +1,7 @@
 //! Compares durable calls with the same writes by hand, and measures the times without answers.
 //!
-//! Run `cargo bench -p noex-store --bench store`. Add `-- file`, `-- postgres` or `-- outages` for one
-//! part. The file and the database are in `TMPDIR`, which should be on a real disk.
+//! Run `cargo bench -p noex-store --bench store`. Add `-- file`, `-- postgres` or `-- outages` for
+//! one part. The file and the database are in `TMPDIR`, which should be on a real disk.
 #![expect(
     clippy::disallowed_methods,
     clippy::unwrap_used,

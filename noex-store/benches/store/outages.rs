@@ -30,59 +30,40 @@ pub(crate) async fn measure() {
         "\n{:<32} without answers  failed calls  restarts  goal",
         "after"
     );
-    line(nodes, ("no fault", ""), async |_, _| {
-        sleep(OUTAGE / 10).await
-    })
-    .await;
+    let no_fault = async |_: &mut Nodes, _| sleep(OUTAGE / 10).await;
+    line(nodes, ("no fault", ""), no_fault).await;
     for _ in 0..3 {
-        line(
-            nodes,
-            ("an orderly restart", "≤ 0.1 s, no failed call"),
-            Nodes::stop,
-        )
-        .await;
+        let goal = "≤ 0.1 s, no failed call";
+        line(nodes, ("an orderly restart", goal), Nodes::stop).await;
     }
-    line(nodes, ("kill -9", "≤ 4 s"), async |nodes, run| {
-        nodes.kill(run)
-    })
-    .await;
-    line(nodes, ("SIGSTOP", ""), async |nodes, run| {
+    let kill = async |nodes: &mut Nodes, run| nodes.kill(run);
+    line(nodes, ("kill -9", "≤ 4 s"), kill).await;
+    let freeze = async |nodes: &mut Nodes, run| {
         nodes.signal(run, Signal::STOP);
         nodes.served(Some(run)).await;
         nodes.signal(run, Signal::CONT);
-    })
-    .await;
-    line(
-        nodes,
-        ("one node cut off from the store", ""),
-        async |nodes, run| {
-            proxy.cut(Cut::FromProcess(nodes.running[&run].child.id()));
-            nodes.served(Some(run)).await;
-            proxy.cut(Cut::Nothing);
-        },
-    )
-    .await;
-    line(
-        nodes,
-        ("the store silent for 10 s", "≤ 11 s, no restart"),
-        async |_, _| {
-            proxy.cut(Cut::All);
-            sleep(OUTAGE).await;
-            proxy.cut(Cut::Nothing);
-        },
-    )
-    .await;
-    line(
-        nodes,
-        ("the store stopped for 10 s", "≤ 11 s, no restart"),
-        async |_, _| {
-            let outage = sleep(OUTAGE);
-            server.stop(Signal::INT);
-            outage.await;
-            server.start(&[]).await;
-        },
-    )
-    .await;
+    };
+    line(nodes, ("SIGSTOP", ""), freeze).await;
+    let cut_off = async |nodes: &mut Nodes, run| {
+        proxy.cut(Cut::FromProcess(nodes.running[&run].child.id()));
+        nodes.served(Some(run)).await;
+        proxy.cut(Cut::Nothing);
+    };
+    line(nodes, ("one node cut off from the store", ""), cut_off).await;
+    let goal = "≤ 11 s, no restart";
+    let silence = async |_: &mut Nodes, _| {
+        proxy.cut(Cut::All);
+        sleep(OUTAGE).await;
+        proxy.cut(Cut::Nothing);
+    };
+    line(nodes, ("the store silent for 10 s", goal), silence).await;
+    let stop = async |_: &mut Nodes, _| {
+        let outage = sleep(OUTAGE);
+        server.stop(Signal::INT);
+        outage.await;
+        server.start(&[]).await;
+    };
+    line(nodes, ("the store stopped for 10 s", goal), stop).await;
 }
 
 /// Measures a fault of the node with the most accounts.

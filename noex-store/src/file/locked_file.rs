@@ -65,7 +65,7 @@ impl LockedFile {
             }
         }
         Err(io::Error::other(
-            "another node has this file open; a file serves one node, so use PostgreSQL for a cluster",
+            "another node has this file open; several nodes need PostgreSQL",
         ))
     }
 

@@ -11,7 +11,7 @@ use redb::{Database, Error, ReadableDatabase, ReadableTable, TableDefinition, Wr
 /// The id of the store, and the number of its current lease.
 const STORE: TableDefinition<'_, (), (u64, u64)> = TableDefinition::new("noex_store");
 
-/// The states, by kind and key. Kinds are bytes, because redb validates a `str` for each comparison.
+/// The states, by kind and key. Kinds are bytes, which redb compares without decoding.
 const STATES: TableDefinition<'_, (&[u8], &[u8]), State<'_>> = TableDefinition::new("noex_state");
 
 /// The kind, the time and the key of each alarm.
@@ -187,8 +187,8 @@ impl Tables {
 
 fn begin_write(database: &Database) -> Result<WriteTransaction, Error> {
     let mut transaction = database.begin_write()?;
-    // This costs a second fsync. Without it, redb takes damage to the last commit before a crash for
-    // an unfinished commit, and silently undoes changes that were answered.
+    // This costs a second fsync. Without it, redb takes damage to the last commit before a crash
+    // for an unfinished commit, and silently undoes changes that were answered.
     transaction.set_two_phase_commit(true);
     Ok(transaction)
 }

@@ -67,7 +67,7 @@ pub(super) const WRITE: &str = "
 pub(super) const READ: &str = "
     SELECT number - 1, version, format, due, data, (SELECT id FROM noex_lease WHERE id = lease)
     FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY wanted (kind, key, number),
-    LATERAL (SELECT * FROM noex_state WHERE kind = wanted.kind AND key = wanted.key LIMIT 1) stored";
+    LATERAL (SELECT * FROM noex_state WHERE kind = wanted.kind AND key = wanted.key LIMIT 1) s";
 
 pub(super) const STATES: &str = "
     SELECT key, version, format, due, octet_length(data)::bigint FROM noex_state

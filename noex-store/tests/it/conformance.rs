@@ -1,4 +1,4 @@
-//! What every backend has to do. The simulated store is included, so that simulations mean something.
+//! What every backend has to do, including the store of the simulations.
 
 use std::sync::Arc;
 

@@ -14,6 +14,8 @@ use crate::postgres_server::{PostgresServer, url_of};
 use crate::proxy::{Cut, Proxy};
 use crate::support::{TIMEOUT, eventually, run};
 
+const CONNECTIONS: &str = "pg_stat_activity WHERE application_name = 'noex'";
+
 /// Checks that `url` is refused for `reason`, without showing a password. Returns the error.
 async fn refused(url: &str, reason: &str) -> String {
     let error = noex_store::open(url).await.expect_err(url).to_string();
@@ -74,9 +76,8 @@ async fn the_schema_is_printed_for_a_user_that_may_not_create_it(server: &Postgr
     let lease = write_all(&*store, [row("granted", b"a", 1)]).await;
     store.close(lease).await.unwrap();
     assert_eq!(server.count("noex_lease").await, 0);
-    let connections = "pg_stat_activity WHERE application_name = 'noex'";
     eventually("all is closed", async || {
-        server.count(connections).await == 0
+        server.count(CONNECTIONS).await == 0
     })
     .await;
 }
@@ -171,7 +172,8 @@ async fn deleted_states_are_purged_after_a_day(server: &PostgresServer) {
 async fn a_node_does_not_continue_with_another_store(server: &PostgresServer) {
     let store = noex_store::open(&server.url()).await.unwrap();
     server.execute("UPDATE noex_store SET id = 7").await;
-    server.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'noex'").await;
+    let disconnect = format!("SELECT pg_terminate_backend(pid) FROM {CONNECTIONS}");
+    server.execute(&disconnect).await;
     eventually("the store is refused", async || {
         store
             .kinds()
@@ -263,17 +265,7 @@ async fn tls_verifies_the_certificate_as_sslmode_says() {
     server
         .execute("CREATE USER ann SUPERUSER PASSWORD 'sesame'")
         .await;
-    let signed = "-CA ours.crt -CAkey ours.key -addext subjectAltName=DNS:localhost \
-                  -addext basicConstraints=CA:FALSE";
-    for (name, more) in [("ours", ""), ("other", ""), ("server", signed)] {
-        let arguments = format!(
-            "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN={name} \
-             -keyout {name}.key -out {name}.crt {more}"
-        );
-        run(server
-            .command("openssl".as_ref())
-            .args(arguments.split_whitespace()));
-    }
+    create_certificates(&server);
     let folder = server.folder.path().display().to_string();
     server.stop(Signal::INT);
     server.start(&["--ssl=on"]).await;
@@ -335,5 +327,20 @@ async fn tls_verifies_the_certificate_as_sslmode_says() {
                 assert_eq!(server.count(&connections).await, 3, "{url}");
             }
         }
+    }
+}
+
+/// Creates two authorities. `ours` signs the certificate of the server.
+fn create_certificates(server: &PostgresServer) {
+    let signed = "-CA ours.crt -CAkey ours.key -addext subjectAltName=DNS:localhost \
+                  -addext basicConstraints=CA:FALSE";
+    for (name, more) in [("ours", ""), ("other", ""), ("server", signed)] {
+        let arguments = format!(
+            "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN={name} \
+             -keyout {name}.key -out {name}.crt {more}"
+        );
+        run(server
+            .command("openssl".as_ref())
+            .args(arguments.split_whitespace()));
     }
 }

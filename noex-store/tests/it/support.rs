@@ -36,6 +36,7 @@ pub(crate) fn not_run<T>(needs: &str, demand: &str) -> Option<T> {
     let is_required = std::env::var_os(demand).is_some_and(|it| it == "1");
     assert!(!is_required, "this test needs {needs}");
     // The test harness would hide the output of `eprintln!`.
-    writeln!(std::io::stderr(), "NOT RUN: this test needs {needs}").unwrap();
+    let mut stderr = std::io::stderr();
+    writeln!(stderr, "NOT RUN: this test needs {needs}").unwrap();
     None
 }

@@ -1,4 +1,4 @@
-//! Hosts accounts, tickers and the rooms of the auction example, calls them, and records what happens.
+//! Hosts accounts, tickers and the rooms of the auction example, calls them, and records it all.
 
 use std::env::var;
 use std::error::Error;
