@@ -21,6 +21,8 @@ pub(crate) struct Nodes {
     pub(crate) url: String,
     pub(crate) plan: Plan,
     pub(crate) running: BTreeMap<Run, NodeProcess>,
+    /// Another test can get the port of a killed node, and must not be joined then.
+    cluster_name: String,
     folder: TempDir,
     history: Vec<Entry>,
     history_file: File,
@@ -41,6 +43,7 @@ impl Nodes {
             url,
             plan,
             running: BTreeMap::new(),
+            cluster_name: format!("test{}", rand::random::<u32>()),
             history: Vec::new(),
             history_file: File::create_new(folder.path().join("history")).unwrap(),
             unparsed: String::new(),
@@ -63,6 +66,7 @@ impl Nodes {
         let child = Command::new(&self.program)
             .env(store, &self.url)
             .env("TEST_PLAN", json!(self.plan).to_string())
+            .env("NOEX_CLUSTER_NAME", &self.cluster_name)
             .env("NOEX_NAME", format!("n{run}"))
             .env("NOEX_PORT", port.to_string())
             .env("NOEX_ADVERTISE", address(&proxy))
