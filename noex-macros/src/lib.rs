@@ -21,6 +21,8 @@ use proc_macro::TokenStream;
 /// was set earlier, for example by a `main` that calls this function, unless the program has also
 /// set up its own logging.
 ///
+/// If `NOEX_STORE` is set, this store is opened before the function runs. See `noex::store`.
+///
 /// Without the feature `cluster` of the crate `noex`, the node has no network.
 ///
 /// The argument `worker_threads = N` sets the number of worker threads. The default is one for each
