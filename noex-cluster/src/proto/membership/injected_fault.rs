@@ -22,33 +22,3 @@ pub enum InjectedFault {
     /// No node searches for lost members.
     SkipSearch,
 }
-
-impl InjectedFault {
-    pub(super) fn skips_refutation(self) -> bool {
-        self == Self::SkipRefutation
-    }
-
-    pub(super) fn reuses_incarnation(self) -> bool {
-        self == Self::ReuseIncarnation
-    }
-
-    pub(super) fn needs_one_vote(self) -> bool {
-        self == Self::OneVote
-    }
-
-    pub(super) fn merges_downs(self) -> bool {
-        self == Self::MergeDowns
-    }
-
-    pub(super) fn ignores_resume(self) -> bool {
-        self == Self::IgnoreResume
-    }
-
-    pub(super) fn relays_nothing(self) -> bool {
-        self == Self::RelayNothing
-    }
-
-    pub(super) fn skips_search(self) -> bool {
-        self == Self::SkipSearch
-    }
-}

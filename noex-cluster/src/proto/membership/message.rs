@@ -201,7 +201,24 @@ pub struct Digest {
     pub reports: Vec<Report>,
 }
 
+impl Update {
+    /// Splits the updates into messages.
+    pub(crate) fn messages(updates: &[Self]) -> impl Iterator<Item = Message> {
+        let chunks = updates.chunks(UPDATES_MAX);
+        chunks.map(|chunk| Message::Updates(Arc::new(chunk.to_vec())))
+    }
+}
+
 impl Record {
+    /// Creates the record of a life that is up.
+    pub(crate) fn up(peer: Peer, key: [u8; 32], incarnation: u64) -> Self {
+        Self {
+            identity: Arc::new(MemberIdentity { peer, key }),
+            incarnation,
+            state: MemberState::Up,
+        }
+    }
+
     /// The life and incarnation that the record is about.
     pub(crate) fn life(&self) -> Life {
         Life {
@@ -227,6 +244,14 @@ impl State {
             })
         })
     }
+}
+
+/// The hash function of the protocol, for views and for positions on the rings: the mixing function
+/// of `SplitMix64`. It is bijective, so different inputs have different outputs.
+pub(crate) const fn mix(bits: u64) -> u64 {
+    let bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    bits ^ (bits >> 31)
 }
 
 #[cfg(test)]

@@ -10,18 +10,12 @@ use std::time::{Duration, Instant};
 use noex_core::{Creation, NodeId, Peer};
 
 use super::dialling::WANTED_DIALS_MAX;
-use super::message::{
-    Cause, Life, MemberIdentity, MemberState, RECORDS_MAX, Record, State, Update, Vote,
-};
-use super::{
-    DialFailure, DialId, Endpoint, Input, Machine, Message, OBSERVERS, Output, OwnIdentity,
-    SessionId,
-};
+use super::fixtures::{KEY, own, peer, record};
+use super::message::{Cause, Life, RECORDS_MAX, State, Update, Vote};
+use super::{DialFailure, DialId, Endpoint, Input, Machine, Message, OBSERVERS, Output, SessionId};
 use super::{Stream, Via};
 use crate::proto::wire::Refusal;
 use crate::sim::RULES;
-
-const KEY: [u8; 32] = [0; 32];
 
 /// The session between node 0, which is tested, and node 1.
 const SESSION: SessionId = SessionId(0);
@@ -31,31 +25,10 @@ const CLOSED: Input = Input::Closed {
     stream: Stream::Control,
 };
 
-fn peer(index: u16) -> Peer {
-    let id = NodeId::new("n", "127.0.0.1", 1_000 + index).unwrap();
-    Peer::new(id, Creation::from_bits(index.into()))
-}
-
-fn own() -> OwnIdentity {
-    OwnIdentity {
-        peer: peer(0),
-        key: KEY,
-        incarnation: 0,
-    }
-}
-
 /// A message from node 1 with the records of these nodes.
 fn records(nodes: Range<u16>) -> Input {
-    let record = |index| Record {
-        identity: Arc::new(MemberIdentity {
-            peer: peer(index),
-            key: KEY,
-        }),
-        incarnation: 0,
-        state: MemberState::Up,
-    };
     received(Message::State(State {
-        records: nodes.map(record).collect(),
+        records: nodes.map(|node| record(node, 0)).collect(),
         is_request: false,
     }))
 }

@@ -20,7 +20,7 @@ const POSTPONE_DELAY: Duration = Duration::from_millis(200);
 
 /// The seeds and their addresses. They are tried for as long as the node runs.
 #[derive(Debug)]
-pub(crate) struct Discovery {
+pub(super) struct Discovery {
     seeds: Vec<Seed>,
     addresses: BTreeMap<SocketAddr, Address>,
     interval: Duration,
@@ -37,7 +37,7 @@ struct Seed {
 
 /// An address of a seed.
 #[derive(Debug)]
-pub(crate) struct Address {
+pub(super) struct Address {
     seed: usize,
     backoff: Backoff,
     dial_at: Option<Instant>,
@@ -49,7 +49,7 @@ pub(crate) struct Address {
 impl Discovery {
     /// Creates the seeds. `names` has the expected node name of each. They are resolved at once,
     /// then every `interval`.
-    pub(crate) fn new(
+    pub(super) fn new(
         names: Vec<Option<String>>,
         interval: Duration,
         policy: BackoffPolicy,
@@ -72,7 +72,7 @@ impl Discovery {
 
     /// Takes the seeds that are due. They are not due again until [`resolved`](Self::resolved) is
     /// called.
-    pub(crate) fn take_due_seeds(&mut self, now: Instant) -> Vec<usize> {
+    pub(super) fn take_due_seeds(&mut self, now: Instant) -> Vec<usize> {
         let is_due = |seed: &mut Seed| seed.resolve_at.take_if(|at| *at <= now).is_some();
         let seeds = self.seeds.iter_mut().enumerate();
         seeds
@@ -82,7 +82,7 @@ impl Discovery {
 
     /// Takes at most `room` addresses that are due. They are not due again until the dial has
     /// ended.
-    pub(crate) fn take_due_addresses(&mut self, now: Instant, room: usize) -> Vec<SocketAddr> {
+    pub(super) fn take_due_addresses(&mut self, now: Instant, room: usize) -> Vec<SocketAddr> {
         let mut due: Vec<SocketAddr> = Vec::new();
         for (at, address) in &mut self.addresses {
             if address.dial_at.is_none_or(|dial_at| dial_at > now) {
@@ -101,7 +101,7 @@ impl Discovery {
     /// Updates the addresses of a seed: new ones are added, and missing ones are removed. If
     /// `found` is empty, the seed could not be resolved, and its addresses are kept. In both cases
     /// it is resolved again later.
-    pub(crate) fn resolved(
+    pub(super) fn resolved(
         &mut self,
         seed: usize,
         found: &[SocketAddr],
@@ -152,7 +152,7 @@ impl Discovery {
     /// Records that `peer` answered at the address. If the peer does not have the node name that
     /// the seed expects, returns the expected name. This happens only once per seed, however many
     /// nodes have another name.
-    pub(crate) fn answered(&mut self, at: SocketAddr, peer: &Peer) -> Option<String> {
+    pub(super) fn answered(&mut self, at: SocketAddr, peer: &Peer) -> Option<String> {
         let address = self.addresses.get_mut(&at)?;
         address.found = Some(peer.clone());
         let seed = self.seeds.get_mut(address.seed)?;
@@ -167,7 +167,7 @@ impl Discovery {
     /// Schedules the next dial after the longest delay, because the node at the address has a
     /// session or needs none. This also applies to an address of this node itself: if it is the
     /// shared address of a load balancer, it leads to other nodes too.
-    pub(crate) fn settle(&mut self, at: SocketAddr, now: Instant) {
+    pub(super) fn settle(&mut self, at: SocketAddr, now: Instant) {
         if let Some(address) = self.addresses.get_mut(&at) {
             address.backoff.reset();
             address.dial_at = Some(now + self.policy.max);
@@ -177,7 +177,7 @@ impl Discovery {
 
     /// Postpones a dial to the address, because a session with the node at another address is being
     /// opened. The node at this address has already answered.
-    pub(crate) fn postpone(&mut self, at: SocketAddr, now: Instant) {
+    pub(super) fn postpone(&mut self, at: SocketAddr, now: Instant) {
         if let Some(address) = self.addresses.get_mut(&at) {
             address.dial_at = Some(now + POSTPONE_DELAY);
             address.is_postponed = true;
@@ -186,7 +186,7 @@ impl Discovery {
 
     /// Extends the delay of the [postponed](Self::postpone) addresses that are due, because the
     /// session with the node at another address is still being opened.
-    pub(crate) fn extend_postponed(&mut self, now: Instant) {
+    pub(super) fn extend_postponed(&mut self, now: Instant) {
         let addresses = self.addresses.values_mut();
         let postponed = addresses.filter(|address| address.is_postponed);
         let due = postponed.filter_map(|address| address.dial_at.as_mut());
@@ -196,7 +196,7 @@ impl Discovery {
     }
 
     /// Records that the dial failed.
-    pub(crate) fn failed(&mut self, at: SocketAddr, now: Instant, rng: &mut impl RngExt) {
+    pub(super) fn failed(&mut self, at: SocketAddr, now: Instant, rng: &mut impl RngExt) {
         if let Some(address) = self.addresses.get_mut(&at) {
             address.dial_at = Some(now + address.backoff.next_delay(rng));
             address.is_postponed = false;
@@ -205,7 +205,7 @@ impl Discovery {
 
     /// Schedules dials to the addresses of a life that went down, to find the next life of the
     /// node.
-    pub(crate) fn lost(&mut self, creation: Creation, now: Instant, rng: &mut impl RngExt) {
+    pub(super) fn lost(&mut self, creation: Creation, now: Instant, rng: &mut impl RngExt) {
         let is_there = |address: &&mut Address| {
             address
                 .found
@@ -220,12 +220,12 @@ impl Discovery {
     }
 
     /// The node that last answered at the address.
-    pub(crate) fn found_at(&self, at: SocketAddr) -> Option<&Peer> {
+    pub(super) fn found_at(&self, at: SocketAddr) -> Option<&Peer> {
         self.addresses.get(&at)?.found.as_ref()
     }
 
     /// The nodes that have answered at postponed addresses.
-    pub(crate) fn postponed(&self) -> impl Iterator<Item = &Peer> {
+    pub(super) fn postponed(&self) -> impl Iterator<Item = &Peer> {
         let postponed = self
             .addresses
             .values()
@@ -233,12 +233,8 @@ impl Discovery {
         postponed.filter_map(|address| address.found.as_ref())
     }
 
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.seeds.is_empty()
-    }
-
     /// When the next seed or address is due.
-    pub(crate) fn timeout(&self) -> Option<Instant> {
+    pub(super) fn timeout(&self) -> Option<Instant> {
         let seeds = self.seeds.iter().filter_map(|seed| seed.resolve_at);
         seeds
             .chain(

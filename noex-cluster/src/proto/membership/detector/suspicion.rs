@@ -7,11 +7,9 @@ use std::time::{Duration, Instant};
 
 use noex_core::Creation;
 
-use super::message::{Cause, Life};
-use super::rings::Slot;
-
-/// A member is down if this many votes against it are mature, whichever nodes they come from.
-pub(super) const QUORUM: usize = 3;
+use crate::proto::membership::context::Context;
+use crate::proto::membership::members::Slot;
+use crate::proto::membership::message::{Cause, Life, Vote};
 
 /// The maximum number of votes that are kept against one member: those of its observers, and of
 /// nodes that became its observers later.
@@ -37,12 +35,11 @@ pub(super) struct Suspicion {
     pub slot: Slot,
     /// The observers of the suspected life. Those that went down recently are included.
     pub observers: Vec<Slot>,
-    /// When the suspicion began.
-    pub since: Instant,
-    /// How many votes of other nodes were forwarded, or are about to be.
-    pub relayed: usize,
     /// How many votes, including this node's own, were sent to others, or are about to be.
     pub sent: usize,
+    /// How many votes of other nodes were forwarded, or are about to be.
+    pub relayed: usize,
+    since: Instant,
     is_decided: bool,
     ballots: Vec<Ballot>,
 }
@@ -99,6 +96,17 @@ impl Suspicion {
             Cause::Closed
         } else {
             Cause::Silent
+        }
+    }
+
+    /// Converts a ballot back into a vote, with its current age.
+    pub(super) fn vote(&self, ballot: &Ballot, cx: &Context) -> Vote {
+        let left = ballot.mature_at.saturating_duration_since(cx.now);
+        Vote {
+            suspect: self.life,
+            voter: ballot.voter,
+            age: cx.rules.detection_time().saturating_sub(left),
+            cause: ballot.cause,
         }
     }
 
@@ -229,6 +237,12 @@ impl SuspicionTable {
     /// When the oldest suspicion began.
     pub(super) fn oldest(&self) -> Option<Instant> {
         self.iter().map(|suspicion| suspicion.since).min()
+    }
+
+    /// Whether more than one node votes against the member.
+    pub(super) fn is_shared(&self, suspect: Creation) -> bool {
+        let suspicion = self.get(suspect);
+        suspicion.is_some_and(|suspicion| suspicion.ballots.len() > 1)
     }
 
     /// The number of suspects with more than one vote and without a verdict.

@@ -9,25 +9,12 @@ use std::cmp::Ordering;
 
 use noex_core::Creation;
 
-/// An index into the table of members.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Slot(pub u32);
-
-impl Slot {
-    /// Stands for this node, which is not in the table.
-    pub(crate) const OWN: Self = Self(u32::MAX);
-}
-
-/// A node on the rings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
-    pub creation: Creation,
-    pub slot: Slot,
-}
+use crate::proto::membership::members::{Place, Slot};
+use crate::proto::membership::message::mix;
 
 /// The rings.
 #[derive(Debug)]
-pub(crate) struct Rings {
+pub(super) struct Rings {
     rings: Vec<Vec<RingEntry>>,
 }
 
@@ -39,14 +26,14 @@ struct RingEntry {
 
 impl Rings {
     /// Creates empty rings, but at least one.
-    pub(crate) fn new(count: usize) -> Self {
+    pub(super) fn new(count: usize) -> Self {
         Self {
             rings: vec![Vec::new(); count.max(1)],
         }
     }
 
     /// Adds a node to all rings, unless it is already there.
-    pub(crate) fn insert(&mut self, place: Place) {
+    pub(super) fn insert(&mut self, place: Place) {
         for (number, ring) in (0..).zip(&mut self.rings) {
             let at = position(number, place.creation);
             if let Err(index) = ring.binary_search_by(|entry| entry.cmp_to(at, place.slot)) {
@@ -58,7 +45,7 @@ impl Rings {
 
     /// Adds several nodes to all rings, unless they are already there. This is cheaper than
     /// [inserting](Self::insert) them one by one.
-    pub(crate) fn extend(&mut self, places: &[Place]) {
+    pub(super) fn extend(&mut self, places: &[Place]) {
         for (number, ring) in (0..).zip(&mut self.rings) {
             ring.extend(places.iter().map(|place| RingEntry {
                 at: position(number, place.creation),
@@ -70,7 +57,7 @@ impl Rings {
     }
 
     /// Removes a node from all rings.
-    pub(crate) fn remove(&mut self, place: Place) {
+    pub(super) fn remove(&mut self, place: Place) {
         for (number, ring) in (0..).zip(&mut self.rings) {
             let at = position(number, place.creation);
             if let Ok(index) = ring.binary_search_by(|entry| entry.cmp_to(at, place.slot)) {
@@ -80,7 +67,7 @@ impl Rings {
     }
 
     /// The observers of a node, out of the slots that `is_eligible` accepts.
-    pub(crate) fn observers(&self, of: Place, is_eligible: impl Fn(Slot) -> bool) -> Vec<Slot> {
+    pub(super) fn observers(&self, of: Place, is_eligible: impl Fn(Slot) -> bool) -> Vec<Slot> {
         let mut chosen = Vec::with_capacity(self.rings.len());
         for number in 0..self.rings.len() {
             let next = self.after(number, of);
@@ -91,7 +78,7 @@ impl Rings {
     }
 
     /// The nodes that come shortly before a node on the rings. Its subjects are among them.
-    pub(crate) fn candidates(&self, of: Place, is_eligible: impl Fn(Slot) -> bool) -> Vec<Slot> {
+    pub(super) fn candidates(&self, of: Place, is_eligible: impl Fn(Slot) -> bool) -> Vec<Slot> {
         let mut found: Vec<Slot> = Vec::new();
         for number in 0..self.rings.len() {
             let before = self.before(number, of).filter(|slot| is_eligible(*slot));
@@ -104,7 +91,7 @@ impl Rings {
 
     /// The nodes that have to look for `of` if it is down: the next ones on the first two rings
     /// that `is_eligible` accepts.
-    pub(crate) fn searchers(
+    pub(super) fn searchers(
         &self,
         of: Place,
         is_eligible: impl Fn(Slot) -> bool,
@@ -149,14 +136,6 @@ impl RingEntry {
 fn position(ring: u64, creation: Creation) -> u64 {
     let mixed = mix(creation.bits() ^ mix(ring.wrapping_add(0x9e37_79b9_7f4a_7c15)));
     mix(mixed)
-}
-
-/// The mixing function of `SplitMix64`. It is bijective, so different inputs have different
-/// outputs.
-pub(crate) const fn mix(bits: u64) -> u64 {
-    let bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    bits ^ (bits >> 31)
 }
 
 #[cfg(test)]

@@ -1,0 +1,50 @@
+//! Pure: the failure detector. `I` is the heartbeat interval, and `T` the detection time.
+//!
+//! # Why a member is suspected
+//!
+//! 1. **It is silent** (`watches.rs`). After T − I, an observer pings it and asks three other nodes
+//!    to do so (`indirect_pings.rs`), because only one path may be broken. If no answer arrives
+//!    within 0.3·I, the observer votes.
+//! 2. **It refuses connections** (`watches.rs`). An observer votes at once, because the host has
+//!    answered that the process is gone.
+//! 3. **It is absent from a partition check** (`partition_check.rs`). This needs no vote, because
+//!    all its observers may be on the other side.
+//!
+//! # What happens to a vote
+//!
+//! These steps are in `failure_detector.rs`.
+//!
+//! 1. **The voter keeps a vote for silence to itself until another node misses a member too**,
+//!    because a problem that only one node sees is probably its own.
+//! 2. **Every node counts the vote** (`suspicion.rs`), and forwards as many votes as a verdict needs.
+//!    Verdicts are not gossiped, so that one faulty node can't take others down.
+//! 3. **The suspect refutes it** by raising its incarnation. A node that still hears from the
+//!    suspect objects too, because a suspect that receives nothing can't refute. Either drops all
+//!    votes against the suspect.
+//! 4. **Otherwise it becomes *mature*** when the silence has lasted for T. The vote spreads before
+//!    that, so all nodes decide at the same time. A vote for a refused connection is mature at once.
+//! 5. **[`QUORUM`](verdict::QUORUM) mature votes take the member down** (`verdict.rs`). Fewer are
+//!    enough if no observer can add one, so that small clusters decide too.
+//!
+//! # Protection against wrong votes
+//!
+//! 1. **A wrong vote makes its voter slower** (`penalty.rs`), and after several it sends none. A
+//!    node that often suspects healthy members is probably the one with the problem.
+//! 2. **After wrong votes, further ones against that member are forwarded with a delay**
+//!    (`objections.rs`), so that an objection overtakes them before they flood the cluster.
+//! 3. **A node that was paused reaches no verdict until it has read its sockets**
+//!    (`heartbeats.rs`), because the silence was its own, and votes arrive before their refutations.
+
+mod heartbeats;
+mod penalty;
+mod watches;
+mod indirect_pings;
+mod suspicion;
+mod objections;
+mod partition_check;
+mod verdict;
+mod failure_detector;
+#[cfg(test)]
+mod tests;
+
+pub(super) use failure_detector::{FailureDetector, Request};

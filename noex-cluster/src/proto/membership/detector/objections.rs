@@ -1,0 +1,77 @@
+//! Pure: `Objections`, the members that were suspected wrongly, and the delayed votes against them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use noex_core::Creation;
+
+use crate::proto::membership::context::Context;
+use crate::proto::membership::message::{Cause, Update, Vote};
+use crate::proto::membership::output::SessionId;
+
+/// After votes against a member proved wrong, further votes because of its silence are forwarded
+/// with a delay for this long.
+const DELAYED_VOTES_TIME: Duration = Duration::from_mins(5);
+
+/// Slows down votes that are probably wrong again.
+#[derive(Debug, Default)]
+pub(super) struct Objections {
+    /// Until when votes because of the silence of each member are ignored. An entry is kept for
+    /// [`DELAYED_VOTES_TIME`] after that.
+    alive_until: BTreeMap<Creation, Instant>,
+    /// Delayed votes with their sources, ordered by when each is due.
+    delayed: VecDeque<(Instant, Vote, Option<SessionId>)>,
+}
+
+impl Objections {
+    /// Records that this node or another one has just heard from a suspect.
+    pub(super) fn heard(&mut self, suspect: Creation, cx: &Context) {
+        let until = cx.now + cx.rules.ping_timeout() / 2;
+        self.alive_until.insert(suspect, until);
+    }
+
+    /// Records that votes against a member proved wrong. Further ones are delayed, but count.
+    pub(super) fn refuted(&mut self, suspect: Creation, now: Instant) {
+        self.alive_until.entry(suspect).or_insert(now);
+    }
+
+    /// Gossips a vote, with a delay if it is doubtful. This does not delay the verdict, because a
+    /// vote for silence has to mature anyway.
+    pub(super) fn forward(&mut self, mut vote: Vote, from: Option<SessionId>, cx: &mut Context) {
+        if vote.cause == Cause::Closed || !self.alive_until.contains_key(&vote.suspect.creation) {
+            return cx.gossip(Update::Vote(vote), from);
+        }
+        let delay = cx.rules.heartbeat_interval / 10;
+        vote.age = vote.age.saturating_add(delay);
+        self.delayed.push_back((cx.now + delay, vote, from));
+    }
+
+    /// Drops the delayed votes against a member, and returns their number.
+    pub(super) fn revoke(&mut self, suspect: Creation) -> usize {
+        let before = self.delayed.len();
+        self.delayed
+            .retain(|(_, vote, _)| vote.suspect.creation != suspect);
+        before - self.delayed.len()
+    }
+
+    /// Gossips the delayed votes that are due.
+    pub(super) fn flush(&mut self, cx: &mut Context) {
+        while let Some((_, vote, from)) = self.delayed.pop_front_if(|(at, _, _)| *at <= cx.now) {
+            cx.gossip(Update::Vote(vote), from);
+        }
+    }
+
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.alive_until
+            .retain(|_, until| *until + DELAYED_VOTES_TIME > now);
+    }
+
+    /// Whether the member was heard from so recently that it can't have been silent for long.
+    pub(super) fn is_alive(&self, suspect: Creation, now: Instant) -> bool {
+        self.alive_until.get(&suspect).is_some_and(|at| *at > now)
+    }
+
+    pub(super) fn timeout(&self) -> Option<Instant> {
+        self.delayed.front().map(|(at, _, _)| *at)
+    }
+}

@@ -1,0 +1,553 @@
+//! Pure: `DialPlanner`, which starts, repeats and cancels all dials.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use noex_core::{Creation, Peer};
+
+use super::dial_schedule::DialSchedule;
+use super::dial_table::{Dial, DialTable, DialTarget};
+use super::discovery::Discovery;
+use crate::proto::membership::context::Context;
+use crate::proto::membership::injected_fault::InjectedFault;
+use crate::proto::membership::input::DialFailure;
+use crate::proto::membership::members::{Member, MemberTable, ReportedState, Slot};
+use crate::proto::membership::message::{Life, MemberState};
+use crate::proto::membership::output::{DialId, Notice, Output};
+use crate::proto::membership::tables::Tables;
+use crate::proto::wire::Refusal;
+
+/// The delay before a member is dialled again, after its session was lost or was not opened by the
+/// peer.
+const REDIAL_DELAY: Duration = Duration::from_millis(200);
+
+/// With this many dials in progress, further dials to seeds and lost members have to wait. Each
+/// dial uses a socket.
+const DIALS_MAX: usize = 64;
+
+/// With this many dials in progress, even dials that users wait for are postponed. A program that
+/// sends to all members at once has to wait a little, but does not run out of sockets.
+pub(crate) const WANTED_DIALS_MAX: usize = 256;
+
+/// The minimum time before an unanswered dial to a neighbour that is up is replaced by a new dial.
+const DIAL_AGE_MIN: Duration = Duration::from_secs(1);
+
+/// How long a lost member that does not answer is dialled once per heartbeat interval, before the
+/// usual back-off applies. If a partition heals within this time, the member is found at once.
+const FAST_REDIAL_TIME: Duration = Duration::from_mins(10);
+
+/// If a session breaks before this age, it is not redialled at once, because a new one would
+/// probably break for the same reason.
+const SESSION_AGE_MIN: Duration = Duration::from_secs(1);
+
+/// The dials in progress, and those to come.
+#[derive(Debug)]
+pub(crate) struct DialPlanner {
+    discovery: Discovery,
+    schedule: DialSchedule,
+    dials: DialTable,
+}
+
+/// What a failed dial reveals about a member that is up and has no session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    /// The member does not accept sessions, so it has probably ended.
+    Refuses(Slot),
+    /// The member is leaving the cluster.
+    Leaves(Life),
+}
+
+impl DialPlanner {
+    /// `seeds` has the expected node name of each seed.
+    pub(crate) fn new(seeds: Vec<Option<String>>, cx: &Context) -> Self {
+        let rules = &cx.rules;
+        Self {
+            discovery: Discovery::new(seeds, rules.discovery_interval, rules.backoff, cx.now),
+            schedule: DialSchedule::default(),
+            dials: DialTable::default(),
+        }
+    }
+
+    // The reasons to dial.
+
+    /// Updates the addresses of a seed.
+    pub(crate) fn resolved(&mut self, seed: usize, addresses: &[SocketAddr], cx: &mut Context) {
+        self.discovery
+            .resolved(seed, addresses, cx.now, &mut cx.rng);
+    }
+
+    /// Schedules a dial to a new neighbour. `is_urgent` skips the wait for the neighbour's own dial.
+    pub(crate) fn neighbour_added(
+        &mut self,
+        slot: Slot,
+        is_urgent: bool,
+        tables: &Tables,
+        cx: &Context,
+    ) {
+        let Some(member) = tables.members.get(slot) else {
+            return;
+        };
+        if tables.sessions.is_open(slot) || !member.is_session_allowed() {
+            return;
+        }
+        let due = if is_urgent || tables.members.own_peer().id < member.peer().id {
+            cx.now
+        } else {
+            cx.now + cx.rules.heartbeat_interval / 2
+        };
+        self.schedule.schedule(slot, cx.rules.backoff, due);
+    }
+
+    /// Schedules a dial without delay. It takes place if the member still needs a session then.
+    pub(crate) fn schedule_now(&mut self, slot: Slot, cx: &Context) {
+        self.schedule.schedule(slot, cx.rules.backoff, cx.now);
+    }
+
+    /// Dials a member, because a signal to it needs a session.
+    pub(crate) fn wanted(&mut self, creation: Creation, tables: &Tables, cx: &mut Context) {
+        let Some((slot, member)) = tables.members.by_life(creation) else {
+            return;
+        };
+        if tables.sessions.is_open(slot) {
+            return;
+        }
+        if !member.is_session_allowed() {
+            let peer = member.peer().clone();
+            return cx.emit(Output::SessionLost { peer });
+        }
+        let scheduled = self.schedule.schedule(slot, cx.rules.backoff, cx.now);
+        scheduled.is_wanted = true;
+        self.dial_members(tables, cx);
+    }
+
+    /// Dials a member at the user's request, even if it is not up.
+    pub(crate) fn reconnect(&mut self, slot: Slot, tables: &Tables, cx: &mut Context) {
+        let scheduled = self.schedule.schedule(slot, cx.rules.backoff, cx.now);
+        scheduled.backoff.reset();
+        scheduled.is_wanted = true;
+        self.dial_members(tables, cx);
+    }
+
+    /// Redials a neighbour after the loss of a session that had this `age`.
+    pub(crate) fn session_lost(
+        &mut self,
+        slot: Slot,
+        age: Duration,
+        tables: &Tables,
+        cx: &mut Context,
+    ) {
+        if !tables.is_needed(slot) {
+            return self.search(slot, tables, cx);
+        }
+        let due = if age < SESSION_AGE_MIN {
+            cx.now + REDIAL_DELAY
+        } else {
+            cx.now
+        };
+        self.schedule.schedule(slot, cx.rules.backoff, due);
+        self.dial_members(tables, cx);
+    }
+
+    /// Dials a member that still needs a session, after its own attempt to open one has failed.
+    pub(crate) fn accept_failed(&mut self, peer: Creation, tables: &Tables, cx: &Context) {
+        if let Some(slot) = tables.members.slot_of_life(peer)
+            && !tables.sessions.is_open(slot)
+            && (self.schedule.get(slot).is_some() || tables.is_needed(slot))
+        {
+            self.schedule_now(slot, cx);
+        }
+    }
+
+    /// Starts to search for a member, if it is lost and this node is responsible for it.
+    pub(crate) fn search(&mut self, slot: Slot, tables: &Tables, cx: &mut Context) {
+        if self.schedule.get(slot).is_some() || cx.is_leaving() || !is_sought(slot, tables, cx) {
+            return;
+        }
+        let scheduled = self.schedule.schedule(slot, cx.rules.backoff, cx.now);
+        let delay = scheduled.backoff.next_delay(&mut cx.rng);
+        self.schedule.postpone(slot, cx.now + delay);
+    }
+
+    /// Checks whether a member answers, without opening a session.
+    pub(crate) fn probe(&mut self, peer: Peer, cx: &mut Context) {
+        if self.dials.len() < DIALS_MAX && !self.dials.is_probing(&peer) {
+            self.dials.begin(DialTarget::Probe(peer), cx);
+        }
+    }
+
+    /// Dials the contacts of a partition check, instead of earlier ones that have not answered.
+    pub(crate) fn contact(&mut self, peers: Vec<Peer>, cx: &mut Context) {
+        let is_earlier =
+            |dial: &Dial| dial.found.is_none() && matches!(dial.target, DialTarget::Contact(_));
+        self.dials.cancel_all(is_earlier, cx);
+        for peer in peers {
+            if !self.dials.is_dialling(&peer) {
+                self.dials.begin(DialTarget::Contact(peer), cx);
+            }
+        }
+    }
+
+    // The reasons to stop.
+
+    /// Drops the future dials to a member.
+    pub(crate) fn unschedule(&mut self, slot: Slot) {
+        self.schedule.remove(slot);
+    }
+
+    /// Cancels the other dials to the peer of a new session.
+    pub(crate) fn session_opened(&mut self, peer: &Peer, cx: &mut Context) {
+        for target in self.dials.cancel_all(|dial| dial.is_to(peer), cx) {
+            self.settle(&target, cx.now);
+        }
+    }
+
+    /// Stops dialling a life that went down. If it was a seed, its address is dialled soon, to find
+    /// the next life.
+    pub(crate) fn member_down(
+        &mut self,
+        slot: Slot,
+        peer: &Peer,
+        tables: &Tables,
+        cx: &mut Context,
+    ) {
+        self.schedule.remove(slot);
+        for target in self.dials.cancel_all(|dial| dial.is_to(peer), cx) {
+            self.retry(&target, None, tables, cx);
+        }
+        self.discovery.lost(peer.creation, cx.now, &mut cx.rng);
+    }
+
+    /// Stops dialling a member at the user's request.
+    pub(crate) fn disconnect(&mut self, slot: Slot, peer: &Peer, cx: &mut Context) {
+        self.schedule.remove(slot);
+        self.dials.cancel_all(|dial| dial.is_to(peer), cx);
+    }
+
+    /// Cancels the dials on which this node has not asked for a session. The others continue,
+    /// because their peers have to be told that this node leaves.
+    pub(crate) fn leave(&mut self, cx: &mut Context) {
+        self.dials.cancel_all(|dial| dial.found.is_none(), cx);
+    }
+
+    // The steps of a dial.
+
+    /// Records that `peer` answered a dial. Returns the original target, or `None` if the dial is
+    /// unknown or was postponed. A probe ends here; other dials wait for [`proceed`](Self::proceed)
+    /// or [`decline`](Self::decline).
+    pub(crate) fn identified(
+        &mut self,
+        dial: DialId,
+        peer: &Peer,
+        cx: &mut Context,
+    ) -> Option<DialTarget> {
+        let target = self.dials.get(dial).map(|dial| dial.target.clone());
+        match &target {
+            None | Some(DialTarget::Probe(_)) => self.dials.cancel(dial, cx),
+            &Some(DialTarget::Address(address)) => {
+                if let Some(expected) = self.discovery.answered(address, peer) {
+                    let found = peer.id.clone();
+                    cx.notice(Notice::SeedNameMismatch {
+                        address,
+                        expected,
+                        found,
+                    });
+                }
+                if self.dials.is_proceeding_to_seed() {
+                    self.dials.cancel(dial, cx);
+                    self.discovery.postpone(address, cx.now);
+                    return None;
+                }
+            }
+            Some(DialTarget::Member(expected) | DialTarget::Contact(expected)) => {
+                if expected != peer {
+                    self.dials.retarget(dial, peer.clone());
+                }
+            }
+        }
+        target
+    }
+
+    /// Asks the node that answered for a session, unless one is open or being opened. A member that
+    /// left or was disconnected gets no session just because it is a seed.
+    pub(crate) fn proceed(
+        &mut self,
+        dial: DialId,
+        target: &DialTarget,
+        peer: &Peer,
+        tables: &Tables,
+        cx: &mut Context,
+    ) {
+        let member = tables.members.by_life(peer.creation);
+        let has_left = member.is_some_and(|(_, member)| {
+            member.state == MemberState::Left || member.reported == ReportedState::Disconnected
+        });
+        if member.is_some_and(|(slot, _)| tables.sessions.is_open(slot))
+            || tables.sessions.is_accepting(peer.creation)
+            || self.dials.is_proceeding_to(peer.creation)
+            || (has_left && matches!(target, DialTarget::Address(_)))
+        {
+            return self.decline(dial, target, tables, cx);
+        }
+        self.dials.proceed(dial, peer.clone());
+        cx.emit(Output::Proceed { dial });
+    }
+
+    /// Cancels a dial, because no session with the node that answered is wanted.
+    pub(crate) fn decline(
+        &mut self,
+        dial: DialId,
+        target: &DialTarget,
+        tables: &Tables,
+        cx: &mut Context,
+    ) {
+        self.dials.cancel(dial, cx);
+        self.settle(target, cx.now);
+        if let DialTarget::Member(peer) = target {
+            self.redial(peer, None, tables, cx);
+        }
+    }
+
+    /// Ends a dial that has opened a session. Returns `false` if it was cancelled before.
+    pub(crate) fn succeeded(&mut self, dial: DialId, now: Instant) -> bool {
+        let Some(dial) = self.dials.end(dial) else {
+            return false;
+        };
+        self.settle(&dial.target, now);
+        true
+    }
+
+    /// Ends a dial that has failed. The caller acts on its [`Evidence`] before it calls
+    /// [`retry`](Self::retry), because the next attempt depends on whether the member is still up.
+    pub(crate) fn failed(&mut self, dial: DialId) -> Option<Dial> {
+        self.dials.end(dial)
+    }
+
+    /// Schedules the next dial to the same target, if one is needed.
+    pub(crate) fn retry(
+        &mut self,
+        target: &DialTarget,
+        how: Option<&DialFailure>,
+        tables: &Tables,
+        cx: &mut Context,
+    ) {
+        match target {
+            DialTarget::Address(at) => self.discovery.failed(*at, cx.now, &mut cx.rng),
+            DialTarget::Member(peer) => self.redial(peer, how, tables, cx),
+            DialTarget::Contact(_) | DialTarget::Probe(_) => {}
+        }
+    }
+
+    // Timers and queries.
+
+    /// Resolves the seeds and starts the dials that are due.
+    pub(crate) fn handle_timeout(&mut self, tables: &Tables, cx: &mut Context) {
+        if !cx.is_leaving() {
+            self.dial_seeds(tables, cx);
+            self.dial_members(tables, cx);
+        }
+    }
+
+    /// Replaces unanswered dials, and restarts those that users still wait for. Called once per
+    /// heartbeat interval.
+    pub(crate) fn tick(&mut self, tables: &Tables, cx: &mut Context) {
+        for (dial, target) in self.dials.end_all(|dial| is_overdue(dial, tables, cx)) {
+            cx.emit(Output::CancelDial { dial });
+            self.retry(&target, Some(&DialFailure::NoAnswer), tables, cx);
+        }
+        for slot in self.schedule.waiting() {
+            let member = tables.members.get(slot);
+            if member.is_some_and(|member| !self.is_opening(member.peer(), tables)) {
+                self.schedule_now(slot, cx);
+            }
+        }
+    }
+
+    pub(crate) fn timeout(&self) -> Option<Instant> {
+        let timeouts = [self.discovery.timeout(), self.schedule.timeout()];
+        timeouts.into_iter().flatten().min()
+    }
+
+    /// The number of dials in progress.
+    pub(crate) fn len(&self) -> usize {
+        self.dials.len()
+    }
+
+    /// Whether this node has asked this life for a session.
+    pub(crate) fn is_proceeding_to(&self, creation: Creation) -> bool {
+        self.dials.is_proceeding_to(creation)
+    }
+
+    /// Whether a seed has answered that is not up yet.
+    pub(crate) fn is_waiting_for_seed(&self, members: &MemberTable) -> bool {
+        let is_missing = |peer: &Peer| members.up(peer.creation).is_none();
+        self.dials.is_proceeding_to_seed() || self.discovery.postponed().any(is_missing)
+    }
+
+    fn dial_seeds(&mut self, tables: &Tables, cx: &mut Context) {
+        for seed in self.discovery.take_due_seeds(cx.now) {
+            cx.emit(Output::Resolve { seed });
+        }
+        if self.dials.is_proceeding_to_seed() {
+            self.discovery.extend_postponed(cx.now);
+        }
+        let room = DIALS_MAX.saturating_sub(self.dials.len());
+        for at in self.discovery.take_due_addresses(cx.now, room) {
+            let found = self.discovery.found_at(at);
+            if found.is_some_and(|peer| tables.members.up(peer.creation).is_some()) {
+                self.discovery.settle(at, cx.now);
+            } else {
+                self.dials.begin(DialTarget::Address(at), cx);
+            }
+        }
+    }
+
+    fn dial_members(&mut self, tables: &Tables, cx: &mut Context) {
+        while !cx.is_leaving()
+            && let Some(slot) = self.schedule.take_due(cx.now)
+        {
+            self.attempt(slot, tables, cx);
+        }
+    }
+
+    /// Dials a member that is due, if it still needs a session.
+    fn attempt(&mut self, slot: Slot, tables: &Tables, cx: &mut Context) {
+        let (Some(member), Some(scheduled)) = (tables.members.get(slot), self.schedule.get(slot))
+        else {
+            return self.unschedule(slot);
+        };
+        let (is_wanted, is_needed) = (scheduled.is_wanted, tables.is_needed(slot));
+        let needs_session =
+            is_wanted || is_needed || member.is_up_unreported() || is_sought(slot, tables, cx);
+        if tables.sessions.is_open(slot) || !needs_session {
+            return self.unschedule(slot);
+        }
+        if self.is_opening(member.peer(), tables) {
+            return;
+        }
+        let limit = if is_wanted {
+            WANTED_DIALS_MAX
+        } else {
+            DIALS_MAX
+        };
+        if is_needed || self.dials.len() < limit {
+            self.dials
+                .begin(DialTarget::Member(member.peer().clone()), cx);
+        } else {
+            self.schedule.postpone(slot, cx.now + REDIAL_DELAY);
+        }
+    }
+
+    fn redial(
+        &mut self,
+        peer: &Peer,
+        how: Option<&DialFailure>,
+        tables: &Tables,
+        cx: &mut Context,
+    ) {
+        let Some((slot, member)) = tables.members.by_life(peer.creation) else {
+            return;
+        };
+        // If the other attempt fails, the member is dialled again.
+        if tables.sessions.is_open(slot) || self.is_opening(peer, tables) {
+            return;
+        }
+        let Some(scheduled) = self.schedule.get_mut(slot) else {
+            return;
+        };
+        // The failed dial has marked the member as down, which has already scheduled the next dial.
+        if member.state == MemberState::Down && scheduled.is_scheduled() {
+            return;
+        }
+        let is_crossing = matches!(
+            how,
+            Some(DialFailure::Declined(
+                Refusal::Crossing | Refusal::AlreadyConnected
+            ))
+        );
+        let was_wanted = scheduled.is_wanted && !is_crossing;
+        scheduled.is_wanted &= is_crossing;
+        let is_unanswered = matches!(how, None | Some(DialFailure::NoAnswer | DialFailure::Lost));
+        let is_fresh = cx.elapsed(scheduled.since) < cx.rules.detection_time();
+        let is_needed = tables.is_needed(slot);
+        let delay = match member.state {
+            MemberState::Up if is_crossing || (is_needed && is_fresh) => Some(REDIAL_DELAY),
+            MemberState::Up if is_needed || member.is_up_unreported() => {
+                Some(scheduled.backoff.next_delay(&mut cx.rng))
+            }
+            MemberState::Down if is_sought(slot, tables, cx) => {
+                let delay = scheduled.backoff.next_delay(&mut cx.rng);
+                if is_unanswered && cx.elapsed(member.since) < FAST_REDIAL_TIME {
+                    Some(delay.min(cx.rules.heartbeat_interval / 10))
+                } else {
+                    Some(delay)
+                }
+            }
+            MemberState::Up | MemberState::Down | MemberState::Left => None,
+        };
+        match delay {
+            Some(delay) => self.schedule.postpone(slot, cx.now + delay),
+            None => self.unschedule(slot),
+        }
+        if was_wanted && member.reported == ReportedState::Up {
+            cx.emit(Output::SessionLost { peer: peer.clone() });
+        }
+    }
+
+    /// Delays the next dial to the address of a seed, because the node there needs none.
+    fn settle(&mut self, target: &DialTarget, now: Instant) {
+        if let DialTarget::Address(at) = target {
+            self.discovery.settle(*at, now);
+        }
+    }
+
+    /// Whether either side is trying to open a session with the other.
+    fn is_opening(&self, peer: &Peer, tables: &Tables) -> bool {
+        tables.sessions.is_accepting(peer.creation) || self.dials.is_dialling(peer)
+    }
+}
+
+impl Evidence {
+    pub(crate) fn of(dial: &Dial, how: &DialFailure, tables: &Tables) -> Option<Self> {
+        let peer = dial.found.as_ref().or_else(|| dial.target.peer())?;
+        let (slot, member) = tables.up_without_session(peer.creation)?;
+        match how {
+            DialFailure::Refused
+            | DialFailure::Reset
+            | DialFailure::Declined(
+                Refusal::NameTaken
+                | Refusal::WrongKey
+                | Refusal::OwnAddress
+                | Refusal::Other { .. },
+            ) => Some(Self::Refuses(slot)),
+            DialFailure::Declined(Refusal::Stopping) => Some(Self::Leaves(member.life())),
+            DialFailure::Declined(
+                Refusal::AlreadyConnected | Refusal::Crossing | Refusal::UnknownSession,
+            )
+            | DialFailure::Lost
+            | DialFailure::NoAnswer => None,
+        }
+    }
+}
+
+/// Whether the member is lost, and this node is responsible for finding it.
+fn is_sought(slot: Slot, tables: &Tables, cx: &Context) -> bool {
+    let is_lost = |member: &Member| {
+        member.state == MemberState::Down && member.reported == ReportedState::NotUp
+    };
+    cx.rules.fault != InjectedFault::SkipSearch
+        && tables.members.get(slot).is_some_and(is_lost)
+        && tables.neighbours.is_searcher(slot, &tables.members)
+}
+
+/// Whether a dial to a lost member or a neighbour has been unanswered for too long.
+fn is_overdue(dial: &Dial, tables: &Tables, cx: &Context) -> bool {
+    let (Some(peer), None) = (dial.target.peer(), &dial.found) else {
+        return false;
+    };
+    let age = cx.elapsed(dial.began_at);
+    let timeout = cx.rules.heartbeat_interval.mul_f64(0.85);
+    match tables.members.up(peer.creation) {
+        None => age >= timeout,
+        Some((slot, _)) => tables.neighbours.contains(slot) && age >= timeout.max(DIAL_AGE_MIN),
+    }
+}

@@ -1,0 +1,166 @@
+//! Pure: `DialTable`, the dials in progress.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use noex_core::{Creation, Peer};
+
+use crate::proto::membership::context::Context;
+use crate::proto::membership::output::{DialId, Endpoint, Output};
+
+/// The target of a dial, and its purpose.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum DialTarget {
+    /// Any node at an address of a seed.
+    Address(SocketAddr),
+    /// A specific life of a node. The dial opens a session with it.
+    Member(Peer),
+    /// A specific life of a node. The dial opens a session for gossip, because few neighbours are
+    /// reachable.
+    Contact(Peer),
+    /// A specific life of a node. The dial only checks whether it answers.
+    Probe(Peer),
+}
+
+/// A dial in progress.
+#[derive(Debug, Clone)]
+pub(crate) struct Dial {
+    pub target: DialTarget,
+    /// When the dial began.
+    pub began_at: Instant,
+    /// The node that answered, if this node asked it for a session.
+    pub found: Option<Peer>,
+}
+
+/// The dials in progress.
+#[derive(Debug, Default)]
+pub(super) struct DialTable {
+    dials: BTreeMap<DialId, Dial>,
+    last: u64,
+}
+
+impl DialTarget {
+    /// The targeted life, unless the target is an address.
+    pub(super) const fn peer(&self) -> Option<&Peer> {
+        match self {
+            Self::Address(_) => None,
+            Self::Member(peer) | Self::Contact(peer) | Self::Probe(peer) => Some(peer),
+        }
+    }
+}
+
+impl Dial {
+    /// Whether this life is the target, or was asked for a session.
+    pub(super) fn is_to(&self, peer: &Peer) -> bool {
+        self.found.as_ref() == Some(peer) || self.target.peer() == Some(peer)
+    }
+}
+
+impl DialTable {
+    /// Starts a dial, unless this node is leaving.
+    pub(super) fn begin(&mut self, target: DialTarget, cx: &mut Context) {
+        if cx.is_leaving() {
+            return;
+        }
+        let to = match &target {
+            DialTarget::Address(address) => Endpoint::Address(*address),
+            DialTarget::Member(peer) | DialTarget::Contact(peer) | DialTarget::Probe(peer) => {
+                Endpoint::Node(peer.id.clone())
+            }
+        };
+        self.last += 1;
+        let dial = DialId(self.last);
+        let begun = Dial {
+            target,
+            began_at: cx.now,
+            found: None,
+        };
+        self.dials.insert(dial, begun);
+        cx.emit(Output::Dial { dial, to });
+    }
+
+    /// Removes a dial that has failed or opened a session.
+    pub(super) fn end(&mut self, dial: DialId) -> Option<Dial> {
+        self.dials.remove(&dial)
+    }
+
+    /// Removes the dials for which `is_ended` returns `true`.
+    pub(super) fn end_all(
+        &mut self,
+        is_ended: impl Fn(&Dial) -> bool,
+    ) -> Vec<(DialId, DialTarget)> {
+        let ended = self.dials.extract_if(.., |_, dial| is_ended(dial));
+        ended.map(|(id, dial)| (id, dial.target)).collect()
+    }
+
+    pub(super) fn cancel(&mut self, dial: DialId, cx: &mut Context) {
+        self.dials.remove(&dial);
+        cx.emit(Output::CancelDial { dial });
+    }
+
+    /// Cancels the dials for which `is_cancelled` returns `true`, and returns their targets.
+    pub(super) fn cancel_all(
+        &mut self,
+        is_cancelled: impl Fn(&Dial) -> bool,
+        cx: &mut Context,
+    ) -> Vec<DialTarget> {
+        let mut targets = Vec::new();
+        for (dial, target) in self.end_all(is_cancelled) {
+            cx.emit(Output::CancelDial { dial });
+            targets.push(target);
+        }
+        targets
+    }
+
+    /// Records that `peer` answered and was asked for a session.
+    pub(super) fn proceed(&mut self, dial: DialId, peer: Peer) {
+        if let Some(dial) = self.dials.get_mut(&dial) {
+            dial.found = Some(peer);
+        }
+    }
+
+    /// Changes the target of a dial to `peer`, which answered instead of the expected life.
+    pub(super) fn retarget(&mut self, dial: DialId, peer: Peer) {
+        if let Some(dial) = self.dials.get_mut(&dial) {
+            dial.target = DialTarget::Member(peer);
+        }
+    }
+
+    pub(super) fn get(&self, dial: DialId) -> Option<&Dial> {
+        self.dials.get(&dial)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.dials.len()
+    }
+
+    /// Whether a dial to open a session with this life is in progress.
+    pub(super) fn is_dialling(&self, peer: &Peer) -> bool {
+        let is_to_peer = |dial: &Dial| match &dial.target {
+            DialTarget::Member(target) | DialTarget::Contact(target) => target == peer,
+            DialTarget::Address(_) | DialTarget::Probe(_) => dial.found.as_ref() == Some(peer),
+        };
+        self.dials.values().any(is_to_peer)
+    }
+
+    /// Whether a dial to check whether this life answers is in progress.
+    pub(super) fn is_probing(&self, peer: &Peer) -> bool {
+        let is_probe =
+            |dial: &Dial| matches!(&dial.target, DialTarget::Probe(target) if target == peer);
+        self.dials.values().any(is_probe)
+    }
+
+    /// Whether a session with the node at a seed's address is being opened.
+    pub(super) fn is_proceeding_to_seed(&self) -> bool {
+        let is_proceeding_to_seed =
+            |dial: &Dial| dial.found.is_some() && matches!(dial.target, DialTarget::Address(_));
+        self.dials.values().any(is_proceeding_to_seed)
+    }
+
+    /// Whether a session with this life of a node is being opened by a dial.
+    pub(super) fn is_proceeding_to(&self, creation: Creation) -> bool {
+        let mut found = self.dials.values().filter_map(|dial| dial.found.as_ref());
+        found.any(|peer| peer.creation == creation)
+    }
+}

@@ -1,0 +1,36 @@
+//! Pure: decides when a node is dialled.
+//!
+//! | target | first dial | after a failure |
+//! |---|---|---|
+//! | an address of a seed | when it is resolved | with back-off, forever |
+//! | a neighbour | when it is new, or has lost its session | soon, later with back-off |
+//! | any member | when a signal or the user needs a session | never: users get `SessionLost` |
+//! | a lost member | after a back-off, by its two searchers | until it is forgotten |
+//! | a probe or a contact | when the failure detector asks | never |
+//!
+//! # Rules
+//!
+//! 1. **Only neighbours always have a session**, so that the number of sockets does not grow with
+//!    the cluster.
+//! 2. **Of two new neighbours, the one with the smaller identity dials first**, so that dials rarely
+//!    cross. The other one waits for half an interval, unless it replaces observers that went down.
+//! 3. **A neighbour is redialled at once when its session is lost.** If the process was killed, the
+//!    host refuses the connection, and this [`Evidence`] detects the failure without a time-out.
+//! 4. **An unanswered dial to a neighbour or a lost member is replaced after about an interval.**
+//!    When the network is back, a new socket connects sooner than one that waits to retransmit.
+//! 5. **Seeds are dialled for as long as the node runs**, so that parts of a cluster that were
+//!    started separately merge. One is asked for a session at a time, because it reveals all members.
+//! 6. **The number of dials is limited**, because each uses a socket. Dials to neighbours and
+//!    contacts don't wait for room, because the detection time depends on them.
+
+mod discovery;
+mod dial_table;
+mod dial_schedule;
+mod dial_planner;
+#[cfg(test)]
+mod tests;
+
+#[cfg(test)]
+pub(super) use dial_planner::WANTED_DIALS_MAX;
+pub(super) use dial_planner::{DialPlanner, Evidence};
+pub(super) use dial_table::DialTarget;

@@ -1,0 +1,223 @@
+//! Pure: `Merger`, which compares the statements of other nodes with the member table.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use noex_core::Creation;
+
+use crate::proto::membership::context::Context;
+use crate::proto::membership::injected_fault::InjectedFault;
+use crate::proto::membership::members::{MemberTable, Slot};
+use crate::proto::membership::message::{Life, MemberState, Record, Update};
+use crate::proto::membership::output::SessionId;
+
+/// The maximum difference by which a reported incarnation can exceed the known one. In
+/// milliseconds, this is almost nine thousand years.
+const INCARNATION_STEP_MAX: u64 = 1 << 48;
+
+/// Turns statements about members into changes, and keeps those that can't take effect yet.
+#[derive(Debug, Default)]
+pub(crate) struct Merger {
+    /// Members that others reported as down, and until when each can refute it.
+    reports: BTreeMap<Creation, Instant>,
+    /// Lives that are up, and the later life that replaces each once it is down.
+    successors: BTreeMap<Creation, Record>,
+    /// The last other life of this node that this life has raised its incarnation above.
+    outranked_life: Option<Creation>,
+}
+
+/// A change of the member table that a statement requires.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    /// An unknown life is up. The record is forwarded only if there is room for it.
+    Joined(Record, Option<SessionId>),
+    /// A member that was not up is up at this incarnation.
+    Returned(Slot, u64),
+    /// A member that is up has raised its incarnation, which refutes all votes against it.
+    Raised(Slot, u64),
+    /// A member is down.
+    Down(Slot),
+    /// A member has left the cluster.
+    Left(Slot),
+    /// This node has to raise its own incarnation above this one.
+    Refute(u64),
+}
+
+impl Merger {
+    /// Merges a peer's record of a member.
+    pub(crate) fn record(
+        &mut self,
+        record: &Record,
+        from: Option<SessionId>,
+        members: &MemberTable,
+        cx: &mut Context,
+    ) -> Option<Change> {
+        let (life, id) = (record.life(), &record.identity.peer.id);
+        let other_life = || members.by_id(id).map(|(_, member)| member.incarnation);
+        if !is_step_credible(life, known_incarnation(life, members).or_else(other_life)) {
+            return None;
+        }
+        if *id == members.own_peer().id {
+            return self.own_record(record, members);
+        }
+        match record.state {
+            MemberState::Up => self.up(record, from, members, cx),
+            MemberState::Down => self.down(life, from, members, cx),
+            MemberState::Left => Self::left(life, from, members, cx),
+        }
+    }
+
+    /// Handles a report that a member is down.
+    pub(crate) fn down(
+        &mut self,
+        life: Life,
+        from: Option<SessionId>,
+        members: &MemberTable,
+        cx: &mut Context,
+    ) -> Option<Change> {
+        if life.creation == members.own_peer().creation {
+            return Some(Change::Refute(life.incarnation));
+        }
+        let (slot, member) = members.up(life.creation)?;
+        if life.incarnation < member.incarnation || self.reports.contains_key(&life.creation) {
+            return None;
+        }
+        if cx.rules.fault == InjectedFault::MergeDowns {
+            return Some(Change::Down(slot));
+        }
+        let deadline = cx.now + cx.rules.heartbeat_interval;
+        self.reports.insert(life.creation, deadline);
+        cx.gossip(Update::Down(life), from);
+        None
+    }
+
+    /// Handles a report that a member left the cluster.
+    pub(crate) fn left(
+        life: Life,
+        from: Option<SessionId>,
+        members: &MemberTable,
+        cx: &mut Context,
+    ) -> Option<Change> {
+        if life.creation == members.own_peer().creation {
+            return Some(Change::Refute(life.incarnation));
+        }
+        let (slot, member) = members.by_life(life.creation)?;
+        if life.incarnation < member.incarnation || member.state == MemberState::Left {
+            return None;
+        }
+        if member.is_up() {
+            cx.gossip(Update::Left(life), from);
+        }
+        Some(Change::Left(slot))
+    }
+
+    /// Takes the members that did not refute a report in time.
+    pub(crate) fn take_unrefuted(&mut self, members: &MemberTable, now: Instant) -> Vec<Change> {
+        let due = self.reports.extract_if(.., |_, deadline| *deadline <= now);
+        let slots = due.filter_map(|(creation, _)| members.slot_of_life(creation));
+        slots.map(Change::Down).collect()
+    }
+
+    /// Drops the report against a member that has raised its incarnation.
+    pub(crate) fn member_raised(&mut self, creation: Creation) {
+        self.reports.remove(&creation);
+    }
+
+    /// Forgets a life that went down. Returns its successor, which can be merged now.
+    pub(crate) fn member_down(&mut self, creation: Creation) -> Option<Record> {
+        self.reports.remove(&creation);
+        self.successors.remove(&creation)
+    }
+
+    /// Whether a later life of the same node is reported as up.
+    pub(crate) fn has_successor(&self, creation: Creation) -> bool {
+        self.successors.contains_key(&creation)
+    }
+
+    /// Refutes a record that reports this node as down or left, or that is about another life of
+    /// it. This is done only once for each other life: if that is a live node with the same
+    /// identity, it raises its incarnation too, and the two would never stop.
+    fn own_record(&mut self, record: &Record, members: &MemberTable) -> Option<Change> {
+        let life = record.life();
+        let is_new = if life.creation == members.own_peer().creation {
+            record.state != MemberState::Up
+        } else {
+            self.outranked_life.replace(life.creation) != Some(life.creation)
+        };
+        is_new.then_some(Change::Refute(life.incarnation))
+    }
+
+    fn up(
+        &mut self,
+        record: &Record,
+        from: Option<SessionId>,
+        members: &MemberTable,
+        cx: &mut Context,
+    ) -> Option<Change> {
+        let Some((slot, member)) = members.by_life(record.life().creation) else {
+            return self.unknown_life(record, from, members, cx);
+        };
+        if record.incarnation <= member.incarnation || member.contradicts(record.identity.key) {
+            return None;
+        }
+        cx.gossip(Update::Up(record.clone()), from);
+        Some(if member.is_up() {
+            Change::Raised(slot, record.incarnation)
+        } else {
+            Change::Returned(slot, record.incarnation)
+        })
+    }
+
+    /// Handles a life that is reported as up and is not in the table. If another life of its node is
+    /// up, either the earlier one has ended, or two live nodes have the same identity.
+    fn unknown_life(
+        &mut self,
+        record: &Record,
+        from: Option<SessionId>,
+        members: &MemberTable,
+        cx: &mut Context,
+    ) -> Option<Change> {
+        let joined = || Change::Joined(record.clone(), from);
+        let Some((_, member)) = members.by_id(&record.identity.peer.id) else {
+            return Some(joined());
+        };
+        let (known, reported) = (member.life(), record.life());
+        if !member.is_up() {
+            return reported.is_later_than(known).then(joined);
+        }
+        if !reported.is_later_than(known) {
+            cx.send_updates(from?, &[Update::Down(reported)]);
+            return None;
+        }
+        let successor = self.successors.get(&known.creation).map(Record::life);
+        if successor.is_some_and(|successor| !reported.is_later_than(successor)) {
+            return None;
+        }
+        self.successors.insert(known.creation, record.clone());
+        // If this update reaches the known life, that life raises its incarnation above the
+        // reported one.
+        cx.gossip(Update::Up(record.clone()), from);
+        if successor.is_some_and(|successor| successor.creation == reported.creation) {
+            return None;
+        }
+        self.down(known, None, members, cx)
+    }
+}
+
+/// Whether this incarnation is plausible. A life starts with the time of its clock as incarnation,
+/// and only raises it in small steps.
+pub(crate) fn is_credible(life: Life, members: &MemberTable) -> bool {
+    is_step_credible(life, known_incarnation(life, members))
+}
+
+fn is_step_credible(life: Life, known: Option<u64>) -> bool {
+    life.incarnation.saturating_sub(known.unwrap_or(0)) <= INCARNATION_STEP_MAX
+}
+
+fn known_incarnation(life: Life, members: &MemberTable) -> Option<u64> {
+    if life.creation == members.own_peer().creation {
+        return Some(members.own().incarnation);
+    }
+    let (_, member) = members.by_life(life.creation)?;
+    Some(member.incarnation)
+}

@@ -1,0 +1,139 @@
+//! Pure: `Member`, an entry of the member table.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use noex_core::{Creation, Peer};
+
+use crate::proto::membership::message::{Life, MemberIdentity, MemberState, Record};
+
+/// An index into the table of members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Slot(pub u32);
+
+impl Slot {
+    /// Stands for this node, which is not in the table.
+    pub(crate) const OWN: Self = Self(u32::MAX);
+}
+
+/// A node on the rings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Place {
+    pub creation: Creation,
+    pub slot: Slot,
+}
+
+/// One member, in its latest known life. Only the table has a mutable reference to it.
+#[derive(Debug)]
+pub(crate) struct Member {
+    identity: Arc<MemberIdentity>,
+    /// Whether the member proved its key to this node. Otherwise the key comes from gossip.
+    is_proved: bool,
+    /// The highest known incarnation.
+    pub incarnation: u64,
+    /// The member's state in the cluster.
+    pub state: MemberState,
+    /// When `state` was last set.
+    pub since: Instant,
+    /// The member's state as reported to users of this node.
+    pub reported: ReportedState,
+}
+
+/// The state of a member as reported to users of this node.
+///
+/// ```text
+/// NotUp ──up──▶ Up ──down, or left without an open session──▶ NotUp
+///               ├──left──▶ Leaving ──all delivered──▶ NotUp
+///               └──disconnected──▶ Leaving ──all delivered──▶ Disconnected ──new session──▶ Up
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReportedState {
+    /// Users were not told that the member is up, or were told that it is down.
+    NotUp,
+    /// Users were told that the member is up.
+    Up,
+    /// The member said goodbye. Signals that it sent before are still being delivered.
+    Leaving {
+        /// When the member is reported as down in any case.
+        deadline: Instant,
+        /// Whether the member stays in the cluster, and only the session between the two nodes
+        /// ends.
+        is_disconnected: bool,
+    },
+    /// One of the two nodes ended the session on purpose. Users of both were told that the other
+    /// one left.
+    Disconnected,
+}
+
+impl Member {
+    /// Creates a member that is not up yet.
+    pub(super) fn new(record: &Record, now: Instant) -> Self {
+        Self {
+            identity: Arc::clone(&record.identity),
+            is_proved: false,
+            incarnation: record.incarnation,
+            state: MemberState::Down,
+            since: now,
+            reported: ReportedState::NotUp,
+        }
+    }
+
+    /// Records an identity that the member proved, with its key.
+    pub(super) fn prove(&mut self, identity: &Arc<MemberIdentity>) {
+        self.identity = Arc::clone(identity);
+        self.is_proved = true;
+    }
+
+    pub(crate) fn is_up(&self) -> bool {
+        self.state == MemberState::Up
+    }
+
+    /// Whether this node should have a session with the member if it is a neighbour.
+    pub(crate) fn is_session_allowed(&self) -> bool {
+        self.is_up() && self.reported == ReportedState::Up
+    }
+
+    /// Whether the member is up, but users were not told so. This is the case while a session that
+    /// was ended on purpose is being opened again.
+    pub(crate) fn is_up_unreported(&self) -> bool {
+        self.is_up() && self.reported == ReportedState::NotUp
+    }
+
+    /// When a member that said goodbye is reported as down in any case.
+    pub(super) const fn leave_deadline(&self) -> Option<Instant> {
+        match self.reported {
+            ReportedState::Leaving { deadline, .. } => Some(deadline),
+            ReportedState::NotUp | ReportedState::Up | ReportedState::Disconnected => None,
+        }
+    }
+
+    pub(crate) fn peer(&self) -> &Peer {
+        &self.identity.peer
+    }
+
+    pub(crate) fn creation(&self) -> Creation {
+        self.identity.peer.creation
+    }
+
+    /// Whether `key` differs from the key that the member proved to have.
+    pub(crate) fn contradicts(&self, key: [u8; 32]) -> bool {
+        self.is_proved && self.identity.key != key
+    }
+
+    /// The member's life and incarnation.
+    pub(crate) fn life(&self) -> Life {
+        Life {
+            creation: self.creation(),
+            incarnation: self.incarnation,
+        }
+    }
+
+    /// The record of this member that is sent to other nodes.
+    pub(crate) fn record(&self) -> Record {
+        Record {
+            identity: Arc::clone(&self.identity),
+            incarnation: self.incarnation,
+            state: self.state,
+        }
+    }
+}

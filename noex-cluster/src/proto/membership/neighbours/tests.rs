@@ -1,0 +1,53 @@
+//! Tests of the table of neighbours. The rings have their own.
+
+use crate::proto::membership::context::Context;
+use crate::proto::membership::fixtures::{cluster, connect, find_neighbours, outputs, peer, slot};
+use crate::proto::membership::members::Slot;
+use crate::proto::membership::message::MemberState;
+use crate::proto::membership::output::Output;
+use crate::proto::membership::rules::OBSERVERS;
+use crate::proto::membership::tables::Tables;
+
+fn fail(slot: Slot, tables: &mut Tables, cx: &Context) {
+    tables.members.set_state(slot, MemberState::Down, cx.now);
+    tables.neighbours.member_changed(slot, &tables.members, cx);
+}
+
+#[test]
+fn an_observer_that_went_down_is_replaced_after_a_short_wait() {
+    let (mut tables, mut cx) = cluster(100);
+    assert!(!find_neighbours(&mut tables, &cx).is_adoption);
+    let observer = tables.neighbours.observers().next().unwrap();
+    fail(observer, &mut tables, &cx);
+    assert!(tables.neighbours.update(&tables.members, cx.now).is_none());
+    cx.now = tables.neighbours.timeout().unwrap();
+    assert!(find_neighbours(&mut tables, &cx).is_adoption);
+    assert!(!tables.neighbours.contains(observer));
+    assert_eq!(tables.neighbours.observers().count(), OBSERVERS);
+}
+
+#[test]
+fn a_member_that_went_down_stays_on_the_rings_while_votes_are_kept() {
+    let (mut tables, cx) = cluster(3);
+    fail(slot(2), &mut tables, &cx);
+    let place = tables.members.place(slot(1)).unwrap();
+    for (now, is_kept) in [(cx.now, true), (cx.now + cx.rules.vote_memory(), false)] {
+        tables.neighbours.expire(&tables.members, now);
+        let observers = tables.neighbours.observers_of(place, |_| true);
+        assert_eq!(observers.contains(&slot(2)), is_kept);
+    }
+}
+
+#[test]
+fn the_neighbours_with_a_session_are_reported_once() {
+    let (mut tables, mut cx) = cluster(3);
+    find_neighbours(&mut tables, &cx);
+    connect(2, &mut tables, &cx);
+    let neighbours = &mut tables.neighbours;
+    for _ in 0..2 {
+        neighbours.sessions_changed();
+        neighbours.report(&tables.members, &tables.sessions, &mut cx);
+    }
+    let nodes = vec![peer(2).creation];
+    assert_eq!(outputs(&mut cx), [Output::Neighbours { nodes }]);
+}
