@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use noex_core::task::spawn_on;
-use noex_core::{Creation, LocalNode, NodeDownReason, Peer, Router};
+use noex_core::{Creation, EventKind, LocalNode, NodeDownReason, Peer, Router, report};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep_until, timeout_at};
@@ -21,7 +21,7 @@ use super::initial_sync::InitialSync;
 use super::lane::{Lane, LaneContext, LaneQueue};
 use super::operator_log;
 use super::operator_log::OperatorLog;
-use super::runtime_watchdog::RuntimeWatchdog;
+use super::runtime_watchdog::{RuntimeStall, RuntimeWatchdog};
 use super::session::{AbortOnDrop, Session};
 use super::stream::SecureStream;
 use crate::discovery::Sources;
@@ -124,6 +124,42 @@ impl Driver {
                 self.machine.handle_timeout(now());
             }
         }
+    }
+
+    /// Handles a runtime that runs no tasks. Until it runs again or the user asks to leave, this
+    /// node reads no events and sends no heartbeats, as if its process were suspended.
+    ///
+    /// Returns `false` if the driver has to end.
+    async fn wait_while_blocked(&mut self, stall: RuntimeStall) -> bool {
+        let node = &self.identity.node;
+        if stall == RuntimeStall::Ended {
+            tracing::debug!(%node, "runtime shut down: closing all sessions");
+            return false;
+        }
+        let waited = self.watchdog.timeout();
+        report!(
+            warn, self.node, EventKind::RuntimeBlocked, %node, ?waited,
+            "runtime blocked: no heartbeats are sent until it runs tasks again, and other nodes \
+             may declare this one down; move blocking code to a `BlockingServer` or \
+             `spawn_blocking`"
+        );
+        while self.is_staying {
+            tokio::select! {
+                biased;
+                command = self.commands.next() => {
+                    let Some(command) = command else { return false };
+                    self.handle_command(command);
+                    self.perform();
+                }
+                blocked_for = self.watchdog.wait_until_resumed() => {
+                    let Some(blocked_for) = blocked_for else { return false };
+                    let node = &self.identity.node;
+                    tracing::warn!(%node, ?blocked_for, "runtime runs again: sending heartbeats");
+                    return true;
+                }
+            }
+        }
+        true
     }
 
     /// Reads and handles the data that waits in the sockets. If this process was paused, the

@@ -3,15 +3,12 @@
 //! Busy processes don't delay the cluster's thread. But while the runtime is blocked, the node
 //! can't serve any request, so it must not send heartbeats.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use noex_core::task::spawn_on;
-use noex_core::{EventKind, report};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
-use tokio::time::{sleep_until, timeout_at};
-
-use super::driver::{Driver, now};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// The number of probe tasks that are spawned within `timeout`.
 const PROBES: u32 = 4;
@@ -37,11 +34,11 @@ pub(super) enum RuntimeStall {
 
 impl RuntimeWatchdog {
     /// Creates a watchdog. The runtime counts as blocked if a task has to wait for `timeout`.
-    pub(super) fn new(runtime: Handle, timeout: Duration, now: Instant) -> Self {
+    pub(super) fn new(runtime: Handle, timeout: Duration) -> Self {
         Self {
             runtime,
             timeout,
-            probed_at: now,
+            probed_at: Instant::now(),
             probe: None,
         }
     }
@@ -54,7 +51,7 @@ impl RuntimeWatchdog {
         loop {
             if let Some(probe) = &mut self.probe {
                 let overdue_at = self.probed_at + self.timeout;
-                let Ok(probe) = timeout_at(overdue_at.into(), probe).await else {
+                let Ok(probe) = timeout_at(overdue_at, probe).await else {
                     return RuntimeStall::Blocked;
                 };
                 self.probe = None;
@@ -62,8 +59,8 @@ impl RuntimeWatchdog {
                     return RuntimeStall::Ended;
                 }
             }
-            sleep_until((self.probed_at + self.timeout / PROBES).into()).await;
-            self.probed_at = now();
+            sleep_until(self.probed_at + self.timeout / PROBES).await;
+            self.probed_at = Instant::now();
             self.probe = Some(spawn_on(&self.runtime, async {}));
         }
     }
@@ -79,45 +76,11 @@ impl RuntimeWatchdog {
             self.probe = None;
             probe.ok()?;
         }
-        Some(now().saturating_duration_since(self.probed_at))
+        Some(self.probed_at.elapsed())
     }
-}
 
-impl Driver {
-    /// Handles a runtime that runs no tasks. Until it runs again or the user asks to leave, this
-    /// node reads no events and sends no heartbeats, as if its process were suspended.
-    ///
-    /// Returns `false` if the driver has to end.
-    pub(super) async fn wait_while_blocked(&mut self, stall: RuntimeStall) -> bool {
-        let node = &self.identity.node;
-        if stall == RuntimeStall::Ended {
-            tracing::debug!(%node, "runtime shut down: closing all sessions");
-            return false;
-        }
-        let waited = self.watchdog.timeout;
-        report!(
-            warn, self.node, EventKind::RuntimeBlocked, %node, ?waited,
-            "runtime blocked: no heartbeats are sent until it runs tasks again, and other nodes \
-             may declare this one down; move blocking code to a `BlockingServer` or \
-             `spawn_blocking`"
-        );
-        while self.is_staying {
-            tokio::select! {
-                biased;
-                command = self.commands.next() => {
-                    let Some(command) = command else { return false };
-                    self.handle_command(command);
-                    self.perform();
-                }
-                blocked_for = self.watchdog.wait_until_resumed() => {
-                    let Some(blocked_for) = blocked_for else { return false };
-                    let node = &self.identity.node;
-                    tracing::warn!(%node, ?blocked_for, "runtime runs again: sending heartbeats");
-                    return true;
-                }
-            }
-        }
-        true
+    pub(super) const fn timeout(&self) -> Duration {
+        self.timeout
     }
 }
 
@@ -144,7 +107,7 @@ mod tests {
     }
 
     fn watchdog_of(runtime: &Runtime) -> RuntimeWatchdog {
-        RuntimeWatchdog::new(runtime.handle().clone(), TIMEOUT, now())
+        RuntimeWatchdog::new(runtime.handle().clone(), TIMEOUT)
     }
 
     #[tokio::test]
@@ -155,7 +118,7 @@ mod tests {
         // The result is the same while the runtime stays blocked.
         assert_eq!(watchdog.wait_until_blocked().await, RuntimeStall::Blocked);
         let wait_until_resumed =
-            timeout_at((now() + TIMEOUT).into(), watchdog.wait_until_resumed());
+            timeout_at(Instant::now() + TIMEOUT, watchdog.wait_until_resumed());
         assert!(wait_until_resumed.await.is_err());
         drop(release);
         assert!(watchdog.wait_until_resumed().await.unwrap() >= 2 * TIMEOUT);

@@ -192,7 +192,7 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         leave_at: None,
         is_staying: true,
         initial_sync,
-        watchdog: RuntimeWatchdog::new(runtime.clone(), rules.heartbeat_interval, now),
+        watchdog: RuntimeWatchdog::new(runtime.clone(), rules.heartbeat_interval),
         sources,
         lanes: LaneSettings {
             runtime,
