@@ -6,47 +6,13 @@ use std::time::Duration;
 use noex_cluster::sim::{DialFailure, DialId, Endpoint, Input, Refusal, SessionId, Via};
 
 use crate::connection::{Connection, End, EndIndex};
+use crate::dial::{Dial, Step};
 use crate::node::{Condition, host_of, key_of};
 use crate::paths::Transmission;
-use crate::truth::InstanceIndex;
 use crate::world::{Event, World};
 
 /// The time limit of a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A dial in progress.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Dial {
-    to: usize,
-    instance: InstanceIndex,
-    session: Option<SessionId>,
-}
-
-/// A step of a dial.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Step {
-    /// The connection request reaches the target.
-    Reach { from: usize, dial: DialId },
-    /// The dialler's hello reaches the target.
-    Ask { from: usize, dial: DialId },
-    /// The connection request of the lane, which is the session's data connection, reaches the
-    /// target.
-    Attach {
-        from: usize,
-        dial: DialId,
-        session: SessionId,
-    },
-    /// The dialler learns that the lane is connected.
-    Attached {
-        from: usize,
-        dial: DialId,
-        session: SessionId,
-    },
-    /// The dial has timed out.
-    TimeOut { from: usize, dial: DialId },
-    /// The session did not open in time.
-    Overdue { to: usize, session: SessionId },
-}
 
 impl World {
     pub(crate) fn dial(&mut self, from: usize, dial: DialId, to: &Endpoint) {

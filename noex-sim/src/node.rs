@@ -9,9 +9,9 @@ use noex_cluster::sim::{Input, Machine, MemberIdentity, MemberState, NodeStats, 
 use noex_core::{Creation, NodeId, Peer};
 
 use crate::connection::EndIndex;
+use crate::tally::Sent;
 use crate::time::At;
 use crate::truth::InstanceIndex;
-use crate::world::Sent;
 
 /// A host with at most one process.
 #[derive(Debug)]

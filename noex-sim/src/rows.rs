@@ -7,7 +7,16 @@ use crate::goals::{
     observers, power_off, power_off_of_few, restarts, sound, split, spread,
 };
 use crate::scenarios::Scenario;
-use crate::table::Plan;
+
+/// Which runs the table uses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Plan {
+    /// All seeds, for as long as the goals require.
+    Full,
+    /// The same rows with fewer seeds and shorter runs. Takes less than two minutes on two cores.
+    Quick,
+}
 
 /// A row of the table.
 #[derive(Debug)]

@@ -10,15 +10,7 @@ use crate::goals::Figures;
 use crate::rows::{ROWS, Row};
 use crate::scenarios::{Outcome, Run};
 
-/// Which runs the table uses.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Plan {
-    /// All seeds, for as long as the goals require.
-    Full,
-    /// The same rows with fewer seeds and shorter runs. Takes less than two minutes on two cores.
-    Quick,
-}
+pub use crate::rows::Plan;
 
 /// A row for one cluster size.
 #[derive(Debug)]

@@ -30,6 +30,20 @@ const UPDATES: usize = 10;
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Tally([usize; KINDS.len()]);
 
+/// The traffic that a node has sent.
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct Sent {
+    /// The number of messages.
+    pub messages: usize,
+    /// The number of messages that are neither heartbeats nor digests.
+    pub changes: usize,
+    /// The size of all messages on the wire, in bytes.
+    pub bytes: usize,
+    /// The number of dials.
+    pub dials: usize,
+}
+
 impl Tally {
     /// Counts a message.
     pub(crate) fn add(&mut self, message: &Message) {

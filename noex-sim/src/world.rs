@@ -10,12 +10,12 @@ use noex_core::{Creation, NodeId, Peer};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use crate::connection::{Connection, EndIndex, Packet};
-use crate::dialling::Dial;
+use crate::dial::{Dial, Step};
 use crate::invariants::{self, Invariant, Violation};
 use crate::node::{Condition, Node, address_of, id_of, key_of};
 use crate::paths::Paths;
 use crate::queue::Queue;
-use crate::tally::Tally;
+use crate::tally::{Sent, Tally};
 use crate::time::At;
 use crate::truth::{Instance, InstanceIndex, Load, LogEntry, Truth};
 
@@ -60,20 +60,6 @@ pub struct World {
     invariants: Vec<Box<dyn Invariant>>,
 }
 
-/// The traffic that a node has sent.
-#[derive(Debug, Clone, Copy, Default)]
-#[non_exhaustive]
-pub struct Sent {
-    /// The number of messages.
-    pub messages: usize,
-    /// The number of messages that are neither heartbeats nor digests.
-    pub changes: usize,
-    /// The size of all messages on the wire, in bytes.
-    pub bytes: usize,
-    /// The number of dials.
-    pub dials: usize,
-}
-
 /// A scheduled event.
 #[derive(Debug)]
 pub(crate) enum Event {
@@ -89,7 +75,7 @@ pub(crate) enum Event {
     /// Closes the connection of an end if packets for it have been held since this time.
     GiveUp { end: EndIndex, since: At },
     /// A step of a dial.
-    Dial(crate::dialling::Step),
+    Dial(Step),
     /// An input for an instance.
     Input {
         host: usize,

@@ -1,4 +1,4 @@
-//! `Fault`: what happens to the nodes and the network.
+//! The part of the world that injects faults.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -7,8 +7,9 @@ use noex_core::Creation;
 use noex_registry::sim::Input;
 use rand::RngExt;
 
+use super::event::{Event, Fault};
 use super::node::{Condition, Node, Server, clocks};
-use super::world::{Event, World};
+use super::world::World;
 
 /// How long a new node takes to reach the others.
 const JOIN_DELAY: Range<Duration> = Duration::from_millis(5)..Duration::from_millis(60);
@@ -18,42 +19,6 @@ const HEAL_DELAY: Range<Duration> = Duration::from_millis(50)..Duration::from_se
 
 /// How long a node waits for its cluster.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// What happens to the nodes and the network.
-#[derive(Debug, Clone)]
-pub(crate) enum Fault {
-    Start(usize),
-    Stop(usize),
-    Kill(usize),
-    PowerOff(usize),
-    Freeze(usize, Duration),
-    /// These sites can't reach the others.
-    Split(Vec<usize>),
-    /// Two sites can't reach each other.
-    CutPair(usize, usize),
-    /// No messages from this site arrive.
-    Mute(usize),
-    Heal,
-    /// The servers of all items on this site crash, this many times in a row.
-    Crash(usize, u32),
-}
-
-/// A deliberate mistake in the simulated nodes. Tests check that the invariants detect it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Defect {
-    /// None.
-    #[default]
-    None,
-    /// All nodes keep the highest rank, even if they have lost most of the cluster.
-    NoRank,
-    /// A new host claims items at once, before it knows the others.
-    NoInitialSync,
-    /// A host does not notice that it has lost an item.
-    IgnoredLoss,
-    /// A host does not notice that a server has ended.
-    IgnoredEnd,
-}
 
 impl World {
     pub(crate) fn inject(&mut self, fault: Fault) {

@@ -14,10 +14,11 @@ use noex_supervisor::distributed::sim::{
 };
 
 use super::copies::Copy;
-use super::faults::Defect;
+use super::defect::Defect;
+use super::event::{Content, Event, HostMessage, Stage};
 use super::invariants::Conflict;
-use super::node::{Content, HostMessage, Posted, Request, Server, Stage};
-use super::world::{Event, World};
+use super::node::{Posted, Request, Server};
+use super::world::World;
 
 /// The group of the distributed supervisors.
 const GROUP: &str = "s";

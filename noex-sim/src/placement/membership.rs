@@ -8,15 +8,11 @@ use noex_core::{Creation, NodeDownReason, PeerEvent};
 use noex_registry::sim::Input;
 use rand::RngExt;
 
-use super::faults::Defect;
+use super::defect::Defect;
+use super::event::{Event, Stage};
 use super::host::before_start_delay;
 use super::network::Change;
-use super::node::Stage;
-use super::world::{Event, World};
-
-/// How long a node must be silent before it is down.
-const DETECTION_MIN: Duration = Duration::from_secs(4);
-pub(crate) const DETECTION_MAX: Duration = Duration::from_secs(5);
+use super::world::{DETECTION_MAX, DETECTION_MIN, World};
 
 /// How much later than the first node the last node learns that another node is down (`SPREAD`) or
 /// up (`CONNECT_SPREAD`).

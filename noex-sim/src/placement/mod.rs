@@ -7,6 +7,8 @@
 //! nodes that can reach each other. A *copy* of an item is a server that runs it.
 
 mod network;
+mod event;
+mod defect;
 mod node;
 mod copies;
 pub mod invariants;
@@ -19,6 +21,6 @@ mod scenarios;
 mod run;
 pub mod table;
 
-pub use faults::Defect;
+pub use defect::Defect;
 pub use run::{Outcome, Run};
 pub use scenarios::{Goal, SCENARIOS, Scenario};

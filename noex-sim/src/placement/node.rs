@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use noex_core::{Creation, NodeId, Peer, Pid};
-use noex_registry::sim::{Message, Now, Replica};
-use noex_registry::{ClaimHistory, GroupEvent, ItemEvent};
+use noex_registry::sim::{Now, Replica};
+use noex_registry::{GroupEvent, ItemEvent};
 use noex_supervisor::distributed::sim::{ItemId, Placement};
 
-use super::world::Event;
+use super::event::{Event, Stage};
 use crate::time::At;
 
 /// The wall clock at the start of a run.
@@ -52,16 +52,6 @@ pub(crate) enum Condition {
     Ended,
 }
 
-/// What a node does, from its start to its end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Stage {
-    Starting,
-    Running,
-    HandingOver,
-    Draining,
-    Leaving,
-}
-
 /// The server of an item.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Server {
@@ -83,29 +73,6 @@ pub(crate) enum Posted {
 pub(crate) enum Request {
     Handover(Vec<ItemId>),
     Drain,
-}
-
-/// A message from one node to another.
-#[derive(Debug, Clone)]
-pub(crate) enum Content {
-    Registry(Message),
-    Host(HostMessage),
-}
-
-/// A message from one distributed supervisor to another.
-#[derive(Debug, Clone)]
-pub(crate) enum HostMessage {
-    Items(Vec<ItemId>),
-    Offer {
-        item: ItemId,
-        attempt: u32,
-        history: ClaimHistory,
-    },
-    Refused {
-        item: ItemId,
-        attempt: u32,
-    },
-    Pull(Vec<ItemId>),
 }
 
 impl Node {

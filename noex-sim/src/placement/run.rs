@@ -7,10 +7,11 @@ use std::time::Duration;
 use noex_supervisor::distributed::sim::ItemId;
 
 use super::copies::Span;
-use super::faults::Defect;
+use super::defect::Defect;
+use super::event::Event;
 use super::invariants::Record;
 use super::scenarios::{Plan, Scenario};
-use super::world::{Event, World};
+use super::world::World;
 use crate::invariants::Violation;
 use crate::time::At;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
-use super::faults::Fault;
+use super::event::Fault;
 
 /// The time-out after which a silent node is down.
 const DETECTION: Duration = Duration::from_secs(5);

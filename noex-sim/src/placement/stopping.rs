@@ -9,9 +9,10 @@ use noex_supervisor::distributed::sim::{Input, ItemId};
 use rand::RngExt;
 
 use super::copies::Copies;
+use super::event::{Event, Stage};
 use super::network::Change;
-use super::node::{Condition, Request, Stage};
-use super::world::{Event, World};
+use super::node::{Condition, Request};
+use super::world::World;
 
 /// How long a stopping node has to hand over its items.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(8);

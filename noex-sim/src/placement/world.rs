@@ -10,10 +10,11 @@ use noex_supervisor::distributed::sim::ItemId;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use super::copies::Copies;
-use super::faults::{Defect, Fault};
+use super::defect::Defect;
+use super::event::{Content, Event};
 use super::invariants::{self, Conflict, Invariant};
-use super::network::{Change, Network};
-use super::node::{Condition, Content, Node, Stage, clocks};
+use super::network::Network;
+use super::node::{Condition, Node, clocks};
 use crate::queue::Queue;
 use crate::time::At;
 
@@ -22,6 +23,10 @@ const REGISTRY_DELAY: Range<Duration> = Duration::from_millis(2)..Duration::from
 
 /// The delay of a message from one distributed supervisor to another.
 const HOST_DELAY: Range<Duration> = Duration::from_micros(200)..Duration::from_millis(1);
+
+/// How long a node must be silent before it is down.
+pub(crate) const DETECTION_MIN: Duration = Duration::from_secs(4);
+pub(crate) const DETECTION_MAX: Duration = Duration::from_secs(5);
 
 /// How long a node takes to handle the messages that arrived while it was frozen.
 const CATCH_UP: Duration = Duration::from_millis(20);
@@ -60,80 +65,6 @@ pub(crate) struct World {
     /// The messages that a cut has stopped.
     held: Vec<Event>,
     serial: u64,
-}
-
-/// A scheduled event.
-#[derive(Debug)]
-pub(crate) enum Event {
-    Fault(Fault),
-    /// A node runs again after it was frozen.
-    Thaw {
-        node: usize,
-    },
-    /// A time-out of a machine is due.
-    Timer {
-        node: usize,
-    },
-    /// What a node knows about another one changes.
-    Peer {
-        node: usize,
-        about: usize,
-        change: Change,
-        version: u32,
-    },
-    Message {
-        from: usize,
-        node: usize,
-        session: u32,
-        content: Content,
-    },
-    /// The node no longer waits for its cluster.
-    JoinTimeout {
-        node: usize,
-    },
-    /// The distributed supervisor starts.
-    StartHost {
-        node: usize,
-    },
-    ServerStarted {
-        node: usize,
-        item: ItemId,
-        pid: Pid,
-    },
-    /// A server has ended, or could not register its name.
-    ServerEnded {
-        node: usize,
-        item: ItemId,
-        pid: Pid,
-    },
-    /// A request to confirm has timed out.
-    Unconfirmed {
-        node: usize,
-        request: u64,
-    },
-    /// The next step of an orderly stop is due.
-    Stop {
-        node: usize,
-        stage: Stage,
-    },
-}
-
-impl Event {
-    /// Returns the node that handles the event.
-    const fn node(&self) -> Option<usize> {
-        match self {
-            Self::Fault(_) | Self::Thaw { .. } => None,
-            Self::Timer { node }
-            | Self::Peer { node, .. }
-            | Self::Message { node, .. }
-            | Self::JoinTimeout { node }
-            | Self::StartHost { node }
-            | Self::ServerStarted { node, .. }
-            | Self::ServerEnded { node, .. }
-            | Self::Unconfirmed { node, .. }
-            | Self::Stop { node, .. } => Some(*node),
-        }
-    }
 }
 
 impl World {
@@ -271,7 +202,7 @@ impl World {
         self.nodes[node].timer_at = None;
         self.schedule_timer(node);
         self.delay_arrivals(self.now + CATCH_UP);
-        let is_long = self.now - since > super::membership::DETECTION_MAX * 2;
+        let is_long = self.now - since > DETECTION_MAX * 2;
         let contact = if is_long { 1_000 } else { 200 };
         self.check_paths(Duration::from_millis(50)..Duration::from_millis(contact));
     }

@@ -2,32 +2,32 @@
 
 use std::time::Duration;
 
+use noex_cluster::sim::Rules;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::outcome::Outcome;
-use super::scenario::Run;
 use crate::world::World;
 
-pub(super) fn run(run: &Run) -> Outcome {
+pub(super) fn run(rules: Rules, size: usize, seed: u64, length: Duration) -> Outcome {
     let mut outcome = Outcome::default();
-    let mut world = World::formed(run.rules(), run.size, run.seed);
+    let mut world = World::formed(rules, size, seed);
     world.clock_error = 1.0;
-    for host in 0..run.size {
+    for host in 0..size {
         // The clock of each node is up to half a percent too fast or too slow.
         let rate = world.rng().random_range(0.995..1.005);
         world.set_clock_rate(host, rate);
     }
-    let end = world.now + run.length;
+    let end = world.now + length;
     while world.now < end {
-        break_something(&mut world, run.size);
+        break_something(&mut world, size);
         let pause = Duration::from_millis(world.rng().random_range(10..15_000));
         world.run_for(pause);
         if world.rng().random_bool(0.4) {
-            repair(&mut world, run.size);
+            repair(&mut world, size);
         }
     }
-    repair(&mut world, run.size);
+    repair(&mut world, size);
     outcome.add("events", 0.0);
     outcome.end(world)
 }

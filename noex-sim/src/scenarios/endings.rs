@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use noex_cluster::sim::Rules;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::outcome::{Outcome, count_of};
-use super::scenario::Run;
 use crate::world::World;
 
 /// The maximum number of nodes that end in each way.
@@ -17,10 +17,10 @@ const EACH: usize = 3;
 const ROUNDS: usize = 3;
 const CALM: Duration = Duration::from_secs(20);
 
-pub(super) fn run(run: &Run) -> Outcome {
+pub(super) fn run(rules: Rules, size: usize, seed: u64) -> Outcome {
     let mut outcome = Outcome::default();
-    let mut world = World::formed(run.rules(), run.size, run.seed);
-    for _ in 0..EACH.min(run.size / 3) {
+    let mut world = World::formed(rules, size, seed);
+    for _ in 0..EACH.min(size / 3) {
         end_one(&mut world, &mut outcome, &POWER_OFF);
         end_one(&mut world, &mut outcome, &KILL);
         end_one(&mut world, &mut outcome, &LEAVE);

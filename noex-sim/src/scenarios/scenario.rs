@@ -11,9 +11,10 @@ use rand::seq::SliceRandom;
 
 use super::outcome::{Outcome, count_of, seconds};
 use super::{chaos, endings};
+use crate::tally::Sent;
 use crate::time::At;
 use crate::truth::EventKind;
-use crate::world::{Sent, World};
+use crate::world::World;
 
 /// What happens to a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,7 +108,7 @@ impl Run {
     pub fn run(&self) -> Outcome {
         match self.scenario {
             Scenario::Idle => idle(self),
-            Scenario::Endings => endings::run(self),
+            Scenario::Endings => endings::run(self.rules(), self.size, self.seed),
             Scenario::Loss1 | Scenario::Loss1Slow => loss(self, 0.01),
             Scenario::Loss5 | Scenario::Loss5Slow => loss(self, 0.05),
             Scenario::BadPairs => bad_pairs(self, Direction::Both),
@@ -124,7 +125,7 @@ impl Run {
             Scenario::RollingRestart => rolling_restart(self),
             Scenario::Join => join(self),
             Scenario::ClosingIdle => closing_idle(self),
-            Scenario::Chaos => chaos::run(self),
+            Scenario::Chaos => chaos::run(self.rules(), self.size, self.seed, self.length),
         }
     }
 

@@ -6,12 +6,6 @@ use std::fmt;
 use noex_registry::ItemHolder;
 use noex_supervisor::distributed::sim::ItemId;
 
-use super::absence_bounded::AbsenceBounded;
-use super::duplicates_bounded::DuplicatesBounded;
-use super::equal_registries::EqualRegistries;
-use super::larger_part_survives::LargerPartSurvives;
-use super::no_needless_restarts::NoNeedlessRestarts;
-use super::one_copy::OneCopy;
 use crate::placement::copies::{Copy, Span};
 use crate::time::At;
 
@@ -66,17 +60,4 @@ impl Record<'_> {
         let last = faults.filter(|fault| *fault <= span.until).max();
         span.until - span.since.max(last.unwrap_or_default())
     }
-}
-
-/// Creates all invariants.
-#[must_use]
-pub fn all() -> Vec<Box<dyn Invariant>> {
-    vec![
-        Box::new(OneCopy),
-        Box::new(EqualRegistries),
-        Box::new(NoNeedlessRestarts),
-        Box::new(LargerPartSurvives),
-        Box::new(AbsenceBounded),
-        Box::new(DuplicatesBounded),
-    ]
 }

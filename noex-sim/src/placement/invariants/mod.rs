@@ -7,6 +7,8 @@ mod no_needless_restarts;
 mod larger_part_survives;
 mod absence_bounded;
 mod duplicates_bounded;
+mod all;
 
 pub use super::copies::{Copy, Span};
-pub use invariant::{Conflict, Invariant, Record, all};
+pub use all::all;
+pub use invariant::{Conflict, Invariant, Record};
