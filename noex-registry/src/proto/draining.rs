@@ -9,19 +9,6 @@ use super::event::Output;
 use super::machine::Machine;
 use super::message::{Confirm, Message};
 
-/// Pending requests to other nodes. Each asks them to confirm that they know the current entries of
-/// this node.
-#[derive(Debug, Default)]
-pub(crate) struct Confirmations(Vec<Confirmation>);
-
-#[derive(Debug)]
-struct Confirmation {
-    request: u64,
-    /// The version of the entries that the other nodes have to know.
-    version: u64,
-    missing: BTreeSet<Creation>,
-}
-
 impl Machine {
     /// Marks the names of this node's processes as free for others, and removes the processes from
     /// their groups. Asks the nodes `asked`, which may be sending calls, to confirm that they know
@@ -74,11 +61,7 @@ impl Machine {
                 message: Message::Confirm(Confirm { version }),
             });
         }
-        self.confirmations.0.push(Confirmation {
-            request,
-            version,
-            missing: asked,
-        });
+        self.confirmations.add(request, asked, version);
         self.check_confirmations();
     }
 
@@ -86,11 +69,7 @@ impl Machine {
     /// newer version than the one in the request, because the entries may have changed after the
     /// request.
     pub(super) fn confirmed(&mut self, of: Creation, version: u64) {
-        for confirmation in &mut self.confirmations.0 {
-            if version >= confirmation.version {
-                confirmation.missing.remove(&of);
-            }
-        }
+        self.confirmations.confirm(of, version);
         self.check_confirmations();
     }
 
@@ -112,9 +91,7 @@ impl Machine {
     }
 
     fn check_confirmations(&mut self) {
-        let is_complete = |confirmation: &mut Confirmation| confirmation.missing.is_empty();
-        for confirmation in self.confirmations.0.extract_if(.., is_complete) {
-            let request = confirmation.request;
+        for request in self.confirmations.take_complete() {
             self.outputs.push_back(Output::Confirmed { request });
         }
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use noex_core::{Creation, Pid};
 
 use super::group_event::GroupEvent;
-use super::items::{HandedOver, ItemEvent};
+use super::item_table::{HandedOver, ItemEvent};
 use super::message::Message;
 
 /// The current time, by two clocks.

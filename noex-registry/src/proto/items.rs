@@ -4,7 +4,7 @@
 //! server, and keeps the claim while it restarts the server. Other names of this server share the
 //! item's claim: their claims have the same age, so that the same node wins all of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -13,117 +13,8 @@ use noex_core::{Creation, Pid};
 use super::claim::{Claim, ClaimHistory};
 use super::entry::{Entry, Key};
 use super::event::{Now, Output};
+use super::item_table::{HandedOver, ItemEvent, ItemHolder};
 use super::machine::Machine;
-
-/// The node that holds an item.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ItemHolder {
-    /// The node.
-    pub node: Creation,
-    /// Whether the node is handing the item over to another one.
-    pub is_draining: bool,
-    /// Whether the previous holder has not released the item yet. It can still take the item back,
-    /// with the state that it has sent, so the new server must not get messages yet.
-    pub is_arriving: bool,
-    /// Whether the server of the item has ended, and is not restarted.
-    pub is_finished: bool,
-}
-
-impl ItemHolder {
-    /// Creates the holder on `node`.
-    #[must_use]
-    pub const fn new(node: Creation, is_draining: bool) -> Self {
-        Self {
-            node,
-            is_draining,
-            is_arriving: false,
-            is_finished: false,
-        }
-    }
-}
-
-/// A change of an item, posted to the hosts of this node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ItemEvent {
-    /// The item has another holder, or none.
-    Changed {
-        /// The item.
-        item: Arc<str>,
-        /// The new holder.
-        holder: Option<ItemHolder>,
-    },
-    /// The receiver of this event has lost its claim to the item.
-    Lost {
-        /// The item.
-        item: Arc<str>,
-        /// The process that has the item's name now. This can be its host.
-        winner: Pid,
-        /// Whether the item was handed over to the winner.
-        was_handed_over: bool,
-    },
-}
-
-/// A claim that another node hands over.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HandedOver {
-    pub from: Creation,
-    pub history: ClaimHistory,
-}
-
-/// All items, and those that hosts of this node hold.
-#[derive(Debug, Default)]
-pub(crate) struct Items {
-    holders: BTreeMap<Arc<str>, ItemHolder>,
-    local: BTreeMap<Arc<str>, LocalItem>,
-    /// The item that each server runs.
-    by_process: BTreeMap<Pid, Arc<str>>,
-    /// The hosts of this node.
-    hosts: BTreeSet<Pid>,
-}
-
-/// An item that a host of this node holds.
-#[derive(Debug, Default)]
-struct LocalItem {
-    process: Option<Pid>,
-    /// Other names of the item's server.
-    aliases: BTreeSet<Arc<str>>,
-}
-
-impl Items {
-    pub(crate) fn holder(&self, item: &str) -> Option<ItemHolder> {
-        self.holders.get(item).copied()
-    }
-
-    pub(crate) fn holders(&self) -> Vec<(Arc<str>, ItemHolder)> {
-        let holders = self.holders.iter();
-        holders
-            .map(|(item, holder)| (Arc::clone(item), *holder))
-            .collect()
-    }
-
-    /// Returns `true` if this node holds an item.
-    pub(crate) fn has_local(&self) -> bool {
-        !self.local.is_empty()
-    }
-
-    pub(crate) fn is_host(&self, pid: Pid) -> bool {
-        self.hosts.contains(&pid)
-    }
-
-    /// Returns `true` if the process is a host or runs an item.
-    pub(crate) fn contains(&self, pid: Pid) -> bool {
-        self.hosts.contains(&pid) || self.by_process.contains_key(&pid)
-    }
-
-    /// Returns the item and the other names of its server.
-    fn names_of(&self, item: &Arc<str>) -> Vec<Arc<str>> {
-        let aliases = self.local.get(item).into_iter();
-        let aliases = aliases.flat_map(|local| local.aliases.iter().cloned());
-        [Arc::clone(item)].into_iter().chain(aliases).collect()
-    }
-}
 
 impl Machine {
     /// Claims an item for a host of this node. Has no effect if the item has a holder that is not
@@ -148,7 +39,7 @@ impl Machine {
             }
             _ => return,
         };
-        self.items.local.entry(Arc::clone(&item)).or_default();
+        self.items.add_local(Arc::clone(&item));
         let claim = Claim::of_host(host, history);
         self.hold(Entry::Claim { name: item, claim });
     }
@@ -163,14 +54,12 @@ impl Machine {
     /// item any more.
     pub(super) fn run_item(&mut self, item: Arc<str>, pid: Pid) {
         let claim = self.table.claim(&item, self.me).copied();
-        let local = self.items.local.get_mut(&item);
-        let (Some(claim), Some(local)) = (claim, local) else {
+        let Some(claim) = claim.filter(|_| self.items.is_local(&item)) else {
             let holder = self.holder(&item).unwrap_or_else(|| Pid::new(self.me, 0));
             self.outputs.push_back(Output::Refused { holder });
             return;
         };
-        local.process = Some(pid);
-        self.items.by_process.insert(pid, Arc::clone(&item));
+        self.items.server_started(&item, pid);
         self.outputs.push_back(Output::Watch { pid });
         let claim = claim.with_pid(pid);
         self.hold(Entry::Claim { name: item, claim });
@@ -179,36 +68,25 @@ impl Machine {
     /// If the process `pid` is the server of an item, returns the claim of the item, which all
     /// names of the server share.
     pub(super) fn claim_of_item_run_by(&self, pid: Pid) -> Option<Claim> {
-        let item = self.items.by_process.get(&pid)?;
+        let item = self.items.run_by(pid)?;
         self.table.claim(item, self.me).copied()
-    }
-
-    /// Records another name of a process that runs an item.
-    pub(super) fn add_alias(&mut self, pid: Pid, name: &Arc<str>) {
-        let item = self.items.by_process.get(&pid);
-        if let Some(local) = item.and_then(|item| self.items.local.get_mut(item)) {
-            local.aliases.insert(Arc::clone(name));
-        }
     }
 
     /// Handles the end of a process. If it was the server of an item, the item's names are kept for
     /// the next server. If it was a host, its items are removed.
     pub(super) fn item_process_ended(&mut self, pid: Pid) {
-        if self.items.hosts.remove(&pid) {
+        if self.items.remove_host(pid) {
             // The claims of the host were released with all its other entries.
-            let items = self.items.local.keys();
+            let items = self.items.local();
             let released = items.filter(|item| self.table.claim(item, self.me).is_none());
             for item in released.cloned().collect::<Vec<_>>() {
                 self.forget_item(&item);
             }
             self.unwatch(pid);
         }
-        let Some(item) = self.items.by_process.remove(&pid) else {
+        let Some(item) = self.items.server_ended(pid) else {
             return;
         };
-        if let Some(local) = self.items.local.get_mut(&item) {
-            local.process = None;
-        }
         for name in self.items.names_of(&item) {
             self.change_item_claim(name, |claim| claim.with_pid(claim.owner()));
         }
@@ -248,23 +126,21 @@ impl Machine {
 
     /// Releases a name of this node, unless it is an item, which only its host releases.
     pub(super) fn unregister_local(&mut self, name: Arc<str>) {
-        if self.items.local.contains_key(&name) {
+        if self.items.is_local(&name) {
             return;
         }
         let claim = self.table.claim(&name, self.me);
         if claim.is_some_and(|claim| claim.host.is_some()) {
             // Another process of this node can register the name now. It must not lose the name
             // when the item is released.
-            for item in self.items.local.values_mut() {
-                item.aliases.remove(&name);
-            }
+            self.items.remove_alias(&name);
         }
         self.release_local(&Key::Name(name));
     }
 
     /// Handles the loss of a name that a host of this node held.
     pub(super) fn item_lost(&mut self, name: &Arc<str>, lost: &Claim, winner: &Claim) {
-        let Some(host) = lost.host.filter(|_| self.items.local.contains_key(name)) else {
+        let Some(host) = lost.host.filter(|_| self.items.is_local(name)) else {
             return;
         };
         for alias in self.forget_item(name) {
@@ -292,14 +168,11 @@ impl Machine {
             is_arriving: self.table.has_predecessor(name, claim),
             is_finished: claim.is_finished,
         });
-        let before = match holder {
-            Some(holder) => self.items.holders.insert(Arc::clone(name), holder),
-            None => self.items.holders.remove(name),
-        };
+        let before = self.items.set_holder(name, holder);
         if before != holder {
-            for host in &self.items.hosts {
+            for host in self.items.hosts() {
                 let item = Arc::clone(name);
-                let (host, event) = (*host, ItemEvent::Changed { item, holder });
+                let event = ItemEvent::Changed { item, holder };
                 self.outputs.push_back(Output::NotifyHost { host, event });
             }
         }
@@ -308,16 +181,15 @@ impl Machine {
 
     pub(super) fn watch_items(&mut self, host: Pid) {
         self.watch(host);
-        self.items.hosts.insert(host);
+        self.items.add_host(host);
     }
 
     /// Forgets an item of this node. Returns the other names of its server.
     fn forget_item(&mut self, item: &str) -> BTreeSet<Arc<str>> {
-        let Some(local) = self.items.local.remove(item) else {
+        let Some(local) = self.items.remove_local(item) else {
             return BTreeSet::new();
         };
         if let Some(process) = local.process {
-            self.items.by_process.remove(&process);
             self.unwatch(process);
         }
         local.aliases

@@ -7,12 +7,11 @@ use std::time::{Duration, Instant};
 use noex_core::{Creation, Pid};
 
 use super::claim::{Claim, ClaimHistory, Clock};
-use super::draining::Confirmations;
+use super::confirmations::Confirmations;
 use super::entry::{Entry, Key};
 use super::event::{Input, Now, Output};
 use super::group_event::GroupEvent;
-use super::initial_sync::InitialSync;
-use super::items::{ItemHolder, Items};
+use super::item_table::{ItemHolder, Items};
 use super::local_entries::LocalEntries;
 use super::message::{Message, Unregister};
 use super::message_budget::MessageBudget;
@@ -20,6 +19,7 @@ use super::name_handoff::NameHandoff;
 use super::neighbours::Neighbours;
 use super::origins::Origins;
 use super::rank::RANK_MAX;
+use super::sync_progress::SyncProgress;
 use super::table::Table;
 use super::watchers::Watchers;
 
@@ -48,7 +48,7 @@ pub(crate) struct Machine {
     pub(super) confirmations: Confirmations,
     pub(super) neighbours: Neighbours,
     /// Set while this node fetches the entries of its cluster, after its start or after a pause.
-    pub(super) initial_sync: Option<InitialSync>,
+    pub(super) initial_sync: Option<SyncProgress>,
     /// The number of pauses that were long enough for other nodes to consider this one down.
     pub(super) pauses: u64,
     /// The limits for each message.
@@ -248,7 +248,7 @@ impl Machine {
             self.release(&Key::Name(Arc::clone(&name)));
             self.evict(&name, former.pid, pid);
         }
-        self.add_alias(pid, &name);
+        self.items.add_alias(pid, &name);
         self.hold(Entry::Claim { name, claim });
     }
 

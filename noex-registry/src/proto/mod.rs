@@ -22,6 +22,9 @@ mod local_entries;
 mod origins;
 mod watchers;
 mod name_handoff;
+mod confirmations;
+mod sync_progress;
+mod item_table;
 mod group_event;
 mod event;
 mod machine;
@@ -39,7 +42,7 @@ mod graph;
 pub use claim::ClaimHistory;
 pub use event::{Input, Now, Output};
 pub use group_event::GroupEvent;
-pub use items::{HandedOver, ItemEvent, ItemHolder};
+pub use item_table::{HandedOver, ItemEvent, ItemHolder};
 pub use message::Message;
 pub use replica::Replica;
 

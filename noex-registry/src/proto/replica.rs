@@ -7,7 +7,7 @@ use noex_core::{Creation, NodeDownReason, PeerEvent, Pid};
 
 use super::claim::ClaimHistory;
 use super::event::{Input, Now, Output};
-use super::items::ItemHolder;
+use super::item_table::ItemHolder;
 use super::machine::Machine;
 use super::rank::{RANK_MAX, Rank};
 

@@ -1,0 +1,198 @@
+//! Pure: `Items`, the holders of all items and the servers that run those of this node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use noex_core::{Creation, Pid};
+
+use super::claim::ClaimHistory;
+
+/// The node that holds an item.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ItemHolder {
+    /// The node.
+    pub node: Creation,
+    /// Whether the node is handing the item over to another one.
+    pub is_draining: bool,
+    /// Whether the previous holder has not released the item yet. It can still take the item back,
+    /// with the state that it has sent, so the new server must not get messages yet.
+    pub is_arriving: bool,
+    /// Whether the server of the item has ended, and is not restarted.
+    pub is_finished: bool,
+}
+
+impl ItemHolder {
+    /// Creates the holder on `node`.
+    #[must_use]
+    pub const fn new(node: Creation, is_draining: bool) -> Self {
+        Self {
+            node,
+            is_draining,
+            is_arriving: false,
+            is_finished: false,
+        }
+    }
+}
+
+/// A change of an item, posted to the hosts of this node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ItemEvent {
+    /// The item has another holder, or none.
+    Changed {
+        /// The item.
+        item: Arc<str>,
+        /// The new holder.
+        holder: Option<ItemHolder>,
+    },
+    /// The receiver of this event has lost its claim to the item.
+    Lost {
+        /// The item.
+        item: Arc<str>,
+        /// The process that has the item's name now. This can be its host.
+        winner: Pid,
+        /// Whether the item was handed over to the winner.
+        was_handed_over: bool,
+    },
+}
+
+/// A claim that another node hands over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HandedOver {
+    pub from: Creation,
+    pub history: ClaimHistory,
+}
+
+/// All items, and those that hosts of this node hold.
+#[derive(Debug, Default)]
+pub(crate) struct Items {
+    holders: BTreeMap<Arc<str>, ItemHolder>,
+    local: BTreeMap<Arc<str>, LocalItem>,
+    /// The item that each server runs.
+    by_process: BTreeMap<Pid, Arc<str>>,
+    /// The hosts of this node.
+    hosts: BTreeSet<Pid>,
+}
+
+/// An item that a host of this node holds.
+#[derive(Debug, Default)]
+pub(super) struct LocalItem {
+    pub process: Option<Pid>,
+    /// Other names of the item's server.
+    pub aliases: BTreeSet<Arc<str>>,
+}
+
+impl Items {
+    pub(super) fn add_host(&mut self, host: Pid) {
+        self.hosts.insert(host);
+    }
+
+    /// Returns `true` if the process was a host.
+    pub(super) fn remove_host(&mut self, pid: Pid) -> bool {
+        self.hosts.remove(&pid)
+    }
+
+    pub(super) fn add_local(&mut self, item: Arc<str>) {
+        self.local.entry(item).or_default();
+    }
+
+    pub(super) fn remove_local(&mut self, item: &str) -> Option<LocalItem> {
+        let local = self.local.remove(item)?;
+        if let Some(process) = local.process {
+            self.by_process.remove(&process);
+        }
+        Some(local)
+    }
+
+    pub(super) fn server_started(&mut self, item: &Arc<str>, pid: Pid) {
+        if let Some(local) = self.local.get_mut(item) {
+            local.process = Some(pid);
+            self.by_process.insert(pid, Arc::clone(item));
+        }
+    }
+
+    /// Returns the item that the process ran, if any.
+    pub(super) fn server_ended(&mut self, pid: Pid) -> Option<Arc<str>> {
+        let item = self.by_process.remove(&pid)?;
+        if let Some(local) = self.local.get_mut(&item) {
+            local.process = None;
+        }
+        Some(item)
+    }
+
+    /// Records another name of a process that runs an item.
+    pub(super) fn add_alias(&mut self, pid: Pid, name: &Arc<str>) {
+        let item = self.by_process.get(&pid);
+        if let Some(local) = item.and_then(|item| self.local.get_mut(item)) {
+            local.aliases.insert(Arc::clone(name));
+        }
+    }
+
+    pub(super) fn remove_alias(&mut self, name: &str) {
+        for item in self.local.values_mut() {
+            item.aliases.remove(name);
+        }
+    }
+
+    /// Returns the previous holder.
+    pub(super) fn set_holder(
+        &mut self,
+        item: &Arc<str>,
+        holder: Option<ItemHolder>,
+    ) -> Option<ItemHolder> {
+        match holder {
+            Some(holder) => self.holders.insert(Arc::clone(item), holder),
+            None => self.holders.remove(item),
+        }
+    }
+
+    pub(super) fn hosts(&self) -> impl Iterator<Item = Pid> {
+        self.hosts.iter().copied()
+    }
+
+    /// Returns the items that this node holds.
+    pub(super) fn local(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.local.keys()
+    }
+
+    pub(super) fn is_local(&self, item: &str) -> bool {
+        self.local.contains_key(item)
+    }
+
+    pub(super) fn run_by(&self, pid: Pid) -> Option<&Arc<str>> {
+        self.by_process.get(&pid)
+    }
+
+    pub(crate) fn holder(&self, item: &str) -> Option<ItemHolder> {
+        self.holders.get(item).copied()
+    }
+
+    pub(crate) fn holders(&self) -> Vec<(Arc<str>, ItemHolder)> {
+        let holders = self.holders.iter();
+        holders
+            .map(|(item, holder)| (Arc::clone(item), *holder))
+            .collect()
+    }
+
+    /// Returns `true` if this node holds an item.
+    pub(crate) fn has_local(&self) -> bool {
+        !self.local.is_empty()
+    }
+
+    pub(crate) fn is_host(&self, pid: Pid) -> bool {
+        self.hosts.contains(&pid)
+    }
+
+    /// Returns `true` if the process is a host or runs an item.
+    pub(crate) fn contains(&self, pid: Pid) -> bool {
+        self.hosts.contains(&pid) || self.by_process.contains_key(&pid)
+    }
+
+    /// Returns the item and the other names of its server.
+    pub(super) fn names_of(&self, item: &Arc<str>) -> Vec<Arc<str>> {
+        let aliases = self.local.get(item).into_iter();
+        let aliases = aliases.flat_map(|local| local.aliases.iter().cloned());
+        [Arc::clone(item)].into_iter().chain(aliases).collect()
+    }
+}
