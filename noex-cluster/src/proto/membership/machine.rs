@@ -559,8 +559,7 @@ impl Machine {
         if !is_expected {
             return self.cx.emit(Output::CloseSession { session });
         }
-        self.dials
-            .session_opened(&record.identity.peer, &mut self.cx);
+        self.dials.cancel(&record.identity.peer, &mut self.cx);
         // If the peer's clock was set back, its previous life seems to be the later one. The peer is
         // sent that life as down, and raises its own incarnation above it.
         let mut previous = self.tables.members.later_life(&record);
@@ -649,7 +648,8 @@ impl Machine {
         if let Some(session) = self.tables.sessions.id_of(slot) {
             self.cx.emit(Output::Goodbye { session });
         }
-        self.dials.disconnect(slot, member.peer(), &mut self.cx);
+        self.dials.unschedule(slot);
+        self.dials.cancel(member.peer(), &mut self.cx);
         self.begin_leave(slot, true);
         self.finish_leave(slot);
     }

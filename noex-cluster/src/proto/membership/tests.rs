@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use noex_core::{Creation, NodeId, Peer};
 
 use super::dialling::WANTED_DIALS_MAX;
-use super::fixtures::{KEY, own, peer, record};
+use super::fixtures::{KEY, life, own, peer, record};
 use super::message::{Cause, Life, RECORDS_MAX, State, Update, Vote};
 use super::{DialFailure, DialId, Endpoint, Input, Machine, Message, OBSERVERS, Output, SessionId};
 use super::{Stream, Via};
@@ -31,6 +31,10 @@ fn records(nodes: Range<u16>) -> Input {
         records: nodes.map(|node| record(node, 0)).collect(),
         is_request: false,
     }))
+}
+
+fn gossip(update: Update) -> Input {
+    received(Message::Updates(Arc::new(vec![update])))
 }
 
 /// A message from node 1.
@@ -184,7 +188,7 @@ fn a_vote_of_any_age_is_forwarded_after_its_suspect_was_confirmed_to_be_alive() 
         cause: Cause::Silent,
     };
     for update in [Update::Heard(suspect), Update::Vote(vote)] {
-        machine.handle_input(received(Message::Updates(Arc::new(vec![update]))), now);
+        machine.handle_input(gossip(update), now);
         now = advance(&mut machine, now, RULES.ping_timeout());
     }
 }
@@ -275,4 +279,33 @@ fn a_node_that_learns_of_many_members_dials_only_its_neighbours() {
     assert!((1..=2 * OBSERVERS).contains(&machine.dial_count()));
     let next = machine.poll_timeout().unwrap();
     assert!(next > now, "it waits before it tries again");
+}
+
+#[test]
+fn a_seed_is_dialled_again_after_a_disconnect_has_cancelled_its_dial() {
+    let now = tokio::time::Instant::now().into_std();
+    let mut machine = Machine::new(own(), RULES, vec![None], 0, now);
+    machine.add_known_members(&[record(1, 0)], now);
+    let seed = SocketAddr::from(([127, 0, 0, 1], 1));
+    let addresses = vec![seed];
+    machine.handle_input(Input::Resolved { seed: 0, addresses }, now);
+    let dial_to_seed = |machine: &mut Machine, now| {
+        machine.handle_timeout(now);
+        let mut dials = dials(machine).into_iter();
+        dials.find_map(|(dial, to)| (to == Endpoint::Address(seed)).then_some(dial))
+    };
+    let dial = dial_to_seed(&mut machine, now).unwrap();
+    machine.handle_input(
+        Input::Identified {
+            dial,
+            peer: peer(1),
+            key: KEY,
+        },
+        now,
+    );
+    machine.handle_input(Input::Disconnect { node: peer(1).id }, now);
+    // The address of a seed is not dialled while its node is up.
+    open(&mut machine, SESSION, peer(2), KEY, now).unwrap();
+    machine.handle_input(gossip(Update::Left(life(1))), now);
+    assert!(dial_to_seed(&mut machine, now + RULES.backoff.max).is_some());
 }

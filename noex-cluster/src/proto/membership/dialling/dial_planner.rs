@@ -194,8 +194,8 @@ impl DialPlanner {
         self.schedule.remove(slot);
     }
 
-    /// Cancels the other dials to the peer of a new session.
-    pub(crate) fn session_opened(&mut self, peer: &Peer, cx: &mut Context) {
+    /// Cancels the dials to a life that has a session now, or was disconnected.
+    pub(crate) fn cancel(&mut self, peer: &Peer, cx: &mut Context) {
         for target in self.dials.cancel_all(|dial| dial.is_to(peer), cx) {
             self.settle(&target, cx.now);
         }
@@ -215,12 +215,6 @@ impl DialPlanner {
             self.retry(&target, None, tables, cx);
         }
         self.discovery.lost(peer.creation, cx.now, &mut cx.rng);
-    }
-
-    /// Stops dialling a member at the user's request.
-    pub(crate) fn disconnect(&mut self, slot: Slot, peer: &Peer, cx: &mut Context) {
-        self.schedule.remove(slot);
-        self.dials.cancel_all(|dial| dial.is_to(peer), cx);
     }
 
     /// Cancels the dials on which this node has not asked for a session. The others continue,
