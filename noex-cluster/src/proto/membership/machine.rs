@@ -595,12 +595,17 @@ impl Machine {
     /// peer is alive, so any other life of its node has ended, even if gossip says otherwise.
     fn member_of_session(&mut self, record: &Record) -> Option<(Slot, bool)> {
         let peer = &record.identity.peer;
-        if let Some((slot, member)) = self.tables.members.by_id(&peer.id) {
-            if self.tables.members.is_leaving(slot) {
-                self.finish_leave(slot);
-            } else if member.creation() != peer.creation {
-                self.mark_down(slot, NodeDownReason::ConnectionClosed);
-            }
+        if let Some(slot) = self.tables.members.slot_of(&peer.id)
+            && self.tables.members.is_leaving(slot)
+        {
+            self.finish_leave(slot);
+        }
+        // When a life goes down, its successor comes up, which need not be the peer either.
+        while let Some((slot, member)) = self.tables.members.by_id(&peer.id)
+            && member.is_up()
+            && member.creation() != peer.creation
+        {
+            self.mark_down(slot, NodeDownReason::ConnectionClosed);
         }
         let (slot, was_up) = match self.tables.members.by_life(peer.creation) {
             Some((slot, member)) => (slot, member.is_up()),

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use noex_core::{Creation, NodeId, Peer};
 
 use super::dialling::WANTED_DIALS_MAX;
-use super::fixtures::{KEY, life, own, peer, record};
+use super::fixtures::{KEY, life, next_life, own, peer, record};
 use super::message::{Cause, Life, RECORDS_MAX, State, Update, Vote};
 use super::{DialFailure, DialId, Endpoint, Input, Machine, Message, OBSERVERS, Output, SessionId};
 use super::{Stream, Via};
@@ -308,4 +308,35 @@ fn a_seed_is_dialled_again_after_a_disconnect_has_cancelled_its_dial() {
     open(&mut machine, SESSION, peer(2), KEY, now).unwrap();
     machine.handle_input(gossip(Update::Left(life(1))), now);
     assert!(dial_to_seed(&mut machine, now + RULES.backoff.max).is_some());
+}
+
+#[test]
+fn a_life_that_a_new_session_replaces_leaves_no_trace_in_the_view() {
+    let view_after = |input| {
+        let (mut machine, mut now) = machine(2);
+        machine.handle_input(input, now);
+        now += 2 * RULES.heartbeat_interval;
+        let (session, peer) = (SessionId(1), next_life(1, 9).identity.peer.clone());
+        ask(&mut machine, session, peer.clone(), KEY, now).unwrap();
+        let opened = Input::SessionOpened {
+            session,
+            peer,
+            key: KEY,
+            incarnation: 9,
+            via: Via::Accept,
+        };
+        machine.handle_input(opened, now);
+        machine.handle_timeout(now);
+        let view = |output| match output {
+            Output::Send {
+                message: Message::Digest(digest),
+                ..
+            } => Some(digest.view),
+            _ => None,
+        };
+        outputs(&mut machine).into_iter().find_map(view).unwrap()
+    };
+    let expected = view_after(CLOSED);
+    assert_eq!(view_after(gossip(Update::Up(next_life(1, 5)))), expected);
+    assert_eq!(view_after(Input::Goodbye { session: SESSION }), expected);
 }
