@@ -1,6 +1,5 @@
 //! Items: cluster-wide names that a host holds for the servers that it runs.
 
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use noex_core::{Creation, LocalNode, NameError, Pid};
@@ -9,13 +8,6 @@ use noex_gen_server::Name;
 use crate::global::registry_of;
 use crate::proto::{HandedOver, Input};
 use crate::{ClaimHistory, ItemHolder, Registry};
-
-/// Is told about the holders of items; see [`Registry::observe_items`].
-pub trait ItemObserver: Debug + Send + Sync {
-    /// Called when the holder of `item` may have changed. The pid is the process that has the
-    /// item's name. The registry is locked, so this must neither block nor use the registry.
-    fn holder_changed(&self, node: &LocalNode, item: &str, holder: Option<(ItemHolder, Pid)>);
-}
 
 /// The methods for hosts, which are the processes of a distributed supervisor.
 ///

@@ -23,6 +23,7 @@ mod registry;
 mod published;
 mod waiters;
 mod items;
+mod item_observer;
 mod driver;
 mod server;
 #[expect(
@@ -42,7 +43,9 @@ pub mod sim;
 
 pub use global::Global;
 pub use group::Group;
-pub use items::{Item, ItemObserver};
+pub use item_observer::ItemObserver;
+pub use items::Item;
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
-pub use registry::{Registry, Stats};
+pub use published::Stats;
+pub use registry::Registry;
 pub use subscription::Subscription;

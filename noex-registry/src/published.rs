@@ -7,7 +7,6 @@ use std::sync::Arc;
 use dashmap::{DashMap, DashSet};
 use noex_core::{Creation, Pid};
 
-use crate::Stats;
 use crate::proto::GroupEvent;
 use crate::waiters::Waiters;
 
@@ -44,6 +43,18 @@ impl PublishedName {
 
 /// Users choose the names, so the hash must be of high quality.
 type Table<V> = DashMap<Arc<str>, V, foldhash::quality::RandomState>;
+
+/// The number of names and groups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Stats {
+    /// Names that have a holder, on any node.
+    pub registrations: usize,
+    /// Names that are held by processes of this node.
+    pub local_registrations: usize,
+    /// Groups that have members, on any node.
+    pub groups: usize,
+}
 
 impl Published {
     pub(crate) fn set_holder(&self, name: &Arc<str>, holder: Option<Pid>, is_item: bool) {

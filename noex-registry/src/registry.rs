@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::driver::Driver;
 use crate::proto::{Input, is_valid_name};
-use crate::published::{Published, PublishedName};
+use crate::published::{Published, PublishedName, Stats};
 use crate::server::{Connected, NAME, RegistryServer};
 use crate::{ClaimHistory, ItemHolder, ItemObserver};
 
@@ -57,18 +57,6 @@ pub struct Registry {
     driver: Mutex<Driver>,
     /// Notified when the machine's next time-out changes.
     pub(crate) rescheduled: Notify,
-}
-
-/// The number of names and groups.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Stats {
-    /// Names that have a holder, on any node.
-    pub registrations: usize,
-    /// Names that are held by processes of this node.
-    pub local_registrations: usize,
-    /// Groups that have members, on any node.
-    pub groups: usize,
 }
 
 impl Registry {

@@ -1,6 +1,5 @@
 //! `Servers`: runs the items of a host. This is not part of the public API.
 
-use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::future::ready;
@@ -14,9 +13,7 @@ use noex_gen_server::Store;
 pub use super::placement::{ItemId, Settings};
 pub use super::server::start_host;
 pub use super::transfers::chunk_size;
-
-/// The decoded state of an item.
-pub type AnyState = Box<dyn Any + Send>;
+pub use crate::supervisor::AnyState;
 
 /// A future that does not borrow the servers.
 pub type Done = Pin<Box<dyn Future<Output = ()> + Send>>;

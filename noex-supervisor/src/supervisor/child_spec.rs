@@ -1,5 +1,6 @@
 //! `ChildSpec`: how to start, restart and stop a child.
 
+use std::any::Any;
 use std::fmt;
 use std::future::{Future, ready};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,7 +16,6 @@ use noex_registry::Item;
 use serde::{Deserialize, Serialize};
 
 use super::held_name::FailedStart;
-use crate::distributed::servers::AnyState;
 use crate::{Restart, Shutdown};
 
 /// The name of a child within its supervisor.
@@ -27,6 +27,9 @@ type StartChild = dyn Fn(Pid, Option<Placed>) -> StartFuture + Send + Sync;
 /// What a distributed supervisor adds to the start of a child: the cluster-wide name that it holds
 /// for the child, the child's state if that has moved here, and its claim in a shared store.
 type Placed = (Item, Option<AnyState>, Option<Claim>);
+
+/// The decoded state of an item.
+pub type AnyState = Box<dyn Any + Send>;
 
 /// The functions that move the state of a child. They hide the type of its server.
 pub(crate) struct Movable {

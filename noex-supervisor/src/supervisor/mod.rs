@@ -29,3 +29,6 @@ pub use task_supervisor::{SpawnTask, TaskSupervisor};
 
 pub(crate) use child_spec::ChildId;
 pub(crate) use held_name::FailedStart;
+
+#[doc(hidden)]
+pub use child_spec::AnyState;

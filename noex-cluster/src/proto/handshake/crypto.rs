@@ -8,9 +8,12 @@ use snow::resolvers::{CryptoResolver, RingResolver};
 use snow::types::{Cipher, Dh, Hash, Random};
 use zeroize::Zeroizing;
 
+/// The handshake, in the notation of the Noise Protocol Framework.
+pub(crate) const PATTERN: &str = "Noise_XXpsk0_25519_AESGCM_SHA256";
+
 const KEY_SIZE: usize = 32;
 
-/// The cryptography of [`PATTERN`](super::PATTERN).
+/// The cryptography of [`PATTERN`].
 pub(crate) struct Crypto;
 
 impl CryptoResolver for Crypto {

@@ -33,12 +33,11 @@ mod tests;
 
 pub(crate) use accepting::{Accepted, Accepting};
 pub(crate) use channel::{Channel, Opener, RecordError, Sealer};
-pub(crate) use crypto::Crypto;
+pub(crate) use crypto::{Crypto, PATTERN};
 pub(crate) use dialling::{Dialled, Dialling, InvalidSecondMessage};
 pub(crate) use error::HandshakeError;
 pub(crate) use first_messages::FirstMessages;
 pub(crate) use hello::{Hello, Purpose};
-pub(crate) use noise::PATTERN;
 pub(crate) use preamble::{FirstMessage, take_first, take_second, take_third, version_refusal};
 pub use supported_versions::NextVersion;
 pub(crate) use supported_versions::{FLOW_CONTROL, SupportedVersions};

@@ -2,13 +2,10 @@
 
 use snow::{Builder, HandshakeState};
 
-use super::crypto::Crypto;
+use super::crypto::{Crypto, PATTERN};
 use super::error::HandshakeError;
 use super::preamble::{HANDSHAKE_MESSAGE_SIZE_MAX, preamble};
 use crate::secret::{LinkKey, StaticKey};
-
-/// The handshake, in the notation of the Noise Protocol Framework.
-pub(crate) const PATTERN: &str = "Noise_XXpsk0_25519_AESGCM_SHA256";
 
 /// The side of the connection that a state belongs to.
 #[derive(Debug, Clone, Copy)]
