@@ -1,4 +1,7 @@
 //! The payload codec, which encodes messages for other nodes.
+//!
+//! The format is MessagePack with named fields. Reply handles are sent next to the payload, in the
+//! same frame.
 
 mod node_local;
 mod parts;
