@@ -340,3 +340,27 @@ fn a_life_that_a_new_session_replaces_leaves_no_trace_in_the_view() {
     assert_eq!(view_after(gossip(Update::Up(next_life(1, 5)))), expected);
     assert_eq!(view_after(Input::Goodbye { session: SESSION }), expected);
 }
+
+#[test]
+fn a_member_that_refutes_a_report_stays_up() {
+    let (mut machine, now) = machine(3);
+    machine.handle_input(gossip(Update::Down(life(2))), now);
+    machine.handle_input(gossip(Update::Up(record(2, 1))), now);
+    machine.handle_timeout(now + RULES.heartbeat_interval);
+    assert!(!is_told_down(&mut machine));
+}
+
+#[test]
+fn a_new_session_starts_with_the_open_votes() {
+    let (mut machine, now) = machine(5);
+    let vote = Update::Vote(Vote {
+        suspect: life(2),
+        voter: peer(1).creation,
+        age: RULES.age_max(),
+        cause: Cause::Silent,
+    });
+    machine.handle_input(gossip(vote.clone()), now);
+    let (session, message) = (SessionId(1), Message::Updates(Arc::new(vec![vote])));
+    open(&mut machine, session, peer(3), KEY, now).unwrap();
+    assert!(outputs(&mut machine).contains(&Output::Send { session, message }));
+}

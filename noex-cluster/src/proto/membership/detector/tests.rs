@@ -12,6 +12,7 @@ use crate::proto::membership::fixtures::{
     cluster, connect, find_neighbours, gossiped, life, peer, sent, slot,
 };
 use crate::proto::membership::message::{Cause, Message, Update, Vote};
+use crate::proto::membership::neighbours::NewNeighbours;
 use crate::proto::membership::output::SessionId;
 use crate::proto::membership::tables::Tables;
 
@@ -242,4 +243,75 @@ fn a_member_without_a_session_is_probed_for_another_node() {
         sent(&mut cx),
         [(2, Message::IndirectNack { about: SUSPECT })]
     );
+}
+
+#[test]
+fn a_vote_that_was_confirmed_in_advance_is_sent_at_once() {
+    let mut node = Observer::new(9);
+    node.advance(4_000);
+    node.detector
+        .indirect_nack(SUSPECT, &node.tables, &mut node.cx);
+    node.advance(300);
+    assert_eq!(node.gossiped_votes().len(), 1);
+}
+
+#[test]
+fn a_subject_that_answers_another_node_gets_no_vote() {
+    let mut node = Observer::new(2);
+    node.advance(4_000);
+    node.detector.indirect_ack(SUSPECT, &node.tables, &node.cx);
+    node.advance(1_000);
+    assert_eq!(node.gossiped_votes(), []);
+}
+
+#[test]
+fn an_objection_follows_the_votes_and_voids_those_that_arrive_after_it() {
+    let mut node = Observer::new(9);
+    node.advance(1_000);
+    node.receive(2, Cause::Silent);
+    assert_eq!(node.gossiped_votes().len(), 1);
+    node.detector
+        .objection_received(life(1), SessionId(3), &node.tables, &mut node.cx);
+    node.receive(4, Cause::Silent);
+    node.advance(500);
+    assert_eq!(gossiped(&mut node.cx), [Update::Heard(life(1))]);
+}
+
+#[test]
+fn an_adopted_subject_is_suspected_within_an_interval() {
+    let mut node = Observer::new(9);
+    node.cx.now += node.cx.rules.detection_time();
+    node.detector = FailureDetector::new(node.cx.now);
+    let new = NewNeighbours {
+        subjects: [slot(1)].into(),
+        added: Vec::new(),
+        is_adoption: true,
+    };
+    node.detector.set_subjects(&new, &node.tables, &node.cx);
+    node.advance(1_000);
+    assert_eq!(node.indirect_pings(), 3);
+}
+
+#[test]
+fn a_partition_check_is_void_until_a_contact_that_answered_takes_part() {
+    let (tables, cx) = &mut cluster(3);
+    let mut check = PartitionCheck::default();
+    check.begin(peer(0).creation, cx);
+    check.contact_answered(peer(2).creation);
+    for is_valid in [false, true] {
+        cx.now += cx.rules.heartbeat_interval;
+        assert_eq!(check.evaluate(tables, cx), is_valid);
+        check.add(peer(2).creation, cx);
+    }
+}
+
+#[test]
+fn announcements_from_shortly_before_a_partition_check_count() {
+    let (_, cx) = &mut cluster(3);
+    let mut check = PartitionCheck::default();
+    for node in [1, 2] {
+        check.add(peer(node).creation, cx);
+        cx.now += cx.rules.heartbeat_interval;
+    }
+    assert_eq!(check.begin(peer(0).creation, cx), [peer(2).creation]);
 }

@@ -8,7 +8,7 @@ use super::merger::{Change, Merger};
 use crate::proto::membership::fixtures::{
     cluster, connect, find_neighbours, gossiped, life, next_life, peer, record, sent, slot,
 };
-use crate::proto::membership::message::{Digest, MemberState, Message, Update};
+use crate::proto::membership::message::{Digest, MemberState, Message, NodeStats, Update};
 use crate::proto::membership::output::SessionId;
 use crate::proto::membership::tables::Tables;
 
@@ -123,4 +123,18 @@ fn this_node_outranks_another_life_of_itself_only_once() {
             change
         );
     }
+}
+
+#[test]
+fn a_digest_passes_statistics_on_with_their_current_age() {
+    let (tables, mut cx) = cluster(3);
+    let (mut gossiper, age) = (Gossiper::new(cx.now), Duration::from_secs(1));
+    gossiper.session_opened(SessionId(1), cx.now);
+    gossiper.stats_received(&peer(2), NodeStats::default(), age, &mut cx);
+    cx.now += age;
+    gossiper.handle_timeout(&tables, &mut cx);
+    let [(1, Message::Digest(digest))] = &sent(&mut cx)[..] else {
+        panic!("expected one digest")
+    };
+    assert_eq!(digest.reports[0].age, 2 * age);
 }
