@@ -560,8 +560,8 @@ impl Machine {
             return self.cx.emit(Output::CloseSession { session });
         }
         self.dials.cancel(&record.identity.peer, &mut self.cx);
-        // If the peer's clock was set back, its previous life seems to be the later one. The peer is
-        // sent that life as down, and raises its own incarnation above it.
+        // If the peer's clock was set back, its previous life seems to be the later one. The peer
+        // is sent that life as down, and raises its own incarnation above it.
         let mut previous = self.tables.members.later_life(&record);
         if let Some(previous) = &mut previous {
             previous.state = MemberState::Down;

@@ -120,8 +120,8 @@ impl FailureDetector {
         self.watches.clear(slot, now);
     }
 
-    /// Keeps the time of the last data on a session that is about to close. Otherwise the silence of
-    /// its peer would seem longer than it is.
+    /// Keeps the time of the last data on a session that is about to close. Otherwise the silence
+    /// of its peer would seem longer than it is.
     pub(crate) fn session_closing(&mut self, slot: Slot, tables: &Tables) {
         self.watches.catch_up(slot, &tables.sessions);
     }

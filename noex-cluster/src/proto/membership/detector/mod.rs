@@ -16,13 +16,14 @@
 //!
 //! 1. **The voter keeps a vote for silence to itself until another node misses a member too**,
 //!    because a problem that only one node sees is probably its own.
-//! 2. **Every node counts the vote** (`suspicion.rs`), and forwards as many votes as a verdict needs.
-//!    Verdicts are not gossiped, so that one faulty node can't take others down.
+//! 2. **Every node counts the vote** (`suspicion.rs`), and forwards as many votes as a verdict
+//!    needs. Verdicts are not gossiped, so that one faulty node can't take others down.
 //! 3. **The suspect refutes it** by raising its incarnation. A node that still hears from the
 //!    suspect objects too, because a suspect that receives nothing can't refute. Either drops all
 //!    votes against the suspect.
 //! 4. **Otherwise it becomes *mature*** when the silence has lasted for T. The vote spreads before
-//!    that, so all nodes decide at the same time. A vote for a refused connection is mature at once.
+//!    that, so all nodes decide at the same time. A vote for a refused connection is mature at
+//!    once.
 //! 5. **[`QUORUM`](verdict::QUORUM) mature votes take the member down** (`verdict.rs`). Fewer are
 //!    enough if no observer can add one, so that small clusters decide too.
 //!
@@ -33,7 +34,8 @@
 //! 2. **After wrong votes, further ones against that member are forwarded with a delay**
 //!    (`objections.rs`), so that an objection overtakes them before they flood the cluster.
 //! 3. **A node that was paused reaches no verdict until it has read its sockets**
-//!    (`heartbeats.rs`), because the silence was its own, and votes arrive before their refutations.
+//!    (`heartbeats.rs`), because the silence was its own, and votes arrive before their
+//!    refutations.
 
 mod heartbeats;
 mod penalty;

@@ -76,7 +76,8 @@ impl DialPlanner {
             .resolved(seed, addresses, cx.now, &mut cx.rng);
     }
 
-    /// Schedules a dial to a new neighbour. `is_urgent` skips the wait for the neighbour's own dial.
+    /// Schedules a dial to a new neighbour. `is_urgent` skips the wait for the neighbour's own
+    /// dial.
     pub(crate) fn neighbour_added(
         &mut self,
         slot: Slot,

@@ -9,9 +9,9 @@
 //!    without delay, and many failures don't multiply the messages.
 //! 3. **A new session carries gossip for a while, even if the peer is no neighbour.** It may be the
 //!    only connection between two parts of the cluster that are merging.
-//! 4. **Nodes compare hashes of their views, and exchange the views if they differ** (anti-entropy),
-//!    because updates are lost with their session. A view that has just changed is not compared:
-//!    the updates are probably on their way.
+//! 4. **Nodes compare hashes of their views, and exchange the views if they differ**
+//!    (anti-entropy), because updates are lost with their session. A view that has just changed is
+//!    not compared: the updates are probably on their way.
 //!
 //! # Rules for merging
 //!
