@@ -16,7 +16,7 @@ use crate::proto::handshake::{
     take_first, take_second, take_third,
 };
 use crate::proto::membership::Message;
-use crate::proto::wire::{Frame, FrameReader, SessionEnds, encode_frame};
+use crate::proto::wire::{Batch, Frame, FrameReader, SessionEnds, encode_frame};
 use crate::secret::{Keyring, Secret, StaticKey};
 
 const CLUSTER: &str = "noex";
@@ -188,7 +188,7 @@ pub fn lane(bytes: &[u8]) {
             },
             Frame::Unknown { kind: 129 } => mailbox.clear(),
             Frame::Unknown { kind: 130 } => waiting.clear(),
-            Frame::Unknown { kind: 131 } => queue.take(&mut BytesMut::new()),
+            Frame::Unknown { kind: 131 } => queue.take(&mut Batch::default()),
             Frame::Unknown { kind } => {
                 let size = if kind < 192 { 0 } else { PAYLOAD.len() };
                 let mut message =

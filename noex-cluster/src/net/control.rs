@@ -172,7 +172,6 @@ async fn read_all(
     session: SessionId,
     events: &mpsc::Sender<DriverEvent>,
 ) -> Result<(), StreamError> {
-    reader.open()?;
     loop {
         while let Some(frame) = reader.take()? {
             let Some(event) = event_of(session, frame)? else {

@@ -23,10 +23,13 @@ use crate::proto::handshake::{
     Channel, FLOW_CONTROL, FirstMessage, HandshakeError, Opener, RecordError, Sealer,
     SupportedVersions, take_first, take_second, take_third,
 };
-use crate::proto::wire::{Frame, FrameReader, WireError};
+use crate::proto::wire::{Batch, Frame, FrameReader, WireError};
 
-/// The buffer space that is reserved for each read.
-const READ_SIZE: usize = 64 * 1024;
+/// The buffer space that is reserved for each read. It is doubled while the peer sends much.
+const READ_SIZE: usize = 64 << 10;
+
+/// A larger batch is encrypted and written in several steps.
+const WRITE_SIZE: usize = 256 << 10;
 
 /// The maximum number of bytes to read and discard from a peer that was refused.
 const DISCARDED_MAX: usize = 4 * 1024;
@@ -248,7 +251,12 @@ impl SecureStream {
 impl SecureReader {
     /// Reads once. Returns `false` at the end of the stream, and logs an end that was not expected.
     pub(super) async fn fill(&mut self) -> Result<bool, StreamError> {
-        self.wire.reserve(READ_SIZE);
+        if self.plain.is_empty() {
+            // It shares the buffer of `wire`, which could not be used again otherwise.
+            self.plain = BytesMut::new();
+        }
+        let is_busy = !self.wire.is_empty();
+        self.wire.reserve(READ_SIZE << u8::from(is_busy));
         if self.half.read_buf(&mut self.wire).await? == 0 {
             if !self.ending.is_expected() {
                 let Origin { node, address, .. } = &self.origin;
@@ -259,19 +267,25 @@ impl SecureReader {
             }
             return Ok(false);
         }
-        self.open()?;
         Ok(true)
     }
 
     /// Takes the next frame from what has been read, if it is complete.
-    #[inline]
+    #[inline(always)]
     pub(super) fn take(&mut self) -> Result<Option<Frame>, StreamError> {
-        let frame = self.frames.next(&mut self.plain);
-        let frame = frame.map_err(|error| self.origin.wire_error(error))?;
-        if let Some(Frame::Goodbye | Frame::LaneEnd) = frame {
-            self.ending.mark_expected();
+        loop {
+            match self.frames.next(&mut self.plain) {
+                Ok(Some(frame)) => {
+                    if matches!(frame, Frame::Goodbye | Frame::LaneEnd) {
+                        self.ending.mark_expected();
+                    }
+                    return Ok(Some(frame));
+                }
+                Ok(None) if self.open()? => {}
+                Ok(None) => return Ok(None),
+                Err(error) => return Err(self.origin.wire_error(error)),
+            }
         }
-        Ok(frame)
     }
 
     pub(super) const fn has_flow_control(&self) -> bool {
@@ -285,7 +299,6 @@ impl SecureReader {
 
     /// Waits for the next frame.
     pub(super) async fn next(&mut self) -> Result<Frame, StreamError> {
-        self.open()?;
         loop {
             if let Some(frame) = self.take()? {
                 return Ok(frame);
@@ -296,13 +309,12 @@ impl SecureReader {
         }
     }
 
-    /// Decrypts the data that has been read.
-    pub(super) fn open(&mut self) -> Result<(), StreamError> {
+    /// Decrypts the next record. Returns `false` if it is incomplete.
+    fn open(&mut self) -> Result<bool, StreamError> {
         let before = self.plain.len();
         let opened = self.opener.open(&mut self.wire, &mut self.plain);
         self.received_bytes += self.plain.len().saturating_sub(before) as u64;
-        opened.map_err(|error| self.origin.record_error(error))?;
-        Ok(())
+        opened.map_err(|error| self.origin.record_error(error))
     }
 }
 
@@ -349,6 +361,20 @@ impl SecureWriter {
         self.sealed.clear();
         let now = Instant::now().into_std();
         self.sealer.seal(frames, now, &mut self.sealed);
+        self.half.write_all(&self.sealed).await
+    }
+
+    /// Encrypts and writes a batch, which is empty afterwards.
+    pub(super) async fn write_batch(&mut self, batch: &mut Batch) -> io::Result<()> {
+        self.sealed.clear();
+        let now = Instant::now().into_std();
+        for piece in batch.drain() {
+            if self.sealed.len() >= WRITE_SIZE {
+                self.half.write_all(&self.sealed).await?;
+                self.sealed.clear();
+            }
+            self.sealer.seal(piece, now, &mut self.sealed);
+        }
         self.half.write_all(&self.sealed).await
     }
 

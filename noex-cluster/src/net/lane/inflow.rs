@@ -2,17 +2,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use noex_core::{Signal, Target};
 
 use super::queue::LaneQueue;
 use super::returns::ReceiverAccount;
-use crate::proto::flow::{CHUNK_SIZE, FlowError, Reassembly, cost_of};
+use crate::proto::flow::{FlowError, Reassembly, cost_of};
 use crate::proto::wire::{FlowFrame, frame_size_max};
-
-/// Small payloads are copied, because a slice would keep the whole read buffer alive. After this
-/// many bytes in a row for one receiver, they are not copied: that receiver uses most of the buffer.
-const RUN_SIZE_MIN: usize = 128 << 10;
 
 /// The receiving side of a lane.
 #[derive(Debug)]
@@ -23,8 +18,6 @@ pub(crate) struct Inflow {
     reassembly: Reassembly,
     /// The account of the last message. The next one often has the same receiver.
     last: Option<Arc<ReceiverAccount>>,
-    /// The cost of the messages for this account since the last other frame.
-    run: usize,
 }
 
 impl Inflow {
@@ -41,7 +34,6 @@ impl Inflow {
             queue,
             uses_credit,
             last: None,
-            run: 0,
         }
     }
 
@@ -50,7 +42,6 @@ impl Inflow {
         &mut self,
         frame: FlowFrame,
     ) -> Result<Option<(Target, Signal)>, FlowError> {
-        self.run = 0;
         match frame {
             FlowFrame::Window(size) => self.queue.resize_windows(size),
             FlowFrame::Credit(credit) => self.queue.release(&credit)?,
@@ -63,7 +54,6 @@ impl Inflow {
     #[inline]
     pub(crate) fn accept(&mut self, to: &Target, signal: &mut Signal) -> Result<(), FlowError> {
         let Signal::Message(message) = signal else {
-            self.run = 0;
             return Ok(());
         };
         if self.uses_credit {
@@ -71,17 +61,10 @@ impl Inflow {
             returns.charge(size, cost, self.queue.limits.message_size_max)?;
             let account = match &mut self.last {
                 Some(last) if last.to == *to && last.size == size => last,
-                other => {
-                    self.run = 0;
-                    other.insert(returns.account(to.clone(), size))
-                }
+                other => other.insert(returns.account(to.clone(), size)),
             };
-            self.run = self.run.saturating_add(cost);
             let cost = u32::try_from(cost).map_err(|_too_large| FlowError::NoCredit)?;
             message.flow.hold_credit(Arc::clone(account) as _, cost);
-        }
-        if message.payload.size() <= CHUNK_SIZE && self.run < RUN_SIZE_MIN {
-            message.payload = Bytes::from(message.payload.parts().concat()).into();
         }
         Ok(())
     }

@@ -15,7 +15,7 @@ use super::budget::Budget;
 use super::returns::Returns;
 use crate::SessionStats;
 use crate::proto::flow::{FlowError, Scheduler, Stream, WINDOW_MAX, Window, cost_of, is_registry};
-use crate::proto::wire::{EncodeError, Returned, SessionEnds, encode_head, message_size};
+use crate::proto::wire::{Batch, EncodeError, Returned, SessionEnds, encode_head, message_size};
 
 /// Replies and signals that are never refused may take this multiple of the queue's limit. If they
 /// need more, the peer reads too slowly, and the session is closed.
@@ -247,12 +247,13 @@ impl LaneQueue {
     }
 
     /// Appends the frames for the next write to `out`.
-    pub(crate) fn take(&self, out: &mut BytesMut) {
-        let before = out.len();
-        self.returns.take(self.limits.message_size_max, out);
+    pub(crate) fn take(&self, out: &mut Batch) {
+        let before = out.size();
+        self.returns
+            .take(self.limits.message_size_max, &mut out.tail);
         let mut state = self.state.lock();
         state.scheduler.take(out);
-        state.sent_bytes += (out.len() - before) as u64;
+        state.sent_bytes += (out.size() - before) as u64;
         if state.scheduler.load().replies <= self.congested_size() / 2 {
             self.returns.set_congested(false);
         }

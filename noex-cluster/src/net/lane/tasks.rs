@@ -18,10 +18,7 @@ use super::queue::{LaneQueue, Work};
 use crate::net::driver_event::DriverEvent;
 use crate::net::stream::{SecureReader, SecureStream, SecureWriter, StreamError};
 use crate::proto::membership::{SessionId, Stream};
-use crate::proto::wire::{Frame, SessionEnds, encode_frame};
-
-/// The maximum number of bytes that are encrypted and written at a time.
-const WRITE_SIZE: usize = 256 << 10;
+use crate::proto::wire::{Batch, Frame, SessionEnds, encode_frame};
 
 /// The reader lets other tasks run after it has read this many bytes.
 const READ_SLICE: u64 = 128 << 10;
@@ -161,7 +158,7 @@ async fn write(
     queue: Arc<LaneQueue>,
     ends: SessionEnds,
 ) -> io::Result<()> {
-    let mut frames = BytesMut::new();
+    let mut batch = Batch::default();
     loop {
         match queue.work() {
             // Other tasks can queue more signals for the same write.
@@ -183,14 +180,8 @@ async fn write(
                 return Ok(());
             }
         }
-        queue.take(&mut frames);
-        for part in frames.chunks(WRITE_SIZE) {
-            writer.write(part).await?;
-        }
-        frames.clear();
-        if frames.capacity() > 4 * WRITE_SIZE {
-            frames = BytesMut::new();
-        }
+        queue.take(&mut batch);
+        writer.write_batch(&mut batch).await?;
     }
 }
 
@@ -208,11 +199,11 @@ async fn read_to_end(
     queue: &LaneQueue,
     context: &LaneContext,
 ) -> Result<(), StreamError> {
-    reader.open()?;
     let mut yield_at = READ_SLICE;
     loop {
+        let is_ended = deliver(&mut reader, inflow, gate, context)?;
         queue.received(reader.received_bytes);
-        if deliver(&mut reader, inflow, gate, context)? {
+        if is_ended {
             let session = context.session;
             report(&context.events, DriverEvent::LaneEnded { session }).await;
             return Ok(());

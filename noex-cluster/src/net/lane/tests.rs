@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 use std::task::Waker;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use noex_core::flow::{Order, Waiting};
 use noex_core::{CallError, CallRef, Creation, Encoded, Pid, RouteError, Signal, Target};
 use rand::rngs::StdRng;
@@ -14,7 +14,9 @@ use rand::{RngExt, SeedableRng};
 use super::queue::Work;
 use super::{Budget, Inflow, LaneQueue, Limits};
 use crate::proto::flow::{FlowError, WINDOW_MIN};
-use crate::proto::wire::{Chunk, FlowFrame, Frame, FrameReader, Returned, SessionEnds, Size};
+use crate::proto::wire::{
+    Batch, Chunk, FlowFrame, Frame, FrameReader, Returned, SessionEnds, Size,
+};
 
 const MIB: usize = 1 << 20;
 
@@ -79,7 +81,9 @@ impl End {
 
     fn write(&mut self) {
         if self.queue.work() != Work::Wait {
-            self.queue.take(&mut self.written);
+            let mut batch = Batch::default();
+            self.queue.take(&mut batch);
+            batch.drain().for_each(|piece| self.written.put(piece));
         }
     }
 

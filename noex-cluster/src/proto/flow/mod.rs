@@ -13,7 +13,7 @@ mod reassembly;
 
 pub(crate) use reassembly::Reassembly;
 pub(crate) use rules::{
-    CHUNK_SIZE, FlowError, WINDOW_MAX, WINDOW_MIN, cost_of, excess_max, is_registry, window_size,
+    FlowError, WINDOW_MAX, WINDOW_MIN, cost_of, excess_max, is_registry, window_size,
 };
 pub(crate) use scheduler::{Scheduler, Stream};
 pub(crate) use window::Window;

@@ -6,7 +6,7 @@ use bytes::BytesMut;
 use noex_core::{Signal, Target};
 
 use super::rules::{CHUNK_SIZE, FlowError, UNFINISHED_MAX};
-use crate::proto::wire::{Chunk, Frame, FrameReader, SessionEnds};
+use crate::proto::wire::{Chunk, Frame, FrameReader, SessionEnds, put_large};
 
 /// The large signals that have arrived in part.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl Reassembly {
             }
             Some(_) | None => return Err(FlowError::Chunk),
         };
-        bytes.extend_from_slice(&chunk.bytes);
+        put_large(&mut bytes, &*chunk.bytes);
         if chunk.rest > 0 {
             self.transfers.insert(chunk.transfer, (bytes, size));
             return Ok(None);

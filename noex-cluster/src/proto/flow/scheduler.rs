@@ -9,12 +9,12 @@ use noex_core::{Signal, Target};
 
 use super::rules::{CHUNK_SIZE, UNFINISHED_MAX};
 use crate::proto::wire::{
-    Chunk, EncodeError, FlowFrame, SessionEnds, encode_head, encode_signal, message_size,
-    payload_of, put_flow,
+    Batch, Chunk, EncodeError, SessionEnds, encode_head, encode_signal, message_size, payload_of,
+    put_chunk_head,
 };
 
-/// How many bytes can be queued without a look at their streams.
-const READY_SIZE_MAX: usize = 64 << 10;
+/// How many bytes can be queued without a look at their streams. They usually fit into one record.
+const READY_SIZE_MAX: usize = 56 << 10;
 
 /// How many bytes are taken from the streams for one write.
 const WRITE_SIZE: usize = 128 << 10;
@@ -209,19 +209,18 @@ impl Scheduler {
     }
 
     /// Appends the frames for the next write to `out`.
-    pub(crate) fn take(&mut self, out: &mut BytesMut) {
-        out.extend_from_slice(&self.ready.frames);
-        self.ready.frames.clear();
+    pub(crate) fn take(&mut self, out: &mut Batch) {
+        out.append(&mut self.ready.frames);
         self.load.subtract(std::mem::take(&mut self.ready.load));
-        let end = out.len() + WRITE_SIZE;
-        while out.len() < end
+        let end = out.size() + WRITE_SIZE;
+        while out.size() < end
             && let Some((sent, stream)) = self.turns.pop_first()
         {
             self.take_turn(stream, sent, out);
         }
         let is_due = |(epoch, _): &mut (Arc<()>, Segment)| Arc::strong_count(epoch) == 1;
         while let Some((_, confirmation)) = self.confirmations.pop_front_if(is_due) {
-            out.extend_from_slice(&confirmation.frames);
+            out.tail.extend_from_slice(&confirmation.frames);
             self.load.subtract(confirmation.load);
         }
     }
@@ -230,14 +229,16 @@ impl Scheduler {
         self.load
     }
 
-    fn take_turn(&mut self, stream: Stream, sent: u64, out: &mut BytesMut) {
+    fn take_turn(&mut self, stream: Stream, sent: u64, out: &mut Batch) {
         let segments = self.streams.remove(&stream);
         let mut segments = segments.expect("each turn has a stream");
         let segment = &mut segments[0];
         let size = segment.turn_size();
         if segment.payload.is_empty() || !self.uses_chunks {
-            out.extend_from_slice(&segment.frames);
-            out.extend(segment.payload.drain(..));
+            out.append(&mut segment.frames);
+            while !segment.payload.is_empty() {
+                out.put_shared(segment.take_chunk());
+            }
         } else if !self.put_chunk(segment, out) {
             self.postponed.push(stream);
             self.streams.insert(stream, segments);
@@ -256,7 +257,7 @@ impl Scheduler {
     }
 
     /// Appends the next chunk of a large signal. Returns `false` if its transfer can't begin yet.
-    fn put_chunk(&mut self, segment: &mut Segment, out: &mut BytesMut) -> bool {
+    fn put_chunk(&mut self, segment: &mut Segment, out: &mut Batch) -> bool {
         let size = segment.load.total();
         let (transfer, bytes) = if let Some(transfer) = segment.transfer {
             (transfer, segment.take_chunk())
@@ -277,12 +278,13 @@ impl Scheduler {
             )
         };
         let rest = segment.payload_size();
-        let chunk = FlowFrame::Chunk(Chunk {
+        let chunk = Chunk {
             transfer,
             rest,
             bytes,
-        });
-        put_flow(&chunk, self.ends, out).expect("a chunk is small");
+        };
+        put_chunk_head(&chunk, &mut out.tail).expect("a chunk is small");
+        out.put_shared(chunk.bytes);
         if rest == 0 {
             self.unfinished -= size;
             // The postponed streams try again first, in their order.

@@ -13,15 +13,14 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
-use bytes::{BufMut, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, Tag, UnboundKey};
 use snow::HandshakeState;
-use snow::params::CipherChoice;
-use snow::resolvers::{CryptoResolver, RingResolver};
-use snow::types::Cipher;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
 use super::noise::Side;
+use crate::proto::wire::put_large;
 
 /// The size of a record's authentication tag.
 const TAG_SIZE: usize = 16;
@@ -76,7 +75,7 @@ pub(crate) struct Opener {
 
 /// A key, and how much it has been used.
 struct Key {
-    cipher: Box<dyn Cipher>,
+    cipher: Box<LessSafeKey>,
     records: u64,
     size: u64,
 }
@@ -127,17 +126,15 @@ impl Channel {
 }
 
 impl Sealer {
-    /// Encrypts `plain` and appends the records to `out`. Changes the key when that is due.
-    pub(crate) fn seal(&mut self, plain: &[u8], now: Instant, out: &mut BytesMut) {
-        let records = plain.len().div_ceil(PLAIN_SIZE_MAX);
-        out.reserve(plain.len() + records * (LENGTH_SIZE + TAG_SIZE));
-        for chunk in plain.chunks(PLAIN_SIZE_MAX) {
+    /// Appends `plain` to `out`, and encrypts it there. Changes the key when that is due.
+    pub(crate) fn seal(&mut self, mut plain: impl Buf, now: Instant, out: &mut BytesMut) {
+        while plain.has_remaining() {
             if self.is_key_due(now) {
-                self.put_record(&[], out);
+                self.put_record(&[][..], out);
                 self.key.change();
                 self.used_since = Some(now);
             }
-            self.put_record(chunk, out);
+            self.put_record((&mut plain).take(PLAIN_SIZE_MAX), out);
         }
     }
 
@@ -146,62 +143,59 @@ impl Sealer {
         self.key.size >= self.life.size || now.saturating_duration_since(since) >= self.life.time
     }
 
-    fn put_record(&mut self, chunk: &[u8], out: &mut BytesMut) {
-        let size = chunk.len() + TAG_SIZE;
-        out.put_u16(u16::try_from(size).expect("chunks leave room for the tag"));
+    fn put_record(&mut self, plain: impl Buf, out: &mut BytesMut) {
+        let size = plain.remaining() + TAG_SIZE;
+        out.reserve(LENGTH_SIZE + size);
+        out.put_u16(u16::try_from(size).expect("the plaintext leaves room for the tag"));
         let start = out.len();
-        out.resize(start + size, 0);
-        let (_before, record) = out.split_at_mut(start);
-        let written = self
-            .key
-            .cipher
-            .encrypt(self.key.records, &[], chunk, record);
-        debug_assert_eq!(written, size, "a record is its chunk and a tag");
+        put_large(out, plain);
+        let tag = self.key.encrypt(self.key.records, &mut out[start..]);
+        out.put_slice(tag.as_ref());
         self.key.count(size);
     }
 }
 
 impl Opener {
-    /// Decrypts all complete records at the start of `wire`, removes them, and appends their
-    /// plaintext to `plain`. Returns whether there was a complete record.
+    /// Decrypts the first record of `wire` in place, and moves its plaintext to the end of `plain`.
+    /// That needs no copy if `plain` is empty. Returns whether there was a complete record.
     ///
     /// # Errors
-    /// [`RecordError`] at the first invalid record. The connection must be closed.
+    /// [`RecordError`] if the record is invalid. The connection must be closed.
     pub(crate) fn open(
         &mut self,
         wire: &mut BytesMut,
         plain: &mut BytesMut,
     ) -> Result<bool, RecordError> {
-        let mut progress = false;
-        while let Some(length) = wire.first_chunk::<LENGTH_SIZE>() {
-            let size = usize::from(u16::from_be_bytes(*length));
-            if size < TAG_SIZE {
-                return Err(RecordError::Short(size));
-            }
-            if wire.len() < LENGTH_SIZE + size {
-                break;
-            }
-            let mut record = wire.split_to(LENGTH_SIZE + size);
-            self.open_record(&record.split_off(LENGTH_SIZE), plain)?;
-            progress = true;
+        let Some(length) = wire.first_chunk::<LENGTH_SIZE>() else {
+            return Ok(false);
+        };
+        let size = usize::from(u16::from_be_bytes(*length));
+        if size < TAG_SIZE {
+            return Err(RecordError::Short(size));
         }
-        Ok(progress)
+        if wire.len() < LENGTH_SIZE + size {
+            return Ok(false);
+        }
+        wire.advance(LENGTH_SIZE);
+        let mut record = wire.split_to(size);
+        self.open_record(&mut record)?;
+        record.truncate(size - TAG_SIZE);
+        plain.unsplit(record);
+        Ok(true)
     }
 
-    fn open_record(&mut self, record: &[u8], plain: &mut BytesMut) -> Result<(), RecordError> {
-        if self.key.size > self.life.size.saturating_mul(PEER_TOLERANCE) {
+    fn open_record(&mut self, record: &mut [u8]) -> Result<(), RecordError> {
+        let key = &mut self.key;
+        if key.size > self.life.size.saturating_mul(PEER_TOLERANCE) {
             return Err(RecordError::Overused);
         }
-        let start = plain.len();
-        // With room for the tag too, the crate `ring` decrypts the record in place instead of in a
-        // new buffer.
-        plain.resize(start + record.len(), 0);
-        let (_before, room) = plain.split_at_mut(start);
-        let opened = self.key.cipher.decrypt(self.key.records, &[], record, room);
-        plain.truncate(start + opened.as_ref().copied().unwrap_or(0));
-        match opened.map_err(|_one_cause_only| RecordError::Forged)? {
-            0 => self.key.change(),
-            _ => self.key.count(record.len()),
+        match key
+            .cipher
+            .open_in_place(nonce(key.records), Aad::empty(), record)
+        {
+            Ok([]) => key.change(),
+            Ok(_) => key.count(record.len()),
+            Err(_one_cause_only) => return Err(RecordError::Forged),
         }
         Ok(())
     }
@@ -209,11 +203,9 @@ impl Opener {
 
 impl Key {
     fn new(bytes: &[u8; 32]) -> Self {
-        let cipher = RingResolver.resolve_cipher(&CipherChoice::AESGCM);
-        let mut cipher = cipher.expect("ring supports the cipher of the pattern");
-        cipher.set(bytes);
+        let key = UnboundKey::new(&AES_256_GCM, bytes).expect("the key has the right size");
         Self {
-            cipher,
+            cipher: Box::new(LessSafeKey::new(key)),
             records: 0,
             size: 0,
         }
@@ -227,9 +219,24 @@ impl Key {
 
     /// Replaces this key by the next one.
     fn change(&mut self) {
-        self.cipher.rekey();
-        (self.records, self.size) = (0, 0);
+        let mut next = Zeroizing::new([0; 32]);
+        let _tag = self.encrypt(u64::MAX, &mut *next);
+        *self = Self::new(&next);
     }
+
+    fn encrypt(&self, number: u64, bytes: &mut [u8]) -> Tag {
+        let tag = self
+            .cipher
+            .seal_in_place_separate_tag(nonce(number), Aad::empty(), bytes);
+        tag.expect("records are short")
+    }
+}
+
+/// Returns the nonce of a record, as Noise defines it for AES-GCM (section 12.4).
+fn nonce(number: u64) -> Nonce {
+    let mut bytes = [0; 12];
+    bytes[4..].copy_from_slice(&number.to_be_bytes());
+    Nonce::assume_unique_for_key(bytes)
 }
 
 impl fmt::Debug for Key {
@@ -237,5 +244,28 @@ impl fmt::Debug for Key {
         f.debug_struct("Key")
             .field("records", &self.records)
             .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use snow::params::CipherChoice;
+    use snow::resolvers::{CryptoResolver, RingResolver};
+
+    use super::*;
+
+    #[test]
+    fn nonces_and_later_keys_are_those_of_snow() {
+        let mut key = Key::new(&[7; 32]);
+        let mut snow = RingResolver.resolve_cipher(&CipherChoice::AESGCM).unwrap();
+        snow.set(&[7; 32]);
+        for number in [0, 1, 300] {
+            let (mut ours, mut theirs) = (*b"text", [0; 4 + TAG_SIZE]);
+            snow.encrypt(number, &[], &ours, &mut theirs);
+            let tag = key.encrypt(number, &mut ours);
+            assert_eq!([&ours, tag.as_ref()].concat(), theirs);
+            key.change();
+            snow.rekey();
+        }
     }
 }

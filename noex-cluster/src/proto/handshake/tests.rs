@@ -71,9 +71,8 @@ fn seal(sealer: &mut Sealer, plain: &[u8]) -> BytesMut {
 
 fn open(opener: &mut Opener, wire: &mut BytesMut) -> Result<Vec<u8>, RecordError> {
     let mut plain = BytesMut::new();
-    opener
-        .open(wire, &mut plain)
-        .map(|_progress| plain.to_vec())
+    while opener.open(wire, &mut plain)? {}
+    Ok(plain.to_vec())
 }
 
 #[test]
@@ -208,7 +207,7 @@ fn what_is_sealed_at_one_end_opens_at_the_other() {
     let large = vec![7; 200_000];
     let mut wire = seal(&mut dialled.channel.sealer, &large);
     assert_eq!(wire.len(), large.len() + 4 * (2 + 16));
-    dialled.channel.sealer.seal(b"more", now(), &mut wire);
+    dialled.channel.sealer.seal(&b"more"[..], now(), &mut wire);
     let opened = open(&mut accepted.channel.opener, &mut wire).unwrap();
     assert_eq!(opened, [&large[..], b"more"].concat());
     assert!(wire.is_empty());
@@ -305,7 +304,7 @@ fn contract_c11_a_key_is_changed_after_so_long() {
     for seconds in [0, 59, 60, 61, 119, 120] {
         let mut wire = BytesMut::new();
         let now = began + Duration::from_secs(seconds);
-        one.sealer.seal(b"abcd", now, &mut wire);
+        one.sealer.seal(&b"abcd"[..], now, &mut wire);
         sizes.push(wire.len());
         assert_eq!(open(&mut other.opener, &mut wire).unwrap(), b"abcd");
     }
@@ -383,7 +382,7 @@ fn receive(opener: &mut Opener, reader: &mut FrameReader, pieces: &[&[u8]]) -> V
     let (mut wire, mut plain, mut frames) = (BytesMut::new(), BytesMut::new(), Vec::new());
     for piece in pieces {
         wire.extend_from_slice(piece);
-        opener.open(&mut wire, &mut plain).unwrap();
+        while opener.open(&mut wire, &mut plain).unwrap() {}
         while let Some(frame) = reader.next(&mut plain).unwrap() {
             frames.push(frame);
         }

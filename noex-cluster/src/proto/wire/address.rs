@@ -45,7 +45,11 @@ fn put_creation_with(out: &mut impl BufMut, flags: u8, creation: Creation, ends:
     }
 }
 
-fn take_creation_with(tag: u8, body: &mut Body, ends: SessionEnds) -> Result<Creation, WireError> {
+fn take_creation_with(
+    tag: u8,
+    body: &mut Body<'_>,
+    ends: SessionEnds,
+) -> Result<Creation, WireError> {
     match tag & CREATION_BITS {
         OF_READER => Ok(ends.local),
         OF_WRITER => Ok(ends.remote),
@@ -60,7 +64,7 @@ pub(super) fn put_creation(out: &mut impl BufMut, creation: Creation, ends: Sess
 }
 
 /// Reads a creation.
-pub(super) fn take_creation(body: &mut Body, ends: SessionEnds) -> Result<Creation, WireError> {
+pub(super) fn take_creation(body: &mut Body<'_>, ends: SessionEnds) -> Result<Creation, WireError> {
     match body.take_u8()? {
         tag if tag <= CREATION_BITS => take_creation_with(tag, body, ends),
         _ => Err(WireError::Field("tag of a creation")),
@@ -105,7 +109,7 @@ pub(super) fn put_target(
 }
 
 /// Reads the target of a signal.
-pub(super) fn take_target(body: &mut Body, ends: SessionEnds) -> Result<Target, WireError> {
+pub(super) fn take_target(body: &mut Body<'_>, ends: SessionEnds) -> Result<Target, WireError> {
     let tag = body.take_u8()?;
     let kind = tag & !CREATION_BITS;
     if ![PROCESS, NAMED, NODE, ENTITY].contains(&kind) {
@@ -117,7 +121,7 @@ pub(super) fn take_target(body: &mut Body, ends: SessionEnds) -> Result<Target, 
         NAMED => {
             let size = body.take_count(NAME_SIZE_MAX, "name")?;
             let bytes = body.take_bytes(size)?;
-            let name = std::str::from_utf8(&bytes).map_err(|_bytes| WireError::Field("name"))?;
+            let name = std::str::from_utf8(bytes).map_err(|_bytes| WireError::Field("name"))?;
             Ok(Target::Named {
                 node,
                 name: Arc::from(name),
@@ -128,7 +132,7 @@ pub(super) fn take_target(body: &mut Body, ends: SessionEnds) -> Result<Target, 
             let slot = u16::try_from(body.take_varint()?);
             let slot = slot.map_err(|_too_large| WireError::Field("slot"))?;
             let size = body.take_count(EncodedKey::SIZE_MAX, "key")?;
-            let key = EncodedKey::from(&*body.take_bytes(size)?);
+            let key = EncodedKey::from(body.take_bytes(size)?);
             let id = Arc::new(EntityId {
                 protocol,
                 slot,
@@ -154,6 +158,6 @@ pub(super) fn put_sender(
 }
 
 /// Reads a process of the peer. The format can't express a process of another node here.
-pub(super) fn take_sender(body: &mut Body, ends: SessionEnds) -> Result<Pid, WireError> {
+pub(super) fn take_sender(body: &mut Body<'_>, ends: SessionEnds) -> Result<Pid, WireError> {
     Ok(Pid::new(ends.remote, body.take_varint()?))
 }

@@ -7,20 +7,38 @@ use super::varint::read_varint;
 
 /// The unread part of a frame's body.
 #[derive(Debug)]
-pub(super) struct Body(Bytes);
+pub(super) struct Body<'a> {
+    unread: &'a [u8],
+    /// The whole body, if its payload is not to be copied.
+    shared: Option<&'a Bytes>,
+}
 
-impl Body {
-    pub(super) const fn new(bytes: Bytes) -> Self {
-        Self(bytes)
+impl<'a> Body<'a> {
+    pub(super) const fn new(unread: &'a [u8]) -> Self {
+        Self {
+            unread,
+            shared: None,
+        }
+    }
+
+    pub(super) fn shared(bytes: &'a Bytes) -> Self {
+        Self {
+            unread: bytes,
+            shared: Some(bytes),
+        }
     }
 
     pub(super) fn take_u8(&mut self) -> Result<u8, WireError> {
-        self.0.try_get_u8().map_err(|_ended| WireError::Truncated)
+        self.unread
+            .try_get_u8()
+            .map_err(|_ended| WireError::Truncated)
     }
 
     /// Reads a big-endian number of eight bytes.
     pub(super) fn take_u64(&mut self) -> Result<u64, WireError> {
-        self.0.try_get_u64().map_err(|_ended| WireError::Truncated)
+        self.unread
+            .try_get_u64()
+            .map_err(|_ended| WireError::Truncated)
     }
 
     pub(super) fn take_varint(&mut self) -> Result<u64, WireError> {
@@ -40,26 +58,27 @@ impl Body {
     }
 
     /// Reads `size` bytes without copying them.
-    pub(super) fn take_bytes(&mut self, size: usize) -> Result<Bytes, WireError> {
-        if size > self.0.len() {
-            return Err(WireError::Truncated);
-        }
-        Ok(self.0.split_to(size))
+    pub(super) fn take_bytes(&mut self, size: usize) -> Result<&'a [u8], WireError> {
+        self.unread.split_off(..size).ok_or(WireError::Truncated)
     }
 
     /// The number of unread bytes.
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.unread.len()
     }
 
-    /// Returns the unread bytes without copying them.
+    /// Returns the unread bytes. They are copied unless the body is shared.
+    #[inline]
     pub(super) fn into_rest(self) -> Bytes {
-        self.0
+        match self.shared {
+            Some(bytes) => bytes.slice_ref(self.unread),
+            None => Bytes::copy_from_slice(self.unread),
+        }
     }
 
     /// Checks that all bytes were read.
     pub(super) fn finish(self) -> Result<(), WireError> {
-        match self.0.len() {
+        match self.unread.len() {
             0 => Ok(()),
             size => Err(WireError::Trailing(size)),
         }

@@ -23,7 +23,7 @@ pub(super) fn is_signal(kind: u8) -> bool {
 /// Reads the body of a frame that carries a signal to this node.
 pub(super) fn decode_signal(
     kind: u8,
-    mut body: Body,
+    mut body: Body<'_>,
     ends: SessionEnds,
 ) -> Result<(Target, Signal), WireError> {
     let to = take_target(&mut body, ends)?;
@@ -74,7 +74,7 @@ pub(super) fn decode_signal(
 }
 
 /// Reads a signal without a field that extends to the end of the frame.
-fn take_short_signal(kind: u8, mut body: Body, ends: SessionEnds) -> Result<Signal, WireError> {
+fn take_short_signal(kind: u8, mut body: Body<'_>, ends: SessionEnds) -> Result<Signal, WireError> {
     let signal = match kind {
         kind::LINK => Signal::Link {
             from: take_sender(&mut body, ends)?,
@@ -113,7 +113,7 @@ fn take_short_signal(kind: u8, mut body: Body, ends: SessionEnds) -> Result<Sign
     Ok(signal)
 }
 
-fn take_message(mut body: Body, ends: SessionEnds) -> Result<Encoded, WireError> {
+fn take_message(mut body: Body<'_>, ends: SessionEnds) -> Result<Encoded, WireError> {
     let flags = body.take_u8()?;
     if flags & !(HAS_SENDER | IS_CALL) != 0 {
         return Err(WireError::Field("flag of a message"));
@@ -145,15 +145,15 @@ fn take_message(mut body: Body, ends: SessionEnds) -> Result<Encoded, WireError>
     ))
 }
 
-fn take_call(body: &mut Body) -> Result<CallRef, WireError> {
+fn take_call(body: &mut Body<'_>) -> Result<CallRef, WireError> {
     body.take_varint().map(CallRef::from_bits)
 }
 
-fn take_monitor(body: &mut Body) -> Result<MonitorRef, WireError> {
+fn take_monitor(body: &mut Body<'_>) -> Result<MonitorRef, WireError> {
     body.take_varint().map(MonitorRef::from_bits)
 }
 
-fn take_bool(body: &mut Body) -> Result<bool, WireError> {
+fn take_bool(body: &mut Body<'_>) -> Result<bool, WireError> {
     match body.take_u8()? {
         0 => Ok(false),
         1 => Ok(true),

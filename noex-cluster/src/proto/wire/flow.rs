@@ -6,7 +6,7 @@ use noex_core::Target;
 use super::address::{SessionEnds, put_target, take_target};
 use super::body::Body;
 use super::error::{EncodeError, WireError};
-use super::frame::put_frame;
+use super::frame::{put_frame, put_frame_head};
 use super::varint::put_varint;
 
 const WINDOW: u8 = 5;
@@ -77,21 +77,25 @@ pub(crate) fn put_flow(
             }
             Ok(())
         }),
-        FlowFrame::Chunk(chunk) => put_frame(CHUNK, out, |out| {
-            put_varint(out, chunk.transfer);
-            put_varint(out, chunk.rest as u64);
-            out.put_slice(&chunk.bytes);
-            Ok(())
-        }),
+        FlowFrame::Chunk(chunk) => put_chunk_head(chunk, out).map(|()| out.put_slice(&chunk.bytes)),
     }
+}
+
+/// Appends the frame of a chunk without its bytes, which have to follow.
+pub(crate) fn put_chunk_head(chunk: &Chunk, out: &mut BytesMut) -> Result<(), EncodeError> {
+    put_frame_head(CHUNK, chunk.bytes.len(), out, |out| {
+        put_varint(out, chunk.transfer);
+        put_varint(out, chunk.rest as u64);
+        Ok(())
+    })
 }
 
 pub(super) fn take_flow(
     kind: u8,
-    mut body: Body,
+    mut body: Body<'_>,
     ends: SessionEnds,
 ) -> Result<FlowFrame, WireError> {
-    let take_number = |body: &mut Body| body.take_count(u32::MAX as usize, "number");
+    let take_number = |body: &mut Body<'_>| body.take_count(u32::MAX as usize, "number");
     let frame = match kind {
         WINDOW => FlowFrame::Window(take_number(&mut body)?),
         CREDIT => FlowFrame::Credit(Returned {

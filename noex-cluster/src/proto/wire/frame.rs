@@ -22,6 +22,10 @@ const OPTIONAL: u8 = 128;
 /// The `traceparent` of the call in the next frame.
 pub(super) const TRACE: u8 = 128;
 
+/// The payloads of frames up to this size are copied, because a slice would keep the whole read
+/// buffer alive.
+const COPIED_SIZE_MAX: usize = 32 << 10;
+
 /// One frame of a connection.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Frame {
@@ -54,7 +58,7 @@ pub(crate) struct FrameReader {
     limit: usize,
     ends: SessionEnds,
     /// The trace of the next frame.
-    trace: Option<TraceParent>,
+    trace: Option<Box<TraceParent>>,
 }
 
 impl FrameReader {
@@ -67,7 +71,7 @@ impl FrameReader {
         }
     }
 
-    /// Removes the next frame from `plain` and returns it, or `None` if it is incomplete. The
+    /// Removes the next frame from `plain` and returns it, or `None` if it is incomplete. A large
     /// payload is not copied.
     ///
     /// # Errors
@@ -75,34 +79,42 @@ impl FrameReader {
     /// is reserved for it.
     #[inline(always)]
     pub(crate) fn next(&mut self, plain: &mut BytesMut) -> Result<Option<Frame>, WireError> {
-        while let Some(mut body) = self.next_body(plain)? {
-            let kind = body.take_u8()?;
-            if kind != TRACE {
-                return self.decode(kind, body).map(Some);
+        while let Some(size) = self.next_size(plain)? {
+            let kind = plain[LENGTH_SIZE];
+            let (start, end) = (LENGTH_SIZE + 1, LENGTH_SIZE + size);
+            if kind == TRACE {
+                // An invalid trace is ignored, as W3C Trace Context demands.
+                let text = str::from_utf8(&plain[start..end]).ok();
+                self.trace = text.and_then(|it| it.parse().ok()).map(Box::new);
+                plain.advance(end);
+            } else if size > COPIED_SIZE_MAX {
+                let body = plain.split_to(end).freeze().slice(start..);
+                return self.decode(kind, Body::shared(&body)).map(Some);
+            } else {
+                let frame = self.decode(kind, Body::new(&plain[start..end])).map(Some);
+                plain.advance(end);
+                return frame;
             }
-            // An invalid trace is ignored, as W3C Trace Context demands.
-            let text = body.into_rest();
-            self.trace = str::from_utf8(&text).ok().and_then(|it| it.parse().ok());
         }
         Ok(None)
     }
 
-    fn next_body(&self, plain: &mut BytesMut) -> Result<Option<Body>, WireError> {
+    /// Returns the size of the next frame if it is complete.
+    #[inline]
+    fn next_size(&self, plain: &[u8]) -> Result<Option<usize>, WireError> {
         let Some(length) = plain.first_chunk::<LENGTH_SIZE>() else {
             return Ok(None);
         };
         let size = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
         let limit = self.limit;
         match size {
-            0 => return Err(WireError::Empty),
-            _ if size > limit => return Err(WireError::TooLarge { size, limit }),
-            _ if plain.len() - LENGTH_SIZE < size => return Ok(None),
-            _ => plain.advance(LENGTH_SIZE),
+            0 => Err(WireError::Empty),
+            _ if size > limit => Err(WireError::TooLarge { size, limit }),
+            _ => Ok((plain.len() - LENGTH_SIZE >= size).then_some(size)),
         }
-        Ok(Some(Body::new(plain.split_to(size).freeze())))
     }
 
-    fn decode(&mut self, kind: u8, body: Body) -> Result<Frame, WireError> {
+    fn decode(&mut self, kind: u8, body: Body<'_>) -> Result<Frame, WireError> {
         let trace = self.trace.take();
         match kind {
             VERDICT => take_verdict(body).map(Frame::Verdict),
@@ -112,7 +124,7 @@ impl FrameReader {
             _ if is_signal(kind) => {
                 let (to, mut signal) = decode_signal(kind, body, self.ends)?;
                 if let Signal::Message(message) = &mut signal {
-                    message.trace = trace.map(Box::new);
+                    message.trace = trace;
                 }
                 Ok(Frame::Signal { to, signal })
             }
@@ -165,8 +177,7 @@ pub(super) fn put_frame_head(
     put_body: impl FnOnce(&mut BytesMut) -> Result<(), EncodeError>,
 ) -> Result<(), EncodeError> {
     let start = out.len();
-    out.put_bytes(0, LENGTH_SIZE);
-    out.put_u8(kind);
+    out.put_slice(&[0, 0, 0, 0, kind]);
     let written = put_body(out).and_then(|()| {
         let size = out.len() - start - LENGTH_SIZE + rest;
         u32::try_from(size).map_err(|_too_large| EncodeError::TooLarge(size))

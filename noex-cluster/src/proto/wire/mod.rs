@@ -18,14 +18,16 @@ mod decode;
 mod verdict;
 mod flow;
 mod frame;
+mod batch;
 mod error;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use address::SessionEnds;
+pub(crate) use batch::{Batch, put_large};
 pub(crate) use encode::{encode_head, encode_signal, payload_of};
 pub(crate) use error::{EncodeError, WireError};
-pub(crate) use flow::{Chunk, FlowFrame, Returned, Size, put_flow};
+pub(crate) use flow::{Chunk, FlowFrame, Returned, Size, put_chunk_head, put_flow};
 pub(crate) use frame::{Frame, FrameReader, encode_frame};
 pub(crate) use limits::{frame_size_max, message_size};
 pub use verdict::Refusal;

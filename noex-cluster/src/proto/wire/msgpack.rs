@@ -30,13 +30,13 @@ pub(super) fn put_call_error(out: &mut BytesMut, error: &CallError) {
 }
 
 /// Reads an exit reason, which extends to the end of the frame.
-pub(super) fn take_reason(body: Body) -> Result<ExitReason, WireError> {
+pub(super) fn take_reason(body: Body<'_>) -> Result<ExitReason, WireError> {
     let unknown = || ExitReason::error("unknown exit reason from a newer version of noex");
     take_msgpack(body, unknown)
 }
 
 /// Reads a call error, which extends to the end of the frame.
-pub(super) fn take_call_error(body: Body) -> Result<CallError, WireError> {
+pub(super) fn take_call_error(body: Body<'_>) -> Result<CallError, WireError> {
     let unknown = || CallError::Codec(Arc::from("unknown error from a newer version of noex"));
     take_msgpack(body, unknown)
 }
@@ -47,7 +47,10 @@ fn put_msgpack(out: &mut BytesMut, value: &impl Serialize) {
 }
 
 /// Reads a `T`. Other valid MessagePack comes from a later version, and is replaced by `unknown`.
-fn take_msgpack<T: DeserializeOwned>(body: Body, unknown: impl Fn() -> T) -> Result<T, WireError> {
+fn take_msgpack<T: DeserializeOwned>(
+    body: Body<'_>,
+    unknown: impl Fn() -> T,
+) -> Result<T, WireError> {
     if body.len() > MSGPACK_SIZE_MAX {
         return Err(WireError::TooLong("reason"));
     }
@@ -97,7 +100,7 @@ mod tests {
     use super::*;
 
     fn read(bytes: impl Into<Bytes>) -> Result<ExitReason, WireError> {
-        take_reason(Body::new(bytes.into()))
+        take_reason(Body::shared(&bytes.into()))
     }
 
     #[test]

@@ -75,7 +75,7 @@ pub(super) fn put_verdict(out: &mut BytesMut, verdict: &Verdict) {
     }
 }
 
-pub(super) fn take_verdict(mut body: Body) -> Result<Verdict, WireError> {
+pub(super) fn take_verdict(mut body: Body<'_>) -> Result<Verdict, WireError> {
     let code = body.take_u8()?;
     if code == ACCEPTED {
         let session = body.take_u64()?;

@@ -221,7 +221,7 @@ fn write_frames(
     for (name, frame) in frames {
         let (mut plain, mut sealed) = (BytesMut::new(), BytesMut::new());
         encode_frame(frame, ends, &mut plain).unwrap();
-        sealer.seal(&plain, now, &mut sealed);
+        sealer.seal(&*plain, now, &mut sealed);
         writeln!(transcript, "{side}.{name}.frame {}", hex(&plain)).unwrap();
         writeln!(transcript, "{side}.{name}.record {}", hex(&sealed)).unwrap();
     }

@@ -1,0 +1,54 @@
+//! Pure: `Batch`, the frames for one write.
+
+use bytes::{Buf, Bytes, BytesMut};
+
+/// The frames for one write. Large parts of them stay in their buffers until they are encrypted.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    /// Each large part, after the frames that were appended before it.
+    pieces: Vec<(Bytes, Bytes)>,
+    pieces_size: usize,
+    /// The end of the batch, to which small frames are appended.
+    pub(crate) tail: BytesMut,
+}
+
+impl Batch {
+    /// Appends bytes without a copy.
+    pub(crate) fn put_shared(&mut self, bytes: Bytes) {
+        self.pieces_size += self.tail.len() + bytes.len();
+        self.pieces.push((self.tail.split().freeze(), bytes));
+    }
+
+    /// Moves `frames` to the end of the batch.
+    pub(crate) fn append(&mut self, frames: &mut BytesMut) {
+        if frames.len() > 8 << 10 {
+            self.put_shared(frames.split().freeze());
+        } else {
+            self.tail.extend_from_slice(frames);
+            frames.clear();
+        }
+    }
+
+    /// Removes everything, in pieces that usually end with a frame. If each piece is a record, the
+    /// reader does not have to join records.
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = impl Buf> {
+        self.pieces_size = 0;
+        let last = (self.tail.split().freeze(), Bytes::new());
+        let pieces = self.pieces.drain(..).chain([last]);
+        pieces.map(|(frames, shared)| frames.chain(shared))
+    }
+
+    pub(crate) fn size(&self) -> usize {
+        self.pieces_size + self.tail.len()
+    }
+}
+
+/// Appends bytes in steps of 2 KiB. For more, glibc uses `rep movsb`, which is 20 times slower on
+/// some AMD processors if a short header is the only difference in the alignment of the buffers.
+pub(crate) fn put_large(out: &mut BytesMut, mut bytes: impl Buf) {
+    while bytes.has_remaining() {
+        let size = bytes.chunk().len().min(2 << 10);
+        out.extend_from_slice(&bytes.chunk()[..size]);
+        bytes.advance(size);
+    }
+}
