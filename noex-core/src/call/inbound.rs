@@ -262,6 +262,8 @@ impl fmt::Debug for RemoteReplier {
 pub(crate) struct InboundCalls {
     open: DashMap<ReplyAddress, Arc<AtomicBool>, foldhash::fast::RandomState>,
     closed: Notify,
+    /// Whether `closed` was ever awaited. Notifying it takes a lock.
+    is_awaited: AtomicBool,
 }
 
 impl InboundCalls {
@@ -273,7 +275,10 @@ impl InboundCalls {
 
     fn close(&self, address: ReplyAddress) {
         self.open.remove(&address);
-        self.closed.notify_waiters();
+        // The locks of `open` order this after the store, if `drained` has seen the call.
+        if self.is_awaited.load(Ordering::Relaxed) {
+            self.closed.notify_waiters();
+        }
     }
 
     /// Removes a call, because its caller no longer waits. A process may still have the reply
@@ -306,6 +311,7 @@ impl InboundCalls {
 
     /// Waits until no call is open.
     pub(crate) async fn drained(&self) {
+        self.is_awaited.store(true, Ordering::Relaxed);
         loop {
             let closed = self.closed.notified();
             if self.open.is_empty() {

@@ -65,6 +65,8 @@ struct State {
     until_sweep: usize,
     is_ending: bool,
     is_writer_waiting: bool,
+    /// The number of signals that were received since the last write.
+    received_signals: usize,
     /// How often something was queued or received.
     uses: u64,
     sent_bytes: u64,
@@ -74,7 +76,10 @@ struct State {
 /// What the writer has to do next.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Work {
+    /// Write, after other tasks had the chance to queue more.
     Write,
+    /// The nodes take turns with single signals, so there is nothing to wait for.
+    WriteNow,
     /// There is only credit to return, which can wait a moment for other frames.
     WriteSoon,
     Wait,
@@ -90,6 +95,7 @@ impl LaneQueue {
             until_sweep: SWEEP_MIN,
             is_ending: false,
             is_writer_waiting: false,
+            received_signals: 0,
             uses: 0,
             sent_bytes: 0,
             received_bytes: 0,
@@ -174,12 +180,13 @@ impl LaneQueue {
         }
     }
 
-    /// Records a read, after which `total` bytes have been received over the lane.
-    pub(super) fn received(&self, total: u64) {
+    /// Records a read of some `signals`, after which `total` bytes have been received.
+    pub(super) fn received(&self, signals: usize, total: u64) {
         self.returns.check_window(self.limits.message_size_max);
         let mut state = self.state.lock();
         state.uses += 1;
         state.received_bytes = total;
+        state.received_signals = state.received_signals.saturating_add(signals);
     }
 
     /// Returns the counters of the lane, which leads to `peer`.
@@ -230,7 +237,9 @@ impl LaneQueue {
     pub(super) fn work(&self) -> Work {
         let mut state = self.state.lock();
         state.is_writer_waiting = state.scheduler.load().total() == 0;
-        if !state.is_writer_waiting || self.returns.is_urgent() {
+        if !state.is_writer_waiting && state.received_signals == 1 {
+            Work::WriteNow
+        } else if !state.is_writer_waiting || self.returns.is_urgent() {
             Work::Write
         } else if state.is_ending {
             Work::End
@@ -253,6 +262,7 @@ impl LaneQueue {
             .take(self.limits.message_size_max, &mut out.tail);
         let mut state = self.state.lock();
         state.scheduler.take(out);
+        state.received_signals = 0;
         state.sent_bytes += (out.size() - before) as u64;
         if state.scheduler.load().replies <= self.congested_size() / 2 {
             self.returns.set_congested(false);

@@ -161,7 +161,7 @@ async fn write(
     let mut batch = Batch::default();
     loop {
         match queue.work() {
-            // Other tasks can queue more signals for the same write.
+            Work::WriteNow => {}
             Work::Write => yield_now().await,
             Work::WriteSoon => {
                 // The credit of a call is usually followed by its reply, which needs no timer.
@@ -201,13 +201,12 @@ async fn read_to_end(
 ) -> Result<(), StreamError> {
     let mut yield_at = READ_SLICE;
     loop {
-        let is_ended = deliver(&mut reader, inflow, gate, context)?;
-        queue.received(reader.received_bytes);
-        if is_ended {
+        let Some(signals) = deliver(&mut reader, inflow, gate, context)? else {
             let session = context.session;
             report(&context.events, DriverEvent::LaneEnded { session }).await;
             return Ok(());
-        }
+        };
+        queue.received(signals, reader.received_bytes);
         if reader.received_bytes >= yield_at {
             yield_at = reader.received_bytes + READ_SLICE;
             yield_now().await;
@@ -218,13 +217,14 @@ async fn read_to_end(
     }
 }
 
-/// Delivers what has been read. Returns `true` at the end of the lane.
+/// Delivers what has been read. Returns the number of signals, or `None` at the end of the lane.
 fn deliver(
     reader: &mut SecureReader,
     inflow: &mut Inflow,
     gate: &Gate,
     context: &LaneContext,
-) -> Result<bool, StreamError> {
+) -> Result<Option<usize>, StreamError> {
+    let mut signals = 0;
     let is_shut = gate.is_shut.lock();
     while let Some(frame) = reader.take()? {
         let (to, mut signal) = match frame {
@@ -233,16 +233,17 @@ fn deliver(
                 Some(completed) => completed,
                 None => continue,
             },
-            Frame::LaneEnd => return Ok(true),
+            Frame::LaneEnd => return Ok(None),
             Frame::Unknown { .. } => continue,
             Frame::Control(_) | Frame::Goodbye | Frame::Verdict(_) => {
                 return Err(StreamError::Unexpected);
             }
         };
         inflow.accept(&to, &mut signal)?;
+        signals += 1;
         if !*is_shut {
             context.node.deliver(context.ends.remote, &to, signal);
         }
     }
-    Ok(false)
+    Ok(Some(signals))
 }
