@@ -215,6 +215,15 @@ impl Cluster {
         )
     }
 
+    /// Makes this node ignore the windows that `peer` has granted it. For tests of that node.
+    #[cfg(feature = "testing")]
+    #[doc(hidden)]
+    pub fn grant_itself_credit(&self, peer: noex_core::Creation) {
+        if let Ok(queue) = self.0.view.router.queue_of(peer) {
+            queue.resize_windows(usize::MAX);
+        }
+    }
+
     fn view_without_network(node: &LocalNode) -> Arc<View> {
         let limits = Limits {
             message_size_max: 0,

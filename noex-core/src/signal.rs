@@ -206,10 +206,19 @@ impl Encoded {
 
     /// Returns the calls that fail if the message is not delivered.
     #[must_use]
+    #[inline]
     pub fn calls(&self) -> Calls {
+        let forwarded = || Calls::Forwarded(self.replies.to_vec());
+        self.own_call().map_or_else(forwarded, Calls::Own)
+    }
+
+    /// Returns the address of the call, if the message is one and has no other reply handles.
+    #[must_use]
+    #[inline]
+    pub fn own_call(&self) -> Option<ReplyAddress> {
         match self.replies[..] {
-            [own] if self.remaining.is_some() => Calls::Own(own),
-            _ => Calls::Forwarded(self.replies.to_vec()),
+            [own] if self.remaining.is_some() => Some(own),
+            _ => None,
         }
     }
 }

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use noex::CastError;
 use noex::prelude::*;
 use rustix::process::Signal;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::mesh::{Mesh, ask};
 use crate::places::is_long;
@@ -124,6 +125,101 @@ async fn contract_c63_casts_to_a_slow_server_all_arrive_and_its_node_stays_withi
     println!("measured: {sent} pairs of casts, {grown} KiB more, other calls at {speed:.2}");
     assert_eq!(casts_of(slow).await, Vec::from_iter(0..sent));
     assert!(grown < 24 << 10);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_that_are_still_queued_when_their_node_is_killed_were_not_sent() {
+    let mut mesh = small_windows().await;
+    let _inside = mesh.enter();
+    let probe = start_on_b("probe").await;
+    let call = || Probe::call(probe, ProbeCall::Never).timeout(TIMEOUT);
+    let (mut written, mut queued) = (call(), call());
+    assert_eq!((&mut written).now_or_never(), None);
+    casts_of(probe).await;
+    mesh.others[0].signal(Signal::STOP);
+    // This is more than the sockets take. The call has credit, and is queued after it.
+    Probe::cast(probe, pause(Duration::ZERO, 16 << 20)).unwrap();
+    assert_eq!((&mut queued).now_or_never(), None);
+    mesh.others[0].kill();
+    assert_eq!(written.await, Err(CallError::NoConnection { sent: true }));
+    assert_eq!(queued.await, Err(CallError::NoConnection { sent: false }));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_that_grants_itself_credit_loses_its_session_and_is_told_of_the_gap() {
+    let mesh = small_windows().await;
+    let _inside = mesh.enter();
+    let (blocked, other) = (start_on_b("blocked").await, start_on_b("other").await);
+    let linked = Probe::start(()).await.unwrap();
+    mesh.local().link(linked.pid(), start_on_b("linked").await);
+    let monitor = mesh.local().ended(other);
+    let mut call = Probe::call(blocked, |it| ProbeCall::Slow(10 * TIMEOUT, it)).timeout(TIMEOUT);
+    assert_eq!((&mut call).now_or_never(), None);
+    Probe::cast(other, ProbeCast::Note(1)).unwrap();
+    assert_eq!(casts_of(other).await, [1]);
+
+    let before = mesh.others[0].memory();
+    mesh.cluster().grant_itself_credit(blocked.creation());
+    while Probe::cast(blocked, pause(Duration::ZERO, 60_000)).is_ok() {}
+    mesh.others[0].logged(&["WARN", "without credit"]).await;
+    assert!(mesh.others[0].memory() < before + (24 << 10));
+
+    assert_eq!(call.await, Err(CallError::NoConnection { sent: true }));
+    assert_eq!(monitor.await, ExitReason::NoConnection);
+    assert_eq!(linked.ended().await, ExitReason::NoConnection);
+    Probe::cast_wait(other, ProbeCast::Note(2)).await.unwrap();
+    assert_eq!(casts_of(other).await, [1, 2]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn exits_and_stops_arrive_when_no_receiver_has_credit() {
+    let mesh = small_windows().await;
+    let _inside = mesh.enter();
+    let (idle, mut blocked) = (start_on_b("idle").await, Vec::new());
+    for number in 0..12 {
+        let probe = start_on_b(&format!("blocked-{number}")).await;
+        Probe::cast(probe, pause(10 * TIMEOUT, 0)).unwrap();
+        blocked.push(probe);
+    }
+    for probe in &blocked {
+        while Probe::cast(*probe, pause(Duration::ZERO, 60_000)).is_ok() {}
+    }
+    assert!(flood(idle).is_empty());
+    Probe::stop(idle).await.unwrap();
+    let node = mesh.local();
+    for probe in blocked {
+        let ended = node.ended(probe);
+        node.exit(node.pid(), probe, ExitReason::Killed).unwrap();
+        assert_eq!(timeout(TIMEOUT, ended).await, Ok(ExitReason::Killed));
+    }
+    // The credit of the dropped messages has returned.
+    ask("probe-b", ProbeCall::Where).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_and_replies_in_both_directions_continue_when_both_windows_are_full() {
+    let mesh = small_windows().await;
+    let _inside = mesh.enter();
+    let (near, far) = (Probe::start(()).await.unwrap(), start_on_b("far").await);
+    let storm = |from, to| {
+        Probe::call(Global(from), move |it| ProbeCall::EchoMany(to, 300, it)).timeout(3 * TIMEOUT)
+    };
+    let answered = tokio::join!(storm("probe-t", far), storm("probe-b", near.pid()));
+    assert_eq!(answered, (Ok(300), Ok(300)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_to_many_servers_only_waits_for_the_one_without_room() {
+    let mesh = small_windows().await;
+    let _inside = mesh.enter();
+    let (blocked, other) = (start_on_b("blocked").await, start_on_b("other").await);
+    Probe::cast(blocked, pause(10 * TIMEOUT, 0)).unwrap();
+    while Probe::cast(blocked, pause(Duration::ZERO, 60_000)).is_ok() {}
+    let outcome = Probe::call_many([blocked, other], ProbeCall::Handled)
+        .timeout(SUSPENDED)
+        .await;
+    assert_eq!(outcome.replies, [(other, 0)]);
+    assert_eq!(outcome.failures, [(blocked, CallError::Full)]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -29,6 +29,8 @@ pub(crate) enum ProbeCall {
     Echo(String, ReplyTo<String>),
     /// Returns these bytes.
     EchoBytes(Vec<noex::Bytes>, ReplyTo<Vec<noex::Bytes>>),
+    /// Makes this many large calls to that probe at once. Returns how many were answered.
+    EchoMany(Pid, usize, ReplyTo<usize>),
     /// Returns a text of this many bytes.
     Text(usize, ReplyTo<String>),
     /// Panics with this message.
@@ -170,6 +172,7 @@ impl GenServer for Probe {
             ProbeCall::Where(reply) => reply.send((cx.node().id().clone(), cx.pid())),
             ProbeCall::Echo(text, reply) => reply.send(text),
             ProbeCall::EchoBytes(bytes, reply) => reply.send(bytes),
+            ProbeCall::EchoMany(to, count, reply) => reply.send(echo_many(to, count).await),
             ProbeCall::Text(size, reply) => reply.send("x".repeat(size)),
             ProbeCall::Panic(message, _reply) => panic!("{message}"),
             ProbeCall::Never(reply) => self.kept.push(reply),
@@ -328,6 +331,12 @@ impl Probe {
 /// load them when they start.
 fn saved_casts() -> Option<OsString> {
     std::env::var_os("TEST_SAVED_CASTS")
+}
+
+async fn echo_many(to: Pid, count: usize) -> usize {
+    let echo = |reply| ProbeCall::Echo("x".repeat(60_000), reply);
+    let calls = Probe::call_many(vec![to; count], echo).timeout(Duration::from_secs(30));
+    calls.await.replies.len()
 }
 
 fn own_node() -> Node {

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use noex_core::task::spawn_on;
-use noex_core::{Creation, EventKind, LocalNode, NodeDownReason, Peer, Router, report};
+use noex_core::{CallError, Creation, EventKind, LocalNode, NodeDownReason, Peer, Router, report};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep_until, timeout_at};
@@ -495,6 +495,10 @@ impl Driver {
                 if !(self.machine.is_leaving() && reason == NodeDownReason::GracefulShutdown) {
                     operator_log::log_down(&self.node, &peer, reason);
                 }
+                // After a goodbye, the lane may still be writing.
+                if reason != NodeDownReason::GracefulShutdown {
+                    self.fail_unsent_calls(&peer);
+                }
                 self.view.router.remove(peer.creation);
                 self.node.peer_down(&peer, reason);
                 self.view.down(&peer, reason);
@@ -541,18 +545,23 @@ impl Driver {
     /// Notifies the node that a session was lost or could not be opened. Does nothing if the member
     /// is not up, because then no process depends on it.
     fn session_lost(&mut self, peer: &Peer) {
+        self.fail_unsent_calls(peer);
         let Some(loss) = self.view.router.lose(peer.creation) else {
             return;
         };
         operator_log::log_lost(peer);
-        match loss {
-            Loss::NeverConnected => self.node.session_not_opened(peer.creation),
-            Loss::SessionClosed => {
-                self.node.session_lost(peer.creation);
-                self.without_session.insert(peer.creation);
-            }
+        self.node.session_lost(peer.creation);
+        if loss == Loss::SessionClosed {
+            self.without_session.insert(peer.creation);
         }
         self.view.router.loss_handled(peer.creation);
+    }
+
+    fn fail_unsent_calls(&self, peer: &Peer) {
+        for call in self.view.router.abandon(peer.creation) {
+            self.node
+                .fail_call(call, CallError::NoConnection { sent: false });
+        }
     }
 
     /// Starts the lane of the session, which carries signals to and from the peer.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use dashmap::DashMap;
 use foldhash::fast::RandomState;
 use noex_core::flow::Waiting;
-use noex_core::{Creation, Encoded, Peer, RouteError, Router, Signal, Target};
+use noex_core::{Creation, Encoded, Peer, ReplyAddress, RouteError, Router, Signal, Target};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -106,6 +106,17 @@ impl ClusterRouter {
         Some(queue)
     }
 
+    /// Drops the signals that are queued for this member, and returns the calls among them. The
+    /// session must then be reported as [lost](Self::lose), or the member be removed.
+    pub(crate) fn abandon(&self, peer: Creation) -> Vec<ReplyAddress> {
+        match self.routes.get(&peer).as_deref() {
+            Some(Route::Queue(queue) | Route::Waiting(queue) | Route::ClosingIdle(Some(queue))) => {
+                queue.abandon()
+            }
+            Some(Route::Unused | Route::ClosingIdle(None) | Route::Lost) | None => Vec::new(),
+        }
+    }
+
     /// Records that the session with this member was lost or can't be opened, and drops the queued
     /// signals. New ones are refused until [`loss_handled`](Self::loss_handled) is called. Returns
     /// `None` if the member is not up.
@@ -120,13 +131,12 @@ impl ClusterRouter {
     }
 
     /// Starts to close the idle session with this member. It still sends the signals that are
-    /// queued. New ones wait for the next session.
+    /// queued. New ones wait for the next session, and so do those that wait for credit.
     pub(crate) fn close_idle(&self, peer: Creation) {
         if let Some(mut route) = self.routes.get_mut(&peer)
             && let Route::Queue(queue) = &*route
         {
-            queue.end();
-            *route = Route::ClosingIdle(None);
+            *route = Route::ClosingIdle(queue.end_before(self.new_queue(peer)));
         }
     }
 
@@ -227,7 +237,7 @@ impl ClusterRouter {
     }
 
     /// The queue of signals to this member. Asks for a session if none is open or being opened.
-    fn queue_of(&self, peer: Creation) -> Result<Arc<LaneQueue>, RouteError> {
+    pub(crate) fn queue_of(&self, peer: Creation) -> Result<Arc<LaneQueue>, RouteError> {
         let route = self.routes.get(&peer).ok_or(RouteError::NoConnection)?;
         match &*route {
             Route::Queue(queue) | Route::Waiting(queue) | Route::ClosingIdle(Some(queue)) => {

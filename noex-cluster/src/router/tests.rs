@@ -184,3 +184,18 @@ fn the_queue_of_a_member_without_a_session_has_the_first_window() {
     assert!((9_000..10_000).contains(&taken), "{taken}");
     assert_eq!(send(), Err(RouteError::Full));
 }
+
+#[tokio::test]
+async fn a_message_that_waits_for_credit_during_an_idle_close_uses_the_next_session() {
+    let (router, peer, to) = router();
+    router.up(peer);
+    router.open(peer).unwrap();
+    let mut message = Encoded::new(None, 0, None, Vec::new(), Bytes::new());
+    message.flow.can_wait = true;
+    let send = |_| router.route_message(&to, message.clone()).unwrap();
+    let waiting = (0..100_000).find_map(send).unwrap();
+    router.close_idle(peer);
+    router.idle_closed(peer);
+    assert_eq!(*router.wanted.lock(), [peer].into());
+    assert!(!waiting.withdraw());
+}

@@ -98,9 +98,8 @@ impl PendingCalls {
         }
     }
 
-    /// Fails all calls that have their reply handle on the node `lost`. `sent` tells whether the
-    /// messages with these handles may have arrived.
-    pub(crate) fn disconnect(&self, lost: Creation, sent: bool) {
+    /// Fails all calls that have their reply handle on the node `lost`.
+    pub(crate) fn disconnect(&self, lost: Creation) {
         let mut table = self.0.lock();
         let gone: Vec<usize> = table
             .entries
@@ -114,8 +113,7 @@ impl PendingCalls {
             .collect();
         drop(table);
         for entry in gone {
-            let sent = sent || entry.handle_owner.has_moved();
-            entry.replier.fail(CallError::NoConnection { sent });
+            entry.replier.fail(CallError::NoConnection { sent: true });
         }
     }
 

@@ -77,11 +77,6 @@ impl ReplyHandleOwner {
         has_handle
     }
 
-    /// Whether the first node that received the handle has passed it on.
-    pub(crate) const fn has_moved(&self) -> bool {
-        !self.former.is_empty()
-    }
-
     /// Returns the node that has the handle.
     pub(crate) const fn holder(&self) -> Creation {
         self.holder

@@ -161,7 +161,7 @@ impl LocalNode {
         let is_here = holder == self.creation();
         let is_up = is_here || self.node_of(holder).is_some();
         if !is_up || !is_here && self.router().connect(holder).is_err() {
-            self.inner().pending.disconnect(holder, true);
+            self.inner().pending.disconnect(holder);
         }
     }
 

@@ -141,22 +141,12 @@ impl LocalNode {
         self.notify_watchers(&PeerEvent::Up(peer.clone()));
     }
 
-    /// Tells this node that the session with another one was lost, although that node is still up.
-    /// Links, monitors and calls between the two nodes break.
+    /// Tells this node that the session with another one was lost or could not be opened, although
+    /// that node is still up. Links, monitors and calls between the two nodes break. The calls
+    /// count as sent, so the router first [fails](Self::fail_call) those that it still has.
     pub fn session_lost(&self, lost: Creation) {
-        self.disconnect(lost, true);
-    }
-
-    /// Tells this node that no session with another one could be opened, although that node is up.
-    /// Links, monitors and calls that waited for the session break. The calls fail with
-    /// [`CallError::NoConnection`](crate::CallError::NoConnection), in which `sent` is `false`.
-    pub fn session_not_opened(&self, peer: Creation) {
-        self.disconnect(peer, false);
-    }
-
-    fn disconnect(&self, lost: Creation, sent: bool) {
         self.inner().peer_quotas.lock().forget(lost);
-        self.inner().pending.disconnect(lost, sent);
+        self.inner().pending.disconnect(lost);
         self.inbound_calls().disconnect(lost);
         self.inner().observers.disconnect(lost);
         for process in self

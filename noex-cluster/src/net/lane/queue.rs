@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use foldhash::fast::FixedState;
 use noex_core::flow::{Order, Parked, Waiting, park};
-use noex_core::{Encoded, NodeId, RouteError, Signal, Target, current_pid};
+use noex_core::{Encoded, NodeId, ReplyAddress, RouteError, Signal, Target, current_pid};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
@@ -158,7 +158,7 @@ impl LaneQueue {
         Ok(())
     }
 
-    pub(super) fn resize_windows(&self, size: usize) {
+    pub(crate) fn resize_windows(&self, size: usize) {
         let mut state = self.state.lock();
         state
             .windows
@@ -215,6 +215,28 @@ impl LaneQueue {
         let mut state = self.state.lock();
         (state.is_ending, state.windows) = (true, None);
         self.returns.wake.notify_one();
+    }
+
+    /// Like [`end`](Self::end), but the messages that wait for credit go to the `next` queue.
+    /// Returns that queue if there were any.
+    pub(crate) fn end_before(&self, next: Arc<Self>) -> Option<Arc<Self>> {
+        let windows = self.state.lock().windows.take();
+        self.end();
+        let mut state = next.state.lock();
+        for (old, new) in windows?.into_iter().zip(state.windows.as_mut()?) {
+            for (to, waiting) in old.into_waiting() {
+                waiting.into_iter().for_each(|it| new.wait(&to, it));
+            }
+        }
+        next.admit_waiting(state);
+        let is_used = next.state.lock().credit_in_use() > 0;
+        is_used.then_some(next)
+    }
+
+    /// Ends the lane, and drops the queued signals. Returns the calls among them.
+    pub(crate) fn abandon(&self) -> Vec<ReplyAddress> {
+        self.end();
+        self.state.lock().scheduler.clear()
     }
 
     /// Waits until the end of the lane was written, or can't be. Only one task may wait.
@@ -302,7 +324,6 @@ impl LaneQueue {
             || load.messages > messages_max.saturating_add(queue_size_max)
         {
             (state.is_ending, state.windows) = (true, None);
-            state.scheduler = Scheduler::new(self.ends);
             self.overflowed.notify_one();
             return Err(RouteError::NoConnection);
         }

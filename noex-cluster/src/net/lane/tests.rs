@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use noex_core::flow::{Order, Waiting};
-use noex_core::{CallError, CallRef, Creation, Encoded, Pid, RouteError, Signal, Target};
+use noex_core::{
+    CallError, CallRef, Creation, Encoded, Pid, ReplyAddress, RouteError, Signal, Target,
+};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -333,6 +335,27 @@ fn an_ending_lane_writes_what_is_queued_and_takes_nothing_more() {
     a.queue.end();
     assert_eq!(a.flood(1, 1), 0);
     assert_eq!(numbers(&b.receive(&mut a)), [7]);
+    assert_eq!(a.queue.work(), Work::End);
+}
+
+#[test]
+fn only_calls_that_were_not_written_completely_count_as_unsent() {
+    let [mut a, mut b] = pair();
+    let address = |number| ReplyAddress::new(Creation::from_bits(1), CallRef::from_bits(number));
+    let send = |end: &End, number, size, remaining| {
+        let mut message = end.message(number, number, size);
+        (message.remaining, message.replies) = (remaining, [address(number)].into());
+        end.push(1, message).unwrap();
+    };
+    let timeout = Some(Duration::MAX);
+    send(&a, 1, 10, timeout);
+    send(&a, 2, 40_000, timeout);
+    send(&a, 3, MIB, timeout);
+    assert_eq!(numbers(&b.receive(&mut a)), [1, 2]);
+    send(&a, 4, 10, timeout);
+    // A cast with the handle of a call that a server has already handled.
+    send(&a, 5, 10, None);
+    assert_eq!(a.queue.abandon(), [4, 3].map(address));
     assert_eq!(a.queue.work(), Work::End);
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use noex_core::flow::Order;
-use noex_core::{Signal, Target};
+use noex_core::{ReplyAddress, Signal, Target};
 
 use super::rules::{CHUNK_SIZE, UNFINISHED_MAX};
 use crate::proto::wire::{
@@ -84,6 +84,8 @@ struct Segment {
     /// Set when the first chunk is written.
     transfer: Option<u64>,
     load: Load,
+    /// The calls among the signals.
+    calls: Vec<ReplyAddress>,
     /// A clone of [`Scheduler::epoch`], if the segment has a message.
     epoch: Option<Arc<()>>,
 }
@@ -211,6 +213,7 @@ impl Scheduler {
     /// Appends the frames for the next write to `out`.
     pub(crate) fn take(&mut self, out: &mut Batch) {
         out.append(&mut self.ready.frames);
+        self.ready.calls.clear();
         self.load.subtract(std::mem::take(&mut self.ready.load));
         let end = out.size() + WRITE_SIZE;
         while out.size() < end
@@ -223,6 +226,13 @@ impl Scheduler {
             out.tail.extend_from_slice(&confirmation.frames);
             self.load.subtract(confirmation.load);
         }
+    }
+
+    /// Drops all signals. Returns the calls among them: none of these was written completely.
+    pub(crate) fn clear(&mut self) -> Vec<ReplyAddress> {
+        let Self { ready, streams, .. } = std::mem::replace(self, Self::new(self.ends));
+        let segments = std::iter::once(ready).chain(streams.into_values().flatten());
+        segments.flat_map(|segment| segment.calls).collect()
     }
 
     pub(crate) const fn load(&self) -> Load {
@@ -316,6 +326,11 @@ fn append(
     let size = segment.frames.len() - before + segment.payload_size();
     segment.load.add(signal, size);
     load.add(signal, size);
+    if let Signal::Message(message) = signal
+        && let Some(call) = message.own_call()
+    {
+        segment.calls.push(call);
+    }
     Ok(())
 }
 
