@@ -6,6 +6,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use noex::prelude::*;
+use rustix::process::Signal;
 use snow::{Builder, HandshakeState};
 
 use crate::mesh::{Mesh, ask, ask_to_ask, known};
@@ -107,6 +108,24 @@ async fn contract_c11_a_flipped_bit_ends_the_connection_and_the_message_is_dropp
     assert_eq!(casts, [2]);
     let lost = |line: &str| line.starts_with("down");
     assert!(process.prints_no_line(Duration::ZERO, lost));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_fails_at_once_if_its_handle_is_lost_between_two_other_nodes() {
+    let scene = Scene::set().await;
+    let _inside = scene.mesh.enter();
+    // While `b` is suspended, no other signal can end the session before the handle is sent.
+    scene.b().signal(Signal::STOP);
+    scene.proxy.inject(From::Client, Fault::Flip);
+    let lent = Probe::call(Global("probe-c"), |it| {
+        ProbeCall::LendTo("probe-b".into(), it)
+    });
+    let (lent, ()) = tokio::join!(biased; lent, async {
+        ask("probe-c", ProbeCall::Where).await;
+        scene.b().signal(Signal::CONT);
+    });
+    assert_eq!(lent, Err(CallError::NoConnection { sent: true }));
+    scene.is_refused_once_and_survived(scene.b(), FORGED).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

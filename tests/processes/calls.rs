@@ -3,11 +3,13 @@
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
 use noex::prelude::*;
+use rustix::process::Signal;
 
 use crate::mesh::{Mesh, ask, ask_to_ask, known};
 use crate::probe::{FoundRef, Probe, ProbeCall};
-use crate::support::eventually;
+use crate::support::{Plan, TIMEOUT, config, eventually};
 
 /// Anything that does not have to wait takes less than this.
 const AT_ONCE: Duration = Duration::from_millis(500);
@@ -171,6 +173,35 @@ async fn contract_c44_a_call_to_a_node_that_is_killed_fails_at_once() {
         others,
     };
     mesh.has_no_open_calls().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_fails_with_the_node_that_passed_its_handle_on_unless_the_handle_has_arrived() {
+    let plans = ["b", "c"].map(|name| Plan::new(name).interval(TIMEOUT));
+    let mut mesh = Mesh::start_with(config("t").heartbeat_interval(TIMEOUT), plans).await;
+    let _inside = mesh.enter();
+    let lend = || {
+        Probe::call(Global("probe-b"), |it| {
+            ProbeCall::LendTo("probe-c".into(), it)
+        })
+    };
+    let (mut arrived, mut on_its_way) = (lend(), lend());
+    assert_eq!((&mut arrived).now_or_never(), None);
+    eventually("the handle has arrived", async || {
+        ask("probe-c", ProbeCall::OpenCalls).await == (0, 2)
+    })
+    .await;
+    mesh.others[1].signal(Signal::STOP);
+    assert_eq!((&mut on_its_way).now_or_never(), None);
+    ask("probe-b", ProbeCall::Where).await;
+    mesh.others[0].kill();
+    assert_eq!(
+        on_its_way.await,
+        Err(CallError::NoConnection { sent: true })
+    );
+    mesh.others[1].signal(Signal::CONT);
+    Probe::stop(Global("probe-c")).await.unwrap();
+    assert_eq!(arrived.await, Err(CallError::Exited(ExitReason::Normal)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

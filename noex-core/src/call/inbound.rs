@@ -235,6 +235,7 @@ impl RemoteReplier {
     /// node of the caller about this, so that the call fails if `to` is lost.
     pub(crate) fn pass_on(self, to: Creation) -> ReplyAddress {
         self.node.inbound_calls().close(self.address);
+        self.node.watch_handle(self.address, to);
         let moved = Signal::CallMoved {
             call: self.address.call,
             to,

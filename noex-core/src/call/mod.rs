@@ -12,6 +12,7 @@ mod deadline;
 mod deadlock;
 mod error;
 mod inbound;
+mod forwarded;
 mod call_edge;
 mod pending;
 #[cfg_attr(noex_loom, path = "pool_modelled.rs")]
@@ -35,6 +36,7 @@ pub use skipped::{SkipReason, SkippedCalls};
 pub(crate) use cell::LocalReplier;
 pub(crate) use deadline::Deadlines;
 pub(crate) use deadlock::DeadlockReports;
+pub(crate) use forwarded::ForwardedHandles;
 pub(crate) use inbound::{InboundCalls, RemoteReplier};
 pub(crate) use pending::{PendingCalls, StepOutcome};
 pub(crate) use reply_handle_owner::{Answer, ReplyHandleOwner, Step};

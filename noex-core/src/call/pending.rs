@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use slab::Slab;
 
-use super::{Answer, CallError, LocalReplier, ReplyHandleOwner, Step};
+use super::{Answer, LocalReplier, ReplyHandleOwner, Step};
 use crate::id::{CallRef, Creation};
 use crate::node::LocalNode;
 use crate::sync::Mutex;
@@ -36,7 +36,7 @@ pub(crate) enum StepOutcome {
     /// The call is still open. Contains the node that has its reply handle.
     Open(Creation),
     /// The call is over, and its caller must be told.
-    Answered(LocalReplier, Answer),
+    Answered(LocalReplier, ReplyHandleOwner, Answer),
 }
 
 impl PendingCalls {
@@ -55,8 +55,7 @@ impl PendingCalls {
             handle_owner,
             generation,
         });
-        let wide = u64::try_from(index).expect("a slab index is no wider than 64 bits");
-        let call = CallRef::from_bits(u64::from(generation) << 32 | wide);
+        let call = call_ref(index, generation);
         // Keep the lock, so that no answer arrives before the handle is marked as exported.
         let wanted = table.entries[index].replier.export(node, call);
         let given_up = (!wanted).then(|| table.entries.remove(index));
@@ -65,13 +64,13 @@ impl PendingCalls {
         call
     }
 
-    /// Removes a call if it is still open. Returns the node that has its reply handle.
-    pub(crate) fn close(&self, call: CallRef) -> Option<Creation> {
+    /// Removes a call if it is still open. Returns where its reply handle is.
+    pub(crate) fn close(&self, call: CallRef) -> Option<ReplyHandleOwner> {
         let mut table = self.0.lock();
         let (index, _) = table.find(call)?;
         let entry = table.entries.remove(index);
         drop(table);
-        Some(entry.handle_owner.holder())
+        Some(entry.handle_owner)
     }
 
     pub(crate) fn is_open(&self, call: CallRef) -> bool {
@@ -94,26 +93,27 @@ impl PendingCalls {
         };
         match entry.handle_owner.take(from, step) {
             None => StepOutcome::Open(entry.handle_owner.holder()),
-            Some(answer) => StepOutcome::Answered(table.entries.remove(index).replier, answer),
+            Some(answer) => {
+                let entry = table.entries.remove(index);
+                StepOutcome::Answered(entry.replier, entry.handle_owner, answer)
+            }
         }
     }
 
-    /// Fails all calls that have their reply handle on the node `lost`.
-    pub(crate) fn disconnect(&self, lost: Creation) {
-        let mut table = self.0.lock();
-        let gone: Vec<usize> = table
-            .entries
-            .iter()
-            .filter(|(_, entry)| entry.handle_owner.holder() == lost)
-            .map(|(index, _)| index)
-            .collect();
-        let gone: Vec<Entry> = gone
-            .into_iter()
-            .map(|index| table.entries.remove(index))
-            .collect();
-        drop(table);
-        for entry in gone {
-            entry.replier.fail(CallError::NoConnection { sent: true });
+    /// Returns the calls that may have lost their reply handle with the node `lost`.
+    pub(crate) fn depending_on(&self, lost: Creation) -> Vec<CallRef> {
+        let table = self.0.lock();
+        let entries = table.entries.iter();
+        entries
+            .filter(|(_, entry)| entry.handle_owner.depends_on(lost))
+            .map(|(index, entry)| call_ref(index, entry.generation))
+            .collect()
+    }
+
+    /// Records that `node` has left the cluster, after it has sent everything.
+    pub(crate) fn left(&self, node: Creation) {
+        for (_, entry) in &mut self.0.lock().entries {
+            entry.handle_owner.left(node);
         }
     }
 
@@ -137,4 +137,9 @@ impl Table {
         let entry = self.entries.get_mut(index)?;
         (u64::from(entry.generation) == call.bits() >> 32).then_some((index, entry))
     }
+}
+
+fn call_ref(index: usize, generation: u32) -> CallRef {
+    let index = u64::try_from(index).expect("a slab index is no wider than 64 bits");
+    CallRef::from_bits(u64::from(generation) << 32 | index)
 }

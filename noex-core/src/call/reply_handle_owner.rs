@@ -4,6 +4,9 @@
 //! the caller. Reports from different nodes can arrive in any order. A report from a node that is
 //! not known to have had the handle is therefore kept, until another report says that the handle
 //! was passed there. A node that never had the handle can't answer the call.
+//!
+//! A node confirms that a handle has arrived by reporting a move to itself. Until then, the call
+//! also depends on the node that has sent the handle.
 
 use bytes::Bytes;
 
@@ -12,7 +15,7 @@ use crate::id::Creation;
 
 /// The maximum number of early reports that are kept for a call. Even a handle that moves quickly
 /// causes only a few.
-const EARLY_MAX: usize = 8;
+const EARLY_MAX: usize = 16;
 
 /// A report from a node about the reply handle of a call.
 #[derive(Debug, PartialEq, Eq)]
@@ -36,6 +39,8 @@ pub(crate) struct ReplyHandleOwner {
     /// The node of the caller, which had the handle first.
     origin: Creation,
     holder: Creation,
+    /// The node that has passed the handle on, until the holder confirms that it has arrived.
+    sender: Option<Creation>,
     former: Vec<Creation>,
     early: Vec<(Creation, Step)>,
 }
@@ -46,6 +51,7 @@ impl ReplyHandleOwner {
         Self {
             origin,
             holder,
+            sender: None,
             former: Vec::new(),
             early: Vec::new(),
         }
@@ -77,13 +83,30 @@ impl ReplyHandleOwner {
         has_handle
     }
 
+    /// Records that `node` has left the cluster, after it has sent everything.
+    pub(crate) fn left(&mut self, node: Creation) {
+        self.sender.take_if(|sender| *sender == node);
+    }
+
     /// Returns the node that has the handle.
     pub(crate) const fn holder(&self) -> Creation {
         self.holder
     }
 
+    /// Whether the handle may be gone if `node` is lost.
+    pub(crate) fn depends_on(&self, node: Creation) -> bool {
+        node == self.holder || Some(node) == self.sender
+    }
+
+    /// Returns the nodes that have reported that they passed the handle on.
+    pub(crate) fn forwarders(&self) -> impl Iterator<Item = Creation> {
+        let early = self.early.iter().map(|(from, _)| *from);
+        self.former.iter().copied().chain(early)
+    }
+
     fn pass_on(&mut self, to: Creation) {
-        if !self.former.contains(&self.holder) {
+        self.sender = Some(self.holder).filter(|holder| *holder != to);
+        if self.sender.is_some() && !self.former.contains(&self.holder) {
             self.former.push(self.holder);
         }
         self.holder = to;
@@ -94,6 +117,10 @@ impl ReplyHandleOwner {
     fn counts(&self, from: Creation, step: &Step) -> bool {
         match step {
             Step::Moved(_) => from == self.holder,
+            // A session that is lost after the handle has arrived does not matter.
+            Step::Answered(Answer::Failed(CallError::NoConnection { .. })) => {
+                from == self.origin || self.depends_on(from)
+            }
             Step::Answered(_) => {
                 from == self.origin || from == self.holder || self.former.contains(&from)
             }
@@ -150,6 +177,15 @@ mod tests {
             assert_eq!(handle_owner.take(node(from), step), None);
         }
         assert_eq!(handle_owner.holder(), node(4));
+    }
+
+    #[test]
+    fn a_lost_session_only_fails_the_call_until_the_handle_has_arrived() {
+        let lost = || Step::Answered(Answer::Failed(CallError::NoConnection { sent: true }));
+        assert!(is_answered([(2, moved(3)), (2, lost())]));
+        assert!(!is_answered([(2, moved(3)), (3, moved(3)), (2, lost())]));
+        assert!(!is_answered([(3, moved(3)), (2, moved(3)), (2, lost())]));
+        assert!(!is_answered([(2, moved(3)), (3, moved(4)), (2, lost())]));
     }
 
     #[test]

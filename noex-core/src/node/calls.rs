@@ -1,5 +1,7 @@
 //! Calls between nodes.
 
+use std::sync::atomic::Ordering;
+
 use super::LocalNode;
 use crate::TraceParent;
 use crate::call::{
@@ -74,7 +76,11 @@ impl LocalNode {
             .and_then(|_| message.replies.first().copied());
         let own = own.filter(|first| first.node == me && pending.redirect(first.call, me, to));
         let others = message.replies[usize::from(own.is_some())..].to_vec();
+        others.iter().for_each(|call| self.watch_handle(*call, to));
         let waiting = self.route_message(target, message).inspect_err(|_| {
+            for call in &others {
+                self.inner().forwarded.lock().remove(*call);
+            }
             if let Some(own) = own {
                 pending.redirect(own.call, to, me);
             }
@@ -103,8 +109,44 @@ impl LocalNode {
 
     /// Cancels a call that has its reply handle on another node.
     pub(crate) fn cancel_call(&self, call: CallRef) {
-        if let Some(holder) = self.inner().pending.close(call) {
-            self.cancel_at(call, holder);
+        if let Some(owner) = self.inner().pending.close(call) {
+            for node in owner.forwarders().chain([owner.holder()]) {
+                self.cancel_at(call, node);
+            }
+        }
+    }
+
+    /// Fails a call of another node if its handle is lost on the way from this node to `to`.
+    pub(crate) fn watch_handle(&self, call: ReplyAddress, to: Creation) {
+        if call.node != self.creation() && to != self.creation() {
+            self.inner().forwarded.lock().insert(call, to);
+        }
+    }
+
+    /// Tells the callers that the handles have arrived which the node `from` has passed on.
+    #[inline]
+    pub(super) fn confirm_handles(&self, from: Creation, message: &Encoded) {
+        let to = self.creation();
+        for &ReplyAddress { node, call } in &message.replies {
+            if from != node && from != to {
+                self.notify(Target::Node(node), Signal::CallMoved { call, to });
+            }
+        }
+    }
+
+    /// Fails the calls that have their reply handle on the node `lost`, or on the way to or from it.
+    pub(super) fn fail_calls_via(&self, lost: Creation) {
+        let mut calls = self.inner().forwarded.lock().disconnect(lost);
+        if self.inner().draining.load(Ordering::Relaxed) {
+            // This node ends its sessions on purpose, after it has sent everything.
+            calls.clear();
+        }
+        let own = self.inner().pending.depending_on(lost).into_iter();
+        for call in own
+            .map(|call| ReplyAddress::new(self.creation(), call))
+            .chain(calls)
+        {
+            self.fail_call(call, CallError::NoConnection { sent: true });
         }
     }
 
@@ -133,11 +175,13 @@ impl LocalNode {
             }
             Signal::CallMoved { call, to } => {
                 if !self.handle_step(from, call, Step::Moved(to)) {
+                    self.cancel_at(call, from);
                     self.cancel_at(call, to);
                 }
             }
             Signal::CallCancelled { call } if call.node == from => {
                 self.inbound_calls().cancel(call);
+                self.inner().forwarded.lock().remove(call);
             }
             other => tracing::debug!(node = %from, ?other, "unexpected signal: ignoring it"),
         }
@@ -149,8 +193,20 @@ impl LocalNode {
         match self.inner().pending.handle_step(call, from, step) {
             StepOutcome::Ended => return false,
             StepOutcome::Open(holder) => self.await_holder(holder),
-            StepOutcome::Answered(replier, Answer::Reply(body)) => replier.reply_encoded(body),
-            StepOutcome::Answered(replier, Answer::Failed(error)) => replier.fail(error),
+            StepOutcome::Answered(replier, owner, answer) => {
+                // If the call has failed on its way, the handle can have arrived all the same.
+                let holder = Some(owner.holder()).filter(|holder| *holder != from);
+                let mut forwarders = owner.forwarders().peekable();
+                if forwarders.peek().is_some() {
+                    forwarders
+                        .chain(holder)
+                        .for_each(|node| self.cancel_at(call, node));
+                }
+                match answer {
+                    Answer::Reply(body) => replier.reply_encoded(body),
+                    Answer::Failed(error) => replier.fail(error),
+                }
+            }
         }
         true
     }
@@ -161,7 +217,7 @@ impl LocalNode {
         let is_here = holder == self.creation();
         let is_up = is_here || self.node_of(holder).is_some();
         if !is_up || !is_here && self.router().connect(holder).is_err() {
-            self.inner().pending.disconnect(holder);
+            self.fail_calls_via(holder);
         }
     }
 

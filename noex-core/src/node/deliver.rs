@@ -98,6 +98,7 @@ impl LocalNode {
         if let Some((table, id)) = self.entity_table_of(to) {
             return table.deliver(self, from, id, message);
         }
+        self.confirm_handles(from, &message);
         let is_call = message.remaining.is_some();
         let inbound = Box::new(Inbound::new(self, message));
         let is_foreign = is_call && from != self.creation();

@@ -22,7 +22,9 @@ use super::observe::Observers;
 use super::peer_quotas::PeerQuotas;
 use super::peers::PeerTable;
 use super::runtimes;
-use crate::call::{Deadlines, DeadlockReports, InboundCalls, PendingCalls, SkipCounters};
+use crate::call::{
+    Deadlines, DeadlockReports, ForwardedHandles, InboundCalls, PendingCalls, SkipCounters,
+};
 use crate::event::EventLog;
 use crate::exit::ExitReason;
 use crate::flow::Waiting;
@@ -71,6 +73,7 @@ pub(super) struct Inner {
     pub(super) peers: Mutex<PeerTable>,
     pub(super) peer_quotas: Mutex<PeerQuotas>,
     pub(super) pending: PendingCalls,
+    pub(super) forwarded: Mutex<ForwardedHandles>,
     pub(super) dead_letters: AtomicU64,
     pub(super) dropped_casts: Mutex<DroppedCasts>,
     /// Whether new calls from other nodes are refused.
@@ -133,6 +136,7 @@ impl LocalNode {
             peers: Mutex::default(),
             peer_quotas: Mutex::default(),
             pending: PendingCalls::default(),
+            forwarded: Mutex::default(),
             dead_letters: AtomicU64::new(0),
             dropped_casts: Mutex::default(),
             draining: AtomicBool::new(false),

@@ -146,7 +146,7 @@ impl LocalNode {
     /// count as sent, so the router first [fails](Self::fail_call) those that it still has.
     pub fn session_lost(&self, lost: Creation) {
         self.inner().peer_quotas.lock().forget(lost);
-        self.inner().pending.disconnect(lost);
+        self.fail_calls_via(lost);
         self.inbound_calls().disconnect(lost);
         self.inner().observers.disconnect(lost);
         for process in self
@@ -182,6 +182,9 @@ impl LocalNode {
         // same time either finds the node down, or its call is already in the table and fails like
         // all other calls to the node.
         self.inner().peers.lock().down(peer.creation);
+        if reason == NodeDownReason::GracefulShutdown {
+            self.inner().pending.left(peer.creation);
+        }
         self.session_lost(peer.creation);
         self.notify_watchers(&PeerEvent::Down {
             peer: peer.clone(),

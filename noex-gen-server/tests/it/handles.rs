@@ -240,6 +240,7 @@ async fn the_loss_of_the_node_that_holds_a_handle_fails_the_call() {
         let (via, to) = (server.pid(), last.pid());
         tokio::join!(Probe::call(via, move |reply| Ask::Pass(to, reply)), async {
             board.saw("kept").await;
+            net.cut(&nodes[1], &nodes[2]);
             net.cut(&nodes[0], &nodes[1]);
             assert_eq!(
                 nodes[0].pending_calls(),
