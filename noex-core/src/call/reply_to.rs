@@ -128,7 +128,10 @@ impl<R: Send + 'static> Serialize for Export<'_, R> {
         let address = match self.0.take() {
             Some(Replier::Local(replier)) => node.open_call(replier, to),
             Some(Replier::Remote(remote)) => remote.pass_on(to),
-            None => return Err(S::Error::custom("a reply handle can only be encoded once")),
+            None => {
+                let index = codec::export_again().ok_or("a reply handle can only be encoded once");
+                return index.map_err(S::Error::custom)?.serialize(serializer);
+            }
         };
         let index = codec::export(address).map_err(S::Error::custom)?;
         serializer.serialize_u32(index)

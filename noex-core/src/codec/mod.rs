@@ -4,6 +4,7 @@
 //! same frame.
 
 mod node_local;
+mod large;
 mod parts;
 mod payload;
 mod shared_bytes;
@@ -13,4 +14,4 @@ pub use parts::Payload;
 pub use payload::{Wire, decode_value, encode, encode_value};
 pub use shared_bytes::Bytes;
 
-pub(crate) use payload::{decode, destination, export, import, keep_dropped};
+pub(crate) use payload::{decode, destination, export, export_again, import, keep_dropped};

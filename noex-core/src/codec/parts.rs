@@ -5,12 +5,19 @@ use std::io::{self, Write};
 
 use bytes::Bytes;
 
+use super::large::{LARGE_SIZE, is_worker};
+
 /// Smaller [`Bytes`](super::Bytes) are copied into the payload, because that is faster.
 pub(super) const SHARED_SIZE_MIN: usize = 32 << 10;
+
+/// The largest buffer that a thread keeps.
+const BUFFER_SIZE_MAX: usize = 16 << 10;
 
 thread_local! {
     /// The large `Bytes` that this thread is serializing. A serializer only sees a slice.
     pub(super) static SERIALIZING: Cell<Option<Bytes>> = const { Cell::new(None) };
+    /// Small values are encoded here, so that their payloads need one allocation of the right size.
+    static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
 /// An encoded message or reply. Each large [`Bytes`](super::Bytes) in it is a part of its own.
@@ -28,7 +35,10 @@ impl Payload {
     #[must_use]
     #[inline]
     pub fn size(&self) -> usize {
-        self.parts().iter().map(Bytes::len).sum()
+        match &self.0 {
+            Parts::One(part) => part.len(),
+            Parts::Many(parts) => parts.iter().map(Bytes::len).sum(),
+        }
     }
 
     /// Returns the parts in their order.
@@ -59,10 +69,13 @@ impl From<Bytes> for Payload {
     }
 }
 
-/// Collects the output of the serializer.
+/// Collects the output of the serializer. On a worker thread, it stops at [`LARGE_SIZE`].
 pub(super) struct PayloadWriter {
     earlier: Vec<Bytes>,
     last: Vec<u8>,
+    /// The maximum size of `last`. Shared parts don't count, because they take no time.
+    limit: usize,
+    pub(super) has_stopped: bool,
 }
 
 impl PayloadWriter {
@@ -70,27 +83,58 @@ impl PayloadWriter {
     pub(super) fn new() -> Self {
         Self {
             earlier: Vec::new(),
-            last: Vec::with_capacity(64),
+            last: BUFFER.try_with(Cell::take).unwrap_or_default(),
+            limit: LARGE_SIZE,
+            has_stopped: false,
         }
+    }
+
+    /// Discards the output, and removes the limit.
+    pub(super) fn restart(&mut self) {
+        self.earlier.clear();
+        self.last.clear();
+        self.limit = usize::MAX;
     }
 
     #[inline]
     pub(super) fn finish(mut self) -> Payload {
+        let last = if self.last.capacity() > BUFFER_SIZE_MAX {
+            self.last.into()
+        } else {
+            let copy = Bytes::copy_from_slice(&self.last);
+            self.last.clear();
+            let _thread_exits = BUFFER.try_with(|buffer| buffer.set(self.last));
+            copy
+        };
         if self.earlier.is_empty() {
-            return Payload(Parts::One(self.last.into()));
+            return Payload(Parts::One(last));
         }
-        self.earlier.push(self.last.into());
+        self.earlier.push(last);
         Payload(Parts::Many(self.earlier))
     }
 
+    /// Writes bytes that may be shared, or for which the buffer has to grow.
     #[cold]
-    fn write_large(&mut self, bytes: &[u8]) {
-        match SERIALIZING.take().filter(|it| std::ptr::eq(&**it, bytes)) {
-            Some(shared) => self
-                .earlier
-                .extend([std::mem::take(&mut self.last).into(), shared]),
-            None => self.last.extend_from_slice(bytes),
+    fn write_large(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if bytes.len() >= SHARED_SIZE_MIN
+            && let Some(shared) = SERIALIZING.take().filter(|it| std::ptr::eq(&**it, bytes))
+        {
+            self.limit = self.limit.saturating_sub(self.last.len());
+            self.earlier
+                .extend([Bytes::copy_from_slice(&self.last), shared]);
+            self.last.clear();
+            return Ok(());
         }
+        let size = self.last.len() + bytes.len();
+        if size > self.limit && is_worker() {
+            self.has_stopped = true;
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        // The limit is a power of two as well, so the buffer is full when it is reached.
+        self.last
+            .reserve_exact(size.next_power_of_two() - self.last.len());
+        self.last.extend_from_slice(bytes);
+        Ok(())
     }
 }
 
@@ -102,11 +146,10 @@ impl Write for PayloadWriter {
 
     #[inline]
     fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if bytes.len() < SHARED_SIZE_MIN {
-            self.last.extend_from_slice(bytes);
-        } else {
-            self.write_large(bytes);
+        if bytes.len() >= SHARED_SIZE_MIN || bytes.len() > self.last.capacity() - self.last.len() {
+            return self.write_large(bytes);
         }
+        self.last.extend_from_slice(bytes);
         Ok(())
     }
 

@@ -5,14 +5,16 @@
 //! decode.
 
 use std::cell::RefCell;
-use std::io::Write;
+use std::ops::Range;
 
 use bytes::Bytes;
 use rmp_serde::config::BytesMode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use smallvec::SmallVec;
+use tokio::task::block_in_place;
 
+use super::large::{LARGE_SIZE, is_worker};
 use super::parts::{Payload, PayloadWriter, SHARED_SIZE_MIN};
 use crate::call::{CallError, RemoteReplier, ReplyAddress};
 use crate::id::Creation;
@@ -26,6 +28,7 @@ const DEPTH_MAX: usize = 64;
 /// A message or reply that can be sent to other nodes.
 ///
 /// Implemented for every type with these bounds. Derive `Serialize` and `Deserialize` to get it.
+/// A large value can be serialized twice, so that must have no side effects.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` can't be sent to other nodes",
     label = "not a message",
@@ -43,6 +46,8 @@ enum Scope {
         node: LocalNode,
         to: Creation,
         replies: Vec<ReplyAddress>,
+        /// The handles of the first attempt that the second one has not reached yet.
+        repeated: Range<usize>,
         local_only: bool,
     },
     Decoding {
@@ -74,13 +79,12 @@ pub fn encode<T: Serialize + ?Sized>(
         node: node.clone(),
         to,
         replies: Vec::new(),
+        repeated: 0..0,
         local_only: false,
     };
     SCOPE.with_borrow_mut(|scopes| scopes.push(scope));
-    let written = catch(|| {
-        let mut body = PayloadWriter::new();
-        write(value, &mut body).map(|()| body)
-    });
+    let mut body = PayloadWriter::new();
+    let written = catch(|| write(value, &mut body, repeat_handles));
     let scope = SCOPE.with_borrow_mut(Vec::pop);
     let Some(Scope::Encoding {
         replies,
@@ -91,7 +95,7 @@ pub fn encode<T: Serialize + ?Sized>(
         return Err(CallError::Codec("internal error in the encoder".into()));
     };
     let error = match written {
-        Ok(Ok(body)) => return Ok((body.finish(), replies)),
+        Ok(Ok(())) => return Ok((body.finish(), replies)),
         Ok(Err(_)) if local_only => CallError::LocalOnly,
         Ok(Err(error)) => CallError::Codec(error.to_string().into()),
         Err(panic) => CallError::Codec(panic.to_string().into()),
@@ -107,9 +111,9 @@ pub fn encode<T: Serialize + ?Sized>(
 /// # Errors
 /// [`CallError::Codec`] if the value can't be encoded.
 pub fn encode_value<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, CallError> {
-    let mut bytes = Vec::with_capacity(64);
-    match catch(|| write(value, &mut bytes)) {
-        Ok(Ok(())) => Ok(bytes.into()),
+    let mut body = PayloadWriter::new();
+    match catch(|| write(value, &mut body, || {})) {
+        Ok(Ok(())) => Ok(body.finish().into_bytes()),
         Ok(Err(error)) => Err(CallError::Codec(error.to_string().into())),
         Err(panic) => Err(CallError::Codec(panic.to_string().into())),
     }
@@ -123,13 +127,26 @@ pub fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
     decode_from(bytes, None, &mut [])
 }
 
+/// Serializes a value. If it turns out to be large, calls `before_restart`, and begins again while
+/// another thread runs the tasks of this one.
 #[inline]
 fn write<T: Serialize + ?Sized>(
     value: &T,
-    out: impl Write,
+    out: &mut PayloadWriter,
+    before_restart: fn(),
 ) -> Result<(), rmp_serde::encode::Error> {
-    let serializer = rmp_serde::Serializer::new(out).with_struct_map();
-    value.serialize(&mut serializer.with_bytes(BytesMode::ForceIterables))
+    let attempt = |out: &mut PayloadWriter| {
+        let serializer = rmp_serde::Serializer::new(out).with_struct_map();
+        value.serialize(&mut serializer.with_bytes(BytesMode::ForceIterables))
+    };
+    let written = attempt(out);
+    if !out.has_stopped {
+        return written;
+    }
+    before_restart();
+    out.restart();
+    // As a trait object, so that tokio's code is not compiled again for each type of message.
+    block_in_place::<&mut dyn FnMut() -> _, _>(&mut || attempt(out))
 }
 
 /// Decodes a `T`, and takes its reply handles out of `replies`.
@@ -174,10 +191,19 @@ fn decode_from<T: DeserializeOwned>(
             source,
         });
     });
-    let read = catch(|| {
+    let mut value = None;
+    let mut read = || {
         let mut deserializer = rmp_serde::Deserializer::from_read_ref(body);
         deserializer.set_max_depth(DEPTH_MAX);
-        T::deserialize(&mut deserializer)
+        T::deserialize(&mut deserializer).map(|it| value = Some(it))
+    };
+    let is_large = body.len() > LARGE_SIZE && is_worker();
+    let read = catch(|| {
+        if is_large {
+            block_in_place::<&mut dyn FnMut() -> _, _>(&mut read)
+        } else {
+            read()
+        }
     });
     if let Some(Scope::Decoding { given, dropped, .. }) = SCOPE.with_borrow_mut(Vec::pop) {
         let mut dropped = dropped.into_iter();
@@ -190,7 +216,8 @@ fn decode_from<T: DeserializeOwned>(
         dropped.for_each(|other| other.fail(CallError::ReplyDropped));
     }
     match read {
-        Ok(read) => read.map_err(|error| CallError::Codec(error.to_string().into())),
+        Ok(Ok(())) => Ok(value.expect("it was decoded")),
+        Ok(Err(error)) => Err(CallError::Codec(error.to_string().into())),
         Err(panic) => Err(CallError::Codec(panic.to_string().into())),
     }
 }
@@ -219,6 +246,25 @@ pub(crate) fn export(address: ReplyAddress) -> Result<u32, &'static str> {
         }
         Some(Scope::Decoding { .. }) | None => Err(OUTSIDE_MESSAGE),
     })
+}
+
+/// Returns the index of the next handle, if it was taken in the first attempt to encode the message.
+pub(crate) fn export_again() -> Option<usize> {
+    SCOPE.with_borrow_mut(|scopes| match scopes.last_mut()? {
+        Scope::Encoding { repeated, .. } => repeated.next(),
+        Scope::Decoding { .. } => None,
+    })
+}
+
+fn repeat_handles() {
+    SCOPE.with_borrow_mut(|scopes| {
+        if let Some(Scope::Encoding {
+            replies, repeated, ..
+        }) = scopes.last_mut()
+        {
+            *repeated = 0..replies.len();
+        }
+    });
 }
 
 /// Called for a handle that is dropped. If this thread is decoding a message, the handle is left to

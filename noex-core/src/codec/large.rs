@@ -1,0 +1,89 @@
+//! Lets another thread run the other tasks of a worker while it encodes or decodes a large value.
+
+use tokio::runtime::{Handle, RuntimeFlavor, worker_index};
+
+/// Encoding or decoding more bytes than this would delay other tasks by a millisecond or more.
+pub(super) const LARGE_SIZE: usize = 256 << 10;
+
+/// Whether this thread runs tasks that another thread can take over.
+pub(super) fn is_worker() -> bool {
+    let is_multi_thread = |it: Handle| it.runtime_flavor() == RuntimeFlavor::MultiThread;
+    worker_index().is_some() && Handle::try_current().is_ok_and(is_multi_thread)
+}
+
+#[cfg(all(test, not(noex_loom)))]
+mod tests {
+    use std::sync::mpsc::channel;
+    use std::task::Waker;
+    use std::time::Duration;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+    use tokio::task::{LocalSet, spawn_local};
+
+    use super::*;
+    use crate::LocalNode;
+    use crate::call::ReplyFuture;
+    use crate::codec::{decode_value, encode, encode_value};
+    use crate::task::spawn_on;
+
+    /// Can only be encoded and decoded if another task runs in the meantime.
+    struct Slow;
+
+    fn wait_for_another_task() {
+        let (tx, rx) = channel();
+        spawn_on(&Handle::current(), async move { tx.send(()) });
+        rx.recv_timeout(Duration::from_secs(10)).unwrap();
+    }
+
+    impl Serialize for Slow {
+        fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            wait_for_another_task();
+            serializer.serialize_unit()
+        }
+    }
+
+    impl<'de> Deserialize<'de> for Slow {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+            wait_for_another_task();
+            <()>::deserialize(deserializer).map(|()| Self)
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn other_tasks_run_while_a_large_message_is_encoded_and_decoded() {
+        let node = LocalNode::start("a@localhost:1".parse().unwrap());
+        let encoding = spawn_on(&Handle::current(), async move {
+            let open = |()| ReplyFuture::<()>::new(&node, Duration::MAX, Waker::noop());
+            let [a, b, c] = [(); 3].map(open);
+            let message = (a.1, b.1, vec![true; LARGE_SIZE], Slow, c.1);
+            encode(&node, node.creation(), &message).unwrap()
+        });
+        let (payload, replies) = encoding.await.unwrap();
+        let decoding =
+            async { decode_value::<(u8, u8, Vec<bool>, Slow, u8)>(&payload.into_bytes()) };
+        let (a, b, list, _, c) = spawn_on(&Handle::current(), decoding)
+            .await
+            .unwrap()
+            .unwrap();
+        assert_eq!(
+            ([a, b, c], replies.len(), list.len()),
+            ([0, 1, 2], 3, LARGE_SIZE)
+        );
+    }
+
+    async fn round_trip() {
+        let text = "x".repeat(2 * LARGE_SIZE);
+        assert!(decode_value(&encode_value(&text).unwrap()) == Ok(text));
+    }
+
+    #[tokio::test]
+    async fn large_values_work_on_a_runtime_with_one_thread() {
+        spawn_on(&Handle::current(), round_trip()).await.unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn large_values_work_in_a_local_set() {
+        let task = async { spawn_local(round_trip()).await };
+        LocalSet::new().run_until(task).await.unwrap();
+    }
+}
