@@ -34,7 +34,7 @@ impl<M> Batch<M> {
     }
 
     #[inline]
-    fn queue(&mut self) -> &mut VecDeque<Incoming<M>> {
+    pub(super) fn queue(&mut self) -> &mut VecDeque<Incoming<M>> {
         self.0.get_or_insert_default()
     }
 

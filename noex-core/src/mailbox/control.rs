@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::task::Waker;
 
+use super::congestion::Congestion;
 use super::{Incoming, Info, Mailbox};
 use crate::call::{ReplyTo, SkipReason, SkippedCalls};
 use crate::exit::ExitReason;
@@ -74,6 +75,7 @@ pub(super) struct MailboxExtras {
     /// The number of handled messages at which the overdraft is renewed, and how much of it is
     /// used.
     pub(super) overdraft: (u64, u32),
+    pub(super) congestion: Option<Box<Congestion>>,
     /// Calls that were skipped instead of handled.
     pub(super) skipped: SkippedCalls,
     /// The process with which this one was linked when it was started, if that is on another node.

@@ -14,6 +14,7 @@ mod models;
 mod push;
 mod queue;
 mod take;
+mod congestion;
 mod control;
 
 pub use incoming::{Down, Exit, Incoming, Info};

@@ -13,7 +13,7 @@ use super::scope::{begin_time_slice, take_unanswered, time_slice_began};
 use super::time_slice::TimeSlice;
 use crate::id::Pid;
 use crate::inspect::{MessageKind, trace_taken};
-use crate::mailbox::{Batch, EXIT, Incoming, Info, LEASED, MARKED, SUSPENDED, UNANSWERED, URGENT};
+use crate::mailbox::{Batch, EXIT, Incoming, LEASED, MARKED, SUSPENDED, UNANSWERED, URGENT};
 use crate::node::LocalNode;
 
 /// Receives the messages of a process.
@@ -262,40 +262,14 @@ impl<M: Send + 'static> Inbox<M> {
         }
         if let Some(call) = place.take_if(|taken| taken.is_congested(cx.waker())) {
             self.batch.push_front(call);
-            let next = ready!(self.poll_uncongested(process, cx));
-            *place = self.batch.remove(next);
+            ready!(mailbox.poll_uncongested(&mut self.batch, cx));
+            *place = self.batch.pop_front();
             mailbox.update_batch_len(self.batch.len());
         }
         if let Some(taken) = place {
             mailbox.release(taken);
         }
         Poll::Ready(())
-    }
-
-    /// Returns the position of the next item to handle while too many replies are queued for some
-    /// nodes. Their calls stay in the mailbox, and so does everything that they have sent later.
-    #[cold]
-    #[inline(never)]
-    fn poll_uncongested(&mut self, process: &Process<M>, cx: &Context<'_>) -> Poll<usize> {
-        let (mut skipped, mut seen) = (Vec::new(), 0);
-        // A process that is about to stop handles all its messages.
-        while !process.mailbox().is_sealed() {
-            for (position, item) in self.batch.iter().enumerate().skip(seen) {
-                match item {
-                    _ if item.is_from(&skipped) => {}
-                    Incoming::Encoded(call) if item.is_congested(cx.waker()) => {
-                        skipped.extend(call.account().map(|account| account.node()));
-                    }
-                    Incoming::Info(info) if matches!(**info, Info::Stop(_)) => {
-                        return Poll::Ready(0);
-                    }
-                    _ => return Poll::Ready(position),
-                }
-            }
-            seen = self.batch.len();
-            ready!(process.mailbox().poll_more(&mut self.batch, cx));
-        }
-        Poll::Ready(0)
     }
 
     /// Returns `Pending` if the time slice is over, so that other tasks run before the process

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 mod calls;
+mod congestion;
 mod mailbox;
 mod relations;
 mod shutdown;
