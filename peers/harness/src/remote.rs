@@ -32,6 +32,12 @@ pub trait Remote: Clone + Send + Sync + 'static {
     /// Monitors the counter from the first poll on, and returns when it is reported as down.
     fn down(&self) -> impl Future<Output = ()> + Send;
 
+    /// Makes a call that the counter never answers, and returns when the call has failed. `None` if
+    /// the peer does not measure this.
+    fn unanswered_call(&self) -> Option<impl Future<Output = ()> + Send> {
+        None::<std::future::Ready<()>>
+    }
+
     /// Builds the runtime of either process.
     fn runtime(name: &str) -> Runtime {
         tokio_rt(name)
@@ -149,17 +155,35 @@ async fn calls_during_stream<P: Remote>(counter: &P, figure: &str) {
     }
 }
 
-/// Kills the server after `age`, and measures the time until a monitor reports it.
+/// Kills the server after `age`. Measures the time until a monitor reports it, and until a pending
+/// call fails.
 async fn kill<P: Remote>(counter: &P, figure: &str, server: &mut ServerProcess, age: Duration) {
-    let mut down = std::pin::pin!(counter.down());
-    let early = timeout(age, &mut down).await;
-    assert!(early.is_err(), "the monitor fired before the kill");
-    let start = Instant::now();
-    server.kill();
-    timeout(DOWN_TIMEOUT, down)
-        .await
-        .expect("the monitor fires");
-    report::<P>(figure, start.elapsed().as_secs_f64() * 1e3, "ms");
+    let down = async {
+        counter.down().await;
+        Instant::now()
+    };
+    let failed = async {
+        counter.unanswered_call()?.await;
+        Some(Instant::now())
+    };
+    let killed = async {
+        sleep(age).await;
+        let start = Instant::now();
+        server.kill();
+        start
+    };
+    let all = timeout(age + DOWN_TIMEOUT, async {
+        tokio::join!(down, failed, killed)
+    });
+    let (down, failed, killed) = all.await.expect("the monitor fires, and the call fails");
+    let delay = |end: Instant| {
+        let delay = end.checked_duration_since(killed);
+        delay.expect("nothing fails before the kill").as_secs_f64() * 1e3
+    };
+    report::<P>(figure, delay(down), "ms");
+    if let Some(failed) = failed {
+        report::<P>(&format!("{figure}.call"), delay(failed), "ms");
+    }
 }
 
 struct Delivery {

@@ -41,6 +41,11 @@ impl Counter {
         std::mem::take(&mut self.received)
     }
 
+    #[call]
+    async fn hang(&mut self) {
+        std::future::pending().await
+    }
+
     #[cast]
     fn data(&mut self, payload: Bytes) {
         self.received += payload.len() as u64;
@@ -109,6 +114,13 @@ impl Remote for Client {
 
     async fn down(&self) {
         self.counter.ended().await;
+    }
+
+    fn unanswered_call(&self) -> Option<impl Future<Output = ()> + Send> {
+        Some(async {
+            let lost = CallError::NoConnection { sent: true };
+            assert_eq!(self.counter.hang().await, Err(lost));
+        })
     }
 
     fn runtime(name: &str) -> Runtime {

@@ -83,6 +83,12 @@ impl<const NOISE: bool, const YIELD: bool> Remote for Client<NOISE, YIELD> {
     async fn down(&self) {
         self.closed.notified().await;
     }
+
+    fn unanswered_call(&self) -> Option<impl Future<Output = ()> + Send> {
+        let (tx, rx) = oneshot::channel();
+        self.pending().insert(u64::MAX, tx);
+        Some(async { assert!(rx.await.is_err()) })
+    }
 }
 
 impl<const NOISE: bool, const YIELD: bool> Client<NOISE, YIELD> {
