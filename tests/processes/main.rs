@@ -36,6 +36,8 @@ mod shutdown;
 mod main_function;
 mod application;
 mod calls;
+mod puppet;
+mod pairs;
 mod observing;
 mod order;
 mod overload;

@@ -5,6 +5,8 @@
 
 #[path = "probe.rs"]
 mod probe;
+#[path = "puppet.rs"]
+mod puppet;
 
 use std::collections::BTreeSet;
 
@@ -23,6 +25,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     };
     let supervisor = Supervisor::builder().child(ChildSpec::new("probe", child));
     let supervisor = supervisor.start().await?;
+    if std::env::var_os("TEST_PUPPET").is_some() {
+        puppet::Puppet::start(()).name("puppet").await?;
+    }
     let mut events = node.cluster().subscribe();
     println!("ready {}", node.id());
     let (gone, test_gone) = tokio::sync::oneshot::channel();
