@@ -64,6 +64,14 @@ impl Pair {
             .await;
     }
 
+    /// Returns an action that passes the reply handle from node to node, and then does `action`.
+    async fn pass_on(&self, mut action: Action, hops: usize) -> Action {
+        for hop in 0..hops {
+            action = PassReply(start(self.roots[hop % 2]).await, action.into());
+        }
+        action
+    }
+
     /// Returns the reason with which `victim` ends when `puppet` performs an action.
     async fn end_of(&self, victim: Pid, puppet: Pid, action: Action) -> ExitReason {
         let ended = LocalNode::current().unwrap().ended(victim);
@@ -277,10 +285,7 @@ async fn a_call_ends_in_the_same_way_wherever_its_handle_is() {
         for (action, outcome) in outcomes {
             for hops in 0..4 {
                 let (a, b) = pair.start().await;
-                let mut action = action.clone();
-                for hop in 0..hops {
-                    action = PassReply(start(pair.roots[hop % 2]).await, action.into());
-                }
+                let action = pair.pass_on(action.clone(), hops).await;
                 pair.run(a, [call(b, action)]).await;
                 assert_eq!(seen(a).await, std::slice::from_ref(&outcome), "{hops} hops");
             }

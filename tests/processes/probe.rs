@@ -211,9 +211,7 @@ impl GenServer for Probe {
                     probe.pid()
                 }));
             }
-            ProbeCall::Supervise(names, nodes, reply) => {
-                reply.send(supervise(names, nodes).await);
-            }
+            ProbeCall::Supervise(names, nodes, reply) => reply.send(supervise(names, nodes).await),
             ProbeCall::EndOf(pid, reply) => reply.send(self.end_of(pid)),
             ProbeCall::Ask(name, reply) => {
                 reply.send(Self::call(Global(name), ProbeCall::Where).await);

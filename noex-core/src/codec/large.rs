@@ -11,7 +11,8 @@ pub(super) fn is_worker() -> bool {
     worker_index().is_some() && Handle::try_current().is_ok_and(is_multi_thread)
 }
 
-#[cfg(all(test, not(noex_loom)))]
+#[cfg(test)]
+#[cfg(not(noex_loom))]
 mod tests {
     use std::sync::mpsc::channel;
     use std::task::Waker;
@@ -71,19 +72,21 @@ mod tests {
         );
     }
 
-    async fn round_trip() {
+    fn round_trip() {
         let text = "x".repeat(2 * LARGE_SIZE);
         assert!(decode_value(&encode_value(&text).unwrap()) == Ok(text));
     }
 
     #[tokio::test]
     async fn large_values_work_on_a_runtime_with_one_thread() {
-        spawn_on(&Handle::current(), round_trip()).await.unwrap();
+        spawn_on(&Handle::current(), async { round_trip() })
+            .await
+            .unwrap();
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn large_values_work_in_a_local_set() {
-        let task = async { spawn_local(round_trip()).await };
+        let task = async { spawn_local(async { round_trip() }).await };
         LocalSet::new().run_until(task).await.unwrap();
     }
 }
