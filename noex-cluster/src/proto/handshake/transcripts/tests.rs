@@ -239,7 +239,7 @@ fn read_frames(
     for (name, frame) in frames {
         let mut record = BytesMut::from(&*lines[&*format!("{side}.{name}.record")]);
         let mut plain = BytesMut::new();
-        opener.open(&mut record, &mut plain).unwrap();
+        while opener.open(&mut record, &mut plain).unwrap() {}
         assert_eq!(plain, lines[&*format!("{side}.{name}.frame")], "{name}");
         assert_eq!(
             reader.next(&mut plain).unwrap().as_ref(),
