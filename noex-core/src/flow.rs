@@ -125,17 +125,29 @@ pub struct Parked {
 struct State {
     /// Its `can_wait` is `false` if it is detached.
     message: Option<Encoded>,
-    /// Whether the message was sent. `None` while it waits.
-    is_sent: Option<bool>,
+    is_sent: bool,
+    /// Whether the router still has its side.
+    is_parked: bool,
     sender: Option<Waker>,
 }
 
 /// Lets a message wait for credit.
 #[must_use]
 pub fn park(message: Encoded) -> (Waiting, Parked) {
+    sides(Some(message))
+}
+
+/// Lets the sender of a message that is already queued wait, until the router drops its side.
+#[must_use]
+pub fn pause() -> (Waiting, Parked) {
+    sides(None)
+}
+
+fn sides(message: Option<Encoded>) -> (Waiting, Parked) {
     let state = Arc::new(Mutex::new(State {
-        message: Some(message),
-        is_sent: None,
+        is_sent: message.is_none(),
+        message,
+        is_parked: true,
         sender: None,
     }));
     let since = Instant::now();
@@ -147,16 +159,16 @@ impl Waiting {
     pub fn poll_sent(&self, cx: &Context<'_>) -> Poll<bool> {
         let mut state = self.0.lock();
         state.sender = Some(cx.waker().clone());
-        state.is_sent.map_or(Poll::Pending, Poll::Ready)
+        if state.is_parked {
+            return Poll::Pending;
+        }
+        Poll::Ready(state.is_sent)
     }
 
     /// Withdraws the message. Returns `false` if it was already sent.
     pub fn withdraw(&self) -> bool {
         let mut state = self.0.lock();
-        let (message, is_sent) = (
-            state.message.take_if(|it| it.flow.can_wait),
-            state.is_sent == Some(true),
-        );
+        let (message, is_sent) = (state.message.take_if(|it| it.flow.can_wait), state.is_sent);
         drop(state);
         if let Some(calls @ Calls::Forwarded(_)) = message.map(|message| message.calls())
             && let Some(node) = LocalNode::current()
@@ -197,7 +209,7 @@ impl Parked {
     pub fn take(self) -> Option<Encoded> {
         let mut state = self.state.lock();
         let mut message = state.message.take()?;
-        state.is_sent = Some(true);
+        state.is_sent = true;
         if let Some(remaining) = &mut message.remaining {
             *remaining = remaining.saturating_sub(self.since.elapsed());
         }
@@ -213,7 +225,7 @@ impl Parked {
 impl Drop for Parked {
     fn drop(&mut self) {
         let mut state = self.state.lock();
-        state.is_sent.get_or_insert(false);
+        state.is_parked = false;
         let sender = state.sender.take();
         drop(state);
         sender.into_iter().for_each(Waker::wake);

@@ -190,7 +190,7 @@ async fn a_message_that_waits_for_credit_during_an_idle_close_uses_the_next_sess
     let (router, peer, to) = router();
     router.up(peer);
     router.open(peer).unwrap();
-    let mut message = Encoded::new(None, 0, None, Vec::new(), Bytes::new());
+    let mut message = Encoded::new(None, 0, Some(Duration::MAX), Vec::new(), Bytes::new());
     message.flow.can_wait = true;
     let send = |_| router.route_message(&to, message.clone()).unwrap();
     let waiting = (0..100_000).find_map(send).unwrap();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use foldhash::fast::FixedState;
-use noex_core::flow::{Order, Parked, Waiting, park};
+use noex_core::flow::{Order, Parked, Waiting, park, pause};
 use noex_core::{Encoded, NodeId, ReplyAddress, RouteError, Signal, Target, current_pid};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -110,7 +110,8 @@ impl LaneQueue {
         }
     }
 
-    /// Queues a signal. Returns a [`Waiting`] for a message that has to wait for credit.
+    /// Queues a signal. Returns a [`Waiting`] for a message that has to wait for credit, and
+    /// for a queued cast that can wait and is ahead of the writer.
     ///
     /// # Errors
     /// Messages and replies are refused if they are too large or if there is no room. If there are
@@ -141,6 +142,13 @@ impl LaneQueue {
                 state.retain_waiting(|it| {
                     it.flow.order != Order::ToMovable || it.remaining.is_some() || !it.flow.can_wait
                 });
+            } else if message.flow.can_wait
+                && message.remaining.is_none()
+                && let Some(place) = state.scheduler.place_to_pause(|| stream_of(to, signal))
+            {
+                let (waiting, parked) = pause();
+                *place = Some(parked);
+                return self.pushed(guard).map(|()| Some(waiting));
             }
         } else {
             push().map_err(route_error)?;
@@ -306,7 +314,7 @@ impl LaneQueue {
     }
 
     /// Checks the size of the queue after a push, and wakes the writer.
-    #[inline]
+    #[inline(always)]
     fn pushed(&self, mut state: MutexGuard<'_, State>) -> Result<(), RouteError> {
         let (
             load,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, LazyLock};
-use std::task::Waker;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -359,6 +359,20 @@ fn only_calls_that_were_not_written_completely_count_as_unsent() {
     assert_eq!(a.queue.work(), Work::End);
 }
 
+#[test]
+fn a_sender_that_can_wait_does_not_run_ahead_of_the_writer() {
+    let [mut a, mut b] = pair();
+    let mut message = a.message(1, 0, 1_000);
+    message.flow.can_wait = true;
+    let send = |count| Some((count, a.push(1, message.clone()).unwrap()?));
+    let (count, paused) = (1..100).find_map(send).unwrap();
+    let cx = Context::from_waker(Waker::noop());
+    assert_eq!(paused.poll_sent(&cx), Poll::Pending);
+    assert!(!paused.withdraw(), "the message is queued");
+    assert_eq!(b.receive(&mut a).len(), count);
+    assert_eq!(paused.poll_sent(&cx), Poll::Ready(true));
+}
+
 /// A node in a random schedule.
 struct Node {
     end: End,
@@ -423,7 +437,7 @@ impl Node {
 
     fn reset(&mut self) {
         self.end = End::new(self.end.queue.ends.local.bits(), &self.budget, true);
-        let cx = std::task::Context::from_waker(Waker::noop());
+        let cx = Context::from_waker(Waker::noop());
         for (_, waiting) in std::mem::take(&mut self.waiting).values() {
             assert!(waiting.poll_sent(&cx).is_ready(), "endless wait");
         }

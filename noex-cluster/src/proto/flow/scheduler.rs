@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use noex_core::flow::Order;
+use noex_core::flow::{Order, Parked};
 use noex_core::{ReplyAddress, Signal, Target};
 
 use super::rules::{CHUNK_SIZE, UNFINISHED_MAX};
 use crate::proto::wire::{
-    Batch, Chunk, EncodeError, SessionEnds, encode_head, encode_signal, message_size, payload_of,
-    put_chunk_head,
+    Batch, Chunk, EncodeError, SessionEnds, encode_head, message_size, payload_of, put_chunk_head,
 };
 
 /// How many bytes can be queued without a look at their streams. They usually fit into one record.
@@ -84,6 +83,8 @@ struct Segment {
     /// Set when the first chunk is written.
     transfer: Option<u64>,
     load: Load,
+    /// A sender that pauses until the segment has its first turn.
+    sender: Option<Parked>,
     /// The calls among the signals.
     calls: Vec<ReplyAddress>,
     /// A clone of [`Scheduler::epoch`], if the segment has a message.
@@ -173,6 +174,7 @@ impl Scheduler {
         }
     }
 
+    #[inline(never)]
     fn push_to_stream(
         &mut self,
         to: &Target,
@@ -210,8 +212,27 @@ impl Scheduler {
         Ok(())
     }
 
+    /// If the last signal of a stream waits for its turn, returns the free place for a sender that
+    /// pauses until then.
+    #[inline]
+    pub(crate) fn place_to_pause(
+        &mut self,
+        stream: impl Fn() -> Stream,
+    ) -> Option<&mut Option<Parked>> {
+        if self.streams.is_empty() {
+            return None;
+        }
+        let last = self.streams.get_mut(&stream())?.back_mut()?;
+        last.sender.is_none().then_some(&mut last.sender)
+    }
+
     /// Appends the frames for the next write to `out`.
     pub(crate) fn take(&mut self, out: &mut Batch) {
+        if self.ready.frames.len() >= READY_SIZE_MAX {
+            // The senders will probably fill the next buffer too.
+            let next = BytesMut::with_capacity(2 * CHUNK_SIZE);
+            out.put_shared(std::mem::replace(&mut self.ready.frames, next).freeze());
+        }
         out.append(&mut self.ready.frames);
         self.ready.calls.clear();
         self.load.subtract(std::mem::take(&mut self.ready.load));
@@ -243,6 +264,7 @@ impl Scheduler {
         let segments = self.streams.remove(&stream);
         let mut segments = segments.expect("each turn has a stream");
         let segment = &mut segments[0];
+        segment.sender = None;
         let size = segment.turn_size();
         if segment.payload.is_empty() || !self.uses_chunks {
             out.append(&mut segment.frames);
@@ -305,7 +327,7 @@ impl Scheduler {
 }
 
 /// Encodes a signal at the end of a segment. A large payload is not copied.
-#[inline]
+#[inline(always)]
 fn append(
     segment: &mut Segment,
     load: &mut Load,
@@ -314,16 +336,16 @@ fn append(
     ends: SessionEnds,
 ) -> Result<(), EncodeError> {
     let before = segment.frames.len();
+    encode_head(to, signal, ends, &mut segment.frames)?;
+    let size = segment.frames.len() - before + message_size(signal);
     if message_size(signal) > CHUNK_SIZE {
-        encode_head(to, signal, ends, &mut segment.frames)?;
         segment.payload = payload_of(signal)
             .filter(|it| !it.is_empty())
             .cloned()
             .collect();
     } else {
-        encode_signal(to, signal, ends, &mut segment.frames)?;
+        payload_of(signal).for_each(|part| segment.frames.extend_from_slice(part));
     }
-    let size = segment.frames.len() - before + segment.payload_size();
     segment.load.add(signal, size);
     load.add(signal, size);
     if let Signal::Message(message) = signal

@@ -25,7 +25,7 @@ mod tests;
 
 pub(crate) use address::SessionEnds;
 pub(crate) use batch::{Batch, put_large};
-pub(crate) use encode::{encode_head, encode_signal, payload_of};
+pub(crate) use encode::{encode_head, payload_of};
 pub(crate) use error::{EncodeError, WireError};
 pub(crate) use flow::{Chunk, FlowFrame, Returned, Size, put_chunk_head, put_flow};
 pub(crate) use frame::{Frame, FrameReader, encode_frame};
