@@ -186,6 +186,7 @@ pub struct Encoded {
 impl Encoded {
     /// Creates an encoded message. It is a call if `remaining` is set, and a cast otherwise.
     #[must_use]
+    #[inline(always)]
     pub fn new(
         from: Option<Pid>,
         protocol: u64,

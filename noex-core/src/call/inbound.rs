@@ -55,7 +55,7 @@ impl Drop for InboundCall {
 }
 
 impl Inbound {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn new(node: &LocalNode, message: Encoded) -> Self {
         let open = |address: &ReplyAddress| Some(RemoteReplier::open(node, *address));
         let call = (message.remaining.is_some() || !message.replies.is_empty()).then(|| {

@@ -59,7 +59,16 @@ impl ReplyHandleOwner {
 
     /// Handles a report from the node `from`. Returns the answer to the call as soon as there is a
     /// valid one.
+    #[inline]
     pub(crate) fn take(&mut self, from: Creation, step: Step) -> Option<Answer> {
+        match step {
+            Step::Answered(answer) if from == self.holder => Some(answer),
+            step => self.take_in_order(from, step),
+        }
+    }
+
+    #[cold]
+    fn take_in_order(&mut self, from: Creation, step: Step) -> Option<Answer> {
         if self.early.len() < EARLY_MAX || self.counts(from, &step) {
             self.early.push((from, step));
         }

@@ -11,6 +11,11 @@ pub(super) fn is_worker() -> bool {
     worker_index().is_some() && Handle::try_current().is_ok_and(is_multi_thread)
 }
 
+/// Runs `work` on this worker thread. Not generic, so that it is not compiled for each message type.
+pub(super) fn run_large(work: &mut dyn FnMut()) {
+    tokio::task::block_in_place(work);
+}
+
 #[cfg(test)]
 #[cfg(not(noex_loom))]
 mod tests {

@@ -53,7 +53,7 @@ impl Payload {
 
     /// Returns all bytes. They are only copied if there are several parts.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub fn into_bytes(self) -> Bytes {
         match self.0 {
             Parts::One(part) => part,
@@ -96,7 +96,7 @@ impl PayloadWriter {
         self.limit = usize::MAX;
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn finish(mut self) -> Payload {
         let last = if self.last.capacity() > BUFFER_SIZE_MAX {
             self.last.into()

@@ -12,9 +12,8 @@ use rmp_serde::config::BytesMode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use smallvec::SmallVec;
-use tokio::task::block_in_place;
 
-use super::large::{LARGE_SIZE, is_worker};
+use super::large::{LARGE_SIZE, is_worker, run_large};
 use super::parts::{Payload, PayloadWriter, SHARED_SIZE_MIN};
 use crate::call::{CallError, RemoteReplier, ReplyAddress};
 use crate::id::Creation;
@@ -64,6 +63,22 @@ thread_local! {
     static SCOPE: RefCell<Vec<Scope>> = const { RefCell::new(Vec::new()) };
 }
 
+/// Begins a scope. It is built and [dropped](leave) in place, which is much faster than moving it.
+#[inline(always)]
+fn enter(make: impl FnOnce() -> Scope) {
+    SCOPE.with_borrow_mut(|scopes| scopes.extend(std::iter::once_with(make)));
+}
+
+/// Ends the last scope, and returns what `take` takes out of it.
+#[inline(always)]
+fn leave<T>(take: impl FnOnce(&mut Scope) -> T) -> T {
+    SCOPE.with_borrow_mut(|scopes| {
+        let taken = take(scopes.last_mut().expect("a scope was entered"));
+        scopes.truncate(scopes.len() - 1);
+        taken
+    })
+}
+
 /// Encodes `value` for the node `to`. Returns the bytes, and the addresses of the calls that its
 /// reply handles answer.
 ///
@@ -75,25 +90,23 @@ pub fn encode<T: Serialize + ?Sized>(
     to: Creation,
     value: &T,
 ) -> Result<(Payload, Vec<ReplyAddress>), CallError> {
-    let scope = Scope::Encoding {
+    enter(|| Scope::Encoding {
         node: node.clone(),
         to,
         replies: Vec::new(),
         repeated: 0..0,
         local_only: false,
-    };
-    SCOPE.with_borrow_mut(|scopes| scopes.push(scope));
+    });
     let mut body = PayloadWriter::new();
     let written = catch(|| write(value, &mut body, repeat_handles));
-    let scope = SCOPE.with_borrow_mut(Vec::pop);
-    let Some(Scope::Encoding {
-        replies,
-        local_only,
-        ..
-    }) = scope
-    else {
-        return Err(CallError::Codec("internal error in the encoder".into()));
-    };
+    let (replies, local_only) = leave(|scope| match scope {
+        Scope::Encoding {
+            replies,
+            local_only,
+            ..
+        } => (std::mem::take(replies), *local_only),
+        Scope::Decoding { .. } => unreachable!("scopes are nested"),
+    });
     let error = match written {
         Ok(Ok(())) => return Ok((body.finish(), replies)),
         Ok(Err(_)) if local_only => CallError::LocalOnly,
@@ -134,19 +147,18 @@ fn write<T: Serialize + ?Sized>(
     value: &T,
     out: &mut PayloadWriter,
     before_restart: fn(),
-) -> Result<(), rmp_serde::encode::Error> {
+) -> Result<(), Box<rmp_serde::encode::Error>> {
     let attempt = |out: &mut PayloadWriter| {
         let serializer = rmp_serde::Serializer::new(out).with_struct_map();
         value.serialize(&mut serializer.with_bytes(BytesMode::ForceIterables))
     };
-    let written = attempt(out);
-    if !out.has_stopped {
-        return written;
+    let mut written = attempt(out);
+    if out.has_stopped {
+        before_restart();
+        out.restart();
+        run_large(&mut || written = attempt(out));
     }
-    before_restart();
-    out.restart();
-    // As a trait object, so that tokio's code is not compiled again for each type of message.
-    block_in_place::<&mut dyn FnMut() -> _, _>(&mut || attempt(out))
+    written.map_err(Box::new)
 }
 
 /// Decodes a `T`, and takes its reply handles out of `replies`.
@@ -155,11 +167,11 @@ pub(crate) fn decode<T: DeserializeOwned>(
     body: &Bytes,
     replies: &mut [Option<RemoteReplier>],
 ) -> Result<T, CallError> {
-    decode_from(
-        body,
-        (body.len() >= SHARED_SIZE_MIN).then(|| body.clone()),
-        replies,
-    )
+    let is_shared = body.len() >= SHARED_SIZE_MIN;
+    if replies.is_empty() && !is_shared && SCOPE.with_borrow(Vec::is_empty) {
+        return read(body);
+    }
+    decode_from(body, is_shared.then_some(body), replies)
 }
 
 /// If `bytes` are at least a quarter of the payload that is being decoded, returns a slice of it.
@@ -179,46 +191,57 @@ pub(super) fn slice_of_source(bytes: &[u8]) -> Option<Bytes> {
 
 fn decode_from<T: DeserializeOwned>(
     body: &[u8],
-    source: Option<Bytes>,
+    source: Option<&Bytes>,
     replies: &mut [Option<RemoteReplier>],
 ) -> Result<T, CallError> {
-    let given = replies.iter_mut().map(Option::take).collect();
-    let dropped = Vec::new();
-    SCOPE.with_borrow_mut(|scopes| {
-        scopes.push(Scope::Decoding {
-            given,
-            dropped,
-            source,
-        });
-    });
-    let mut value = None;
-    let mut read = || {
+    begin_decoding(source, replies);
+    let decoded = if body.len() > LARGE_SIZE && is_worker() {
+        let mut decoded = None;
+        run_large(&mut || decoded = Some(read(body)));
+        decoded.expect("the closure has run")
+    } else {
+        read(body)
+    };
+    end_decoding(replies);
+    decoded
+}
+
+fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, CallError> {
+    let read = catch(|| {
         let mut deserializer = rmp_serde::Deserializer::from_read_ref(body);
         deserializer.set_max_depth(DEPTH_MAX);
-        T::deserialize(&mut deserializer).map(|it| value = Some(it))
-    };
-    let is_large = body.len() > LARGE_SIZE && is_worker();
-    let read = catch(|| {
-        if is_large {
-            block_in_place::<&mut dyn FnMut() -> _, _>(&mut read)
-        } else {
-            read()
-        }
+        T::deserialize(&mut deserializer)
     });
-    if let Some(Scope::Decoding { given, dropped, .. }) = SCOPE.with_borrow_mut(Vec::pop) {
-        let mut dropped = dropped.into_iter();
-        for (slot, left) in replies.iter_mut().zip(given) {
-            *slot = left;
-        }
-        for slot in replies.iter_mut().filter(|slot| slot.is_none()) {
-            *slot = dropped.next();
-        }
-        dropped.for_each(|other| other.fail(CallError::ReplyDropped));
-    }
     match read {
-        Ok(Ok(())) => Ok(value.expect("it was decoded")),
-        Ok(Err(error)) => Err(CallError::Codec(error.to_string().into())),
+        Ok(read) => read.map_err(|error| CallError::Codec(error.to_string().into())),
         Err(panic) => Err(CallError::Codec(panic.to_string().into())),
+    }
+}
+
+fn begin_decoding(source: Option<&Bytes>, replies: &mut [Option<RemoteReplier>]) {
+    enter(|| Scope::Decoding {
+        given: match replies {
+            [only] => SmallVec::from_buf([only.take()]),
+            _ => replies.iter_mut().map(Option::take).collect(),
+        },
+        dropped: Vec::new(),
+        source: source.cloned(),
+    });
+}
+
+/// Puts the handles back into `replies` that the decoded value does not have.
+fn end_decoding(replies: &mut [Option<RemoteReplier>]) {
+    let others = leave(|scope| {
+        let Scope::Decoding { given, dropped, .. } = scope else {
+            unreachable!("scopes are nested")
+        };
+        for (slot, left) in replies.iter_mut().zip(given) {
+            *slot = left.take().or_else(|| dropped.pop());
+        }
+        std::mem::take(dropped)
+    });
+    for other in others {
+        other.fail(CallError::ReplyDropped);
     }
 }
 

@@ -29,6 +29,7 @@ impl LocalNode {
     ///
     /// # Errors
     /// The same as [`send_message`](Self::send_message).
+    #[inline(always)]
     pub fn send_or_wait(
         &self,
         target: &Target,

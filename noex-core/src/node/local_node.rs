@@ -310,7 +310,7 @@ impl LocalNode {
     }
 
     /// Like [`send`](Self::send), for a message that may wait for credit.
-    #[inline]
+    #[inline(always)]
     pub(super) fn route_message(
         &self,
         to: &Target,

@@ -51,7 +51,7 @@ impl Inflow {
     }
 
     /// Gives a message its credit, before it is delivered.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn accept(&mut self, to: &Target, signal: &mut Signal) -> Result<(), FlowError> {
         let Signal::Message(message) = signal else {
             return Ok(());

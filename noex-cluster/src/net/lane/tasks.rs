@@ -218,6 +218,7 @@ async fn read_to_end(
 }
 
 /// Delivers what has been read. Returns the number of signals, or `None` at the end of the lane.
+#[inline(never)]
 fn deliver(
     reader: &mut SecureReader,
     inflow: &mut Inflow,

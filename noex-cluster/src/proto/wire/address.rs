@@ -34,6 +34,7 @@ const ENTITY: u8 = 3 << 2;
 const CREATION_BITS: u8 = 0b11;
 
 /// Appends a creation, with `flags` added to its tag.
+#[inline(always)]
 fn put_creation_with(out: &mut impl BufMut, flags: u8, creation: Creation, ends: SessionEnds) {
     if creation == ends.remote {
         out.put_u8(flags | OF_READER);
@@ -72,6 +73,7 @@ pub(super) fn take_creation(body: &mut Body<'_>, ends: SessionEnds) -> Result<Cr
 }
 
 /// Appends the target of a signal.
+#[inline(always)]
 pub(super) fn put_target(
     out: &mut impl BufMut,
     to: &Target,
@@ -109,6 +111,7 @@ pub(super) fn put_target(
 }
 
 /// Reads the target of a signal.
+#[inline(always)]
 pub(super) fn take_target(body: &mut Body<'_>, ends: SessionEnds) -> Result<Target, WireError> {
     let tag = body.take_u8()?;
     let kind = tag & !CREATION_BITS;

@@ -41,6 +41,7 @@ impl<'a> Body<'a> {
             .map_err(|_ended| WireError::Truncated)
     }
 
+    #[inline(always)]
     pub(super) fn take_varint(&mut self) -> Result<u64, WireError> {
         read_varint(|| self.take_u8())
     }
@@ -68,7 +69,7 @@ impl<'a> Body<'a> {
     }
 
     /// Returns the unread bytes. They are copied unless the body is shared.
-    #[inline]
+    #[inline(always)]
     pub(super) fn into_rest(self) -> Bytes {
         match self.shared {
             Some(bytes) => bytes.slice_ref(self.unread),

@@ -21,6 +21,7 @@ pub(super) fn is_signal(kind: u8) -> bool {
 }
 
 /// Reads the body of a frame that carries a signal to this node.
+#[inline(always)]
 pub(super) fn decode_signal(
     kind: u8,
     mut body: Body<'_>,
@@ -113,6 +114,7 @@ fn take_short_signal(kind: u8, mut body: Body<'_>, ends: SessionEnds) -> Result<
     Ok(signal)
 }
 
+#[inline(always)]
 fn take_message(mut body: Body<'_>, ends: SessionEnds) -> Result<Encoded, WireError> {
     let flags = body.take_u8()?;
     if flags & !(HAS_SENDER | IS_CALL) != 0 {

@@ -87,14 +87,17 @@ impl FrameReader {
                 let text = str::from_utf8(&plain[start..end]).ok();
                 self.trace = text.and_then(|it| it.parse().ok()).map(Box::new);
                 plain.advance(end);
-            } else if size > COPIED_SIZE_MAX {
-                let body = plain.split_to(end).freeze().slice(start..);
-                return self.decode(kind, Body::shared(&body)).map(Some);
-            } else {
-                let frame = self.decode(kind, Body::new(&plain[start..end])).map(Some);
-                plain.advance(end);
-                return frame;
+                continue;
             }
+            let shared =
+                (size > COPIED_SIZE_MAX).then(|| plain.split_to(end).freeze().slice(start..));
+            let (body, end) = match &shared {
+                Some(shared) => (Body::shared(shared), 0),
+                None => (Body::new(&plain[start..end]), end),
+            };
+            let frame = self.decode(kind, body)?;
+            plain.advance(end);
+            return Ok(Some(frame));
         }
         Ok(None)
     }
@@ -114,6 +117,7 @@ impl FrameReader {
         }
     }
 
+    #[inline(always)]
     fn decode(&mut self, kind: u8, body: Body<'_>) -> Result<Frame, WireError> {
         let trace = self.trace.take();
         match kind {

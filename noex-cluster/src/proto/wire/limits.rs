@@ -2,8 +2,6 @@
 
 use noex_core::Signal;
 
-use super::encode::payload_of;
-
 /// The size of a frame's length field.
 pub(super) const LENGTH_SIZE: usize = 4;
 
@@ -39,7 +37,12 @@ pub(crate) const fn frame_size_max(message_size_max: usize) -> usize {
 /// The bytes of a signal that count towards the size limit of messages: the user's payload.
 #[inline]
 pub(crate) fn message_size(signal: &Signal) -> usize {
-    payload_of(signal).map(|part| part.len()).sum()
+    match signal {
+        Signal::Message(message) => message.payload.size(),
+        Signal::Reply { body, .. } => body.size(),
+        Signal::Flood { payload, .. } => payload.len(),
+        _ => 0,
+    }
 }
 
 #[cfg(test)]
