@@ -3,17 +3,16 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use bytes::Bytes;
-use dashmap::DashMap;
+use dashmap::DashSet;
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::{CallError, ReplyAddress, SkipReason, deadline_after};
 use crate::TraceParent;
-use crate::codec::{self, Wire};
+use crate::codec::{self, Payload, Wire};
 use crate::flow::{Account, MessageFlow};
 use crate::id::{Creation, Pid};
 use crate::node::LocalNode;
@@ -27,7 +26,7 @@ use crate::signal::{Encoded, Signal, Target};
 pub struct Inbound {
     from: Option<Pid>,
     protocol: u64,
-    payload: Bytes,
+    payload: Payload,
     flow: MessageFlow,
     /// `None` for a cast without reply handles. Allocators are faster with small values.
     call: Option<Box<InboundCall>>,
@@ -64,13 +63,16 @@ impl Inbound {
                     .remaining
                     .map(|it| deadline_after(Instant::now(), it)),
                 trace: message.trace,
-                replies: message.replies.iter().map(open).collect(),
+                replies: match &*message.replies {
+                    [only] => SmallVec::from_buf([open(only)]),
+                    all => all.iter().map(open).collect(),
+                },
             })
         });
         Self {
             from: message.from,
             protocol: message.protocol,
-            payload: message.payload.into_bytes(),
+            payload: message.payload,
             flow: message.flow,
             call,
         }
@@ -159,8 +161,8 @@ impl Inbound {
         self.flow.account()
     }
 
-    pub(crate) const fn size(&self) -> usize {
-        self.payload.len()
+    pub(crate) fn size(&self) -> usize {
+        self.payload.size()
     }
 }
 
@@ -169,21 +171,24 @@ impl Inbound {
 pub(crate) struct RemoteReplier {
     node: LocalNode,
     address: ReplyAddress,
-    cancelled: Arc<AtomicBool>,
+    /// The number of cancellations on this node before the call arrived.
+    cancellations: u64,
 }
 
 impl RemoteReplier {
     fn open(node: &LocalNode, address: ReplyAddress) -> Self {
-        let cancelled = node.inbound_calls().open(address);
+        let cancellations = node.inbound_calls().open(address);
         Self {
             node: node.clone(),
             address,
-            cancelled,
+            cancellations,
         }
     }
 
     pub(crate) fn is_wanted(&self) -> bool {
-        !self.cancelled.load(Ordering::Relaxed)
+        let calls = self.node.inbound_calls();
+        calls.cancellations.load(Ordering::Acquire) == self.cancellations
+            || calls.open.contains(&self.address)
     }
 
     pub(crate) fn reply<R: Wire>(self, reply: &R) {
@@ -261,17 +266,20 @@ impl fmt::Debug for RemoteReplier {
 /// The calls from other nodes that this node has not answered yet.
 #[derive(Debug, Default)]
 pub(crate) struct InboundCalls {
-    open: DashMap<ReplyAddress, Arc<AtomicBool>, foldhash::fast::RandomState>,
+    open: DashSet<ReplyAddress, foldhash::fast::RandomState>,
+    /// While this does not change, a call is known to be open without a look-up.
+    cancellations: AtomicU64,
     closed: Notify,
     /// Whether `closed` was ever awaited. Notifying it takes a lock.
     is_awaited: AtomicBool,
 }
 
 impl InboundCalls {
-    fn open(&self, address: ReplyAddress) -> Arc<AtomicBool> {
-        let cancelled = Arc::new(AtomicBool::new(false));
-        self.open.insert(address, Arc::clone(&cancelled));
-        cancelled
+    /// Adds a call, and returns the number of cancellations so far.
+    fn open(&self, address: ReplyAddress) -> u64 {
+        let cancellations = self.cancellations.load(Ordering::Acquire);
+        self.open.insert(address);
+        cancellations
     }
 
     fn close(&self, address: ReplyAddress) {
@@ -285,19 +293,16 @@ impl InboundCalls {
     /// Removes a call, because its caller no longer waits. A process may still have the reply
     /// handle.
     pub(crate) fn cancel(&self, address: ReplyAddress) {
-        if let Some((_, cancelled)) = self.open.remove(&address) {
-            cancelled.store(true, Ordering::Relaxed);
+        if self.open.remove(&address).is_some() {
+            self.cancellations.fetch_add(1, Ordering::Release);
             self.closed.notify_waiters();
         }
     }
 
     /// Removes all calls from the node `lost`: they failed when the connection broke.
     pub(crate) fn disconnect(&self, lost: Creation) {
-        self.open.retain(|address, cancelled| {
-            let is_lost = address.node == lost;
-            cancelled.fetch_or(is_lost, Ordering::Relaxed);
-            !is_lost
-        });
+        self.open.retain(|address| address.node != lost);
+        self.cancellations.fetch_add(1, Ordering::Release);
         self.closed.notify_waiters();
     }
 

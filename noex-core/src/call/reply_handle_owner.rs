@@ -8,9 +8,8 @@
 //! A node confirms that a handle has arrived by reporting a move to itself. Until then, the call
 //! also depends on the node that has sent the handle.
 
-use bytes::Bytes;
-
 use super::CallError;
+use crate::codec::Payload;
 use crate::id::Creation;
 
 /// The maximum number of early reports that are kept for a call. Even a handle that moves quickly
@@ -29,7 +28,7 @@ pub(crate) enum Step {
 /// The answer to a call.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
-    Reply(Bytes),
+    Reply(Payload),
     Failed(CallError),
 }
 
@@ -150,7 +149,7 @@ mod tests {
     }
 
     fn reply() -> Step {
-        Step::Answered(Answer::Reply(Bytes::from_static(b"yes")))
+        Step::Answered(Answer::Reply(Payload::copy_from_slice(b"yes")))
     }
 
     fn is_answered(steps: impl IntoIterator<Item = (u64, Step)>) -> bool {

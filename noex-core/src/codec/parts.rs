@@ -10,64 +10,88 @@ use super::large::{LARGE_SIZE, is_worker};
 /// Smaller [`Bytes`](super::Bytes) are copied into the payload, because that is faster.
 pub(super) const SHARED_SIZE_MIN: usize = 32 << 10;
 
+/// With this, a payload has the size of four pointers.
+const INLINE_SIZE: usize = 30;
+
 /// The largest buffer that a thread keeps.
 const BUFFER_SIZE_MAX: usize = 16 << 10;
 
 thread_local! {
     /// The large `Bytes` that this thread is serializing. A serializer only sees a slice.
     pub(super) static SERIALIZING: Cell<Option<Bytes>> = const { Cell::new(None) };
-    /// Small values are encoded here, so that their payloads need one allocation of the right size.
+    /// Small values are encoded here, so that their payloads need at most one allocation.
     static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
 /// An encoded message or reply. Each large [`Bytes`](super::Bytes) in it is a part of its own.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct Payload(Parts);
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 enum Parts {
-    One(Bytes),
-    Many(Vec<Bytes>),
+    /// The size and the bytes of a payload that needs no allocation, like most calls and replies.
+    Inline(u8, [u8; INLINE_SIZE]),
+    Copied(Box<[u8]>),
+    Shared(Vec<Bytes>),
 }
 
 impl Payload {
+    /// Copies a small payload.
+    #[must_use]
+    #[inline(always)]
+    pub fn copy_from_slice(bytes: &[u8]) -> Self {
+        if bytes.len() > INLINE_SIZE {
+            return Self(Parts::Copied(bytes.into()));
+        }
+        let mut inline = [0; INLINE_SIZE];
+        inline[..bytes.len()].copy_from_slice(bytes);
+        Self(Parts::Inline(bytes.len() as u8, inline))
+    }
+
     /// Returns the size in bytes.
     #[must_use]
     #[inline]
     pub fn size(&self) -> usize {
-        match &self.0 {
-            Parts::One(part) => part.len(),
-            Parts::Many(parts) => parts.iter().map(Bytes::len).sum(),
-        }
+        let (copied, shared) = self.parts();
+        copied.len() + shared.iter().map(Bytes::len).sum::<usize>()
     }
 
-    /// Returns the parts in their order.
+    /// Returns the bytes that were copied, and the shared parts. One of the two is empty.
     #[must_use]
     #[inline]
-    pub fn parts(&self) -> &[Bytes] {
+    pub fn parts(&self) -> (&[u8], &[Bytes]) {
         match &self.0 {
-            Parts::One(part) => std::slice::from_ref(part),
-            Parts::Many(parts) => parts,
+            Parts::Inline(size, bytes) => (&bytes[..usize::from(*size)], &[]),
+            Parts::Copied(bytes) => (bytes, &[]),
+            Parts::Shared(parts) => (&[], parts),
         }
     }
 
-    /// Returns all bytes. They are only copied if there are several parts.
+    /// Returns all bytes. A large payload is only copied if it has several parts.
     #[must_use]
-    #[inline(always)]
     pub fn into_bytes(self) -> Bytes {
         match self.0 {
-            Parts::One(part) => part,
-            Parts::Many(parts) => parts.concat().into(),
+            Parts::Inline(..) => Bytes::copy_from_slice(self.parts().0),
+            Parts::Copied(bytes) => bytes.into(),
+            Parts::Shared(mut parts) if parts.len() == 1 => parts.remove(0),
+            Parts::Shared(parts) => parts.concat().into(),
         }
     }
 }
 
 impl From<Bytes> for Payload {
-    #[inline]
     fn from(bytes: Bytes) -> Self {
-        Self(Parts::One(bytes))
+        Self(Parts::Shared(vec![bytes]))
     }
 }
+
+impl PartialEq for Payload {
+    fn eq(&self, other: &Self) -> bool {
+        self.clone().into_bytes() == other.clone().into_bytes()
+    }
+}
+
+impl Eq for Payload {}
 
 /// Collects the output of the serializer. On a worker thread, it stops at [`LARGE_SIZE`].
 pub(super) struct PayloadWriter {
@@ -98,19 +122,14 @@ impl PayloadWriter {
 
     #[inline(always)]
     pub(super) fn finish(mut self) -> Payload {
-        let last = if self.last.capacity() > BUFFER_SIZE_MAX {
-            self.last.into()
-        } else {
-            let copy = Bytes::copy_from_slice(&self.last);
-            self.last.clear();
-            let _thread_exits = BUFFER.try_with(|buffer| buffer.set(self.last));
-            copy
-        };
-        if self.earlier.is_empty() {
-            return Payload(Parts::One(last));
+        if !self.earlier.is_empty() || self.last.capacity() > BUFFER_SIZE_MAX {
+            self.earlier.push(self.last.into());
+            return Payload(Parts::Shared(self.earlier));
         }
-        self.earlier.push(last);
-        Payload(Parts::Many(self.earlier))
+        let payload = Payload::copy_from_slice(&self.last);
+        self.last.clear();
+        let _thread_exits = BUFFER.try_with(|buffer| buffer.set(self.last));
+        payload
     }
 
     /// Writes bytes that may be shared, or for which the buffer has to grow.

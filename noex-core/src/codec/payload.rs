@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use smallvec::SmallVec;
 
 use super::large::{LARGE_SIZE, is_worker, run_large};
-use super::parts::{Payload, PayloadWriter, SHARED_SIZE_MIN};
+use super::parts::{Payload, PayloadWriter};
 use crate::call::{CallError, RemoteReplier, ReplyAddress};
 use crate::id::Creation;
 use crate::node::LocalNode;
@@ -164,14 +164,17 @@ fn write<T: Serialize + ?Sized>(
 /// Decodes a `T`, and takes its reply handles out of `replies`.
 #[inline]
 pub(crate) fn decode<T: DeserializeOwned>(
-    body: &Bytes,
+    payload: &Payload,
     replies: &mut [Option<RemoteReplier>],
 ) -> Result<T, CallError> {
-    let is_shared = body.len() >= SHARED_SIZE_MIN;
-    if replies.is_empty() && !is_shared && SCOPE.with_borrow(Vec::is_empty) {
-        return read(body);
+    match payload.parts() {
+        (body, []) if replies.is_empty() && SCOPE.with_borrow(Vec::is_empty) => read(body),
+        (body, []) => decode_from(body, None, replies),
+        _shared => {
+            let body = payload.clone().into_bytes();
+            decode_from(&body, Some(&body), replies)
+        }
     }
-    decode_from(body, is_shared.then_some(body), replies)
 }
 
 /// If `bytes` are at least a quarter of the payload that is being decoded, returns a slice of it.

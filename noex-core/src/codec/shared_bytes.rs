@@ -136,13 +136,14 @@ mod tests {
         let is_part = |it: &Bytes| {
             payload
                 .parts()
+                .1
                 .iter()
                 .any(|part| part.as_ptr() == it.as_ptr())
         };
         assert_eq!(value.each_ref().map(is_part), [false, true, true]);
         let received = payload.into_bytes();
         assert!(received == encode_value(&value.each_ref().map(|it| it.to_vec())).unwrap());
-        let decoded: [Bytes; 3] = decode(&received, &mut []).unwrap();
+        let decoded: [Bytes; 3] = decode(&received.clone().into(), &mut []).unwrap();
         assert!(decoded == value);
         let is_slice = |it: Bytes| received.as_ptr_range().contains(&it.as_ptr());
         assert_eq!(decoded.map(is_slice), [false, true, false]);

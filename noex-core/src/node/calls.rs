@@ -169,7 +169,7 @@ impl LocalNode {
     pub(super) fn deliver_answer(&self, from: Creation, answer: Signal) {
         match answer {
             Signal::Reply { call, body } => {
-                self.handle_step(from, call, Step::Answered(Answer::Reply(body.into_bytes())));
+                self.handle_step(from, call, Step::Answered(Answer::Reply(body)));
             }
             Signal::CallFailed { call, error } => {
                 self.handle_step(from, call, Step::Answered(Answer::Failed(error)));

@@ -59,6 +59,8 @@ pub struct LocalNode(Arc<Inner>);
 /// Called when a process of this node ends.
 type ExitHook = Box<dyn Fn(&LocalNode, Pid) + Send + Sync>;
 
+// Keeps the fields out of the cache line of the reference count, which all threads change.
+#[repr(align(64))]
 pub(super) struct Inner {
     id: NodeId,
     creation: Creation,

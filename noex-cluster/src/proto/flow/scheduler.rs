@@ -338,13 +338,14 @@ fn append(
     let before = segment.frames.len();
     encode_head(to, signal, ends, &mut segment.frames)?;
     let size = segment.frames.len() - before + message_size(signal);
-    if message_size(signal) > CHUNK_SIZE {
-        segment.payload = payload_of(signal)
-            .filter(|it| !it.is_empty())
-            .cloned()
-            .collect();
-    } else {
-        payload_of(signal).for_each(|part| segment.frames.extend_from_slice(part));
+    let (copied, shared) = payload_of(signal);
+    segment.frames.extend_from_slice(copied);
+    for part in shared.iter().filter(|it| !it.is_empty()) {
+        if message_size(signal) > CHUNK_SIZE {
+            segment.payload.push_back(part.clone());
+        } else {
+            segment.frames.extend_from_slice(part);
+        }
     }
     segment.load.add(signal, size);
     load.add(signal, size);

@@ -1,6 +1,7 @@
 //! Pure: `Body`, a reader for the body of a frame that checks all bounds.
 
 use bytes::{Buf, Bytes};
+use noex_core::codec::Payload;
 
 use super::error::WireError;
 use super::varint::read_varint;
@@ -43,6 +44,10 @@ impl<'a> Body<'a> {
 
     #[inline(always)]
     pub(super) fn take_varint(&mut self) -> Result<u64, WireError> {
+        if let [byte @ ..0x80, rest @ ..] = self.unread {
+            self.unread = rest;
+            return Ok((*byte).into());
+        }
         read_varint(|| self.take_u8())
     }
 
@@ -69,11 +74,19 @@ impl<'a> Body<'a> {
     }
 
     /// Returns the unread bytes. They are copied unless the body is shared.
-    #[inline(always)]
     pub(super) fn into_rest(self) -> Bytes {
         match self.shared {
             Some(bytes) => bytes.slice_ref(self.unread),
             None => Bytes::copy_from_slice(self.unread),
+        }
+    }
+
+    /// Like [`into_rest`](Self::into_rest), for a message or a reply.
+    #[inline(always)]
+    pub(super) fn into_payload(self) -> Payload {
+        match self.shared {
+            Some(_) => self.into_rest().into(),
+            None => Payload::copy_from_slice(self.unread),
         }
     }
 

@@ -55,7 +55,7 @@ pub(super) fn decode_signal(
             let call = take_call(&mut body)?;
             Signal::Reply {
                 call,
-                body: body.into_rest().into(),
+                body: body.into_payload(),
             }
         }
         kind::CALL_FAILED => {
@@ -143,7 +143,7 @@ fn take_message(mut body: Body<'_>, ends: SessionEnds) -> Result<Encoded, WireEr
         protocol,
         remaining,
         replies,
-        body.into_rest(),
+        body.into_payload(),
     ))
 }
 

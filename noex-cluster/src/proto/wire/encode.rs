@@ -43,20 +43,21 @@ pub(crate) fn encode_signal(
     out: &mut BytesMut,
 ) -> Result<(), EncodeError> {
     encode_head(to, signal, ends, out)?;
-    payload_of(signal).for_each(|part| out.extend_from_slice(part));
+    let (copied, shared) = payload_of(signal);
+    out.extend_from_slice(copied);
+    shared.iter().for_each(|part| out.extend_from_slice(part));
     Ok(())
 }
 
-/// Returns the bytes of the user at the end of a signal's frame.
+/// Returns the bytes of the user at the end of a signal's frame: copied ones, and shared ones.
 #[inline]
-pub(crate) fn payload_of(signal: &Signal) -> impl Iterator<Item = &Bytes> {
-    let parts = match signal {
+pub(crate) fn payload_of(signal: &Signal) -> (&[u8], &[Bytes]) {
+    match signal {
         Signal::Message(message) => message.payload.parts(),
         Signal::Reply { body, .. } => body.parts(),
-        Signal::Flood { payload, .. } => std::slice::from_ref(payload),
-        _ => &[],
-    };
-    parts.iter()
+        Signal::Flood { payload, .. } => (&[], std::slice::from_ref(payload)),
+        _ => (&[], &[]),
+    }
 }
 
 /// Like [`encode_signal`], but leaves out the [payload](payload_of), which has to follow.

@@ -19,6 +19,7 @@ fn low_bits(value: u64) -> u8 {
 }
 
 /// Reads a number, byte by byte.
+#[inline]
 pub(super) fn read_varint(
     mut next_byte: impl FnMut() -> Result<u8, WireError>,
 ) -> Result<u64, WireError> {

@@ -8,10 +8,9 @@ use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
-use bytes::Bytes;
-
 use super::reply_cell::{ANSWERED, CALLER_DONE, ENCODED, FAILED, PINNED, REMOTE, ReplyCell};
 use crate::call::{CallError, RemoteReplier, pool};
+use crate::codec::Payload;
 use crate::id::CallRef;
 use crate::node::LocalNode;
 
@@ -47,8 +46,8 @@ impl LocalReplier {
         unsafe { self.complete(FAILED, error) };
     }
 
-    pub(crate) fn reply_encoded(self, body: Bytes) {
-        // SAFETY: the caller reads an `ENCODED` body as `Bytes`.
+    pub(crate) fn reply_encoded(self, body: Payload) {
+        // SAFETY: the caller reads an `ENCODED` body as `Payload`.
         unsafe { self.complete(ENCODED, body) };
     }
 

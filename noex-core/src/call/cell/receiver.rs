@@ -8,17 +8,16 @@ use std::marker::PhantomData;
 use std::sync::atomic::AtomicUsize;
 use std::task::{Poll, Waker};
 
-use bytes::Bytes;
-
 use super::reply_cell::{ANSWERED, CALLER_DONE, ENCODED, EXPIRED, FAILED, PINNED, ReplyCell};
 use crate::call::CallError;
+use crate::codec::Payload;
 use crate::sync::Ordering;
 
 /// The outcome of a call.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::call) enum Outcome<R> {
     Reply(R),
-    Encoded(Bytes),
+    Encoded(Payload),
     Failed(CallError),
     Expired,
 }
