@@ -65,12 +65,26 @@ struct State {
     until_sweep: usize,
     is_ending: bool,
     is_writer_waiting: bool,
-    /// The number of signals that were received since the last write.
-    received_signals: usize,
+    since_write: SinceWrite,
     /// How often something was queued or received.
     uses: u64,
     sent_bytes: u64,
     received_bytes: u64,
+}
+
+/// The signals since the last write.
+#[derive(Debug, Default)]
+struct SinceWrite {
+    received: u64,
+    queued: u64,
+    has_paused: bool,
+}
+
+impl SinceWrite {
+    /// Whether no more signals are expected. A call usually causes a reply, and a reply a call.
+    fn is_complete(&self) -> bool {
+        self.has_paused || (1..=self.queued).contains(&self.received)
+    }
 }
 
 /// What the writer has to do next.
@@ -78,7 +92,7 @@ struct State {
 pub(super) enum Work {
     /// Write, after other tasks had the chance to queue more.
     Write,
-    /// The nodes take turns with single signals, so there is nothing to wait for.
+    /// Write, because no more signals are expected.
     WriteNow,
     /// There is only credit to return, which can wait a moment for other frames.
     WriteSoon,
@@ -95,7 +109,7 @@ impl LaneQueue {
             until_sweep: SWEEP_MIN,
             is_ending: false,
             is_writer_waiting: false,
-            received_signals: 0,
+            since_write: SinceWrite::default(),
             uses: 0,
             sent_bytes: 0,
             received_bytes: 0,
@@ -148,6 +162,7 @@ impl LaneQueue {
             {
                 let (waiting, parked) = pause();
                 *place = Some(parked);
+                state.since_write.has_paused = true;
                 return self.pushed(guard).map(|()| Some(waiting));
             }
         } else {
@@ -194,7 +209,7 @@ impl LaneQueue {
         let mut state = self.state.lock();
         state.uses += 1;
         state.received_bytes = total;
-        state.received_signals = state.received_signals.saturating_add(signals);
+        state.since_write.received += signals as u64;
     }
 
     /// Returns the counters of the lane, which leads to `peer`.
@@ -267,7 +282,7 @@ impl LaneQueue {
     pub(super) fn work(&self) -> Work {
         let mut state = self.state.lock();
         state.is_writer_waiting = state.scheduler.load().total() == 0;
-        if !state.is_writer_waiting && state.received_signals == 1 {
+        if !state.is_writer_waiting && state.since_write.is_complete() {
             Work::WriteNow
         } else if !state.is_writer_waiting || self.returns.is_urgent() {
             Work::Write
@@ -292,7 +307,7 @@ impl LaneQueue {
             .take(self.limits.message_size_max, &mut out.tail);
         let mut state = self.state.lock();
         state.scheduler.take(out);
-        state.received_signals = 0;
+        state.since_write = SinceWrite::default();
         state.sent_bytes += (out.size() - before) as u64;
         if state.scheduler.load().replies <= self.congested_size() / 2 {
             self.returns.set_congested(false);
@@ -339,6 +354,7 @@ impl LaneQueue {
             self.returns.set_congested(true);
         }
         state.uses += 1;
+        state.since_write.queued += 1;
         if std::mem::take(&mut state.is_writer_waiting) {
             drop(state);
             self.returns.wake.notify_one();
