@@ -136,7 +136,10 @@ async fn calls_during_stream<P: Remote>(counter: &P, figure: &str) {
     let target = counter.clone();
     let stream = tokio::spawn(async move {
         loop {
-            let lost = deliver(&target, 16 << 20, 1).await.lost;
+            // Filling the payload takes milliseconds, which would delay the calls on this worker.
+            let payload = tokio::task::spawn_blocking(|| vec![7; 16 << 20]).await;
+            target.cast(payload.expect("there is memory")).await;
+            let lost = arrival(&target, 16 << 20, 1, Instant::now()).await.lost;
             if lost > 0 || Instant::now() >= deadline {
                 return lost;
             }
@@ -202,6 +205,11 @@ async fn deliver<P: Remote>(counter: &P, size: usize, count: u64) -> Delivery {
             tokio::task::yield_now().await;
         }
     }
+    arrival(counter, size, count, start).await
+}
+
+/// Waits until the casts that were sent since `start` have arrived or count as lost.
+async fn arrival<P: Remote>(counter: &P, size: usize, count: u64, start: Instant) -> Delivery {
     let expected = count * size as u64;
     let mut received = counter.take_received().await;
     let mut last_arrival = Instant::now();
