@@ -10,6 +10,7 @@ use noex_core::{
 };
 use proptest::prelude::*;
 
+use super::encode::encode_signal;
 use super::*;
 
 const WRITER: Creation = Creation::from_bits(0x1111_2222_3333_4444);

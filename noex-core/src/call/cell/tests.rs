@@ -8,14 +8,13 @@ use std::task::{Poll, Wake, Waker};
 use std::thread;
 use std::time::Duration;
 
-use bytes::Bytes;
-
 use super::{
     CallStatus, Expiry, Generation, Handle, LocalReplier, Outcome, Replier, ReplyCell,
     ReplyReceiver, TimeoutInfo,
 };
 use crate::call::tests::alone;
 use crate::call::{CallError, pool};
+use crate::codec::Payload;
 
 struct Call<R> {
     cell: &'static ReplyCell,
@@ -101,8 +100,8 @@ fn a_reply_of_any_size_arrives_unchanged() {
 fn encoded_replies_and_errors_are_told_apart() {
     let _alone = alone();
     let mut call = open::<u64>(Waker::noop().clone());
-    own(&mut call.handle).reply_encoded(Bytes::from_static(b"reply"));
-    let outcome = Outcome::Encoded(Bytes::from_static(b"reply"));
+    own(&mut call.handle).reply_encoded(Payload::copy_from_slice(b"reply"));
+    let outcome = Outcome::Encoded(Payload::copy_from_slice(b"reply"));
     assert_eq!(call.waiting.poll(Waker::noop()), Poll::Ready(outcome));
     assert_free(call.cell, call.generation);
     let mut call = open::<u64>(Waker::noop().clone());
