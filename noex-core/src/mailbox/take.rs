@@ -100,6 +100,11 @@ impl<M> Mailbox<M> {
         self.wake_senders(state, usize::MAX);
     }
 
+    /// Makes the length of the mailbox exact. `left` items remain in the batch.
+    pub(crate) fn publish_batch_len(&self, left: usize) {
+        self.taken.store(saturating_u32(left), Ordering::Relaxed);
+    }
+
     /// Records that `left` items remain in the batch, and wakes a sender that waits for room.
     #[inline]
     pub(crate) fn update_batch_len(&self, left: usize) {

@@ -135,7 +135,7 @@ impl<M: Send + 'static> Receiver<M> {
             let coop = ready!(poll_proceed(cx));
             // Drop requests for the state of the process, which tells their senders that it is not
             // shown. These requests must not wait until a matching message arrives.
-            while let Some(request) = ready!(poll_control(&self.process, cx)) {
+            while let Some(request) = ready!(poll_control(&self.process, &self.inbox.batch, cx)) {
                 drop(request);
             }
             let (mailbox, batch) = (self.process.mailbox(), &mut self.inbox.batch);
@@ -225,7 +225,7 @@ impl<M: Send + 'static> Inbox<M> {
             // Checking the lease would read the clock.
             return Poll::Pending;
         }
-        *place = ready!(poll_control(process, cx));
+        *place = ready!(poll_control(process, &self.batch, cx));
         if place.is_none() {
             ready!(self.poll_queue(process, place, cx));
         }
@@ -307,6 +307,7 @@ fn trace<M: Send + 'static>(process: &Process<M>, taken: &Incoming<M>) {
 /// is one. Returns `Pending` while the process exits, is suspended or waits for a lease.
 fn poll_control<M: Send + 'static>(
     process: &Process<M>,
+    batch: &Batch<M>,
     cx: &Context<'_>,
 ) -> Poll<Option<Incoming<M>>> {
     let mailbox = process.mailbox();
@@ -318,6 +319,8 @@ fn poll_control<M: Send + 'static>(
     }
     if flags & MARKED != 0 {
         mailbox.clear_mark();
+        // Otherwise the observer would see a slow process handle its messages in rare jumps.
+        mailbox.publish_batch_len(batch.len());
     }
     if flags & UNANSWERED != 0 {
         mailbox.clear_unanswered();
