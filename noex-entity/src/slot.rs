@@ -95,6 +95,10 @@ impl<P: Clone> Slot<P> {
         &self.processes[number as usize].0
     }
 
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &(EncodedKey, P)> {
+        self.processes.iter().map(|(_, entry)| entry)
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.processes.len()
     }

@@ -470,6 +470,15 @@ impl<E: Entity> EntityTable for Table<E> {
     fn held_bytes(&self) -> usize {
         self.held_bytes.load(Ordering::SeqCst)
     }
+
+    fn for_each(&self, visit: &mut dyn FnMut(u16, &EncodedKey, Pid)) {
+        for shard in &self.shards {
+            let shard = shard.lock();
+            for (key, process) in shard.slot.entries() {
+                visit(shard.number, key, process.pid());
+            }
+        }
+    }
 }
 
 impl<E: Entity> ItemObserver for Table<E> {

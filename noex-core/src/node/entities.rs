@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use super::LocalNode;
 use crate::call::CallError;
 use crate::flow::Waiting;
-use crate::id::{Creation, EntityId};
+use crate::id::{Creation, EncodedKey, EntityId, Pid};
 use crate::signal::{Encoded, Target};
 
 /// Knows where the entities of one type run. The node passes it all messages for a
@@ -35,6 +35,10 @@ pub trait EntityTable: Any + Send + Sync {
 
     /// Returns the size of the messages that wait until their entity's node is known.
     fn held_bytes(&self) -> usize;
+
+    /// Calls `visit` with the slot, the key and the pid of each entity that runs on this node. The
+    /// slot is locked meanwhile, so `visit` must not send messages.
+    fn for_each(&self, visit: &mut dyn FnMut(u16, &EncodedKey, Pid));
 }
 
 /// The tables of a node, by protocol. A linked list that only grows, so that a call to an entity
