@@ -176,7 +176,7 @@ where
         make: F,
         cx: &Context<'_>,
     ) -> Result<(), CallError> {
-        let (reply, reply_to, _guard) = self.options.open(CallEdge::none(), node, cx.waker());
+        let (reply, reply_to, _guard) = self.options.open(CallEdge::remote(), node, cx.waker());
         self.reply = Some(reply);
         let call = self.meter.wrap::<S, _, _>(make, S::call_name)(reply_to);
         self.encode_and_send(node, target, &call, cx)

@@ -90,7 +90,7 @@ impl<R: Wire> HandoverRetry<R> {
             Some(sent) => sent.node.clone(),
             None => LocalNode::current().ok_or(CallError::NoNode)?,
         };
-        let (reply, reply_to, _guard) = options.open(CallEdge::none(), &node, cx.waker());
+        let (reply, reply_to, _guard) = options.open(CallEdge::remote(), &node, cx.waker());
         self.waiting = Some(WaitingForHolder {
             reply,
             reply_to,

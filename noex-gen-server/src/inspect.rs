@@ -8,6 +8,7 @@ use noex_core::inspect::{MessageKind, ProcessInfo, ProcessType};
 use noex_core::process::Process;
 use noex_core::{CallError, LocalNode, Pid};
 
+use crate::call_stats::{UNNAMED, variant_name};
 use crate::{GenServer, Request, ServerRef};
 
 /// Inspects a server of this node. Created by [`ServerRef::inspect`].
@@ -123,7 +124,7 @@ impl<S: GenServer> fmt::Debug for Inspect<'_, S> {
 
 /// Returns the process type that inspection shows for servers of type `S`.
 pub(crate) const fn process_type<S: GenServer>() -> &'static ProcessType {
-    const { &ProcessType::server::<S>(kind_of::<S>) }
+    const { &ProcessType::server::<S>(kind_of::<S>, name_of::<S>) }
 }
 
 fn kind_of<S: GenServer>(message: &dyn Any) -> MessageKind {
@@ -132,4 +133,13 @@ fn kind_of<S: GenServer>(message: &dyn Any) -> MessageKind {
         Some(Request::<S>::Cast(_)) => MessageKind::Cast,
         None => MessageKind::Message,
     }
+}
+
+fn name_of<S: GenServer>(message: &dyn Any) -> Option<&'static str> {
+    let name = match message.downcast_ref::<Request<S>>()? {
+        Request::Call(call, _) => variant_name(call),
+        Request::TracedCall(traced) => variant_name(&traced.0),
+        Request::Cast(cast) => variant_name(cast),
+    };
+    (name != UNNAMED).then_some(name)
 }

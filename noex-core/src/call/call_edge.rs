@@ -52,6 +52,16 @@ impl CallEdge {
         }
     }
 
+    /// A call of the current process to another node. Deadlock detection ignores it.
+    #[must_use]
+    #[inline]
+    pub fn remote() -> Self {
+        Self {
+            caller: current_process_addr(),
+            callee: 0,
+        }
+    }
+
     /// Sets whether a deadlock fails the call.
     #[must_use]
     pub const fn fail_on_deadlock(mut self, fail: bool) -> Self {

@@ -161,6 +161,12 @@ impl Inbound {
         self.flow.account()
     }
 
+    /// Returns the first part of the payload.
+    pub(crate) fn payload(&self) -> &[u8] {
+        let (copied, shared) = self.payload.parts();
+        shared.first().map_or(copied, |part| part)
+    }
+
     pub(crate) fn size(&self) -> usize {
         self.payload.size()
     }

@@ -20,10 +20,12 @@ mod pool;
 mod reply_future;
 mod reply_to;
 mod skipped;
+mod awaited;
 #[cfg(test)]
 #[cfg(not(noex_loom))]
 mod tests;
 
+pub use awaited::Awaited;
 pub use call_edge::CallEdge;
 pub use deadline::{Wait, deadline_after};
 pub use deadlock::{Deadlock, DeadlockedProcess, Deadlocks};

@@ -126,6 +126,16 @@ impl PendingCalls {
             .collect()
     }
 
+    /// Returns the nodes that have the reply handles of the process at the address `caller`.
+    pub(super) fn holders_for(&self, caller: usize) -> BTreeSet<Creation> {
+        let table = self.0.lock();
+        let entries = table
+            .entries
+            .iter()
+            .filter(|(_, it)| it.replier.caller() == caller);
+        entries.map(|(_, it)| it.handle_owner.holder()).collect()
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.0.lock().entries.len()
     }

@@ -1,8 +1,10 @@
 //! Suspends and traces processes.
 
 use std::any::Any;
+use std::time::SystemTime;
 
-use super::MessageKind;
+use super::traced_message::encoded_variant;
+use super::{MessageKind, TracedMessage};
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::mailbox::Incoming;
@@ -38,7 +40,7 @@ impl LocalNode {
     }
 }
 
-/// Logs a message that a traced process takes.
+/// Logs and keeps a message that a traced process takes.
 #[cold]
 pub(crate) fn trace_taken<M: Any + Send>(process: &Process<M>, incoming: &Incoming<M>) {
     let process_type = process.origin().process_type();
@@ -46,6 +48,19 @@ pub(crate) fn trace_taken<M: Any + Send>(process: &Process<M>, incoming: &Incomi
     let queued = process.mailbox().len();
     let server = process_type.server_type();
     tracing::debug!(target: TARGET, pid = %process.pid(), server, %kind, queued, "message taken");
+    let name = match incoming {
+        Incoming::Message(message) => (process_type.name)(message),
+        Incoming::Encoded(inbound) => encoded_variant(inbound.payload()),
+        // The requests of an observer would displace the messages that it wants to see.
+        Incoming::Info(_) if kind == MessageKind::Describe => return,
+        Incoming::Info(_) => None,
+    };
+    process.mailbox().keep_traced(TracedMessage {
+        time: SystemTime::UNIX_EPOCH + process.node().wall_clock(),
+        kind,
+        name: name.map(Box::from),
+        queued,
+    });
 }
 
 /// Logs the exit of a process, if it is traced.

@@ -6,12 +6,15 @@ mod message_kind;
 mod process_info;
 mod summary;
 mod control;
+mod traced_message;
 
+pub use crate::call::Awaited;
 pub use message_kind::MessageKind;
 pub use process_info::ProcessState;
 pub use process_info::ProcessType;
 pub use process_info::{MailboxInfo, ProcessInfo, Status};
 pub use summary::ProcessSummary;
+pub use traced_message::TracedMessage;
 
 pub(crate) use control::{trace_ended, trace_taken};
 pub(crate) use message_kind::LastKind;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::MessageKind;
+use super::{MessageKind, TracedMessage};
 use crate::call::{CallError, ReplyFuture, ReplyTo, SkippedCalls};
 use crate::id::Pid;
 use crate::mailbox::Info;
@@ -50,6 +50,8 @@ pub struct ProcessInfo {
     pub started_linked: bool,
     /// Whether the messages that the process takes are [traced](LocalNode::trace).
     pub traced: bool,
+    /// The last 20 messages that the process took while it was traced, the newest first.
+    pub traced_messages: Vec<TracedMessage>,
     /// How long the process has been running.
     pub uptime: Duration,
 }
@@ -136,6 +138,7 @@ impl LocalNode {
             parent: process.parent().or_else(|| origin.parent(self)),
             started_linked: origin.is_linked(),
             traced: process.is_traced(),
+            traced_messages: process.traced_messages(),
             uptime: origin.age(self),
         })
     }
@@ -150,6 +153,7 @@ pub(crate) trait Inspectable {
     fn mailbox_info(&self) -> MailboxInfo;
     fn mark_handler(&self) -> bool;
     fn is_traced(&self) -> bool;
+    fn traced_messages(&self) -> Vec<TracedMessage>;
     /// Requests the state of the process, which is sent to `reply`. This method and the ones below
     /// return `false` if the process has ended.
     fn describe(&self, reply: ReplyTo<Option<String>>) -> bool;
@@ -194,6 +198,10 @@ impl<M: Send + 'static> Inspectable for Process<M> {
 
     fn is_traced(&self) -> bool {
         self.mailbox().is_traced()
+    }
+
+    fn traced_messages(&self) -> Vec<TracedMessage> {
+        self.mailbox().traced_messages()
     }
 
     fn describe(&self, reply: ReplyTo<Option<String>>) -> bool {
@@ -318,6 +326,7 @@ impl Future for ProcessState {
 pub struct ProcessType {
     server: Option<fn() -> &'static str>,
     kind: fn(&dyn Any) -> MessageKind,
+    pub(super) name: fn(&dyn Any) -> Option<&'static str>,
     pub(super) state_size: usize,
 }
 
@@ -326,17 +335,22 @@ impl ProcessType {
     pub const PLAIN: Self = Self {
         server: None,
         kind: plain,
+        name: |_| None,
         state_size: 0,
     };
 
-    /// A server with the state `S`. `kind` returns the kind of a message, and is only
-    /// called with messages of the type that the process takes.
+    /// A server with the state `S`. `kind` returns the kind of a message, and `name` its name. They
+    /// are only called with messages of the type that the process takes.
     #[must_use]
-    pub const fn server<S>(kind: fn(&dyn Any) -> MessageKind) -> Self {
+    pub const fn server<S>(
+        kind: fn(&dyn Any) -> MessageKind,
+        name: fn(&dyn Any) -> Option<&'static str>,
+    ) -> Self {
         Self {
             server: Some(type_name::<S>),
             state_size: size_of::<S>(),
             kind,
+            name,
         }
     }
 

@@ -8,6 +8,7 @@ use super::{Incoming, Info, Mailbox};
 use crate::call::{ReplyTo, SkipReason, SkippedCalls};
 use crate::exit::ExitReason;
 use crate::id::Pid;
+use crate::inspect::TracedMessage;
 use crate::sync::{AtomicU8, Ordering};
 
 /// Control flag: the process must exit.
@@ -43,6 +44,9 @@ impl Drop for Wakers {
 
 /// Control flag: each message that the process takes is logged.
 const TRACED: u8 = 8;
+
+/// How many messages of a traced process are kept.
+const TRACED_MAX: usize = 20;
 
 /// Requests that bypass the queue, and the observers of the process's exit.
 #[derive(Debug, Default)]
@@ -80,6 +84,8 @@ pub(super) struct MailboxExtras {
     pub(super) skipped: SkippedCalls,
     /// The process with which this one was linked when it was started, if that is on another node.
     remote_parent: Option<Pid>,
+    /// The latest messages that the process took while it was traced, the newest first.
+    traced: VecDeque<TracedMessage>,
 }
 
 impl Observers {
@@ -263,6 +269,18 @@ impl<M> Mailbox<M> {
         } else {
             self.set_control_flags(0, TRACED)
         }
+    }
+
+    pub(crate) fn keep_traced(&self, message: TracedMessage) {
+        self.with_control(|control, _| {
+            let traced = &mut control.extras().traced;
+            traced.truncate(TRACED_MAX - 1);
+            traced.push_front(message);
+        });
+    }
+
+    pub(crate) fn traced_messages(&self) -> Vec<TracedMessage> {
+        self.with_extras(|extras| extras.traced.iter().cloned().collect())
     }
 
     pub(crate) fn require_lease(&self) {

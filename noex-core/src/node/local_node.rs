@@ -398,6 +398,10 @@ impl LocalNode {
         &self.0.timers
     }
 
+    pub(crate) fn outbound_calls(&self) -> &PendingCalls {
+        &self.0.pending
+    }
+
     pub(crate) fn inbound_calls(&self) -> &InboundCalls {
         &self.0.inbound
     }

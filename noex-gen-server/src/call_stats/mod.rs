@@ -10,4 +10,4 @@ mod variant_name;
 pub use counters::{CallStats, DURATION_BOUNDS, enable, read, restart_sampling};
 
 pub(crate) use meter::{Meter, count_refused_cast};
-pub(crate) use variant_name::variant_name;
+pub(crate) use variant_name::{UNNAMED, variant_name};

@@ -6,7 +6,7 @@ use noex_core::process::catch;
 use serde::ser::{Error, Impossible, Serialize, Serializer};
 
 /// The name of a message that is neither an enum nor a struct.
-const UNNAMED: Name = "call";
+pub(crate) const UNNAMED: Name = "call";
 
 type Name = &'static str;
 

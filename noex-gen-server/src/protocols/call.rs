@@ -165,7 +165,8 @@ where
         match self.to.resolve()? {
             ProtocolAddress::Local(target) => self.push(&target, make, caller),
             ProtocolAddress::Remote(node) => {
-                let (reply, reply_to, _guard) = self.options.open(CallEdge::none(), &node, caller);
+                let (reply, reply_to, _guard) =
+                    self.options.open(CallEdge::remote(), &node, caller);
                 let call = self.meter.wrap::<P, _, _>(make, variant_name)(reply_to);
                 self.waiting =
                     self.to

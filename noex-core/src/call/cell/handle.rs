@@ -59,6 +59,11 @@ impl LocalReplier {
         unsafe { self.0.export(to) & CALLER_DONE == 0 }
     }
 
+    /// Returns the address of the calling process, or 0.
+    pub(in crate::call) fn caller(&self) -> usize {
+        self.0.edge().get().caller()
+    }
+
     /// Stores `value` as the outcome of the call, and wakes the caller. The flags in `kind` tell
     /// the caller which type the value has.
     ///

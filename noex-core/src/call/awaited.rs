@@ -1,0 +1,48 @@
+//! `Awaited`: the processes and nodes from which a process expects replies.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::pool;
+use crate::id::{NodeId, Pid};
+use crate::node::LocalNode;
+
+/// The targets of the open calls of a process.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Awaited {
+    /// The processes of the same node that were called.
+    pub processes: Vec<Pid>,
+    /// The other nodes that have to reply.
+    pub nodes: Vec<NodeId>,
+}
+
+impl LocalNode {
+    /// Returns the targets of the open calls of `pid`, a process of this node. This reads all open
+    /// calls, and may read all processes.
+    #[must_use]
+    pub fn awaited_by(&self, pid: Pid) -> Awaited {
+        let address = |pid| Some(Arc::as_ptr(&self.process(pid)?).cast::<()>().addr());
+        let Some(caller) = address(pid) else {
+            return Awaited::default();
+        };
+        let mut callees = BTreeSet::new();
+        pool::for_each(|_chunk, cells| {
+            let waiting = cells.iter().filter(|cell| cell.waiting().is_some());
+            let edges = waiting.map(|cell| cell.edge().get());
+            let own = edges.filter(|edge| edge.is_edge() && edge.caller() == caller);
+            callees.extend(own.map(|edge| edge.callee()));
+        });
+        let is_callee = |pid: &Pid| address(*pid).is_some_and(|it| callees.contains(&it));
+        let processes = self.processes().into_iter().filter(is_callee);
+        let mut nodes = self.outbound_calls().holders_for(caller);
+        nodes.remove(&self.creation());
+        Awaited {
+            processes: processes.take(callees.len()).collect(),
+            nodes: nodes
+                .into_iter()
+                .filter_map(|it| self.node_of(it))
+                .collect(),
+        }
+    }
+}
