@@ -1,0 +1,99 @@
+// Hooks that give the views their data.
+
+import { get, stream } from './api.js';
+import { createContext, useContext, useEffect, useRef, useState } from './render.js';
+
+const RETRY_DELAY = 1000;
+
+// What all views share:
+//   route    the values in the URL
+//   moment   the cluster at the time that is shown, as in `moment.rs`
+//   now      the time of the newest data, by the clock of the node
+//   isLost   whether the node has stopped answering
+//   access   the right of this page, and whether the node has a token
+//   signIn   asks for the token
+export const Page = createContext();
+export const usePage = () => useContext(Page);
+
+// Returns `{ data, parameters, error }` for the present. A hidden tab has no stream.
+export function useLive(parameters) {
+  const [live, setLive] = useState({});
+  const isVisible = useVisibility();
+  useEffect(() => {
+    const control = new AbortController();
+    if (isVisible && parameters) follow(parameters, control.signal, setLive);
+    return () => control.abort();
+  }, [JSON.stringify(parameters), isVisible]);
+  return live;
+}
+
+// The node ends each stream after a few seconds, and expects a new one.
+async function follow(parameters, signal, setLive) {
+  while (!signal.aborted) {
+    const pause = new Promise((resolve) => setTimeout(resolve, RETRY_DELAY));
+    try {
+      await stream('live', parameters, signal, (data) => setLive({ data, parameters }));
+    } catch (error) {
+      if (!signal.aborted) setLive((live) => ({ ...live, error }));
+    }
+    await pause;
+  }
+}
+
+// Returns `{ data, parameters, error }` for the last answer, which stays until the next one comes.
+// It asks again when `parameters` or `version` change, and not at all without parameters. Only one
+// request is open at a time, so dragging the slider or typing can't flood the node.
+export function useQuery(route, parameters, version) {
+  const [answer, setAnswer] = useState({});
+  const isOpen = useRef(false);
+  const key = parameters && JSON.stringify([parameters, version]);
+  const ask = async () => {
+    isOpen.current = true;
+    const next = await get(route, parameters).then(
+      (data) => ({ key, data, parameters }),
+      (error) => ({ ...answer, key: null, error }),
+    );
+    isOpen.current = false;
+    setAnswer(next);
+  };
+  useEffect(() => {
+    if (!key || key === answer.key || isOpen.current) return;
+    const timer = setTimeout(ask, answer.error ? RETRY_DELAY : 0);
+    return () => clearTimeout(timer);
+  }, [key, answer]);
+  return answer;
+}
+
+function useVisibility() {
+  const [isVisible, setVisible] = useState(!document.hidden);
+  useEffect(() => {
+    const update = () => setVisible(!document.hidden);
+    document.addEventListener('visibilitychange', update);
+    return () => document.removeEventListener('visibilitychange', update);
+  }, []);
+  return isVisible;
+}
+
+export const nodeName = (moment, id) => moment.nodes.find((node) => node.id === id)?.name ?? id;
+
+export const nodeLevel = ({ state, level }) =>
+  ({ down: 'failure', silent: 'warning' })[state] ?? level;
+
+export const processLevel = (process) =>
+  process?.trouble && (process.trouble === 'full' ? 'failure' : 'warning');
+
+// The nodes that have sent their lists, or only the one that the route selects.
+export const listedNodes = ({ moment, route }) =>
+  moment.nodes.filter(({ id, lists }) => lists && (!route.only || id === route.only));
+
+// The ids of the nodes that are connected to the one in the panel.
+export function selectedPeers({ moment, route }) {
+  const selected = moment.nodes.find(({ id }) => id === route.node);
+  return new Set(selected?.lists?.connections.map(({ peer }) => peer));
+}
+
+// Whether one of the texts contains the filter of the route.
+export const matches = ({ filter = '' }, ...texts) =>
+  texts.join('\n').toLowerCase().includes(filter.toLowerCase());
+
+export const sum = (values) => values.reduce((total, value) => total + value, 0);

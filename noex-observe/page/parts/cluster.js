@@ -1,0 +1,148 @@
+// The cluster as a picture: a box for each node, with a square for each item that it holds.
+
+import { nodeLevel, selectedPeers, usePage } from '../data.js';
+import { bytes, capital, count, millis, percent, rate, short, time, words } from '../format.js';
+import { html } from '../html.js';
+import { toNode } from '../route.js';
+import { Link, Mark, useWidth } from './common.js';
+import { NodeMap } from './node-map.js';
+import { Squares, fit, shades } from './squares.js';
+
+// With more nodes, a node is a square instead of a box.
+const BOXES_MAX = 24;
+
+// With more nodes, only the connections of the selected one are shown.
+const WIRED_MAX = 5;
+
+// In pixels, as in `pictures.css`.
+const GAP = 12;
+const PADDING = 26;
+const BOX_MIN = 150;
+const WIRE_STEP = 18;
+
+export function Cluster({ placement }) {
+  const { nodes } = usePage().moment;
+  const [ref, width] = useWidth();
+  const Picture = nodes.length > BOXES_MAX ? NodeMap : Boxes;
+  return html`
+    <section ref=${ref} class="cluster" aria-label="Nodes">
+      ${width > 0 && html`<${Picture} nodes=${nodes} width=${width} placement=${placement} />`}
+    </section>`;
+}
+
+// The numbers of the items of each node, by its id.
+export const itemsByNode = ({ holders, nodes }) =>
+  Map.groupBy(holders.keys(), (item) => nodes[holders[item]]);
+
+function Boxes({ nodes, width, placement }) {
+  const rows = Math.ceil(nodes.length / Math.max(3, Math.floor(width / BOX_MIN)));
+  const columns = Math.ceil(nodes.length / rows);
+  const box = (width - (columns - 1) * GAP) / columns;
+  const tones = placement ? tonesByNode(placement, nodes) : new Map();
+  const capacity = Math.max(0, ...nodes.map(({ id }) => tones.get(id)?.length ?? 0));
+  const grid = fit(capacity, box - PADDING, Math.min(200, box) / rows);
+  const hasWires = rows === 1 && nodes.length > 1 && nodes.length <= WIRED_MAX;
+  return html`
+    ${hasWires && html`<${Wires} nodes=${nodes} box=${box} />`}
+    <div class="nodes" style=${{ gridTemplateColumns: `repeat(${columns}, minmax(0, 1fr))` }}>
+      ${nodes.map(
+        (node) => html`
+        <${Box} key=${node.id} node=${node} tones=${tones.get(node.id) ?? []} grid=${grid} />`,
+      )}
+    </div>
+    ${placement && html`<${Legend} ...${placement} />`}`;
+}
+
+function tonesByNode(placement, nodes) {
+  const held = itemsByNode(placement);
+  const moved = new Set(placement.moved);
+  const shade = shades(placement.sizes);
+  const tones = ({ id, lists }) => {
+    // Only its own node knows the size of a slot.
+    const strength = (item) => (lists && placement.is_entity ? shade(placement.sizes[item]) : 1);
+    const items = (held.get(id) ?? []).sort((a, b) => moved.has(a) - moved.has(b));
+    return items.map((item) => `${strength(item)}${moved.has(item) ? ' moved' : ''}`);
+  };
+  return new Map(nodes.map((node) => [node.id, tones(node)]));
+}
+
+function Box({ node, tones, grid }) {
+  const { id, state, reason, since, figures } = node;
+  const [name, address] = id.split('@');
+  const level = nodeLevel(node);
+  const isPeer = selectedPeers(usePage()).has(id);
+  const figure = (value, unit) => html`<span><b>${value}</b> ${unit}</span>`;
+  return html`
+    <${Link} class="card node ${state} ${level}" to=${toNode(id)} data-row>
+      <strong><span>${name}</span>${level && html`<${Mark} level=${level} />`}</strong>
+      <small>${isPeer && html`<span class="pill">connected</span> `}${address}</small>
+      ${
+        state === 'up' &&
+        html`
+        <span class="node-figures">
+          ${figure(short(figures?.processes ?? node.processes), 'processes')}
+          ${figures && figure(percent(figures.cpu_percent), 'CPU')}
+          ${figures && figure(rate(figures.message_rate), 'messages/s')}
+          ${figures && figure(bytes(figures.memory_bytes), 'memory')}
+        </span>`
+      }
+      ${
+        state !== 'up' &&
+        html`
+        <span class="node-cause">
+          <b class="toned">${capital(state)} ${state === 'left' ? 'at' : 'since'} ${time(since)}</b>
+          <span>${capital(words(reason ?? 'no heartbeats'))}</span>
+        </span>`
+      }
+      ${tones.length > 0 && html`<${Squares} tones=${tones} ...${grid} />`}
+    <//>`;
+}
+
+// The connections, as lines above the boxes. Each has its own height, the short ones lowest.
+function Wires({ nodes, box }) {
+  const wires = [];
+  let lanes = 1;
+  for (let distance = 1; distance < nodes.length; distance++) {
+    for (let first = 0; first + distance < nodes.length; first++) {
+      const wire = connection(nodes[first], nodes[first + distance]);
+      const inset = (box / 2) * (1 - distance / nodes.length) * 0.6;
+      const style = {
+        left: `${first * (box + GAP) + box / 2 + inset}px`,
+        width: `${distance * (box + GAP) - 2 * inset}px`,
+        height: `${(distance === 1 ? 1 : ++lanes) * WIRE_STEP}px`,
+      };
+      if (wire) wires.push({ ...wire, style });
+    }
+  }
+  // The panel of each node has the same facts as a table.
+  return html`
+    <div class="wires" style=${{ height: `${lanes * WIRE_STEP + 8}px` }} aria-hidden="true">
+      ${wires.map(
+        ({ level, text, style }) => html`
+        <span class="wire ${level}" style=${style}><small>${text}</small></span>`,
+      )}
+    </div>`;
+}
+
+function connection(a, b) {
+  const states = [a.state, b.state];
+  if (!states.includes('up')) return null;
+  if (states.includes('down')) return { level: 'failure', text: 'lost' };
+  if (states.includes('silent')) return { level: 'warning', text: 'silent' };
+  const find = (from, to) => from.lists?.connections.find(({ peer }) => peer === to.id);
+  const open = find(a, b) ?? find(b, a);
+  return open && { text: open.round_trip_ms ? millis(open.round_trip_ms) : 'connected' };
+}
+
+const Legend = ({ name, is_entity, holders, moved }) => html`
+  <p class="legend">
+    <span>
+      A square is one of ${count(holders.length)} ${is_entity ? 'slots' : 'children'} of ${name}
+    </span>
+    ${
+      is_entity &&
+      html`
+      <span>${[0, 1, 2, 3].map((tone) => html`<i class="tone-${tone}" />`)} more entities</span>`
+    }
+    ${moved.length > 0 && html`<span><i class="tone-2 moved" /> moved in the last 2 minutes</span>`}
+  </p>`;

@@ -1,0 +1,105 @@
+// Small pieces that several views use.
+
+import { nodeName, usePage } from '../data.js';
+import { count } from '../format.js';
+import { html } from '../html.js';
+import { useEffect, useRef, useState } from '../render.js';
+import { adjust, go, href, toNode } from '../route.js';
+
+// Each level has its own shape, so that no meaning depends on colour alone.
+const SHAPES = {
+  failure: 'M1.5 1.5h9v9h-9z',
+  warning: 'M6 1.5L11 10.5H1z',
+  fine: 'M1.5 6.5l3.3 3.3l6-7',
+  note: 'M6 4a2 2 0 1 0 .01 0z',
+};
+
+const ICONS = {
+  close: 'M4 4l8 8M12 4l-8 8',
+  search: 'M7 2.5a4.5 4.5 0 1 0 .01 0zM10.3 10.3L14 14',
+  theme: 'M13.5 9.5A5.8 5.8 0 1 1 6.5 2.5a5 5 0 0 0 7 7z',
+  keyboard: 'M1.5 4h13v8h-13zM5 9.5h6M4.5 6.5h.1M8 6.5h.1M11.5 6.5h.1',
+  left: 'M10 3.5L5.5 8l4.5 4.5',
+  right: 'M6 3.5L10.5 8L6 12.5',
+};
+
+export const Mark = ({ level }) => html`
+  <svg class="mark ${level ?? 'note'}" viewBox="0 0 12 12" role="img" aria-label=${level ?? 'note'}>
+    <path d=${SHAPES[level ?? 'note']} />
+  </svg>`;
+
+export const Icon = ({ name }) => html`
+  <svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d=${ICONS[name]} /></svg>`;
+
+export const IconButton = ({ icon, label, ...rest }) => html`
+  <button class="tool" aria-label=${label} title=${label} ...${rest}>
+    <${Icon} name=${icon} />
+  </button>`;
+
+// A link to the same page with the values in `to` changed.
+export function Link({ to, children, ...rest }) {
+  // The address depends on the route, so the link must be rendered again with each new one.
+  usePage();
+  return html`<a href=${href(to)} ...${rest}>${children}</a>`;
+}
+
+export const NodeLink = ({ id }) => html`
+  <${Link} class="link" to=${toNode(id)}>${nodeName(usePage().moment, id)}<//>`;
+
+export const Empty = ({ title, children }) => html`
+  <div class="empty"><h2>${title}</h2><p>${children}</p></div>`;
+
+export const Facts = ({ facts }) => html`
+  <dl class="facts">
+    ${Object.keys(facts).map((name) => html`<div><dt>${name}</dt><dd>${facts[name]}</dd></div>`)}
+  </dl>`;
+
+// One of several buttons. `options` are pairs of a value and its label.
+export const Choice = ({ label, options, value, onChange }) => html`
+  <div class="choice" role="group" aria-label=${label}>
+    ${options.map(
+      ([option, text]) => html`
+      <button aria-pressed=${option === value} onClick=${() => onChange(option)}>${text}</button>`,
+    )}
+  </div>`;
+
+export const Filter = ({ label }) => html`
+  <label class="filter">
+    <${Icon} name="search" />
+    <input type="search" data-key="/" placeholder=${label} aria-label=${label} spellcheck=${false}
+      value=${usePage().route.filter} onInput=${({ target }) => adjust({ filter: target.value })} />
+    <kbd>/</kbd>
+  </label>`;
+
+export function NodeChoice() {
+  const { moment, route } = usePage();
+  const choose = ({ target }) => go({ only: target.value });
+  return html`
+    <select aria-label="Node" value=${route.only} onChange=${choose}>
+      <option value="">All nodes</option>
+      ${moment.nodes.map(({ id, name }) => html`<option key=${id} value=${id}>${name}</option>`)}
+    </select>`;
+}
+
+// Says so if a list lacks some of the running nodes.
+export function Coverage() {
+  const running = usePage().moment.nodes.filter(({ state }) => ['up', 'silent'].includes(state));
+  const listed = running.filter(({ lists }) => lists).length;
+  const text = `Data of ${listed} of ${count(running.length)} nodes`;
+  return listed < running.length && html`<span class="pill">${text}</span>`;
+}
+
+// Returns a ref for an element, and its width, which is 0 before the first layout.
+export function useWidth() {
+  const ref = useRef();
+  const [width, setWidth] = useState(0);
+  useEffect(() => {
+    const measure = () => setWidth(ref.current?.clientWidth);
+    // Rendering within the callback would change the size that it observes.
+    const observer = new ResizeObserver(() => requestAnimationFrame(measure));
+    observer.observe(ref.current);
+    measure();
+    return () => observer.disconnect();
+  }, []);
+  return [ref, width];
+}

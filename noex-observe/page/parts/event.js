@@ -1,0 +1,54 @@
+// Events in a few words.
+
+import { capital, words } from '../format.js';
+import { toNode, toProcess, toView } from '../route.js';
+
+const node = (fields) => fields.node?.split('@')[0];
+const server = (fields) => fields.name ?? fields.server?.split('::').at(-1) ?? fields.pid;
+
+function items({ supervisor = '', entity = supervisor.split('entity:')[1] }) {
+  return entity ? `slots of ${entity.split('::').at(-1)}` : `children of ${supervisor}`;
+}
+
+// By the kind of the event. Each function gets its fields.
+const TITLES = {
+  node_up: (it) => `${node(it)} is up`,
+  node_left: (it) => `${node(it)} left`,
+  node_crashed: (it) => `${node(it)} crashed`,
+  node_timed_out: (it) => `${node(it)} timed out`,
+  node_suspected: (it) => `${node(it)} fell silent`,
+  node_unreachable: (it) => `${node(it)} is unreachable`,
+  slow_handler: (it) => `Slow handler in ${server(it)}`,
+  mailbox_growing: (it) => `Mailbox of ${server(it)} grows`,
+  mailbox_full: (it) => `Mailbox of ${server(it)} is full`,
+  calls_time_out: (it) => `Calls to ${server(it)} time out`,
+  child_restarted: (it) => `${it.child} restarted`,
+  child_backs_off: (it) => `${it.child} restarts after a delay`,
+  child_failed: (it) => `${it.child} failed`,
+  child_moved: (it) => `Moved ${items(it)}`,
+  children_claimed: (it) => `Claimed ${items(it)}`,
+  operator_action: (it) => `Operator: ${it.action} ${server(it)}`,
+};
+
+// Adds a title to each event. Neighbours with the same title become one, with all their nodes.
+export function groupEvents(events) {
+  const groups = [];
+  for (const event of events) {
+    const title = TITLES[event.kind]?.(event.fields) ?? capital(words(event.kind));
+    const last = groups.at(-1);
+    const isSame = last?.title === title && last.fields.reason === event.fields.reason;
+    if (isSame && last.time - event.time < 2000) last.nodes.push(event.node);
+    else groups.push({ ...event, title, nodes: [event.node] });
+  }
+  return groups;
+}
+
+// The route to what an event is about, if that may still exist.
+export function subjectOf({ kind, fields, node }) {
+  if (kind.startsWith('child_') && kind !== 'child_moved') {
+    return toView('tree', { filter: fields.child, only: node });
+  }
+  return fields.pid
+    ? toProcess(fields.pid)
+    : toNode((kind.startsWith('node_') && fields.node) || node);
+}

@@ -1,0 +1,77 @@
+// The tabs, the number of problems, and the tools.
+
+import { setToken } from '../api.js';
+import { nodeName, usePage } from '../data.js';
+import { html } from '../html.js';
+import { KEYS } from '../keyboard.js';
+import { useEffect, useRef } from '../render.js';
+import { toView } from '../route.js';
+import { IconButton, Link } from './common.js';
+
+export function Header({ views, current }) {
+  const { moment, access, signIn, recheck } = usePage();
+  const problems = moment?.problems ?? [];
+  const help = useRef();
+  useEffect(() => {
+    document.title = problems.length > 0 ? `${problems[0].title} · noex` : 'noex';
+  }, [problems[0]?.title]);
+  const signOut = () => {
+    setToken('');
+    recheck();
+  };
+  const badge = html`<span class="badge ${problems[0]?.level}">${problems.length}</span>`;
+  return html`
+    <header class="top">
+      <strong class="brand"><img src="icon.svg" alt="" />noex</strong>
+      <nav aria-label="Views">
+        ${views.map(
+          ({ id, title }, index) => html`
+          <${Link} to=${toView(id)} data-key=${index + 1} aria-current=${id === current && 'page'}>
+            ${title}${index === 0 && problems.length > 0 && badge}
+          <//>`,
+        )}
+      </nav>
+      <p class="hidden" role="status">${problems.map(({ title }) => title).join('. ')}</p>
+      <div class="tools">
+        ${
+          moment &&
+          html`
+          <small class="wide">Served by ${nodeName(moment, moment.served_by)}</small>`
+        }
+        ${
+          access.right === 'act'
+            ? html`<button class="button" onClick=${signOut}>Sign out</button>`
+            : html`<button class="button" onClick=${signIn}>Sign in</button>`
+        }
+        <${IconButton} icon="theme" label="Dark or light" data-key="d" onClick=${switchTheme} />
+        <${IconButton} icon="keyboard" label="Keyboard shortcuts" data-key="?"
+          onClick=${() => help.current.showModal()} />
+      </div>
+      <${Help} dialog=${help} />
+    </header>`;
+}
+
+const Help = ({ dialog }) => html`
+  <dialog ref=${dialog} class="card" aria-label="Keyboard shortcuts">
+    <h2>Keyboard shortcuts</h2>
+    <dl class="pairs">
+      ${KEYS.map(
+        ([keys, text]) => html`
+        <dt>${keys.split(' ').map((key) => html`<kbd>${key}</kbd> `)}</dt><dd>${text}</dd>`,
+      )}
+    </dl>
+    <button class="button" onClick=${() => dialog.current.close()}>Close</button>
+  </dialog>`;
+
+// The page follows the theme of the system. The switch stores the opposite one, or removes it.
+function switchTheme() {
+  const opposite = matchMedia('(prefers-color-scheme: dark)').matches ? 'light' : 'dark';
+  localStorage.setItem('theme', localStorage.getItem('theme') ? '' : opposite);
+  showTheme();
+}
+
+function showTheme() {
+  document.documentElement.style.colorScheme = localStorage.getItem('theme');
+}
+
+showTheme();

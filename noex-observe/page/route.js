@@ -1,0 +1,61 @@
+// The URL holds what the page shows, so that a link shows a colleague the same thing:
+//
+//   #/processes?at=2026-12-17T03:14:20.000Z&filter=cart&sort=rate
+//
+// Without `at`, the page is live. `pid` and `node` open the panel. `only` limits lists to one node.
+
+import { useEffect, useState } from './render.js';
+
+// Browsers limit how often the URL may change.
+const REPLACE_DELAY = 200;
+
+let route = parse(location.hash);
+let notify;
+let timer;
+
+export function useRoute() {
+  const [current, setCurrent] = useState(route);
+  useEffect(() => {
+    notify = setCurrent;
+    addEventListener('hashchange', () => {
+      clearTimeout(timer);
+      route = parse(location.hash);
+      notify(route);
+    });
+  }, []);
+  return current;
+}
+
+// The link to the current page with some values changed.
+export function href(change) {
+  const { view, at, ...rest } = { ...route, ...change };
+  const values = Object.entries({ at: at && new Date(at).toISOString(), ...rest });
+  const query = new URLSearchParams(values.filter(([, value]) => value)).toString();
+  return `#/${view}${query && '?'}${query}`.replaceAll('%3A', ':').replaceAll('%40', '@');
+}
+
+export const CLOSED = { pid: null, node: null };
+export const toProcess = (pid) => ({ ...CLOSED, pid: pid.replace(/[<>]/g, '') });
+export const toNode = (node) => ({ ...CLOSED, node });
+export const toView = (view, rest) => ({ ...CLOSED, view, filter: null, sort: null, ...rest });
+
+// Changes some values, and adds a step to the history of the browser.
+export function go(change) {
+  const hash = href(change);
+  if (hash !== location.hash) history.pushState(null, '', hash);
+  adjust(change);
+}
+
+// Changes some values without a step in the history, for typing and dragging.
+export function adjust(change) {
+  route = parse(href(change));
+  notify(route);
+  clearTimeout(timer);
+  timer = setTimeout(() => history.replaceState(null, '', href()), REPLACE_DELAY);
+}
+
+function parse(hash) {
+  const [view, query] = hash.replace(/^#\/?/, '').split('?');
+  const values = Object.fromEntries(new URLSearchParams(query));
+  return { ...values, view: view || 'overview', at: Date.parse(values.at) || null };
+}

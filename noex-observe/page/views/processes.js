@@ -1,0 +1,113 @@
+// The first processes by mailbox, rate, memory or age, and the search in all of them.
+
+import { listedNodes, matches, processLevel, sum, usePage, useQuery } from '../data.js';
+import { SECOND, bytes, count, rate, span } from '../format.js';
+import { html } from '../html.js';
+import { useRef } from '../render.js';
+import { go, toProcess } from '../route.js';
+import { Bar } from '../parts/chart.js';
+import { Choice, Coverage, Empty, Filter, Link, NodeChoice } from '../parts/common.js';
+
+// Each node sends this many processes for each order.
+const ROWS_MAX = 50;
+
+// A search reads all processes of a node. Each of them delays the next search by this time.
+const SEARCH_PAUSE = 0.1;
+
+const COLUMNS = [
+  { name: 'mailbox', title: 'Mailbox', format: count },
+  { name: 'rate', title: 'Messages/s', format: rate },
+  { name: 'memory', title: 'Memory', format: bytes },
+  { name: 'age', title: 'Age', format: span },
+];
+
+export function Processes() {
+  const { route } = usePage();
+  const { rows, total } = useRows();
+  const sort = (COLUMNS.find(({ name }) => name === route.sort) ?? COLUMNS[0]).name;
+  rows.sort((a, b) => b[sort] - a[sort] || b.rate - a.rate);
+  const [body, shown] = useSteadyRows(rows);
+  const top = rows[0]?.[sort];
+  return html`
+    <div class="toolbar">
+      <${Filter} label="Name, key, type or pid" /><${NodeChoice} />
+      <${Choice} label="Sort by" value=${sort} onChange=${(sort) => go({ sort })}
+        options=${COLUMNS.map(({ name, title }) => [name, title])} />
+      <p>${shown.length} of ${count(Math.max(total, shown.length))}</p>
+      <${Coverage} />
+    </div>
+    <div class="card list processes">
+      <table>
+        <thead><tr>
+          <th>Process</th><th class="place">Node</th>
+          <th class="wide share">Compared to the first</th>
+          ${COLUMNS.map(
+            ({ name, title }) => html`
+            <th class="number ${name !== sort && 'medium'}"
+              aria-sort=${name === sort ? 'descending' : null}>
+              <${Link} to=${{ sort: name }}>${title}<//>
+            </th>`,
+          )}
+        </tr></thead>
+        <tbody ref=${body}>
+          ${shown.map(
+            (row) => html`
+            <${Row} key=${row.pid} row=${row} sort=${sort} top=${top} />`,
+          )}
+        </tbody>
+      </table>
+      ${shown.length === 0 && html`<${Empty} title="No process found" />`}
+    </div>`;
+}
+
+// Live, the nodes search all their processes. The past only has the recorded ones.
+function useRows() {
+  const page = usePage();
+  const { at, filter, only } = page.route;
+  const nodes = listedNodes(page);
+  const size = (node) => node.figures?.processes ?? node.processes;
+  const pause = Math.max(2 * SECOND, ...nodes.map((node) => size(node) * SEARCH_PAUSE));
+  // A power of two keeps the version the same while the number of processes varies.
+  const version = Math.floor(page.now / 2 ** Math.ceil(Math.log2(pause)));
+  const search = useQuery('search', !at && filter && { text: filter, node: only }, version);
+  const found = !at && filter && search.parameters?.text === filter ? search.data : {};
+  const lists = nodes.map((node) => {
+    const known = node.lists.processes.filter((it) =>
+      matches(page.route, it.name, it.server, it.pid),
+    );
+    return { node, processes: known, total: filter ? known.length : size(node), ...found[node.id] };
+  });
+  return {
+    rows: lists.flatMap(({ node, processes }) => processes.map((it) => ({ ...it, node }))),
+    total: sum(lists.map(({ total }) => total)),
+  };
+}
+
+// The row under the pointer or with the focus keeps its position, so that it can be opened while
+// the others move. Returns a ref for the body of the table, and the rows to show.
+function useSteadyRows(sorted) {
+  const body = useRef();
+  const held = body.current?.querySelector('tr:hover, tr:has(:focus-visible)');
+  const index = sorted.findIndex(({ pid }) => pid === held?.dataset.pid);
+  const rows = [...sorted];
+  if (index >= 0) rows.splice(held.sectionRowIndex, 0, ...rows.splice(index, 1));
+  return [body, rows.slice(0, ROWS_MAX)];
+}
+
+function Row({ row, sort, top }) {
+  const isOpen = row.pid === `<${usePage().route.pid}>`;
+  return html`
+    <tr class="${processLevel(row)} ${isOpen && 'open'}" data-pid=${row.pid}>
+      <td>
+        <${Link} to=${toProcess(row.pid)} data-row>${row.name ?? row.pid}<//>
+        <small>${row.server}</small>
+        ${row.trouble && html`<span class="pill">${row.trouble}</span>`}
+      </td>
+      <td class="soft">${row.node.name}</td>
+      <td class="wide"><${Bar} share=${row[sort] / top} /></td>
+      ${COLUMNS.map(
+        ({ name, format }) => html`
+        <td class="number ${name === sort ? 'toned' : 'soft medium'}">${format(row[name])}</td>`,
+      )}
+    </tr>`;
+}

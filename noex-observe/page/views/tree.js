@@ -1,0 +1,128 @@
+// The supervision trees of each node, with their restarts.
+
+import { listedNodes, matches, processLevel, usePage } from '../data.js';
+import { count, plural, rate, time } from '../format.js';
+import { html } from '../html.js';
+import { useState } from '../render.js';
+import { toNode, toProcess } from '../route.js';
+import { useAction } from '../parts/actions.js';
+import { Coverage, Empty, Filter, IconButton, Link, NodeChoice } from '../parts/common.js';
+
+// Only this many nodes are open at first.
+const OPEN_NODES = 3;
+const ROWS_MAX = 1000;
+
+export function Tree() {
+  const page = usePage();
+  const [opened, setOpened] = useState({});
+  const nodes = listedNodes(page).sort((a, b) => Boolean(b.level) - Boolean(a.level));
+  const rows = nodes.map(nest).flatMap((root) => flatten(root, opened, page.route));
+  const toggle = ({ key, isOpen }) => setOpened({ ...opened, [key]: !isOpen });
+  return html`
+    <div class="toolbar">
+      <${Filter} label="Name or type" /><${NodeChoice} />
+      <p>${rows.length > ROWS_MAX && `The first ${count(ROWS_MAX)} rows`}</p>
+      <${Coverage} />
+    </div>
+    <div class="card list tree">
+      <table>
+        <thead><tr>
+          <th>Child</th>
+          <th class="number medium">Mailbox</th><th class="number wide">Messages/s</th>
+          <th class="number">Restarts</th><th class="medium reason">Last restart</th>
+        </tr></thead>
+        <tbody>
+          ${rows.slice(0, ROWS_MAX).map(
+            (row) => html`
+            <${Row} ...${row} onToggle=${() => toggle(row)} />`,
+          )}
+        </tbody>
+      </table>
+      ${rows.length === 0 && html`<${Empty} title="No child found" />`}
+    </div>`;
+}
+
+// Turns the rows of a node into a tree, with the node as its root.
+function nest({ id, name, lists }, index) {
+  const root = { key: id, name, to: toNode(id), depth: 0, below: [], isOpen: index < OPEN_NODES };
+  const path = [root];
+  for (const { children, ...branch } of lists.tree) {
+    const { id, process, depth } = branch;
+    const parent = path[depth];
+    const name = id ?? process.name ?? process.pid;
+    const key = `${parent.key}/${name}`;
+    const to = process && toProcess(process.pid);
+    path[depth + 1] = {
+      ...branch,
+      key,
+      name,
+      to,
+      parent,
+      size: children,
+      depth: depth + 1,
+      below: [],
+    };
+    parent.below.push(path[depth + 1]);
+  }
+  return root;
+}
+
+// The visible rows. With a filter, these are the matches and the paths to them.
+function flatten(item, opened, route) {
+  const isPartial = item.size > item.below.length;
+  const isOpen = Boolean(route.filter) || (opened[item.key] ?? item.isOpen ?? !isPartial);
+  // Sorted by name, a child keeps its place when it restarts.
+  item.below.sort((a, b) => a.name.localeCompare(b.name));
+  const below = isOpen ? item.below.flatMap((child) => flatten(child, opened, route)) : [];
+  const isShown = below.length > 0 || matches(route, item.name, item.process?.server);
+  return isShown ? [{ ...item, isOpen, isPartial }, ...below] : [];
+}
+
+function Row(row) {
+  const { name, to, depth, below, size, process, state, isOpen, isPartial, onToggle } = row;
+  // A supervisor stands for the children that have no row with their own count.
+  const isSummary = size != null && (!isOpen || isPartial || below.some(({ id }) => !id));
+  const restarts = isSummary && !row.restarts.count ? row.child_restarts : row.restarts;
+  const listed = isPartial && isOpen ? `${below.length} of ` : '';
+  return html`
+    <tr class="${processLevel(process)} ${depth === 0 && 'root'}">
+      <td><div class="branch">
+        ${Array.from({ length: depth }, () => html`<i class="guide" />`)}
+        ${below.length === 0 && html`<i class="leaf" />`}
+        ${
+          below.length > 0 &&
+          html`
+          <${IconButton} icon="right" label="Children of ${name}" aria-expanded=${isOpen}
+            onClick=${onToggle} />`
+        }
+        ${to ? html`<${Link} to=${to} data-row>${name}<//>` : html`<span>${name}</span>`}
+        ${depth > 0 && html`<span class="hidden">, below ${row.parent.name},</span>`}
+        <small>
+          ${process?.server}${isPartial && ` · ${listed}${plural(size, 'child', 'children')}`}
+        </small>
+        ${process?.trouble && html`<span class="pill">${process.trouble}</span>`}
+        ${state && html`<span class="pill">${state.toLowerCase()}</span>`}
+        ${state === 'Stopped' && html`<${Start} supervisor=${row.parent.process.pid} id=${name} />`}
+      </div></td>
+      <td class="number medium toned">${process && size == null && count(process.mailbox)}</td>
+      <td class="number wide soft">${process && size == null && rate(process.rate)}</td>
+      <td class="number">
+        ${restarts?.count > 0 && html`<span class="pill warning">${count(restarts.count)}</span>`}
+      </td>
+      <td class="medium soft" title=${restarts?.reason}>
+        ${restarts?.count > 0 && html`<time>${time(restarts.time)}</time> `}
+        ${restarts?.count > 0 && restarts !== row.restarts && 'in a child: '}${restarts?.reason}
+      </td>
+    </tr>`;
+}
+
+function Start({ supervisor, id }) {
+  const { route, access, signIn } = usePage();
+  const [act, note] = useAction();
+  const start = access.right === 'act' ? () => act(supervisor, { start: id }) : signIn;
+  return (
+    !route.at &&
+    html`
+    <button class="link" onClick=${start}>Start</button><small role="status">${note}</small>`
+  );
+}
