@@ -1,7 +1,8 @@
 //! Health checks, metrics, and a view into running nodes. Needs the feature `observe`.
 //!
 //! Under [`#[noex::main]`](crate::main), the variable `NOEX_HTTP=9464` is enough to serve `/livez`,
-//! `/readyz` and `/metrics`. In code, begin with [`Node::observer`](crate::Node::observer).
+//! `/readyz`, `/metrics` and the dashboard. In code, begin with
+//! [`Node::observer`](crate::Node::observer).
 //!
 //! # Examples
 //! ```
@@ -20,5 +21,6 @@
 
 pub use noex_observe::{
     AddressError, Event, EventKind, NodeView, Observer, Page, ProcessDetail, ProcessRow, Session,
-    SortBy, TraceParent, TraceParentError, TreeRow, parse_address, trace_request,
+    SortBy, Token, TokenError, TraceParent, TraceParentError, TreeRow, parse_address,
+    trace_request,
 };

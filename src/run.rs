@@ -200,7 +200,15 @@ fn open_store(_node: &Node, _url: &str) -> std::future::Ready<Result<(), &'stati
 #[cfg(feature = "observe")]
 async fn serve_http(node: &Node, address: &str) -> Result<(), Box<dyn std::error::Error>> {
     let address = crate::observe::parse_address(address)?;
-    node.observer().await.listen(address)?;
+    let observer = node.observer().await;
+    match std::env::var_os("NOEX_HTTP_TOKEN").filter(|it| !it.is_empty()) {
+        None => observer.listen(address)?,
+        Some(token) => {
+            let token = token.to_string_lossy().parse();
+            let token = token.map_err(|error| format!("NOEX_HTTP_TOKEN {error}"))?;
+            observer.listen_with_token(address, token)?
+        }
+    };
     Ok(())
 }
 

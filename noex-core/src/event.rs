@@ -123,6 +123,8 @@ kinds! {
     SupervisorGaveUp = "supervisor_gave_up",
     /// A process of this node has lost its cluster-wide name to another process.
     NameConflict = "name_conflict",
+    /// An operator has acted on a process through the dashboard.
+    OperatorAction = "operator_action",
 }
 
 /// Something that has happened on a node.

@@ -33,7 +33,7 @@ const BLOCKED_TIME: Duration = Duration::from_secs(10);
 const CONNECTIONS_MAX: usize = 64;
 
 /// The time for one request and its response.
-const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The value is neither a port nor a socket address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

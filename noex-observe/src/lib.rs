@@ -1,12 +1,13 @@
 //! Health checks, metrics, and a view into running nodes.
 //!
-//! An [`Observer`] does three things for its node:
+//! An [`Observer`] does four things for its node:
 //!
 //! - It answers questions about processes, supervisors, names, sessions and events, also from other
 //!   nodes.
 //! - It looks for trouble, such as slow handlers and growing mailboxes, and reports it as
 //!   [`Event`]s.
 //! - It serves `/livez`, `/readyz` and `/metrics`.
+//! - It keeps a day of history, and serves a dashboard for the whole cluster.
 //!
 //! A node without an observer does none of this work.
 
@@ -20,7 +21,9 @@ mod watch;
 mod exposition;
 mod metrics;
 mod http;
+mod dashboard;
 
+pub use dashboard::{Token, TokenError};
 pub use http::{AddressError, parse_address, trace_request};
 pub use noex_core::{Event, EventKind, TraceParent, TraceParentError};
 pub use observer::{NodeView, Observer};

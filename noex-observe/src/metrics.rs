@@ -1,6 +1,7 @@
 //! The metrics of a node. No label contains a pid or the name of a process, so the number of time
 //! series does not grow with the load.
 
+use std::any::type_name;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -11,6 +12,7 @@ use noex_gen_server::{Store, StoreStats};
 use noex_registry::Registry;
 use noex_supervisor::distributed::DistributedChildInfo;
 
+use crate::dashboard::DashboardServer;
 use crate::exposition::Exposition;
 use crate::processes::unblock;
 use crate::state::{ServerTotals, Session, State};
@@ -109,7 +111,7 @@ fn store(out: &mut Exposition, node: &LocalNode) {
 }
 
 /// Returns `None` on systems other than Linux.
-fn resident_memory() -> Option<u64> {
+pub(crate) fn resident_memory() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let kibibytes = status.split_once("VmRSS:")?.1.split_whitespace().next()?;
     Some(kibibytes.parse::<u64>().ok()? * 1024)
@@ -219,7 +221,9 @@ fn processes(out: &mut Exposition, state: &State) {
 }
 
 fn calls(out: &mut Exposition) {
-    let all = call_stats::read();
+    let mut all = call_stats::read();
+    // These calls fail if a neighbour has no observer, which is not a fault.
+    all.retain(|(server, _), _| *server != type_name::<DashboardServer>());
     let calls = || {
         let called = all.iter().filter(|(_, stats)| stats.calls > 0);
         called.map(|((server, message), stats)| (("server", *server), ("message", *message), stats))

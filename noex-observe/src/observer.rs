@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::{Extension, Router};
 use noex_cluster::{Cluster, Snapshot};
@@ -16,9 +17,15 @@ use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
+use crate::dashboard::{self, Access, DashboardServer, Recording, Token};
 use crate::query::{self, Answer, Query, QueryServer};
 use crate::state::State;
 use crate::{Page, ProcessDetail, ProcessRow, Session, SortBy, TreeRow, http, metrics, watch};
+
+const THREAD_NAME: &str = "noex-observer";
+
+/// Longer than the pause between two scans, so that each scan does not start a new thread.
+const THREAD_KEEP_ALIVE: Duration = Duration::from_mins(5);
 
 /// Watches a node, and answers questions about it. Cheap to clone.
 ///
@@ -27,6 +34,7 @@ use crate::{Page, ProcessDetail, ProcessRow, Session, SortBy, TreeRow, http, met
 #[derive(Debug, Clone)]
 pub struct Observer {
     state: Arc<State>,
+    recording: Arc<Recording>,
     runtime: Handle,
     _stop_on_drop: Arc<oneshot::Sender<()>>,
 }
@@ -45,12 +53,24 @@ impl Observer {
         let state = Arc::new(State::new(node.clone(), cluster));
         let server = QueryServer::start(Arc::clone(&state));
         let server = server.name(query::NAME).on(node).await?.pid();
+        let recording = Arc::new(Recording::new(Arc::clone(&state)));
+        let dashboard = DashboardServer::start(Arc::clone(&recording));
+        let dashboard = dashboard
+            .name(DashboardServer::protocol())
+            .on(node)
+            .await?
+            .pid();
 
-        let runtime = Builder::new_current_thread().enable_all().build();
+        let runtime = Builder::new_current_thread()
+            .thread_name(THREAD_NAME)
+            .thread_keep_alive(THREAD_KEEP_ALIVE)
+            .enable_all()
+            .build();
         let runtime = runtime.expect("the operating system can create a runtime");
         let (stop, stopped) = oneshot::channel();
         let observer = Self {
             state: Arc::clone(&state),
+            recording: Arc::clone(&recording),
             runtime: runtime.handle().clone(),
             _stop_on_drop: Arc::new(stop),
         };
@@ -60,11 +80,17 @@ impl Observer {
                 runtime.handle(),
                 watch::run(Arc::clone(&state)),
             ));
+            drop(task::spawn_on(
+                runtime.handle(),
+                dashboard::record(recording),
+            ));
             // All tasks of the observer end with its runtime.
             let _dropped = runtime.block_on(stopped);
-            state.node.post(server, Info::Stop(ExitReason::Shutdown));
+            for server in [dashboard, server] {
+                state.node.post(server, Info::Stop(ExitReason::Shutdown));
+            }
         };
-        let thread = std::thread::Builder::new().name("noex-observer".to_owned());
+        let thread = std::thread::Builder::new().name(THREAD_NAME.to_owned());
         thread
             .spawn(run)
             .expect("the operating system can start a thread");
@@ -100,18 +126,36 @@ impl Observer {
             .with_state(())
     }
 
-    /// Serves the [routes](Self::router) on a port of their own, for as long as the observer runs.
-    /// Returns the address that was bound.
+    /// Serves the [routes](Self::router) and the dashboard on a port of their own, for as long as
+    /// the observer runs. Returns the address that was bound.
+    ///
+    /// Without a [token](Self::listen_with_token), the dashboard shows data only if `address` is a
+    /// loopback address, and allows no actions.
     ///
     /// # Errors
     /// If the address can't be bound.
     pub fn listen(&self, address: SocketAddr) -> io::Result<SocketAddr> {
+        self.serve(address, None)
+    }
+
+    /// Like [`listen`](Self::listen). With `token`, a client of the dashboard can read on any
+    /// address, and can stop, restart, suspend and trace the processes of all nodes.
+    ///
+    /// # Errors
+    /// If the address can't be bound.
+    pub fn listen_with_token(&self, address: SocketAddr, token: Token) -> io::Result<SocketAddr> {
+        self.serve(address, Some(token))
+    }
+
+    fn serve(&self, address: SocketAddr, token: Option<Token>) -> io::Result<SocketAddr> {
         let listener = std::net::TcpListener::bind(address)?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
-        tracing::info!(%address, "serving /livez, /readyz and /metrics");
+        tracing::info!(%address, "serving the dashboard, /livez, /readyz and /metrics");
         let _inside = self.runtime.enter();
-        let router = http::router(Arc::clone(&self.state));
+        let access = Access::new(address.ip(), token);
+        let dashboard = dashboard::router(Arc::clone(&self.recording), access);
+        let router = http::router(Arc::clone(&self.state)).merge(dashboard);
         let serve = http::serve(TcpListener::from_std(listener)?, router);
         drop(task::spawn_on(&self.runtime, serve));
         Ok(address)

@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 const ROWS_MAX: usize = 1_000;
 
 /// The maximum size of the state in a [`ProcessDetail`], in bytes.
-const STATE_SIZE_MAX: usize = 64 << 10;
+pub(crate) const STATE_SIZE_MAX: usize = 64 << 10;
 
 /// For how long messages are counted to find their rate.
 const RATE_TIME: Duration = Duration::from_millis(500);
@@ -163,7 +163,7 @@ pub(crate) fn names_of(
     names
 }
 
-fn global_names(node: &LocalNode) -> Vec<(Arc<str>, Pid)> {
+pub(crate) fn global_names(node: &LocalNode) -> Vec<(Arc<str>, Pid)> {
     Registry::of(node).map(|it| it.names()).unwrap_or_default()
 }
 

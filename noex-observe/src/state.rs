@@ -2,12 +2,16 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use noex_cluster::{Cluster, SessionStats};
 use noex_core::{LocalNode, NodeId};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use crate::dashboard::Census;
 
 /// The observed node, and the latest measurements, which `watch.rs` writes.
 #[derive(Debug)]
@@ -15,6 +19,7 @@ pub(crate) struct State {
     pub(crate) node: LocalNode,
     pub(crate) cluster: Cluster,
     pub(crate) servers: Mutex<BTreeMap<ServerType, ServerTotals>>,
+    pub(crate) census: watch::Sender<Arc<Census>>,
     /// How long the latest probe task has waited, or is still waiting, to run.
     pub(crate) runtime_delay: Mutex<Duration>,
     pub(crate) round_trips: Mutex<BTreeMap<NodeId, Duration>>,
@@ -53,6 +58,7 @@ impl State {
             node,
             cluster,
             servers: Mutex::default(),
+            census: watch::Sender::default(),
             runtime_delay: Mutex::default(),
             round_trips: Mutex::default(),
         }

@@ -2,15 +2,16 @@
 
 use std::any::type_name;
 use std::collections::BTreeMap;
+use std::iter::from_fn;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use noex_core::inspect::ProcessSummary;
-use noex_core::{LocalNode, Pid, task};
+use noex_core::{CallError, LocalNode, Pid, task};
 use noex_gen_server::GenServer;
 use noex_supervisor::distributed::{DistributedChildInfo, DistributedSupervisorClient};
 use noex_supervisor::supervisor::SupervisorClient;
-use noex_supervisor::{DistributedSupervisor, DynamicSupervisor, Supervisor};
+use noex_supervisor::{ChildInfo, DistributedSupervisor, DynamicSupervisor, Supervisor};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -19,6 +20,10 @@ use crate::processes::{self, ANSWER_TIMEOUT, unblock};
 /// The maximum number of children that are listed for one supervisor, and of all rows.
 const CHILDREN_MAX: usize = 100;
 const ROWS_MAX: usize = 5_000;
+
+/// A supervisor with a longer mailbox is not called, so that regular calls can't fill the mailbox
+/// of one that is blocked.
+const QUEUED_MAX: usize = 64;
 
 /// A running process in a supervision tree. The rows of its children follow it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,21 +42,8 @@ pub struct TreeRow {
 
 pub(crate) async fn trees(node: &LocalNode) -> Vec<TreeRow> {
     let mut rows = unblock(node, rows_without_ids).await;
-    let supervisors = rows.iter().filter(|row| is::<Supervisor>(&row.process));
-    let calls = supervisors.map(|row| row.process.pid).map(async |pid| {
-        let supervisor = Supervisor::at(pid);
-        timeout(ANSWER_TIMEOUT, supervisor.which_children())
-            .await
-            .ok()?
-            .ok()
-    });
-    let calls = task::within(node, join_all(calls));
-    let (local, placed) = tokio::join!(calls, placement(node));
-    let local = local
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|it| (it.pid, it.id));
+    let (local, placed) = tokio::join!(children(node, &rows), placement(node));
+    let local = local.into_values().flatten().map(|it| (it.pid, it.id));
     let placed = placed.into_values().flatten().map(|it| (it.pid, it.id));
     let mut ids: BTreeMap<_, _> = local.chain(placed).collect();
     for row in &mut rows {
@@ -60,55 +52,106 @@ pub(crate) async fn trees(node: &LocalNode) -> Vec<TreeRow> {
     rows
 }
 
-/// Builds the trees from the parents of the processes, which also works for blocked supervisors.
+/// Returns the children of each [`Supervisor`] in `rows` that answers in time.
+pub(crate) async fn children(node: &LocalNode, rows: &[TreeRow]) -> BTreeMap<Pid, Vec<ChildInfo>> {
+    let supervisors = rows.iter().filter(|row| is::<Supervisor>(&row.process));
+    let pids: Vec<Pid> = supervisors.map(|row| row.process.pid).collect();
+    let calls = pids.into_iter().map(async |pid| {
+        Some((
+            pid,
+            ask(node, pid, Supervisor::at(pid).which_children()).await?,
+        ))
+    });
+    task::within(node, join_all(calls))
+        .await
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
 fn rows_without_ids(node: &LocalNode) -> Vec<TreeRow> {
-    let mut roots = Vec::new();
-    let mut children: BTreeMap<Pid, Vec<Pid>> = BTreeMap::new();
-    // A supervisor is older than its children, so it comes first.
-    for process in processes::all(node) {
-        let is_supervisor = is::<Supervisor>(&process)
-            || is::<DynamicSupervisor>(&process)
-            || is::<DistributedSupervisor>(&process);
-        match process.parent.and_then(|parent| children.get_mut(&parent)) {
-            Some(siblings) => siblings.push(process.pid),
-            None if is_supervisor => roots.push(process.pid),
+    let mut forest = Forest::default();
+    processes::all(node).for_each(|process| forest.add(&process));
+    forest.rows(node, |_| CHILDREN_MAX).take(ROWS_MAX).collect()
+}
+
+/// Builds the trees from the parents of the processes, which also works for blocked supervisors.
+#[derive(Debug, Default)]
+pub(crate) struct Forest {
+    roots: Vec<Pid>,
+    /// The first children of each supervisor, and the number of all.
+    children: BTreeMap<Pid, (Vec<Pid>, usize)>,
+}
+
+impl Forest {
+    /// Must be called in the order of the pids. A supervisor then comes before its children.
+    pub(crate) fn add(&mut self, process: &ProcessSummary) {
+        let is_supervisor = is_supervisor(process);
+        match process.parent.and_then(|it| self.children.get_mut(&it)) {
+            Some((first, count)) => {
+                first.extend((*count < CHILDREN_MAX).then_some(process.pid));
+                *count += 1;
+            }
+            None if is_supervisor => self.roots.push(process.pid),
             None => {}
         }
         if is_supervisor {
-            children.insert(process.pid, Vec::new());
+            self.children.insert(process.pid, Default::default());
         }
     }
-    let mut rows = Vec::new();
-    let mut stack: Vec<_> = roots.into_iter().rev().map(|pid| (0, pid)).collect();
-    while rows.len() < ROWS_MAX
-        && let Some((depth, pid)) = stack.pop()
-    {
-        let Some(process) = node.process_summary(pid) else {
-            continue;
-        };
-        let children = children.remove(&pid).unwrap_or_default();
-        let listed = children.iter().take(CHILDREN_MAX);
-        stack.extend(listed.rev().map(|child| (depth + 1, *child)));
-        rows.push(TreeRow {
-            depth,
-            id: None,
-            process,
-            children: children.len(),
-        });
+
+    /// Returns the rows without ids. `listed` returns how many children of a supervisor to list.
+    pub(crate) fn rows(
+        &self,
+        node: &LocalNode,
+        listed: fn(&ProcessSummary) -> usize,
+    ) -> impl Iterator<Item = TreeRow> {
+        let mut stack: Vec<_> = self.roots.iter().rev().map(|pid| (0, *pid)).collect();
+        from_fn(move || {
+            let (depth, process) = from_fn(|| stack.pop())
+                .find_map(|(depth, pid)| Some((depth, node.process_summary(pid)?)))?;
+            let (first, children) = self.children.get(&process.pid).cloned().unwrap_or_default();
+            let first = first.into_iter().take(listed(&process));
+            stack.extend(first.rev().map(|child| (depth + 1, child)));
+            Some(TreeRow {
+                depth,
+                id: None,
+                process,
+                children,
+            })
+        })
     }
-    rows
 }
 
-fn is<S>(process: &ProcessSummary) -> bool {
+pub(crate) fn is_supervisor(process: &ProcessSummary) -> bool {
+    is::<Supervisor>(process)
+        || is::<DynamicSupervisor>(process)
+        || is::<DistributedSupervisor>(process)
+}
+
+pub(crate) fn is<S>(process: &ProcessSummary) -> bool {
     process.server.as_deref() == Some(type_name::<S>())
 }
 
 pub(crate) async fn placement(node: &LocalNode) -> BTreeMap<String, Vec<DistributedChildInfo>> {
     let supervisors = unblock(node, DistributedSupervisor::all).await.into_iter();
     let calls = supervisors.map(|(name, supervisor)| async move {
-        // The time-out of a call does not fire while the runtime of the node is blocked.
-        let children = timeout(ANSWER_TIMEOUT, supervisor.which_children()).await;
-        Some((name, children.ok()?.ok()?))
+        Some((
+            name,
+            ask(node, supervisor.pid(), supervisor.which_children()).await?,
+        ))
     });
     join_all(calls).await.into_iter().flatten().collect()
+}
+
+async fn ask<T>(
+    node: &LocalNode,
+    supervisor: Pid,
+    call: impl Future<Output = Result<T, CallError>>,
+) -> Option<T> {
+    if node.process_summary(supervisor)?.mailbox.len > QUEUED_MAX {
+        return None;
+    }
+    // The time-out of a call does not fire while the runtime of the node is blocked.
+    timeout(ANSWER_TIMEOUT, call).await.ok()?.ok()
 }

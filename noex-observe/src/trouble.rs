@@ -85,6 +85,10 @@ impl History {
         self.full_scans >= FULL_SCANS
     }
 
+    pub(crate) const fn is_long(self) -> bool {
+        self.long_len > 0
+    }
+
     pub(crate) const fn is_growing(self) -> bool {
         self.growing_scans >= GROWING_SCANS
     }

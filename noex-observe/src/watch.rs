@@ -10,6 +10,7 @@ use noex_core::{CallError, EventKind, LocalNode, Pid, report, task};
 use noex_gen_server::call_stats;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::dashboard::Census;
 use crate::processes::{self, names_of, unblock};
 use crate::state::{ServerTotals, ServerType, State};
 use crate::trouble::{CallCounts, History, Reading, ReportLimiter};
@@ -21,7 +22,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const PAUSE_PER_PROCESS: Duration = Duration::from_micros(20);
 
 /// The runtime is overloaded if a new task has not run after this time.
-const OVERLOAD_DELAY: Duration = Duration::from_millis(500);
+pub(crate) const OVERLOAD_DELAY: Duration = Duration::from_millis(500);
 
 const ROUND_TRIP_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -39,9 +40,15 @@ async fn watch_processes(state: &State) {
     loop {
         scanner = unblock(&state.node, move |node| scanner.scan(node, pause)).await;
         state.servers.lock().clone_from(&scanner.totals);
-        pause = INTERVAL.max(PAUSE_PER_PROCESS.mul_f64(state.node.process_count() as f64));
+        state.census.send_replace(Arc::clone(&scanner.census));
+        pause = INTERVAL.max(pause_after(state.node.process_count()));
         sleep(pause).await;
     }
+}
+
+/// Returns the pause after reading this many processes, names or other items.
+pub(crate) fn pause_after(items: usize) -> Duration {
+    PAUSE_PER_PROCESS.mul_f64(items as f64)
 }
 
 #[derive(Default)]
@@ -49,6 +56,7 @@ struct Scanner {
     totals: BTreeMap<ServerType, ServerTotals>,
     histories: BTreeMap<Pid, History>,
     limiter: ReportLimiter<ServerType>,
+    census: Arc<Census>,
 }
 
 impl Scanner {
@@ -61,6 +69,8 @@ impl Scanner {
             };
         }
         let histories = std::mem::take(&mut self.histories);
+        let previous = Arc::clone(&self.census);
+        let mut census = previous.next(node.uptime());
         for process in processes::all(node) {
             let ProcessSummary { pid, mailbox, .. } = process;
             // Other processes, such as tasks, may run indefinitely without taking a message.
@@ -73,6 +83,7 @@ impl Scanner {
             };
             let before = histories.get(&pid).copied().unwrap_or_default();
             let history = before.after(reading, elapsed);
+            census.add(&process, history);
             let totals = self.totals.entry(server_type(&process)).or_default();
             totals.processes += 1;
             totals.queued += mailbox.len as u64;
@@ -86,6 +97,7 @@ impl Scanner {
                 self.report(node, &process, history);
             }
         }
+        self.census = Arc::new(census.finish());
         self
     }
 

@@ -1,0 +1,106 @@
+//! `Client`: reads JSON from the HTTP port of a node.
+
+use std::io::{self, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+const RESPONSE_SIZE_MAX: u64 = 64 << 20;
+
+pub(crate) struct Client {
+    address: String,
+    /// A whole line of the request, or empty.
+    authorization: String,
+}
+
+/// The messages contain no text of the other side, which could control the terminal.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FetchError {
+    #[error("no answer from {0}: {1}; does a node run there with NOEX_HTTP?")]
+    Unreachable(String, io::Error),
+    #[error("access denied: set NOEX_HTTP_TOKEN to the token of the node")]
+    Denied,
+    #[error("{0} does not answer like a node of this version of noex")]
+    Unexpected(String),
+}
+
+impl Client {
+    pub(crate) fn new(address: &str, token: Option<&str>) -> Self {
+        let address = match address.parse::<u16>() {
+            Ok(port) => format!("127.0.0.1:{port}"),
+            Err(_has_host) => address
+                .trim_start_matches("http://")
+                .trim_end_matches('/')
+                .to_owned(),
+        };
+        let line = token.map(|it| format!("Authorization: Bearer {}\r\n", it.trim()));
+        Self {
+            address,
+            authorization: line.unwrap_or_default(),
+        }
+    }
+
+    /// Returns the answer of a route below `/api/`. Its strings are safe to print.
+    pub(crate) fn fetch<T: DeserializeOwned>(&self, route: &str) -> Result<T, FetchError> {
+        let response = self
+            .exchange(route)
+            .map_err(|it| FetchError::Unreachable(self.address.clone(), it))?;
+        let unexpected = || FetchError::Unexpected(self.address.clone());
+        let (head, body) = response.split_once("\r\n\r\n").ok_or_else(unexpected)?;
+        match head.split(' ').nth(1) {
+            Some("200") => parse(body).ok_or_else(unexpected),
+            Some("401") => Err(FetchError::Denied),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// With HTTP/1.0, the body is simply all that comes before the connection closes.
+    fn exchange(&self, route: &str) -> io::Result<String> {
+        let Self {
+            address,
+            authorization,
+        } = self;
+        let mut stream = Err(io::ErrorKind::AddrNotAvailable.into());
+        for addr in address.to_socket_addrs()? {
+            stream = stream.or_else(|_| TcpStream::connect_timeout(&addr, TIMEOUT));
+        }
+        let mut stream = stream?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        let request =
+            format!("GET /api/{route} HTTP/1.0\r\nHost: {address}\r\n{authorization}\r\n");
+        stream.write_all(request.as_bytes())?;
+        io::read_to_string(stream.take(RESPONSE_SIZE_MAX)).map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => io::ErrorKind::TimedOut.into(),
+            _ => error,
+        })
+    }
+}
+
+/// Encodes a value for a query string.
+pub(crate) fn escape(text: &str) -> String {
+    text.bytes().map(|byte| format!("%{byte:02x}")).collect()
+}
+
+fn parse<T: DeserializeOwned>(json: &str) -> Option<T> {
+    let mut value = serde_json::from_str(json).ok()?;
+    sanitize(&mut value);
+    serde_json::from_value(value).ok()
+}
+
+/// Names, states and reasons can come from the users of a service. This replaces the characters in
+/// them that would control the terminal or reorder a line. Line breaks stay.
+fn sanitize(value: &mut Value) {
+    let is_unsafe = |it: char| {
+        it.is_control() && it != '\n'
+            || matches!(it, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
+    match value {
+        Value::String(text) => *text = text.replace(is_unsafe, "?"),
+        Value::Array(values) => values.iter_mut().for_each(sanitize),
+        Value::Object(fields) => fields.values_mut().for_each(sanitize),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}

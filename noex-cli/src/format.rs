@@ -1,0 +1,47 @@
+//! Pure: numbers, durations and problems as text.
+
+use crate::moment::{Level, Moment, Problem};
+
+pub(crate) fn summary(moment: &Moment) -> String {
+    let count = |state| moment.nodes.iter().filter(|it| it.state == state).count();
+    let (up, all, figures) = (
+        count("up"),
+        moment.nodes.len() - count("left"),
+        &moment.figures,
+    );
+    format!(
+        "{up} of {all} nodes up · {} processes · {:.0} messages/s · {:.1} failed calls/s",
+        figures.processes, figures.message_rate, figures.failure_rate
+    )
+}
+
+/// Each level has its own mark, so that no meaning depends on colour alone.
+pub(crate) fn problem(problem: &Problem) -> String {
+    let mark = match problem.level {
+        Level::Warning => '▲',
+        Level::Failure => '■',
+    };
+    let node = problem
+        .node
+        .as_ref()
+        .map(|it| format!(" ({it})"))
+        .unwrap_or_default();
+    format!("{mark} {}{node}: {}", problem.title, problem.text).replace('\n', " ")
+}
+
+pub(crate) fn bytes(bytes: u64) -> String {
+    match bytes {
+        0..10_000 => format!("{bytes} B"),
+        10_000..10_000_000 => format!("{} kB", bytes / 1_000),
+        _ => format!("{} MB", bytes / 1_000_000),
+    }
+}
+
+pub(crate) fn span(millis: u64) -> String {
+    match millis / 1_000 {
+        seconds @ 0..120 => format!("{seconds} s"),
+        seconds @ 120..7_200 => format!("{} min", seconds / 60),
+        seconds @ 7_200..172_800 => format!("{} h", seconds / 3_600),
+        seconds => format!("{} d", seconds / 86_400),
+    }
+}

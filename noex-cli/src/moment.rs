@@ -1,0 +1,137 @@
+//! `Moment` and `Lookup`: the parts of a node's answers that this program shows.
+//!
+//! The fields that are serialized are the output of `noex status --json`. Scripts rely on them.
+//! Times are milliseconds since 1970.
+
+use serde::{Deserialize, Serialize};
+
+/// The cluster at one time.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Moment {
+    pub(crate) time: u64,
+    pub(crate) served_by: String,
+    pub(crate) figures: Figures,
+    pub(crate) problems: Vec<Problem>,
+    pub(crate) nodes: Vec<Node>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Figures {
+    pub(crate) processes: u64,
+    pub(crate) message_rate: f64,
+    call_rate: f64,
+    pub(crate) failure_rate: f64,
+    p99_ms: f64,
+    longest_mailbox: u64,
+    pub(crate) memory_bytes: u64,
+    pub(crate) cpu_percent: f64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Level {
+    Warning,
+    Failure,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Problem {
+    pub(crate) level: Level,
+    pub(crate) title: String,
+    pub(crate) text: String,
+    since: u64,
+    pub(crate) node: Option<String>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Node {
+    pub(crate) id: String,
+    pub(crate) name: String,
+    pub(crate) state: String,
+    pub(crate) since: u64,
+    pub(crate) reason: Option<String>,
+    pub(crate) level: Option<Level>,
+    pub(crate) processes: u64,
+    pub(crate) figures: Option<Figures>,
+    #[serde(skip_serializing)]
+    pub(crate) lists: Option<Lists>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Lists {
+    pub(crate) processes: Vec<Process>,
+    pub(crate) tree: Vec<Branch>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Process {
+    pub(crate) pid: String,
+    pub(crate) name: Option<String>,
+    pub(crate) server: Option<String>,
+    pub(crate) mailbox: u64,
+    pub(crate) rate: f64,
+    pub(crate) memory: u64,
+    pub(crate) age: u64,
+    pub(crate) trouble: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Branch {
+    pub(crate) depth: u16,
+    pub(crate) id: Option<String>,
+    pub(crate) process: Option<Process>,
+    pub(crate) state: Option<String>,
+    pub(crate) children: Option<u64>,
+    pub(crate) restarts: Restarts,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Restarts {
+    pub(crate) count: u64,
+    pub(crate) reason: String,
+}
+
+/// One process in detail.
+#[derive(Debug, Deserialize)]
+#[serde(tag = "outcome", rename_all = "snake_case")]
+pub(crate) enum Lookup {
+    Running(Box<Inspection>),
+    Ended,
+    NoAnswer,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Inspection {
+    pub(crate) node: String,
+    pub(crate) process: Process,
+    pub(crate) status: String,
+    pub(crate) messages: Vec<Message>,
+    pub(crate) state: Option<String>,
+    pub(crate) is_busy: bool,
+    pub(crate) awaited: Relatives,
+    pub(crate) awaited_nodes: Vec<String>,
+    pub(crate) links: Relatives,
+    pub(crate) monitors: Relatives,
+    pub(crate) monitored_by: Relatives,
+    /// The milliseconds until the next request.
+    pub(crate) refresh: u64,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Message {
+    pub(crate) kind: String,
+    pub(crate) name: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Relatives {
+    /// Pids and names.
+    pub(crate) first: Vec<(String, Option<String>)>,
+    pub(crate) total: usize,
+}
+
+impl Process {
+    pub(crate) fn label(&self) -> &str {
+        self.name.as_ref().unwrap_or(&self.pid)
+    }
+}

@@ -1,0 +1,34 @@
+//! `noex status`: prints the nodes and the problems once.
+
+use std::error::Error;
+use std::io::{Write, stdout};
+use std::process::ExitCode;
+
+use crate::client::Client;
+use crate::format;
+use crate::listing::Listing;
+use crate::moment::{Level, Moment};
+
+pub(crate) fn run(
+    client: &Client,
+    render: fn(&Moment) -> String,
+) -> Result<ExitCode, Box<dyn Error>> {
+    let moment = client
+        .fetch::<Option<Moment>>("moment")?
+        .ok_or("the node is still starting")?;
+    writeln!(stdout(), "{}", render(&moment))?;
+    let has_failure = moment.problems.iter().any(|it| it.level == Level::Failure);
+    Ok(u8::from(has_failure).into())
+}
+
+pub(crate) fn json(moment: &Moment) -> String {
+    serde_json::to_string_pretty(moment).expect("a moment is plain data")
+}
+
+pub(crate) fn text(moment: &Moment) -> String {
+    let mut lines = vec![format::summary(moment)];
+    lines.extend(moment.problems.iter().map(format::problem));
+    lines.push(String::new());
+    lines.extend(Listing::nodes(moment).lines());
+    lines.join("\n")
+}

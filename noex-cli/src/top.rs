@@ -1,0 +1,110 @@
+//! `noex top`: connects a [`Screen`] to the terminal and to a node.
+//!
+//! Keys and answers come from threads of their own, so a frozen node does not block the keys. The
+//! threads end with the program.
+
+use std::error::Error;
+use std::io::{IsTerminal, stdin, stdout};
+use std::sync::mpsc::{Receiver, SyncSender, channel, sync_channel};
+use std::thread;
+use std::time::Duration;
+
+use ratatui::Terminal;
+use ratatui::backend::TermionBackend;
+use ratatui::termion::event::Key;
+use ratatui::termion::input::TermRead;
+use ratatui::termion::raw::IntoRawMode;
+use ratatui::termion::screen::IntoAlternateScreen;
+
+use crate::client::{Client, escape};
+use crate::moment::Lookup;
+use crate::screen::{Answer, Page, Query, Screen};
+
+const FETCH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The screen is drawn at least this often, so that it follows the size of the terminal.
+const DRAW_INTERVAL: Duration = Duration::from_millis(250);
+
+enum Input {
+    Key(Key),
+    Answer(Query, Box<Answer>),
+}
+
+pub(crate) fn run(client: Client) -> Result<(), Box<dyn Error>> {
+    if !stdin().is_terminal() || !stdout().is_terminal() {
+        return Err("`top` needs a terminal; in a script, use `noex status --json`".into());
+    }
+    let mut screen = Screen::new(client.fetch("moment")?);
+    // Dropping these restores the terminal, also after an error or a panic.
+    let output = stdout().into_raw_mode()?.into_alternate_screen()?;
+    let mut terminal = Terminal::new(TermionBackend::new(output))?;
+
+    let (tx, inputs) = sync_channel(1);
+    // This needs no limit: it gets at most one query for each key, and is emptied after each fetch.
+    let (queries, rx) = channel();
+    let keys = tx.clone();
+    thread::spawn(move || read_keys(&keys));
+    thread::spawn(move || poll(&client, &rx, &tx));
+    loop {
+        terminal.draw(|frame| screen.draw(frame))?;
+        let before = screen.query.clone();
+        match inputs.recv_timeout(DRAW_INTERVAL) {
+            Ok(Input::Key(Key::Char('q') | Key::Ctrl('c'))) => return Ok(()),
+            Ok(Input::Key(key)) => screen.handle_key(key),
+            Ok(Input::Answer(query, answer)) if query == before => screen.handle_answer(*answer),
+            Ok(Input::Answer(..)) | Err(_) => {}
+        }
+        if screen.query != before {
+            queries.send(screen.query.clone())?;
+        }
+    }
+}
+
+fn read_keys(inputs: &SyncSender<Input>) {
+    // The program ends if its terminal is closed.
+    for key in stdin().keys().map_while(Result::ok).chain([Key::Char('q')]) {
+        if inputs.send(Input::Key(key)).is_err() {
+            return;
+        }
+    }
+}
+
+fn poll(client: &Client, queries: &Receiver<Query>, inputs: &SyncSender<Input>) {
+    let (mut query, mut pause) = (Query::default(), FETCH_INTERVAL);
+    loop {
+        let newer = queries
+            .recv_timeout(pause)
+            .into_iter()
+            .chain(queries.try_iter());
+        query = newer.last().unwrap_or(query);
+        let answer = fetch(client, &query);
+        pause = match &answer {
+            Ok((_, Some(Lookup::Running(it)))) => Duration::from_millis(it.refresh),
+            _ => FETCH_INTERVAL,
+        };
+        if inputs
+            .send(Input::Answer(query.clone(), Box::new(answer)))
+            .is_err()
+        {
+            return;
+        }
+    }
+}
+
+fn fetch(client: &Client, query: &Query) -> Answer {
+    let view = match query.page {
+        Page::Nodes => "status",
+        Page::Processes => "processes",
+        Page::Tree => "tree",
+    };
+    let node = query
+        .node
+        .as_ref()
+        .map(|it| format!("&node={}", escape(it)));
+    let moment = client.fetch(&format!("moment?view={view}{}", node.unwrap_or_default()))?;
+    let lookup = query
+        .pid
+        .as_ref()
+        .map(|it| client.fetch(&format!("process?pid={}", escape(it))));
+    Ok((moment, lookup.transpose()?))
+}

@@ -1,0 +1,243 @@
+//! Runs the program against a node, with `noex top` in a pseudo-terminal.
+
+#![expect(clippy::unwrap_used, reason = "test helpers may panic, like tests")]
+
+use std::fs::File;
+use std::io::{Read, Write};
+use std::num::NonZeroUsize;
+use std::process::{Child, Command, Output};
+use std::sync::{Arc, Condvar, Mutex};
+use std::time::Duration;
+
+use noex::prelude::*;
+use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
+use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
+use serde_json::Value;
+use tokio::time::{interval, timeout};
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+const TOKEN: &str = "a-token-for-tests-only";
+
+/// Would clear the screen if it were printed.
+const HOSTILE_NAME: &str = "till\x1b[2J\u{9b}2J";
+const SAFE_NAME: &str = "till?[2J?2J";
+
+#[derive(Debug)]
+struct Till {
+    sold: u64,
+}
+
+#[noex::server(debug)]
+impl Till {
+    fn init() -> Self {
+        Self { sold: 40 }
+    }
+
+    #[cast]
+    fn sell(&mut self) {
+        self.sold += 1;
+    }
+
+    #[cast]
+    async fn hang(&mut self) {
+        std::future::pending::<()>().await;
+    }
+}
+
+/// Starts a node with a supervised till. Returns them, and the HTTP port.
+async fn start() -> (Node, ServerRef<Till>, String) {
+    let node = Node::start_local().await;
+    let till = || {
+        Till::start(())
+            .name(HOSTILE_NAME)
+            .mailbox_capacity(NonZeroUsize::new(9).unwrap())
+    };
+    Supervisor::builder()
+        .child(ChildSpec::new("first-till", till))
+        .start()
+        .name("shop")
+        .await
+        .unwrap();
+    let till = ServerRef::from_pid(node.local().whereis(HOSTILE_NAME).unwrap());
+    let address = node
+        .observer()
+        .await
+        .listen_with_token(([127, 0, 0, 1], 0).into(), TOKEN.parse().unwrap());
+    let port = address.unwrap().port().to_string();
+    exits_with(0, &["status", &port]).await;
+    (node, till, port)
+}
+
+fn noex(arguments: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_noex"));
+    command.args(arguments).env_clear();
+    command
+}
+
+/// Runs the program until it exits with this code. Returns all that it has printed then.
+async fn exits_with(code: i32, arguments: &[&str]) -> String {
+    let mut ticks = interval(Duration::from_millis(100));
+    let runs = async {
+        loop {
+            let Output {
+                status,
+                stdout,
+                stderr,
+            } = noex(arguments).output().unwrap();
+            if status.code() == Some(code) {
+                return String::from_utf8([stdout, stderr].concat()).unwrap();
+            }
+            ticks.reset();
+            ticks.tick().await;
+        }
+    };
+    timeout(TIMEOUT, runs).await.unwrap()
+}
+
+/// A program in a pseudo-terminal of 80 columns and 24 rows.
+struct Terminal {
+    child: Child,
+    keyboard: File,
+    display: Arc<(Mutex<vt100::Parser>, Condvar)>,
+}
+
+impl Terminal {
+    fn run(mut command: Command) -> Self {
+        let keyboard = File::from(openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap());
+        grantpt(&keyboard)
+            .and_then(|()| unlockpt(&keyboard))
+            .unwrap();
+        let path = ptsname(&keyboard, []).unwrap().into_string().unwrap();
+        let device = || File::options().read(true).write(true).open(&path).unwrap();
+        command.stdin(device()).stdout(device());
+        tcsetwinsize(
+            &keyboard,
+            Winsize {
+                ws_row: 24,
+                ws_col: 80,
+                ws_xpixel: 0,
+                ws_ypixel: 0,
+            },
+        )
+        .unwrap();
+        let display = Arc::new((Mutex::new(vt100::Parser::new(24, 80, 0)), Condvar::new()));
+        let (mut output, shared) = (keyboard.try_clone().unwrap(), Arc::clone(&display));
+        std::thread::spawn(move || {
+            let mut bytes = [0; 4_096];
+            while let Ok(len @ 1..) = output.read(&mut bytes) {
+                shared.0.lock().unwrap().process(&bytes[..len]);
+                shared.1.notify_all();
+            }
+        });
+        Self {
+            child: command.spawn().unwrap(),
+            keyboard,
+            display,
+        }
+    }
+
+    /// Presses keys, and waits until the screen has all these texts.
+    fn expect(&mut self, keys: &str, texts: &[&str]) {
+        self.keyboard.write_all(keys.as_bytes()).unwrap();
+        self.wait(|screen| {
+            let rows: String = screen
+                .rows(0, 80)
+                .map(|it| it.trim_end().to_owned() + "\n")
+                .collect();
+            texts.iter().all(|it| rows.contains(it))
+        });
+    }
+
+    fn wait(&self, condition: impl Fn(&vt100::Screen) -> bool) {
+        let (parser, changed) = &*self.display;
+        let (parser, wait) = changed
+            .wait_timeout_while(parser.lock().unwrap(), TIMEOUT, |it| {
+                !condition(it.screen())
+            })
+            .unwrap();
+        assert!(!wait.timed_out(), "{}", parser.screen().contents());
+    }
+
+    fn echoes(&self) -> bool {
+        tcgetattr(&self.keyboard)
+            .unwrap()
+            .local_modes
+            .contains(LocalModes::ECHO)
+    }
+}
+
+impl Drop for Terminal {
+    fn drop(&mut self) {
+        // These fail if the program has already ended.
+        drop((self.child.kill(), self.child.wait()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn contract_c72_top_shows_nodes_processes_the_tree_and_one_process() {
+    let (node, till, port) = start().await;
+    let mut top = Terminal::run(noex(&["top", &port]));
+    top.expect("", &["1 of 1 nodes up", &format!("{}  up", node.id())]);
+    assert!(!top.echoes());
+
+    till.inspect().suspend();
+    (0..2).for_each(|_| till.sell().unwrap());
+    top.expect(
+        "3",
+        &[
+            "│ shop (1)",
+            "│ │ first-till",
+            &format!("▲ {SAFE_NAME} is suspended"),
+        ],
+    );
+    top.expect("2", &[&format!("TYPE\n{SAFE_NAME}"), "sort: mailbox"]);
+    top.expect("\r", &["2 waiting", "linked to  shop", "sold: 40"]);
+    till.inspect().resume();
+    top.expect("", &["sold: 42"]);
+    top.expect("\x1b", &["MAILBOX"]);
+    top.expect("sss", &["TYPE\nnoex.", "sort: age"]);
+
+    node.stop().await;
+    drop(node);
+    top.expect("", &["Showing old data", "MAILBOX"]);
+    top.expect("q", &[]);
+    top.wait(|screen| !screen.alternate_screen() && !screen.hide_cursor());
+    assert!(top.child.wait().unwrap().success() && top.echoes());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn contract_c72_status_tells_a_script_what_has_failed() {
+    let (node, till, port) = start().await;
+    till.hang().unwrap();
+    for _ in 0..9 {
+        till.cast_wait(TillCast::Sell).await.unwrap();
+    }
+    let status: Value =
+        serde_json::from_str(&exits_with(1, &["status", "--json", &port]).await).unwrap();
+    assert_eq!(status["nodes"][0]["id"], node.id().to_string());
+    assert_eq!(
+        status["problems"][0]["title"],
+        format!("{SAFE_NAME} has a full mailbox")
+    );
+    assert!(
+        exits_with(1, &["status", &port])
+            .await
+            .contains(&format!("■ {SAFE_NAME} has"))
+    );
+
+    // This is loopback for the operating system, but a foreign host for the node.
+    let foreign = ["status", &format!("127.1:{port}")];
+    assert!(exits_with(2, &foreign).await.contains("NOEX_HTTP_TOKEN"));
+    let with_token = noex(&foreign).env("NOEX_HTTP_TOKEN", TOKEN).output();
+    assert_eq!(with_token.unwrap().status.code(), Some(1));
+    assert!(
+        exits_with(2, &["status", "1"])
+            .await
+            .contains("no answer from")
+    );
+    assert!(
+        exits_with(2, &["top", &port])
+            .await
+            .contains("needs a terminal")
+    );
+}

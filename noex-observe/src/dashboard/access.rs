@@ -1,0 +1,147 @@
+//! Pure: `Access`, which requests may read, and which may act.
+//!
+//! The token is only accepted in the header `Authorization`. A browser never adds that by itself,
+//! so other sites can't forge requests, and the token appears in no URL.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::str::FromStr;
+
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, header};
+use serde::Serialize;
+
+/// Attempts are not limited, so a token must be too long to guess.
+const TOKEN_LEN_MIN: usize = 16;
+
+/// The secret that gives access to the dashboard. Parse it from a string. Only its hash is kept.
+#[derive(Clone)]
+pub struct Token(blake3::Hash);
+
+/// The text is too short for a [`Token`], or can't be sent in an HTTP header.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("must have at least 16 visible ASCII characters; try `openssl rand -hex 16`")]
+#[non_exhaustive]
+pub struct TokenError;
+
+impl FromStr for Token {
+    type Err = TokenError;
+
+    fn from_str(text: &str) -> Result<Self, TokenError> {
+        // A token from a file often ends with a line break.
+        let text = text.trim().as_bytes();
+        let is_valid = text.len() >= TOKEN_LEN_MIN && text.iter().all(u8::is_ascii_graphic);
+        is_valid.then(|| Self(blake3::hash(text))).ok_or(TokenError)
+    }
+}
+
+impl fmt::Debug for Token {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Token(..)")
+    }
+}
+
+/// What a request may do. Each right includes the ones before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Right {
+    None,
+    Read,
+    Act,
+}
+
+/// The rules of one port.
+#[derive(Debug)]
+pub(crate) struct Access {
+    /// Whether the port is bound to loopback. The address of the client would not be enough: with a
+    /// sidecar proxy, all clients come from loopback.
+    is_loopback: bool,
+    token: Option<Token>,
+}
+
+impl Access {
+    pub(crate) const fn new(bound: IpAddr, token: Option<Token>) -> Self {
+        Self {
+            is_loopback: bound.is_loopback(),
+            token,
+        }
+    }
+
+    pub(super) const fn has_token(&self) -> bool {
+        self.token.is_some()
+    }
+
+    pub(super) fn right(&self, headers: &HeaderMap) -> Right {
+        let offered = headers.get(header::AUTHORIZATION);
+        let offered = offered.and_then(|it| it.as_bytes().strip_prefix(b"Bearer "));
+        match (&self.token, offered) {
+            // `blake3::Hash` is compared in constant time.
+            (Some(token), Some(offered)) if token.0 == blake3::hash(offered) => Right::Act,
+            _ if self.is_loopback && is_direct(headers) => Right::Read,
+            _ => Right::None,
+        }
+    }
+}
+
+/// Whether a request comes from this machine, and not through a proxy or from another site.
+fn is_direct(headers: &HeaderMap) -> bool {
+    // After DNS rebinding, a request of another site has the name of that site as its host.
+    let host = headers
+        .get(header::HOST)
+        .and_then(|it| Authority::try_from(it.as_bytes()).ok());
+    let is_local = host.is_some_and(|it| {
+        let host = it.host().trim_matches(['[', ']']);
+        host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    });
+    let site = headers.get("sec-fetch-site");
+    let is_own_site = site.is_none_or(|it| it == "same-origin" || it == "none");
+    let is_forwarded = ["forwarded", "x-forwarded-for", "x-real-ip"]
+        .iter()
+        .any(|it| headers.contains_key(*it));
+    is_local && is_own_site && !is_forwarded
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TOKEN: &str = "0123456789abcdef";
+
+    fn right(bound: &str, token: Option<&str>, (name, value): (&'static str, &str)) -> Right {
+        let mut headers = HeaderMap::new();
+        headers.insert("host", "localhost:9464".parse().unwrap());
+        headers.insert(name, value.parse().unwrap());
+        Access::new(bound.parse().unwrap(), token.map(|it| it.parse().unwrap())).right(&headers)
+    }
+
+    #[test]
+    fn only_direct_requests_to_a_loopback_port_read_without_the_token() {
+        for host in ["localhost", "127.0.0.1:1", "[::1]:1"] {
+            assert_eq!(right("::1", Some(TOKEN), ("host", host)), Right::Read);
+            assert_eq!(right("0.0.0.0", None, ("host", host)), Right::None);
+        }
+        for header in [
+            ("host", "localhost.example.com"),
+            ("host", "127.0.0.1.example.com"),
+            ("host", ""),
+            ("sec-fetch-site", "same-site"),
+            ("x-forwarded-for", "10.0.0.1"),
+        ] {
+            assert_eq!(right("127.0.0.1", None, header), Right::None, "{header:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_whole_token_acts() {
+        let with = |token, text| {
+            right(
+                "0.0.0.0",
+                token,
+                ("authorization", &format!("Bearer {text}")),
+            )
+        };
+        assert_eq!(with(Some(TOKEN), TOKEN), Right::Act);
+        assert_eq!(with(Some(TOKEN), &TOKEN[..15]), Right::None);
+        assert_eq!(with(None, ""), Right::None);
+    }
+}

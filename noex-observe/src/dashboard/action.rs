@@ -1,0 +1,137 @@
+//! `Action`: what an operator can do to a process.
+
+use std::fmt::Display;
+
+use noex_core::inspect::ProcessSummary;
+use noex_core::mailbox::Info;
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
+use noex_gen_server::GenServer;
+use noex_supervisor::{
+    ChildInfo, DynamicSupervisor, DynamicSupervisorClient, Restart, Supervisor, SupervisorClient,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::supervisors::{is, is_supervisor};
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Action {
+    Trace,
+    Untrace,
+    Suspend,
+    Resume,
+    Stop,
+    Restart,
+    /// Starts the stopped child with this id. The process is its supervisor.
+    Start(String),
+}
+
+/// Why an action has failed. Only after the last two variants, it may have had an effect.
+#[derive(Debug, thiserror::Error, Serialize, Deserialize)]
+pub(crate) enum ActionError {
+    #[error("the process does not run")]
+    NoProcess,
+    #[error("the node needs this process of noex")]
+    Protected,
+    #[error("no supervisor would start this process again")]
+    NotRestartable,
+    #[error("its supervisor reports: {0}")]
+    Supervisor(String),
+    #[error("no answer in time; the action may still take effect")]
+    NoAnswer,
+}
+
+/// Must run in a task of its own, so that a restart is not cancelled after its first half.
+pub(super) async fn perform(node: LocalNode, pid: Pid, action: Action) -> Result<(), ActionError> {
+    let info = node.process_info(pid).ok_or(ActionError::NoProcess)?;
+    let is_protected = info.names.iter().any(|it| it.starts_with("noex."));
+    if is_protected && matches!(action, Action::Suspend | Action::Stop | Action::Restart) {
+        return Err(ActionError::Protected);
+    }
+    let server = info.server;
+    report!(
+        info, node, EventKind::OperatorAction, ?action, %pid, server?,
+        "action requested through the dashboard"
+    );
+    let parent = info.parent.filter(|_| info.started_linked);
+    let supervisor = parent
+        .and_then(|it| node.process_summary(it))
+        .filter(is_supervisor);
+    let found = |is_found: bool| is_found.then_some(()).ok_or(ActionError::NoProcess);
+    match action {
+        Action::Trace => found(node.trace(pid, true)),
+        Action::Untrace => found(node.trace(pid, false)),
+        Action::Suspend => found(node.suspend(pid)),
+        Action::Resume => found(node.resume(pid)),
+        Action::Stop => stop(&node, pid, supervisor).await,
+        Action::Restart => {
+            restart(&node, pid, supervisor.ok_or(ActionError::NotRestartable)?).await
+        }
+        Action::Start(child) => start(pid, &child).await,
+    }
+}
+
+async fn stop(
+    node: &LocalNode,
+    pid: Pid,
+    supervisor: Option<ProcessSummary>,
+) -> Result<(), ActionError> {
+    // A suspended process would not take the request to stop.
+    node.resume(pid);
+    match supervisor {
+        Some(it) if is::<Supervisor>(&it) => {
+            let child = child_of(&it, pid).await?;
+            Supervisor::at(it.pid)
+                .terminate_child(&child.id)
+                .await
+                .map_err(failed)
+        }
+        Some(it) if is::<DynamicSupervisor>(&it) => DynamicSupervisor::at(it.pid)
+            .terminate_child(pid)
+            .await
+            .map_err(failed),
+        _ => {
+            node.post(pid, Info::Stop(ExitReason::Shutdown));
+            Ok(())
+        }
+    }
+}
+
+async fn restart(
+    node: &LocalNode,
+    pid: Pid,
+    supervisor: ProcessSummary,
+) -> Result<(), ActionError> {
+    if !is::<Supervisor>(&supervisor) {
+        // The other supervisors have no call for this. They handle it like a crash.
+        return node
+            .exit(node.pid(), pid, ExitReason::Killed)
+            .or(Err(ActionError::NoProcess));
+    }
+    let (child, parent) = (child_of(&supervisor, pid).await?, supervisor.pid);
+    if child.restart == Restart::Temporary {
+        return Err(ActionError::NotRestartable);
+    }
+    stop(node, pid, Some(supervisor)).await?;
+    start(parent, &child.id).await
+}
+
+async fn start(supervisor: Pid, child: &str) -> Result<(), ActionError> {
+    let started = Supervisor::at(supervisor).restart_child(child).await;
+    started.map(drop).map_err(failed)
+}
+
+async fn child_of(supervisor: &ProcessSummary, pid: Pid) -> Result<ChildInfo, ActionError> {
+    let children = Supervisor::at(supervisor.pid)
+        .which_children()
+        .await
+        .map_err(failed)?;
+    children
+        .into_iter()
+        .find(|it| it.pid == Some(pid))
+        .ok_or(ActionError::NoProcess)
+}
+
+fn failed(error: impl Display) -> ActionError {
+    ActionError::Supervisor(error.to_string())
+}

@@ -1,0 +1,137 @@
+//! Pure: `CallWindow`, the rates and durations of the calls of the last seconds.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use noex_gen_server::call_stats::{CallStats, DURATION_BOUNDS};
+use serde::{Deserialize, Serialize};
+
+use super::names::short_type;
+
+const WINDOW: Duration = Duration::from_secs(10);
+
+/// The lower bound of the first bucket, which a logarithmic scale needs.
+const DURATION_MIN: Duration = Duration::from_micros(1);
+
+type Totals = BTreeMap<(&'static str, &'static str), CallStats>;
+
+/// The calls with one message to servers of one type.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct CallRow {
+    pub(super) server: String,
+    pub(super) message: String,
+    pub(super) rate: f32,
+    /// Failures per second, by the name of the error.
+    pub(super) errors: BTreeMap<String, f32>,
+    durations: [u64; DURATION_BOUNDS.len() + 1],
+    p50_ms: Option<f32>,
+    pub(super) p99_ms: Option<f32>,
+}
+
+/// Readings of the counters, each with the uptime of the node.
+#[derive(Debug, Default)]
+pub(super) struct CallWindow(VecDeque<(Duration, Totals)>);
+
+impl CallWindow {
+    /// Adds a reading, and returns the calls that have begun or ended within the window.
+    pub(super) fn advance(&mut self, mut totals: Totals, now: Duration) -> Vec<CallRow> {
+        // The calls of the observer itself are not shown.
+        totals.retain(|(server, message), _| {
+            !server.starts_with("noex_observe::") && *message != "WhichChildren"
+        });
+        while self.0.get(1).is_some_and(|(time, _)| *time + WINDOW <= now) {
+            self.0.pop_front();
+        }
+        let (mut rows, zero) = (Vec::new(), CallStats::default());
+        if let Some((time, first)) = self.0.front().filter(|(time, _)| *time < now) {
+            for (names, stats) in &totals {
+                let before = first.get(names).unwrap_or(&zero);
+                let row = CallRow::between(*names, [before, stats], now - *time);
+                rows.extend((row.rate > 0.0 || row.p99_ms.is_some()).then_some(row));
+            }
+        }
+        self.0.push_back((now, totals));
+        rows
+    }
+}
+
+impl CallRow {
+    fn between(
+        (server, message): (&str, &str),
+        [before, after]: [&CallStats; 2],
+        time: Duration,
+    ) -> Self {
+        let rate = |count: u64| count as f32 / time.as_secs_f32();
+        let errors = after.errors.iter().filter_map(|(name, count)| {
+            let new = count - before.errors.get(name).unwrap_or(&0);
+            (new > 0).then(|| ((*name).to_owned(), rate(new)))
+        });
+        let mut row = Self {
+            server: short_type(server),
+            message: message.to_owned(),
+            rate: rate(after.calls - before.calls),
+            errors: errors.collect(),
+            durations: std::array::from_fn(|it| after.durations[it] - before.durations[it]),
+            ..Self::default()
+        };
+        row.estimate();
+        row
+    }
+
+    pub(super) fn add(&mut self, other: &Self) {
+        self.rate += other.rate;
+        for (name, rate) in &other.errors {
+            *self.errors.entry(name.clone()).or_default() += rate;
+        }
+        for (sum, count) in self.durations.iter_mut().zip(other.durations) {
+            *sum = sum.saturating_add(count);
+        }
+        self.estimate();
+    }
+
+    pub(super) fn failure_rate(&self) -> f32 {
+        // `sum` would return -0.0 if there are no errors.
+        self.errors.values().fold(0.0, |sum, rate| sum + rate)
+    }
+
+    fn estimate(&mut self) {
+        (self.p50_ms, self.p99_ms) = (self.quantile(0.5), self.quantile(0.99));
+    }
+
+    /// Interpolates within a bucket on a logarithmic scale, because the bounds have one.
+    fn quantile(&self, share: f32) -> Option<f32> {
+        let counts = self.durations.map(|it| it as f32);
+        let mut rank = share * counts.iter().sum::<f32>();
+        let mut lower = DURATION_MIN;
+        for (bucket, count) in counts.into_iter().enumerate() {
+            let upper = DURATION_BOUNDS.get(bucket).copied().unwrap_or(lower);
+            if count > 0.0 && rank <= count {
+                let factor = upper.div_duration_f32(lower).powf(rank / count);
+                return Some(lower.as_secs_f32() * factor * 1_000.0);
+            }
+            (rank, lower) = (rank - count, upper);
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_and_quantiles_cover_only_the_window() {
+        let (mut window, mut stats, mut rows) =
+            (CallWindow::default(), CallStats::default(), Vec::new());
+        for second in 0..30 {
+            stats.calls += 100;
+            stats.durations[if second < 15 { 12 } else { 4 }] += 98;
+            stats.durations[8] += 2;
+            let totals = [(("a::Pool<b::Job>", "run"), stats.clone())];
+            rows = window.advance(totals.into(), Duration::from_secs(second));
+        }
+        assert_eq!((&*rows[0].server, rows[0].rate), ("Pool<Job>", 100.0));
+        assert!((1.0..3.0).contains(&rows[0].p50_ms.unwrap()));
+        assert!((100.0..300.0).contains(&rows[0].p99_ms.unwrap()));
+    }
+}

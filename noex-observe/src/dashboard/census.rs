@@ -1,0 +1,233 @@
+//! Pure: `Census`, what the dashboard keeps of a scan of all processes.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::time::Duration;
+
+use noex_core::Pid;
+use noex_core::inspect::{ProcessSummary, Status};
+use serde::{Deserialize, Serialize};
+
+use super::names::{Names, short_type};
+use super::report::{Millis, millis};
+use crate::supervisors::Forest;
+use crate::trouble::History;
+
+/// How many processes are kept for each order.
+const TOP: usize = 50;
+
+/// How many processes in trouble are kept.
+const TROUBLED_MAX: usize = 8;
+
+/// The result of a scan.
+#[derive(Debug, Default)]
+pub(crate) struct Census {
+    /// The uptime of the node at the scan. `None` before the first scan.
+    uptime: Option<Duration>,
+    /// The processes that have ever handled a message, sorted by pid.
+    activity: Vec<Activity>,
+    pub(super) top: Top,
+    pub(super) troubled: BTreeMap<Pid, Trouble>,
+    pub(super) forest: Forest,
+    pub(super) message_rate: f32,
+    pub(super) longest_mailbox: usize,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Activity {
+    serial: u64,
+    /// The low bits are enough for the difference between two scans.
+    handled: u32,
+    rate: f32,
+}
+
+/// What is wrong with a process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Trouble {
+    Suspended,
+    Stuck,
+    Full,
+    Behind,
+}
+
+/// A process in a list.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Process {
+    pub(super) pid: String,
+    pub(super) name: Option<String>,
+    pub(super) server: Option<String>,
+    pub(super) mailbox: usize,
+    pub(super) capacity: Option<usize>,
+    pub(super) rate: f32,
+    memory: usize,
+    age: Millis,
+    pub(super) trouble: Option<Trouble>,
+}
+
+impl Census {
+    /// Begins the census that follows this one.
+    pub(crate) fn next(&self, uptime: Duration) -> CensusBuilder<'_> {
+        let elapsed = self.uptime.map(|before| uptime.saturating_sub(before));
+        let elapsed = elapsed.filter(|it| !it.is_zero());
+        CensusBuilder {
+            activity: &self.activity,
+            troubled: &self.troubled,
+            frequency: elapsed.map_or(0.0, |it| it.as_secs_f32().recip()),
+            census: Self {
+                uptime: Some(uptime),
+                ..Self::default()
+            },
+        }
+    }
+
+    /// Returns the messages that a process has handled per second.
+    pub(super) fn rate(&self, pid: Pid) -> f32 {
+        let index = self
+            .activity
+            .binary_search_by_key(&pid.serial(), |it| it.serial);
+        index.map_or(0.0, |index| self.activity[index].rate)
+    }
+
+    pub(super) fn describe(&self, process: &ProcessSummary, names: &Names) -> Process {
+        Process {
+            pid: process.pid.to_string(),
+            name: names.of(process.pid),
+            server: process.server.as_deref().map(short_type),
+            mailbox: process.mailbox.len,
+            capacity: process.mailbox.capacity,
+            rate: self.rate(process.pid),
+            memory: process.memory,
+            age: millis(process.uptime),
+            trouble: self.troubled.get(&process.pid).copied(),
+        }
+    }
+}
+
+/// A census in progress.
+pub(crate) struct CensusBuilder<'a> {
+    /// The part of the previous census that the scan has not reached yet.
+    activity: &'a [Activity],
+    troubled: &'a BTreeMap<Pid, Trouble>,
+    /// Scans per second.
+    frequency: f32,
+    census: Census,
+}
+
+impl CensusBuilder<'_> {
+    /// Must be called in the order of the pids.
+    pub(crate) fn add(&mut self, process: &ProcessSummary, history: History) {
+        let rate = self.count(process.pid.serial(), process.mailbox.handled as u32);
+        if let Some(trouble) = self.trouble(process, history)
+            && self.census.troubled.len() < TROUBLED_MAX
+        {
+            self.census.troubled.insert(process.pid, trouble);
+        }
+        let census = &mut self.census;
+        census.message_rate += rate;
+        census.longest_mailbox = census.longest_mailbox.max(process.mailbox.len);
+        census.top.add(process, rate);
+        census.forest.add(process);
+    }
+
+    pub(crate) fn finish(self) -> Census {
+        self.census
+    }
+
+    /// Records how many messages a process has handled, and returns its rate.
+    fn count(&mut self, serial: u64, handled: u32) -> f32 {
+        if handled == 0 {
+            return 0.0;
+        }
+        let passed = self.activity.iter().take_while(|it| it.serial < serial);
+        self.activity = &self.activity[passed.count()..];
+        let before = self.activity.first().filter(|it| it.serial == serial);
+        // The counter is read while it changes, so it can seem to go back a little.
+        let new = handled
+            .wrapping_sub(before.map_or(0, |it| it.handled))
+            .cast_signed()
+            .max(0);
+        let rate = new as f32 * self.frequency;
+        self.census.activity.push(Activity {
+            serial,
+            handled,
+            rate,
+        });
+        rate
+    }
+
+    fn trouble(&self, process: &ProcessSummary, history: History) -> Option<Trouble> {
+        let is_still_behind =
+            history.is_long() && history.dropped == 0 && self.troubled.contains_key(&process.pid);
+        if process.status == Status::Suspended {
+            Some(Trouble::Suspended)
+        } else if history.is_full() {
+            Some(Trouble::Full)
+        } else if history.is_slow() {
+            Some(Trouble::Stuck)
+        } else {
+            (history.is_growing() || is_still_behind).then_some(Trouble::Behind)
+        }
+    }
+}
+
+/// The first processes by mailbox, rate, memory and age.
+#[derive(Debug, Default)]
+pub(super) struct Top([BinaryHeap<(Reverse<u64>, Pid)>; 4]);
+
+impl Top {
+    pub(super) fn add(&mut self, process: &ProcessSummary, rate: f32) {
+        // The bits of positive floats have the order of their values. Equal values are sorted by
+        // pid, which is the order of age.
+        let values = [
+            process.mailbox.len as u64,
+            rate.to_bits().into(),
+            process.memory as u64,
+            0,
+        ];
+        for (heap, value) in self.0.iter_mut().zip(values) {
+            let entry = (Reverse(value), process.pid);
+            if heap.len() < TOP {
+                heap.push(entry);
+            } else if let Some(mut last) = heap.peek_mut()
+                && entry < *last
+            {
+                *last = entry;
+            }
+        }
+    }
+
+    /// A process can occur several times.
+    pub(super) fn pids(&self) -> impl Iterator<Item = Pid> {
+        self.0.iter().flatten().map(|(_, pid)| *pid)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use noex_core::LocalNode;
+    use noex_core::process::SpawnOptions;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn of_a_million_processes_few_are_kept_and_the_busiest_is_one_of_them() {
+        let node = LocalNode::start("a@h:1".parse().unwrap());
+        let idle = node.spawn::<(), _, _>(SpawnOptions::default(), |_| std::future::pending());
+        let mut process = node.process_summary(idle.pid()).unwrap();
+        let busy = Pid::new(node.creation(), 777_777);
+        let mut census = Census::default();
+        for (second, handled) in [(0, 10), (2, 90)] {
+            let mut next = census.next(Duration::from_secs(second));
+            for serial in 0..1_000_000 {
+                process.pid = Pid::new(node.creation(), serial);
+                process.mailbox.handled = 99 + handled * u64::from(process.pid == busy);
+                next.add(&process, History::default());
+            }
+            census = next.finish();
+        }
+        assert_eq!((census.rate(busy), census.message_rate), (40.0, 40.0));
+        assert_eq!(census.top.pids().count(), 4 * TOP);
+        assert!(census.top.pids().any(|pid| pid == busy));
+    }
+}

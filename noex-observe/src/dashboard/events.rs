@@ -1,0 +1,174 @@
+//! `EventLog`: the latest events as rows, and the restarts that they report.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use noex_core::{Event, EventKind};
+use serde::{Deserialize, Serialize};
+
+use super::problems::Level;
+use super::report::{Millis, millis};
+
+/// How many events of one kind a report has, so that frequent events don't displace rare ones.
+const KIND_MAX: usize = 16;
+
+/// For how many children and supervisors restarts are counted.
+const COUNTERS_MAX: usize = 1_024;
+
+/// An event, with its text split into the message and the fields.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct EventRow {
+    pub(super) time: Millis,
+    pub(super) kind: EventKind,
+    pub(super) level: Option<Level>,
+    pub(super) message: String,
+    pub(super) fields: BTreeMap<String, String>,
+}
+
+/// How often a child was restarted, with the time and the reason of the last restart.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Restarts {
+    count: u64,
+    time: Millis,
+    reason: String,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct EventLog {
+    /// The newest first.
+    pub(super) rows: Arc<[EventRow]>,
+    /// The events of the previous update, sorted by time.
+    seen: Vec<(SystemTime, EventKind)>,
+    /// By supervisor and child. The entry without a child counts the restarts of all children.
+    restarts: BTreeMap<(String, Option<String>), Restarts>,
+}
+
+impl EventLog {
+    /// Takes all events that the node keeps, and returns those that are new.
+    pub(super) fn update(&mut self, events: &[Event]) -> Vec<EventRow> {
+        let is_new = |it: &&Event| self.seen.binary_search(&(it.time, it.kind)).is_err();
+        let new: Vec<_> = events.iter().filter(is_new).map(EventRow::new).collect();
+        self.seen = events.iter().map(|it| (it.time, it.kind)).collect();
+        self.seen.sort_unstable();
+        new.iter()
+            .filter(|it| it.is_restart())
+            .for_each(|it| self.count_restart(it));
+        let mut counts = BTreeMap::new();
+        let rows = new.iter().rev().chain(&*self.rows).filter(|row| {
+            *counts
+                .entry(row.kind)
+                .and_modify(|it| *it += 1)
+                .or_insert(1)
+                <= KIND_MAX
+        });
+        self.rows = rows.cloned().collect();
+        new
+    }
+
+    pub(super) fn restarts(&self, supervisor: String, child: Option<&str>) -> Restarts {
+        let key = (supervisor, child.map(str::to_owned));
+        self.restarts.get(&key).cloned().unwrap_or_default()
+    }
+
+    fn count_restart(&mut self, event: &EventRow) {
+        for child in [None, Some(event.field("child").to_owned())] {
+            let key = (event.field("supervisor").to_owned(), child);
+            let restarts = self.restarts.entry(key).or_default();
+            restarts.count += 1;
+            (restarts.time, restarts.reason) = (event.time, event.field("reason").to_owned());
+        }
+        while self.restarts.len() > COUNTERS_MAX
+            && let Some((oldest, _)) = self.restarts.iter().min_by_key(|(_, it)| it.time)
+        {
+            self.restarts.remove(&oldest.clone());
+        }
+    }
+}
+
+impl EventRow {
+    fn new(event: &Event) -> Self {
+        let (message, fields) = split(&event.text);
+        Self {
+            time: since_epoch(event.time),
+            kind: event.kind,
+            level: level(event.kind),
+            message,
+            fields,
+        }
+    }
+
+    pub(super) fn field(&self, name: &str) -> &str {
+        self.fields.get(name).map_or("", String::as_str)
+    }
+
+    pub(super) const fn is_restart(&self) -> bool {
+        matches!(
+            self.kind,
+            EventKind::ChildRestarted | EventKind::ChildBacksOff
+        )
+    }
+}
+
+pub(super) fn since_epoch(time: SystemTime) -> Millis {
+    millis(
+        time.duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default(),
+    )
+}
+
+/// Splits `message name=value name=value`. A value can contain spaces. A reason or an error is a
+/// text of the user, which can contain `=` too, so it only ends at a field that can follow it.
+fn split(text: &str) -> (String, BTreeMap<String, String>) {
+    let mut parts = vec![("", Vec::new())];
+    for word in text.split(' ') {
+        let (current, words) = parts.last_mut().expect("the message is the first part");
+        let is_name = |name: &str| match *current {
+            "reason" | "error" => matches!(name, "next" | "restart_in"),
+            _ => !name.is_empty() && name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'_')),
+        };
+        match word.split_once('=').filter(|(name, _)| is_name(name)) {
+            Some((name, value)) => parts.push((name, vec![value])),
+            None => words.push(word),
+        }
+    }
+    let parts = parts
+        .into_iter()
+        .map(|(name, words)| (name.to_owned(), words.join(" ")));
+    let mut fields: BTreeMap<_, _> = parts.collect();
+    (fields.remove("").unwrap_or_default(), fields)
+}
+
+const fn level(kind: EventKind) -> Option<Level> {
+    match kind {
+        EventKind::NodeUp
+        | EventKind::NodeLeft
+        | EventKind::ChildMoved
+        | EventKind::ChildrenClaimed
+        | EventKind::OperatorAction => None,
+        EventKind::NodeCrashed
+        | EventKind::NodeTimedOut
+        | EventKind::RuntimeBlocked
+        | EventKind::MailboxFull
+        | EventKind::CallsTimeOut
+        | EventKind::Deadlock
+        | EventKind::StateLost
+        | EventKind::SupervisorGaveUp => Some(Level::Failure),
+        _ => Some(Level::Warning),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_does_not_replace_other_fields() {
+        let (message, fields) = split("child ended child=my till reason=no child=x restart_in=1s");
+        assert_eq!(message, "child ended");
+        assert_eq!(
+            Vec::from_iter(fields.values()),
+            ["my till", "no child=x", "1s"]
+        );
+    }
+}

@@ -1,0 +1,123 @@
+//! Asks this node and others for what a client wants. No answer of a node is required.
+//!
+//! This node is read directly, so that the page also works while its runtime is blocked.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use noex_core::NodeId;
+use serde::{Deserialize, Serialize};
+
+use super::action::{Action, ActionError};
+use super::inspection::{self, Inspection, Matches, parse_pid};
+use super::moment::{Moment, nodes_to_ask};
+use super::recording::Recording;
+use super::report::{Millis, View};
+use super::server::{Request, ask};
+
+/// A frozen node delays a moment by this time, until its heartbeats are missed.
+const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
+
+const SCAN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Longer than a supervisor waits for a child to stop by default.
+const ACTION_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Which moment a client wants.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+pub(super) struct Selection {
+    #[serde(default)]
+    view: View,
+    /// `None` for the present.
+    at: Option<Millis>,
+    /// A node that must be among those that are asked.
+    node: Option<NodeId>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(tag = "outcome", rename_all = "snake_case")]
+pub(super) enum Lookup {
+    Running(Box<Inspection>),
+    Ended,
+    NoAnswer,
+}
+
+/// Returns a [`Moment`] as JSON, or `null` if nothing was recorded at that time.
+pub(super) async fn moment(recording: &Recording, selection: &Selection) -> String {
+    let (node, view) = (recording.node(), selection.view);
+    let Some(own) = recording.report(selection.at) else {
+        return "null".to_owned();
+    };
+    let age = selection.at.map(|at| recording.now().saturating_sub(at));
+    let mut peers = nodes_to_ask(node.id(), &own, selection.node.as_ref());
+    if age.is_some() {
+        let up = recording.state.cluster.connected_nodes();
+        peers.retain(|peer| up.contains(peer));
+    }
+    let calls = peers.into_iter().map(|peer| async move {
+        let request = |reply| Request::Report { view, age, reply };
+        let part = ask(node, peer, REPORT_TIMEOUT, request).await??;
+        Some((peer.clone(), part))
+    });
+    let mut parts: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
+    parts.insert(node.id().clone(), own.select(view));
+    serde_json::to_string(&Moment::new(node.id(), &own, &parts)).expect("a moment is plain data")
+}
+
+pub(super) async fn search(
+    recording: &Recording,
+    text: &str,
+    selected: Option<&NodeId>,
+) -> BTreeMap<NodeId, Matches> {
+    let (node, own) = (recording.node(), Arc::clone(&recording.latest.borrow()));
+    let peers = nodes_to_ask(node.id(), &own, selected);
+    let calls = peers.into_iter().map(|peer| async move {
+        let request = |reply| Request::Search(text.to_owned(), reply);
+        let matches = ask(node, peer, SCAN_TIMEOUT, request).await?;
+        Some((peer.clone(), matches))
+    });
+    let (others, own) = tokio::join!(join_all(calls), inspection::search(recording, text));
+    others
+        .into_iter()
+        .flatten()
+        .chain([(node.id().clone(), own)])
+        .collect()
+}
+
+pub(super) async fn process(recording: &Recording, pid: &str) -> Lookup {
+    let node = recording.node();
+    let Some(pid) = parse_pid(node, pid) else {
+        return Lookup::Ended;
+    };
+    let answer = match node.node_of(pid.creation()).filter(|it| it != node.id()) {
+        Some(peer) => {
+            ask(node, &peer, SCAN_TIMEOUT, |reply| {
+                Request::Inspect(pid, reply)
+            })
+            .await
+        }
+        None => Some(inspection::inspect(recording, pid).await),
+    };
+    match answer {
+        Some(Some(inspection)) => Lookup::Running(Box::new(inspection)),
+        Some(None) => Lookup::Ended,
+        None => Lookup::NoAnswer,
+    }
+}
+
+/// An action needs the runtime of its node anyway, so this calls the server of this node too.
+pub(super) async fn act(
+    recording: &Recording,
+    pid: &str,
+    action: Action,
+) -> Result<(), ActionError> {
+    let node = recording.node();
+    let pid = parse_pid(node, pid).ok_or(ActionError::NoProcess)?;
+    let owner = node.node_of(pid.creation()).ok_or(ActionError::NoProcess)?;
+    let request = |reply| Request::Act(pid, action, reply);
+    ask(node, &owner, ACTION_TIMEOUT, request)
+        .await
+        .ok_or(ActionError::NoAnswer)?
+}

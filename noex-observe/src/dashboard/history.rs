@@ -1,0 +1,127 @@
+//! Pure: `History`, a day of values in bounded memory.
+//!
+//! When it is full, it drops the entry that leaves the smallest gap for its age. The last minutes
+//! thus stay complete, and the gaps grow towards yesterday.
+
+use std::collections::VecDeque;
+
+use super::report::{MINUTE, Millis};
+
+const DAY: Millis = 24 * 60 * MINUTE;
+const ENTRIES_MAX: usize = 2_048;
+const SIZE_MAX: usize = 16 << 20;
+
+/// Added to each age, so that the last minutes have about the same resolution.
+const AGE_OFFSET: Millis = 5 * MINUTE;
+
+/// The gap that a change would leave counts this many times.
+const CHANGE_WEIGHT: f32 = 64.0;
+
+#[derive(Debug)]
+pub(super) struct Entry<T> {
+    pub(super) time: Millis,
+    /// Whether a problem began or ended.
+    pub(super) is_change: bool,
+    /// The memory that the value owns, in bytes.
+    pub(super) size: usize,
+    pub(super) value: T,
+}
+
+/// Entries, sorted by time.
+#[derive(Debug)]
+pub(super) struct History<T>(VecDeque<Entry<T>>);
+
+impl<T> History<T> {
+    pub(super) const fn new() -> Self {
+        Self(VecDeque::new())
+    }
+
+    pub(super) fn push(&mut self, entry: Entry<T>) {
+        let now = entry.time;
+        // There are later entries if the clock was set back.
+        self.0.truncate(self.0.partition_point(|it| it.time < now));
+        self.0.push_back(entry);
+        while self.0.get(1).is_some_and(|it| it.time + DAY <= now) {
+            self.0.pop_front();
+        }
+        while self.0.len() >= ENTRIES_MAX || self.size() > SIZE_MAX {
+            self.0.remove(self.least_missed(now));
+        }
+    }
+
+    /// Returns the last value that is not later than `time`.
+    pub(super) fn at(&self, time: Millis) -> Option<&T> {
+        let later = self.0.partition_point(|it| it.time <= time);
+        Some(&self.0[later.checked_sub(1)?].value)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Entry<T>> {
+        self.0.iter()
+    }
+
+    fn size(&self) -> usize {
+        self.0.iter().map(|it| it.size).sum()
+    }
+
+    fn least_missed(&self, now: Millis) -> usize {
+        let loss = |index: &usize| {
+            let entry = &self.0[*index];
+            let gap = self.0[index + 1].time - self.0[index - 1].time;
+            let weight = if entry.is_change { CHANGE_WEIGHT } else { 1.0 };
+            // The bits of positive floats have the order of their values.
+            (weight * gap as f32 / (now - entry.time + AGE_OFFSET) as f32).to_bits()
+        };
+        (1..self.0.len() - 1).min_by_key(loss).unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(time: Millis, size: usize) -> Entry<Millis> {
+        Entry {
+            time,
+            is_change: false,
+            size,
+            value: time,
+        }
+    }
+
+    #[test]
+    fn contract_c72_a_day_fits_into_the_limit_and_keeps_a_short_incident() {
+        let (now, incident) = (DAY + 60 * MINUTE, 123 * MINUTE);
+        let mut history = History::new();
+        for time in (0..=now).step_by(10_000) {
+            let is_change = time == incident || time == incident + 10_000;
+            // About the size of a report in a cluster of 1,000 nodes.
+            history.push(Entry {
+                is_change,
+                ..entry(time, 32 << 10)
+            });
+        }
+        assert!(history.size() <= SIZE_MAX);
+        assert_eq!(history.at(incident), Some(&incident));
+        assert_eq!(history.at(0), None);
+        for age in (0..=DAY).step_by(10_000) {
+            let gap = now - age - history.at(now - age).unwrap();
+            assert!(gap <= 10_000 + age / 40, "a gap of {gap} ms after {age} ms");
+        }
+    }
+
+    #[test]
+    fn small_entries_are_limited_too() {
+        let mut history = History::new();
+        (0..2_100).for_each(|time| history.push(entry(time, 0)));
+        assert!(history.iter().count() < ENTRIES_MAX);
+    }
+
+    #[test]
+    fn entries_stay_sorted_when_the_clock_is_set_back() {
+        let mut history = History::new();
+        for time in [1, 5, 9, 4] {
+            history.push(entry(time, 0));
+        }
+        assert_eq!(Vec::from_iter(history.iter().map(|it| it.time)), [1, 4]);
+    }
+}

@@ -1,0 +1,236 @@
+//! `Inspection` and `Matches`: one process in detail, and the search in all processes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::inspect::{ProcessInfo, Status};
+use noex_core::{LocalNode, NodeId, Pid};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use super::census::{Census, Process, Top, Trouble};
+use super::events::since_epoch;
+use super::names::{Names, for_each_name, short_type};
+use super::recording::Recording;
+use super::report::{Millis, Report, millis};
+use crate::processes::{self, ANSWER_TIMEOUT, STATE_SIZE_MAX, unblock};
+use crate::watch::pause_after;
+
+/// The maximum length of each list of other processes.
+const RELATIVES_MAX: usize = 20;
+
+const REFRESH_MIN: Duration = Duration::from_secs(1);
+
+/// Formatting this many bytes of a state takes about as long as reading one process.
+const STATE_BYTES_PER_ITEM: usize = 16;
+
+/// A running process in detail.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Inspection {
+    node: NodeId,
+    process: Process,
+    status: Status,
+    is_traced: bool,
+    messages: Vec<Message>,
+    state: Option<String>,
+    /// Whether the process was too busy to answer the request for its state.
+    is_busy: bool,
+    /// The processes and nodes from which it expects a reply.
+    awaited: Relatives,
+    awaited_nodes: Vec<NodeId>,
+    parent: Relatives,
+    links: Relatives,
+    monitors: Relatives,
+    monitored_by: Relatives,
+    /// How long a client should wait before it asks again. Grows with the work for this answer.
+    refresh: Millis,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Message {
+    time: Millis,
+    kind: String,
+    name: Option<Box<str>>,
+    queued: usize,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Relatives {
+    /// Pids and names.
+    first: Vec<(String, Option<String>)>,
+    total: usize,
+}
+
+/// The result of a search on one node.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Matches {
+    /// The first matches in each order.
+    processes: Vec<Process>,
+    total: usize,
+}
+
+/// Returns `None` if the process does not run.
+pub(super) async fn inspect(recording: &Recording, pid: Pid) -> Option<Inspection> {
+    let mut inspection = scan(recording, move |scan| scan.inspect(pid)).await?;
+    // Requests would pile up in a process that is stuck, as one with a full mailbox may be.
+    if !matches!(
+        inspection.process.trouble,
+        Some(Trouble::Stuck | Trouble::Full)
+    ) && let Ok(Ok(state)) = timeout(ANSWER_TIMEOUT, recording.node().process_state(pid)).await
+    {
+        let size = state.as_ref().map_or(0, String::len);
+        inspection.refresh += millis(pause_after(size / STATE_BYTES_PER_ITEM));
+        inspection.state = state.map(|it| it[..it.floor_char_boundary(STATE_SIZE_MAX)].to_owned());
+        inspection.is_busy = false;
+    }
+    Some(inspection)
+}
+
+/// Finds the processes that have `text` in a name or in their type, or as their pid.
+pub(super) async fn search(recording: &Recording, text: &str) -> Matches {
+    let text = text.to_lowercase();
+    scan(recording, move |scan| scan.search(&text)).await
+}
+
+/// Parses a pid as it is displayed. That has only half of the creation, so its node must be up.
+pub(super) fn parse_pid(node: &LocalNode, text: &str) -> Option<Pid> {
+    let (prefix, serial) = text.trim_matches(['<', '>']).split_once('.')?;
+    let prefix = u64::from_str_radix(prefix, 16).ok()?;
+    let creations = node
+        .peers()
+        .into_iter()
+        .map(|it| it.creation)
+        .chain([node.creation()]);
+    match creations
+        .filter(|it| it.bits() >> 32 == prefix)
+        .collect::<Vec<_>>()[..]
+    {
+        [creation] => Some(Pid::new(creation, serial.parse().ok()?)),
+        _ => None,
+    }
+}
+
+/// Runs work that may read all processes and names.
+async fn scan<T: Send + 'static>(
+    recording: &Recording,
+    work: impl FnOnce(Scan<'_>) -> T + Send + 'static,
+) -> T {
+    let permit = Arc::clone(&recording.scans).acquire_owned().await;
+    let census = Arc::clone(&recording.state.census.borrow());
+    let report = Arc::clone(&recording.latest.borrow());
+    unblock(recording.node(), move |node| {
+        // The work goes on if the request is cancelled, so it must own the permit.
+        let _permit = permit;
+        work(Scan {
+            node,
+            census: &census,
+            report: &report,
+        })
+    })
+    .await
+}
+
+struct Scan<'a> {
+    node: &'a LocalNode,
+    census: &'a Census,
+    report: &'a Report,
+}
+
+impl Scan<'_> {
+    fn inspect(&self, pid: Pid) -> Option<Inspection> {
+        let (info, awaited) = (self.node.process_info(pid)?, self.node.awaited_by(pid));
+        let ProcessInfo {
+            links,
+            monitors,
+            monitored_by,
+            ..
+        } = &info;
+        let lists = [
+            &awaited.processes,
+            info.parent.as_slice(),
+            links,
+            monitors,
+            monitored_by,
+        ];
+        let pids = lists.iter().flat_map(|it| it.iter().take(RELATIVES_MAX));
+        let names = self.names(pids.copied().chain([pid]));
+        let [awaited_processes, parent, links, monitors, monitored_by] = lists.map(|pids| {
+            let first = pids.iter().take(RELATIVES_MAX);
+            Relatives {
+                first: first.map(|it| (it.to_string(), names.of(*it))).collect(),
+                total: pids.len(),
+            }
+        });
+        let messages = info.traced_messages.into_iter().map(|it| Message {
+            time: since_epoch(it.time),
+            kind: it.kind.to_string(),
+            name: it.name,
+            queued: it.queued,
+        });
+        Some(Inspection {
+            node: self.node.id().clone(),
+            process: self
+                .census
+                .describe(&self.node.process_summary(pid)?, &names),
+            status: info.status,
+            is_traced: info.traced,
+            messages: messages.collect(),
+            state: None,
+            is_busy: true,
+            awaited: awaited_processes,
+            awaited_nodes: awaited.nodes,
+            parent,
+            links,
+            monitors,
+            monitored_by,
+            refresh: millis(
+                REFRESH_MIN.max(pause_after(names.searched + self.node.process_count())),
+            ),
+        })
+    }
+
+    fn search(&self, text: &str) -> Matches {
+        let matches = |name: &str| name.to_lowercase().contains(text);
+        let children = self.listed_names().filter(|(_, name)| matches(name));
+        let mut named: BTreeSet<Pid> = children.map(|(pid, _)| pid).collect();
+        named.extend(parse_pid(self.node, text));
+        for_each_name(self.node, |pid, name| {
+            named.extend(matches(&name()).then_some(pid));
+        });
+
+        let (mut top, mut total, mut types) = (Top::default(), 0, BTreeMap::new());
+        for process in processes::all(self.node) {
+            let server = types.entry(process.server.clone().unwrap_or_default());
+            if *server.or_insert_with_key(|it| matches(&short_type(it)))
+                || named.contains(&process.pid)
+            {
+                top.add(&process, self.census.rate(process.pid));
+                total += 1;
+            }
+        }
+        let names = self.names(top.pids());
+        let found = BTreeSet::from_iter(top.pids()).into_iter();
+        let found = found.filter_map(|pid| self.node.process_summary(pid));
+        Matches {
+            processes: found.map(|it| self.census.describe(&it, &names)).collect(),
+            total,
+        }
+    }
+
+    fn names(&self, pids: impl Iterator<Item = Pid>) -> Names {
+        let mut names = Names::find(self.node, pids);
+        self.listed_names()
+            .for_each(|(pid, name)| names.add(pid, name));
+        names
+    }
+
+    /// Returns the names in the latest report. They include the ids of children.
+    fn listed_names(&self) -> impl Iterator<Item = (Pid, &str)> {
+        self.report.all_processes().filter_map(|process| {
+            let (_, serial) = process.pid.trim_end_matches('>').split_once('.')?;
+            let pid = Pid::new(self.node.creation(), serial.parse().ok()?);
+            Some((pid, process.name.as_deref()?))
+        })
+    }
+}

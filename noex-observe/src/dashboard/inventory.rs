@@ -1,0 +1,183 @@
+//! `Inventory`: the lists that take time to make: processes, trees and placement.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use noex_core::inspect::ProcessSummary;
+use noex_core::{LocalNode, Pid};
+use noex_supervisor::{ChildInfo, ChildState, DistributedSupervisor, Supervisor};
+use serde::{Deserialize, Serialize};
+
+use super::census::{Census, Process};
+use super::events::{EventLog, Restarts};
+use super::names::{Names, cut};
+use super::placement::{self, Placement};
+use super::recording::Recording;
+use crate::TreeRow;
+use crate::processes::unblock;
+use crate::supervisors::{self, is, is_supervisor};
+
+/// The maximum number of rows in the trees of a node.
+const BRANCHES_MAX: usize = 500;
+
+/// How many children of a dynamic or distributed supervisor are listed.
+const SIMILAR_CHILDREN_MAX: usize = 20;
+
+/// The lists of a report that are not renewed each second.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Inventory {
+    pub(super) processes: Arc<[Process]>,
+    pub(super) tree: Arc<[Branch]>,
+    pub(super) placement: Arc<[Placement]>,
+    /// How many names and children were read.
+    pub(super) effort: usize,
+}
+
+/// A row of a supervision tree. The rows of its children follow it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Branch {
+    depth: usize,
+    id: Option<String>,
+    pub(super) process: Option<Process>,
+    /// Why there is no process.
+    state: Option<ChildState>,
+    /// The number of running children, listed or not. `None` if this is not a supervisor.
+    children: Option<usize>,
+    restarts: Restarts,
+    /// The restarts of all children of a supervisor, listed or not.
+    child_restarts: Restarts,
+}
+
+impl Inventory {
+    pub(super) async fn take(recording: &Arc<Recording>, census: Arc<Census>) -> Self {
+        let node = recording.node();
+        let rows = census.forest.rows(node, listed_children);
+        let rows: Vec<TreeRow> = rows.take(BRANCHES_MAX).collect();
+        let (children, placed) = tokio::join!(
+            supervisors::children(node, &rows),
+            supervisors::placement(node)
+        );
+        let recording = Arc::clone(recording);
+        unblock(node, move |node| {
+            let listed: BTreeSet<Pid> = census
+                .top
+                .pids()
+                .chain(census.troubled.keys().copied())
+                .collect();
+            let supervised = rows.iter().map(|row| row.process.pid);
+            let mut names = Names::find(node, supervised.chain(listed.iter().copied()));
+            let local = children.values().flatten().map(|it| (it.pid, &*it.id));
+            let distributed = placed.values().flatten().map(|it| (it.pid, &*it.id));
+            let ids: BTreeMap<Pid, &str> = distributed
+                .chain(local)
+                .filter_map(|(pid, id)| Some((pid?, id)))
+                .collect();
+            ids.iter().for_each(|(pid, id)| names.add(*pid, id));
+
+            let describe = |process: &ProcessSummary| census.describe(process, &names);
+            let processes = listed.iter().filter_map(|pid| node.process_summary(*pid));
+            let hosts = DistributedSupervisor::all(node);
+            let before = Arc::clone(&recording.inventory.lock().placement);
+            let placement = placement::update(
+                &before,
+                hosts.keys(),
+                &placed,
+                &slot_sizes(node),
+                recording.now(),
+            );
+            let tree = Tree {
+                ids: &ids,
+                children: &children,
+                hosts: hosts
+                    .into_iter()
+                    .map(|(name, it)| (it.pid(), name))
+                    .collect(),
+                events: &recording.events.lock(),
+            };
+            Self {
+                processes: processes.map(|it| describe(&it)).collect(),
+                tree: rows
+                    .iter()
+                    .flat_map(|row| tree.branches(row, describe(&row.process)))
+                    .take(BRANCHES_MAX)
+                    .collect(),
+                placement: placement.into(),
+                effort: names.searched + ids.len() + placed.values().flatten().count(),
+            }
+        })
+        .await
+    }
+}
+
+fn listed_children(supervisor: &ProcessSummary) -> usize {
+    if is::<Supervisor>(supervisor) {
+        usize::MAX
+    } else {
+        SIMILAR_CHILDREN_MAX
+    }
+}
+
+/// Returns the number of entities of this node in each slot, by their protocol.
+fn slot_sizes(node: &LocalNode) -> BTreeMap<&'static str, Vec<u32>> {
+    let tables = node.entity_tables().map(|table| {
+        let mut sizes = Vec::new();
+        table.for_each(&mut |slot, _, _| {
+            let slot = usize::from(slot);
+            sizes.resize(sizes.len().max(slot + 1), 0);
+            sizes[slot] += 1;
+        });
+        (table.name(), sizes)
+    });
+    tables.collect()
+}
+
+/// What the supervisors and the events add to the rows of a tree.
+struct Tree<'a> {
+    ids: &'a BTreeMap<Pid, &'a str>,
+    children: &'a BTreeMap<Pid, Vec<ChildInfo>>,
+    /// The names of the distributed supervisors.
+    hosts: BTreeMap<Pid, String>,
+    events: &'a EventLog,
+}
+
+impl Tree<'_> {
+    /// Returns the branch of a process, and those of its children that don't run.
+    fn branches(&self, row: &TreeRow, process: Process) -> impl Iterator<Item = Branch> {
+        let ProcessSummary { pid, parent, .. } = row.process;
+        let id = self.ids.get(&pid).copied();
+        let restarts = parent
+            .zip(id)
+            .map(|(parent, id)| self.restarts(parent, Some(id)));
+        let running = Branch {
+            depth: row.depth,
+            id: id
+                .or_else(|| self.hosts.get(&pid).map(String::as_str))
+                .map(cut),
+            process: Some(process),
+            state: None,
+            children: is_supervisor(&row.process).then_some(row.children),
+            restarts: restarts.unwrap_or_default(),
+            child_restarts: self.restarts(pid, None),
+        };
+        let children = self.children.get(&pid).into_iter().flatten();
+        let absent = children
+            .filter(|it| it.pid.is_none())
+            .map(move |child| Branch {
+                depth: row.depth + 1,
+                id: Some(cut(&child.id)),
+                process: None,
+                state: Some(child.state),
+                children: None,
+                restarts: self.restarts(pid, Some(&child.id)),
+                child_restarts: Restarts::default(),
+            });
+        [running].into_iter().chain(absent)
+    }
+
+    fn restarts(&self, supervisor: Pid, child: Option<&str>) -> Restarts {
+        // Events call a distributed supervisor by its name, and others by their pids.
+        let name = self.hosts.get(&supervisor).cloned();
+        self.events
+            .restarts(name.unwrap_or_else(|| supervisor.to_string()), child)
+    }
+}

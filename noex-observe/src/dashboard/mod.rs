@@ -1,0 +1,47 @@
+//! The data of the dashboard and of `noex top`. The page itself is in `noex-observe/page/`.
+//!
+//! ```text
+//! each node:     Census ──► Inventory ──► Report ──► History
+//!                                           │           │
+//!                                           ▼           ▼
+//! serving node:  its own report, and those of other nodes ──► Moment ──► JSON
+//! ```
+//!
+//! `docs/design/dashboard.md` has the reasons.
+
+// What a node records.
+mod report;
+mod census;
+mod names;
+mod inventory;
+mod placement;
+mod members;
+mod calls;
+mod events;
+mod problems;
+mod briefs;
+mod history;
+mod timeline;
+mod recording;
+mod recorder;
+
+// What a node does on request.
+mod inspection;
+mod action;
+mod server;
+
+// How the answers reach a client.
+mod moment;
+mod gather;
+mod access;
+mod assets;
+mod routes;
+
+pub use access::{Token, TokenError};
+
+pub(crate) use access::Access;
+pub(crate) use census::Census;
+pub(crate) use recorder::record;
+pub(crate) use recording::Recording;
+pub(crate) use routes::router;
+pub(crate) use server::DashboardServer;

@@ -1,0 +1,215 @@
+//! Pure: `Moment`, the cluster at one time, combined from the reports of several nodes.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use noex_core::NodeId;
+use serde::Serialize;
+
+use super::briefs::{Brief, Figures};
+use super::calls::CallRow;
+use super::census::Process;
+use super::events::EventRow;
+use super::inventory::Branch;
+use super::members::{Member, MemberState};
+use super::placement::Placement;
+use super::problems::{self, Level, Problem};
+use super::report::{Connection, Millis, Report};
+
+/// How many other nodes are asked for their reports.
+const ASKED_MAX: usize = 23;
+
+const EVENTS_MAX: usize = 300;
+
+/// What a client gets for a view.
+#[derive(Debug, Serialize)]
+pub(super) struct Moment<'a> {
+    time: Millis,
+    served_by: &'a NodeId,
+    figures: Figures,
+    problems: Vec<Problem>,
+    nodes: Vec<Node<'a>>,
+    placement: Vec<Placement>,
+    calls: Vec<CallRow>,
+    events: Vec<NodeEvent<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct Node<'a> {
+    #[serde(flatten)]
+    member: &'a Member,
+    figures: Option<Figures>,
+    /// The level of its worst problem.
+    level: Option<Level>,
+    /// `None` if the node was not asked, or has not answered.
+    lists: Option<Lists<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct Lists<'a> {
+    connections: &'a [Connection],
+    processes: &'a [Process],
+    tree: &'a [Branch],
+}
+
+#[derive(Debug, Serialize)]
+struct NodeEvent<'a> {
+    node: &'a NodeId,
+    #[serde(flatten)]
+    event: &'a EventRow,
+}
+
+impl<'a> Moment<'a> {
+    /// `own` is the whole report of the serving node. `parts` are those for the view, from that
+    /// node and from others.
+    pub(super) fn new(
+        served_by: &'a NodeId,
+        own: &'a Report,
+        parts: &'a BTreeMap<NodeId, Report>,
+    ) -> Self {
+        let brief_of = |id: &NodeId| {
+            parts
+                .get(id)
+                .map(|it| &it.brief)
+                .or_else(|| own.briefs.get(id))
+        };
+        let (figures, problems) = summarize(&own.members, brief_of);
+        let nodes = own.members.iter().map(|member| {
+            let brief = brief_of(&member.id).filter(|_| member.state == MemberState::Up);
+            Node {
+                member,
+                figures: brief.map(|it| it.figures),
+                level: brief.and_then(|it| Some(it.problems.first()?.level)),
+                lists: parts.get(&member.id).map(|it| Lists {
+                    connections: &it.connections,
+                    processes: &it.processes,
+                    tree: &it.tree,
+                }),
+            }
+        });
+        let events = parts.iter().flat_map(|(node, part)| {
+            part.events
+                .iter()
+                .map(move |event| NodeEvent { node, event })
+        });
+        let mut events: Vec<_> = events.collect();
+        events.sort_by_key(|it| Reverse(it.event.time));
+        events.truncate(EVENTS_MAX);
+        Self {
+            time: own.time,
+            served_by,
+            figures,
+            problems,
+            nodes: nodes.collect(),
+            placement: placement(parts.get(served_by).into_iter().chain(parts.values())),
+            calls: calls(parts),
+            events,
+        }
+    }
+}
+
+/// Returns the figures and the problems of the cluster, as far as its briefs are known.
+pub(super) fn summarize<'a>(
+    members: &[Member],
+    brief_of: impl Fn(&NodeId) -> Option<&'a Brief>,
+) -> (Figures, Vec<Problem>) {
+    let (mut figures, mut problems) = (Figures::default(), problems::of_members(members));
+    for member in members.iter().filter(|it| it.state == MemberState::Up) {
+        if let Some(brief) = brief_of(&member.id) {
+            figures = figures.plus(brief.figures);
+            problems.extend_from_slice(&brief.problems);
+        } else {
+            figures.processes = figures.processes.saturating_add(member.processes);
+        }
+    }
+    (figures, problems::rank(problems.into_iter()))
+}
+
+/// Chooses the other nodes to ask: the selected one, then those in trouble, then neighbours.
+pub(super) fn nodes_to_ask<'a>(
+    served_by: &NodeId,
+    own: &'a Report,
+    selected: Option<&NodeId>,
+) -> Vec<&'a NodeId> {
+    let up = own.members.iter().filter(|it| it.state == MemberState::Up);
+    let mut ids: Vec<_> = up.map(|it| &it.id).filter(|id| *id != served_by).collect();
+    ids.sort_by_cached_key(|id| {
+        let has_problems = own.briefs.get(*id).map(|it| !it.problems.is_empty());
+        Reverse((Some(*id) == selected, has_problems))
+    });
+    ids.truncate(ASKED_MAX);
+    ids
+}
+
+/// Each host knows all holders, but only the sizes of its own slots. The holders come from the
+/// first report that has them.
+fn placement<'a>(parts: impl Iterator<Item = &'a Report>) -> Vec<Placement> {
+    let mut all: Vec<Placement> = Vec::new();
+    for placement in parts.flat_map(|it| &*it.placement) {
+        let Some(known) = all
+            .iter_mut()
+            .find(|it| it.supervisor == placement.supervisor)
+        else {
+            all.push(placement.clone());
+            continue;
+        };
+        for (known, size) in known.sizes.iter_mut().zip(&placement.sizes) {
+            *known = (*known).max(*size);
+        }
+    }
+    all
+}
+
+fn calls(parts: &BTreeMap<NodeId, Report>) -> Vec<CallRow> {
+    let mut all = BTreeMap::new();
+    for row in parts.values().flat_map(|it| &*it.calls) {
+        all.entry((&row.server, &row.message))
+            .and_modify(|it: &mut CallRow| it.add(row))
+            .or_insert_with(|| row.clone());
+    }
+    all.into_values().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    fn id(number: usize) -> NodeId {
+        format!("n{number}@h:1").parse().unwrap()
+    }
+
+    /// A thousand nodes. Every tenth one is down, and number 701 is in trouble.
+    fn report() -> Report {
+        let mut members: Vec<_> = (0..1_000).map(|it| Member::up(id(it), 0, 1_000)).collect();
+        members
+            .iter_mut()
+            .step_by(10)
+            .for_each(|it| it.state = MemberState::Down);
+        let brief = Brief {
+            problems: vec![problems::example()],
+            ..Brief::default()
+        };
+        Report {
+            members: members.into(),
+            briefs: Arc::new([(id(701), brief)].into()),
+            ..Report::default()
+        }
+    }
+
+    #[test]
+    fn of_a_thousand_nodes_the_selected_one_and_those_in_trouble_are_asked_first() {
+        let report = report();
+        let asked = nodes_to_ask(&id(1), &report, Some(&id(999)));
+        assert_eq!(asked[..3], [&id(999), &id(701), &id(2)]);
+        assert_eq!(asked.len(), ASKED_MAX);
+    }
+
+    #[test]
+    fn a_hundred_lost_nodes_are_one_problem_and_hide_no_other() {
+        let problems = Moment::new(&id(1), &report(), &BTreeMap::new()).problems;
+        let titles: Vec<_> = problems.iter().map(|it| &it.title).collect();
+        assert_eq!(titles, ["100 nodes are down", "a is overloaded"]);
+    }
+}

@@ -1,0 +1,76 @@
+//! `Names`: what processes are called on the page.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use noex_core::codec::decode_value;
+use noex_core::id::EncodedKey;
+use noex_core::{LocalNode, Pid};
+use serde_json::Value;
+
+use crate::processes::global_names;
+
+/// Longer names are cut, in bytes.
+const NAME_SIZE_MAX: usize = 128;
+
+/// The names of some processes.
+#[derive(Debug, Default)]
+pub(super) struct Names {
+    by_pid: BTreeMap<Pid, String>,
+    /// How many names were read to find them.
+    pub(super) searched: usize,
+}
+
+impl Names {
+    pub(super) fn find(node: &LocalNode, pids: impl IntoIterator<Item = Pid>) -> Self {
+        let pids: BTreeSet<Pid> = pids.into_iter().collect();
+        let mut names = Self::default();
+        for_each_name(node, |pid, name| {
+            names.searched += 1;
+            if pids.contains(&pid) {
+                names.add(pid, &name());
+            }
+        });
+        names
+    }
+
+    /// Names a process that has no name yet.
+    pub(super) fn add(&mut self, pid: Pid, name: &str) {
+        self.by_pid.entry(pid).or_insert_with(|| cut(name));
+    }
+
+    pub(super) fn of(&self, pid: Pid) -> Option<String> {
+        self.by_pid.get(&pid).cloned()
+    }
+}
+
+/// Visits the local names, the cluster-wide names, and the entities of this node. A name is only
+/// formatted if `visit` asks for it.
+pub(super) fn for_each_name(node: &LocalNode, mut visit: impl FnMut(Pid, &dyn Fn() -> String)) {
+    for (name, pid) in node.names().into_iter().chain(global_names(node)) {
+        visit(pid, &|| name.to_string());
+    }
+    for table in node.entity_tables() {
+        let kind = short_type(table.name());
+        table.for_each(&mut |_slot, key, pid| visit(pid, &|| format!("{kind}/{}", key_text(key))));
+    }
+}
+
+fn key_text(key: &EncodedKey) -> String {
+    match decode_value(&key.0) {
+        Ok(Value::String(text)) => text,
+        Ok(value) => value.to_string(),
+        Err(_binary) => key.0.iter().map(|byte| format!("{byte:02x}")).collect(),
+    }
+}
+
+/// Removes the paths from the name of a type: `a::Pool<b::Job>` becomes `Pool<Job>`.
+pub(super) fn short_type(name: &str) -> String {
+    let paths = name.split_inclusive(['<', '(', '[', '&', ' ']);
+    cut(&paths
+        .filter_map(|it| it.rsplit("::").next())
+        .collect::<String>())
+}
+
+pub(super) fn cut(name: &str) -> String {
+    name[..name.floor_char_boundary(NAME_SIZE_MAX)].to_owned()
+}

@@ -1,0 +1,151 @@
+//! Pure: `Placement`, which node holds each item of a distributed supervisor, and what has moved.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use noex_core::NodeId;
+use noex_supervisor::distributed::DistributedChildInfo;
+use serde::{Deserialize, Serialize};
+
+use super::names::{cut, short_type};
+use super::report::{MINUTE, Millis};
+
+const SUPERVISORS_MAX: usize = 32;
+const ITEMS_MAX: usize = 2_048;
+const MOVES_MAX: usize = 20;
+
+/// For how long an item counts as moved.
+const MOVED_TIME: Millis = 2 * MINUTE;
+
+/// The items of a distributed supervisor: its children, or the slots of an entity type.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Placement {
+    pub(super) supervisor: String,
+    pub(super) name: String,
+    pub(super) is_entity: bool,
+    nodes: Vec<NodeId>,
+    /// For each item, the index of its holder in `nodes`.
+    pub(super) holders: Vec<Option<usize>>,
+    /// For each child, its id. Empty for slots, which are numbered.
+    ids: Vec<String>,
+    /// For each slot, the number of its entities. Empty for children.
+    pub(super) sizes: Vec<u32>,
+    /// The items that have moved recently.
+    moved: Vec<usize>,
+    /// The newest first.
+    moves: Vec<Move>,
+    /// For each item, its last holder, and when it moved there.
+    #[serde(skip)]
+    last: Vec<(Option<NodeId>, Option<Millis>)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct Move {
+    time: Millis,
+    from: NodeId,
+    to: NodeId,
+    count: usize,
+}
+
+/// Returns the placement of each supervisor, the largest first. A supervisor that has not answered
+/// keeps its previous one.
+pub(super) fn update<'a>(
+    before: &[Placement],
+    supervisors: impl Iterator<Item = &'a String>,
+    answers: &BTreeMap<String, Vec<DistributedChildInfo>>,
+    slot_sizes: &BTreeMap<&str, Vec<u32>>,
+    now: Millis,
+) -> Vec<Placement> {
+    let updated = supervisors.take(SUPERVISORS_MAX).filter_map(|supervisor| {
+        let before = before
+            .iter()
+            .find(|it| it.supervisor == *supervisor)
+            .cloned();
+        let Some(children) = answers.get(supervisor) else {
+            return before;
+        };
+        let mut items: Vec<_> = children.iter().take(ITEMS_MAX).collect();
+        // This puts numbers into their natural order.
+        items.sort_by_key(|it| (it.id.len(), &it.id));
+        let mut placement = before.unwrap_or_default();
+        placement.supervisor.clone_from(supervisor);
+        if let Some(protocol) = supervisor.strip_prefix("entity:") {
+            (placement.name, placement.is_entity) = (short_type(protocol), true);
+            placement.sizes = slot_sizes.get(protocol).cloned().unwrap_or_default();
+            placement.sizes.resize(items.len(), 0);
+        } else {
+            placement.name = cut(supervisor);
+            placement.set_ids(items.iter().map(|it| cut(&it.id)).collect());
+        }
+        let holders: Vec<_> = items.iter().map(|it| it.node.as_ref()).collect();
+        placement.set_holders(&holders, now);
+        Some(placement)
+    });
+    let mut updated: Vec<_> = updated.collect();
+    updated.sort_by_key(|it| Reverse(it.holders.len()));
+    updated
+}
+
+impl Placement {
+    fn set_ids(&mut self, ids: Vec<String>) {
+        if ids != self.ids {
+            (self.ids, self.last) = (ids, Vec::new());
+        }
+    }
+
+    fn set_holders(&mut self, holders: &[Option<&NodeId>], now: Millis) {
+        let mut nodes = BTreeSet::new();
+        nodes.extend(holders.iter().flatten().copied());
+        self.nodes = nodes.into_iter().cloned().collect();
+        let index = |holder: &Option<&NodeId>| self.nodes.binary_search((*holder)?).ok();
+        self.holders = holders.iter().map(index).collect();
+
+        let mut counts = BTreeMap::new();
+        self.last.resize(holders.len(), (None, None));
+        for ((last, moved_at), holder) in self.last.iter_mut().zip(holders) {
+            if let Some(to) = *holder
+                && let Some(from) = last.replace(to.clone())
+                && from != *to
+            {
+                *moved_at = Some(now);
+                *counts.entry((from, to.clone())).or_default() += 1;
+            }
+        }
+        let moves = counts.into_iter().map(|((from, to), count)| Move {
+            time: now,
+            from,
+            to,
+            count,
+        });
+        self.moves.splice(..0, moves);
+        self.moves.truncate(MOVES_MAX);
+        let is_recent = |item: &usize| self.last[*item].1.is_some_and(|at| now < at + MOVED_TIME);
+        self.moved = (0..holders.len()).filter(is_recent).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_item_that_had_no_holder_in_between_has_moved_from_its_last_one() {
+        let [a, b]: [NodeId; 2] = ["a@h:1", "b@h:1"].map(|it| it.parse().unwrap());
+        let mut placement = Placement::default();
+        placement.set_holders(&[Some(&a), Some(&b)], 1);
+        placement.set_holders(&[Some(&a), None], 2);
+        placement.set_holders(&[Some(&a), Some(&a)], 3);
+        assert_eq!(placement.moved, [1]);
+        placement.set_holders(&[Some(&a), Some(&a)], 3 + MOVED_TIME);
+        assert!(placement.moved.is_empty());
+        assert_eq!(
+            placement.moves,
+            [Move {
+                time: 3,
+                from: b,
+                to: a,
+                count: 1
+            }]
+        );
+    }
+}

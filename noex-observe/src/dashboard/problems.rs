@@ -1,0 +1,268 @@
+//! Pure: `Problem`, what is wrong, in words for a person on call.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use noex_core::{EventKind, NodeId};
+use serde::{Deserialize, Serialize};
+
+use super::calls::CallRow;
+use super::census::{Process, Trouble};
+use super::events::EventRow;
+use super::members::{Member, MemberState};
+use super::placement::Placement;
+use super::report::{MINUTE, Millis, Report};
+use crate::watch::OVERLOAD_DELAY;
+
+/// The maximum number of problems in a list.
+const PROBLEMS_MAX: usize = 16;
+
+/// More nodes than this in the same state are one problem.
+const NAMED_NODES_MAX: usize = 3;
+
+/// Calls are a problem if this share of them fails, and at least this many per second.
+const FAILURE_SHARE: f32 = 0.05;
+const FAILURE_RATE: f32 = 0.25;
+
+/// For how long an event is a problem. Trouble that lasts is reported again after a minute.
+const EVENT_TIME: Millis = 2 * MINUTE;
+
+/// A child is a problem after this many restarts within [`EVENT_TIME`].
+const RESTARTS_MIN: usize = 3;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Level {
+    Warning,
+    Failure,
+}
+
+/// Something that is wrong now.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Problem {
+    pub(super) level: Level,
+    pub(super) title: String,
+    text: String,
+    pub(super) since: Millis,
+    /// Also identifies the problem, over time and between nodes.
+    pub(super) subject: Subject,
+    /// The node that has noticed it. `None` for nodes that are silent or down.
+    node: Option<NodeId>,
+}
+
+/// What the page opens for a problem.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Subject {
+    Node(NodeId),
+    Process(String),
+    Child(String),
+    Calls(String),
+    Placement(String),
+    Events(EventKind),
+}
+
+impl Problem {
+    fn new(level: Level, subject: Subject, (title, text): (String, String)) -> Self {
+        Self {
+            level,
+            title,
+            text,
+            since: 0,
+            subject,
+            node: None,
+        }
+    }
+}
+
+/// Returns the problems of the node `id`. Those that were there `before` keep their start.
+pub(super) fn of_node(
+    id: &NodeId,
+    report: &Report,
+    runtime_delay: Duration,
+    before: &[Problem],
+) -> Vec<Problem> {
+    let recent = report
+        .events
+        .iter()
+        .take_while(|it| report.time < it.time + EVENT_TIME);
+    let recent = &report.events[..recent.count()];
+    let found = of_runtime(id, runtime_delay)
+        .into_iter()
+        .chain(report.processes.iter().filter_map(of_process))
+        .chain(report.calls.iter().filter_map(of_calls))
+        .chain(report.placement.iter().filter_map(of_placement))
+        .chain(recent.iter().filter_map(of_event))
+        .chain(recent.iter().filter_map(|it| of_restart(it, recent)));
+    rank(found.map(|problem| {
+        let known = before.iter().find(|it| it.subject == problem.subject);
+        Problem {
+            since: known.map_or(report.time, |it| it.since),
+            node: Some(id.clone()),
+            ..problem
+        }
+    }))
+}
+
+/// Returns the nodes that are down or silent.
+pub(super) fn of_members(members: &[Member]) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (state, level, word) in [
+        (MemberState::Down, Level::Failure, "down"),
+        (MemberState::Silent, Level::Warning, "silent"),
+    ] {
+        let mut nodes: Vec<_> = members.iter().filter(|it| it.state == state).collect();
+        nodes.sort_by_key(|it| Reverse(it.since));
+        let problem = |node: &Member, words| Problem {
+            since: node.since,
+            ..Problem::new(level, Subject::Node(node.id.clone()), words)
+        };
+        if nodes.len() > NAMED_NODES_MAX {
+            let text = format!("The latest is {}. {}", nodes[0].name, cause(nodes[0]));
+            problems.push(problem(
+                nodes[0],
+                (format!("{} nodes are {word}", nodes.len()), text),
+            ));
+        } else {
+            let words = |it: &Member| (format!("{} is {word}", it.name), cause(it).to_owned());
+            problems.extend(nodes.into_iter().map(|it| problem(it, words(it))));
+        }
+    }
+    problems
+}
+
+/// Removes duplicates, and sorts: failures first, lost nodes first, and then the oldest first,
+/// because it is often the cause of the others.
+pub(super) fn rank(problems: impl Iterator<Item = Problem>) -> Vec<Problem> {
+    let mut problems: Vec<_> = problems.collect();
+    problems.sort_by_key(|it| (Reverse(it.level), it.node.is_some(), it.since));
+    let mut subjects = BTreeSet::new();
+    problems.retain(|it| subjects.insert(it.subject.clone()));
+    problems.truncate(PROBLEMS_MAX);
+    problems
+}
+
+fn cause(node: &Member) -> &'static str {
+    match node.reason.as_deref() {
+        Some("connection_closed") => "Its connections closed: it crashed or was killed.",
+        None if node.state == MemberState::Down => "The reason was not recorded.",
+        _ => "Its heartbeats stopped: it is frozen, powered off or cut off.",
+    }
+}
+
+fn of_runtime(id: &NodeId, delay: Duration) -> Option<Problem> {
+    (delay >= OVERLOAD_DELAY).then(|| {
+        let title = format!("{} is overloaded", id.name());
+        let text = format!("New tasks wait {delay:.1?}. Look for blocking code, or add CPU.");
+        Problem::new(Level::Warning, Subject::Node(id.clone()), (title, text))
+    })
+}
+
+fn of_process(process: &Process) -> Option<Problem> {
+    let (level, state, effect) = match process.trouble? {
+        Trouble::Suspended => (Level::Warning, "is suspended", "It takes no messages"),
+        Trouble::Stuck => (Level::Warning, "is stuck", "Its handler has not returned"),
+        Trouble::Full => (Level::Failure, "has a full mailbox", "Casts are refused"),
+        Trouble::Behind => (
+            Level::Warning,
+            "can't keep up",
+            "It is slower than its senders",
+        ),
+    };
+    let Process {
+        pid,
+        name,
+        server,
+        mailbox,
+        ..
+    } = process;
+    let name = name.as_ref().or(server.as_ref()).unwrap_or(pid);
+    let text = match mailbox {
+        0 | 1 => format!("{effect}."),
+        _ => format!("{effect}. {mailbox} messages wait."),
+    };
+    Some(Problem::new(
+        level,
+        Subject::Process(pid.clone()),
+        (format!("{name} {state}"), text),
+    ))
+}
+
+fn of_calls(calls: &CallRow) -> Option<Problem> {
+    let (error, _) = calls.errors.iter().max_by(|a, b| a.1.total_cmp(b.1))?;
+    let share = (calls.failure_rate() / calls.rate).min(1.0);
+    (share >= FAILURE_SHARE && calls.failure_rate() >= FAILURE_RATE).then(|| {
+        let CallRow {
+            server, message, ..
+        } = calls;
+        let (percent, error) = (share * 100.0, error.replace('_', " "));
+        let text = format!("{percent:.0} % of {server}::{message} end with “{error}”.");
+        Problem::new(
+            Level::Failure,
+            Subject::Calls(server.clone()),
+            (format!("Calls to {server} fail"), text),
+        )
+    })
+}
+
+fn of_placement(placement: &Placement) -> Option<Problem> {
+    let count = placement.holders.iter().filter(|it| it.is_none()).count();
+    (count > 0).then(|| {
+        let items = if placement.is_entity {
+            "slots"
+        } else {
+            "children"
+        };
+        let title = format!("{} is not fully placed", placement.name);
+        let text = format!("No node holds {count} of its {items}.");
+        Problem::new(
+            Level::Warning,
+            Subject::Placement(placement.supervisor.clone()),
+            (title, text),
+        )
+    })
+}
+
+/// Returns a problem for the events about things that no list of a report shows.
+fn of_event(event: &EventRow) -> Option<Problem> {
+    let title = match event.kind {
+        EventKind::Deadlock => "Processes were deadlocked",
+        EventKind::SupervisorGaveUp => "A supervisor gave up",
+        EventKind::StateLost => "A state was lost",
+        EventKind::NameConflict => "Two processes had the same name",
+        EventKind::EntityUnavailable => "Entities were unavailable",
+        EventKind::NodeUnreachable => "A node is unreachable",
+        EventKind::DuplicateNode => "Two nodes have the same id",
+        EventKind::WrongSecret => "A peer has another secret",
+        _ => return None,
+    };
+    let text = event.fields.get("chain").unwrap_or(&event.message).clone();
+    Some(Problem::new(
+        event.level?,
+        Subject::Events(event.kind),
+        (title.to_owned(), text),
+    ))
+}
+
+fn of_restart(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {
+    let is_same = |it: &&EventRow| {
+        it.is_restart()
+            && ["supervisor", "child"]
+                .iter()
+                .all(|name| it.field(name) == event.field(name))
+    };
+    (event.is_restart() && recent.iter().filter(is_same).count() >= RESTARTS_MIN).then(|| {
+        let child = event.field("child");
+        let words = (
+            format!("{child} keeps restarting"),
+            event.field("reason").to_owned(),
+        );
+        Problem::new(Level::Warning, Subject::Child(child.to_owned()), words)
+    })
+}
+
+#[cfg(test)]
+pub(super) fn example() -> Problem {
+    of_runtime(&"a@h:1".parse().unwrap(), OVERLOAD_DELAY).unwrap()
+}

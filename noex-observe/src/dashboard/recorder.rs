@@ -1,0 +1,235 @@
+//! `Recorder`: makes a report each second, whether a client watches or not.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use noex_cluster::ClusterEvent;
+use noex_core::EventKind;
+use noex_gen_server::call_stats;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::briefs::{self, Figures};
+use super::calls::{CallRow, CallWindow};
+use super::history::Entry;
+use super::inventory::Inventory;
+use super::members::{Member, Members};
+use super::moment::summarize;
+use super::problems::{self, Level, Subject};
+use super::recording::Recording;
+use super::report::{Connection, Report, millis};
+use super::server::{Request, ask};
+use super::timeline::{Incident, Point};
+use crate::metrics::resident_memory;
+use crate::watch::pause_after;
+
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The delay of the report after a node has come or gone. Such changes often come in bursts.
+const CHANGE_DELAY: Duration = Duration::from_millis(200);
+
+/// How often a report is added to the history while no problem begins or ends.
+const HISTORY_INTERVAL: Duration = Duration::from_secs(10);
+
+const BRIEF_INTERVAL: Duration = Duration::from_secs(4);
+const BRIEF_TIMEOUT: Duration = Duration::from_secs(1);
+const CONNECTIONS_MAX: usize = 32;
+
+pub(crate) async fn record(recording: Arc<Recording>) {
+    tokio::join!(
+        make_reports(&recording),
+        take_inventories(&recording),
+        fetch_briefs(&recording)
+    );
+}
+
+async fn make_reports(recording: &Recording) {
+    let mut recorder = Recorder::default();
+    let mut events = recording.state.cluster.subscribe();
+    let mut due = Instant::now();
+    loop {
+        tokio::select! {
+            biased;
+            Some(event) = events.next() => {
+                if let Ok(ClusterEvent::NodeDown { id, reason }) = event {
+                    recorder.members.handle_down(id, reason, recording.now());
+                }
+                // Items move when nodes come and go.
+                recording.watch();
+                due = due.min(Instant::now() + CHANGE_DELAY);
+            }
+            () = sleep_until(due) => {
+                let report = recorder.report(recording);
+                recorder.archive(recording, &report);
+                recording.latest.send_replace(Arc::new(report));
+                due = Instant::now() + REPORT_INTERVAL;
+            }
+        }
+    }
+}
+
+async fn take_inventories(recording: &Arc<Recording>) {
+    let mut scans = recording.state.census.subscribe();
+    let (mut due, mut troubled) = (Instant::now(), None);
+    while scans.changed().await.is_ok() {
+        let census = Arc::clone(&scans.borrow_and_update());
+        let has_changed = troubled.as_ref() != Some(&census.troubled);
+        if has_changed || recording.is_watched() || Instant::now() >= due {
+            (due, troubled) = (
+                Instant::now() + HISTORY_INTERVAL,
+                Some(census.troubled.clone()),
+            );
+            let inventory = Inventory::take(recording, census).await;
+            let pause = pause_after(inventory.effort);
+            *recording.inventory.lock() = inventory;
+            sleep(pause).await;
+        }
+    }
+}
+
+async fn fetch_briefs(recording: &Recording) {
+    let node = recording.node();
+    loop {
+        sleep(BRIEF_INTERVAL).await;
+        let calls = node.neighbours().into_iter().map(async |peer| {
+            ask(node, &node.node_of(peer)?, BRIEF_TIMEOUT, Request::Briefs).await
+        });
+        let offers = join_all(calls).await.into_iter().flatten();
+        *recording.briefs.lock() = Arc::new(briefs::merge(node.id(), offers));
+    }
+}
+
+/// What one report needs to know about the previous ones.
+#[derive(Default)]
+struct Recorder {
+    members: Members,
+    calls: CallWindow,
+    event_count: u64,
+    /// The uptime and the CPU time at the previous report.
+    cpu: Option<(Duration, Duration)>,
+    /// The problems of the cluster.
+    problems: BTreeSet<(Subject, Level)>,
+    /// The uptime at which the next report is added to the history.
+    history_due: Duration,
+}
+
+impl Recorder {
+    fn report(&mut self, recording: &Recording) -> Report {
+        let (state, node) = (&recording.state, recording.node());
+        self.read_events(recording);
+        let time = recording.now();
+        let started = time.saturating_sub(millis(node.uptime()));
+        let own = Member::up(node.id().clone(), started, node.process_count() as u64);
+        let inventory = recording.inventory.lock().clone();
+        let connections = state.sessions().into_iter().map(|session| Connection {
+            round_trip_ms: session.round_trip.map(|it| it.as_secs_f32() * 1_000.0),
+            sent_bytes: session.stats.sent_bytes,
+            received_bytes: session.stats.received_bytes,
+            peer: session.stats.peer,
+        });
+        let mut report = Report {
+            time,
+            connections: connections.take(CONNECTIONS_MAX).collect(),
+            processes: inventory.processes,
+            tree: inventory.tree,
+            placement: inventory.placement,
+            calls: self.calls.advance(call_stats::read(), node.uptime()).into(),
+            members: self.members.list(own, &state.cluster.nodes(), time).into(),
+            events: Arc::clone(&recording.events.lock().rows),
+            briefs: Arc::clone(&recording.briefs.lock()),
+            ..Report::default()
+        };
+        report.brief.figures = self.figures(recording, &report.calls);
+        let (delay, before) = (*state.runtime_delay.lock(), recording.latest.borrow());
+        report.brief.problems =
+            problems::of_node(node.id(), &report, delay, &before.brief.problems);
+        report
+    }
+
+    fn read_events(&mut self, recording: &Recording) {
+        let node = recording.node();
+        let count = EventKind::ALL.iter().map(|it| node.event_count(*it)).sum();
+        // An event is counted just before it is kept, so the count alone could miss one.
+        let is_due = node.uptime() >= self.history_due;
+        if std::mem::replace(&mut self.event_count, count) == count && !is_due {
+            return;
+        }
+        for event in recording.events.lock().update(&node.events()) {
+            if event.kind == EventKind::NodeSuspected
+                && let Ok(id) = event.field("node").parse()
+            {
+                self.members.handle_suspicion(id, event.time);
+            }
+        }
+    }
+
+    fn figures(&mut self, recording: &Recording, calls: &[CallRow]) -> Figures {
+        let mut all = CallRow::default();
+        calls.iter().for_each(|it| all.add(it));
+        let now = cpu_time().map(|used| (recording.node().uptime(), used));
+        let readings = std::mem::replace(&mut self.cpu, now).zip(now);
+        let cpu_share = readings.map_or(0.0, |((then, used_then), (now, used))| {
+            let elapsed = now.saturating_sub(then).max(CHANGE_DELAY);
+            used.saturating_sub(used_then).div_duration_f32(elapsed)
+        });
+        let census = Arc::clone(&recording.state.census.borrow());
+        Figures {
+            message_rate: census.message_rate,
+            call_rate: all.rate,
+            failure_rate: all.failure_rate(),
+            p99_ms: all.p99_ms.unwrap_or(0.0),
+            longest_mailbox: census.longest_mailbox,
+            processes: recording.node().process_count() as u64,
+            memory_bytes: resident_memory().unwrap_or(0),
+            cpu_percent: cpu_share * 100.0,
+        }
+    }
+
+    fn archive(&mut self, recording: &Recording, report: &Report) {
+        let (node, time) = (recording.node(), report.time);
+        let (figures, problems) = summarize(&report.members, |id| {
+            if id == node.id() {
+                Some(&report.brief)
+            } else {
+                report.briefs.get(id)
+            }
+        });
+        let current = problems.iter().map(|it| (it.subject.clone(), it.level));
+        let before = std::mem::replace(&mut self.problems, current.collect());
+        let is_change = before != self.problems;
+        if is_change || node.uptime() >= self.history_due {
+            self.history_due = node.uptime() + HISTORY_INTERVAL;
+            recording.keep(report, is_change);
+        }
+        let new = problems
+            .iter()
+            .find(|it| !before.contains(&(it.subject.clone(), it.level)));
+        let value = Point {
+            time,
+            figures,
+            level: problems.first().map(|it| it.level),
+            incident: new.map(|it| Incident {
+                time,
+                level: it.level,
+                title: it.title.clone(),
+            }),
+        };
+        let size = new.map_or(0, |it| it.title.len());
+        recording.points.lock().push(Entry {
+            time,
+            is_change,
+            size,
+            value,
+        });
+    }
+}
+
+/// Returns the CPU time of the program, or `None` on systems other than Linux.
+fn cpu_time() -> Option<Duration> {
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
+    // The fields `utime` and `stime`, in hundredths of a second.
+    let fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
+    let ticks: Option<u64> = fields.map(|it| it.parse::<u64>().ok()).sum();
+    Some(Duration::from_millis(ticks? * 10))
+}

@@ -1,0 +1,96 @@
+//! `Recording`: the latest report of a node, and its history.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use miniz_oxide::deflate::compress_to_vec;
+use miniz_oxide::inflate::decompress_to_vec;
+use noex_core::LocalNode;
+use noex_core::codec::{decode_value, encode_value};
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, watch};
+
+use super::briefs::Briefs;
+use super::events::EventLog;
+use super::history::{Entry, History};
+use super::inventory::Inventory;
+use super::report::{Millis, Report, millis};
+use super::timeline::Point;
+use crate::state::State;
+
+/// For how long after a request the inventory is renewed with each scan.
+const WATCH_TIME: Duration = Duration::from_secs(3);
+
+/// The fastest level.
+const COMPRESSION: u8 = 1;
+
+/// What `recorder.rs` writes, and requests read.
+#[derive(Debug)]
+pub(crate) struct Recording {
+    pub(super) state: Arc<State>,
+    pub(super) latest: watch::Sender<Arc<Report>>,
+    pub(super) inventory: Mutex<Inventory>,
+    pub(super) events: Mutex<EventLog>,
+    pub(super) briefs: Mutex<Arc<Briefs>>,
+    pub(super) points: Mutex<History<Point>>,
+    /// Lets one request at a time read all processes.
+    pub(super) scans: Arc<Semaphore>,
+    reports: Mutex<History<Arc<[u8]>>>,
+    /// An uptime of the node.
+    watched_until: Mutex<Duration>,
+}
+
+impl Recording {
+    pub(crate) fn new(state: Arc<State>) -> Self {
+        Self {
+            state,
+            latest: watch::Sender::default(),
+            inventory: Mutex::default(),
+            events: Mutex::default(),
+            briefs: Mutex::default(),
+            points: Mutex::new(History::new()),
+            scans: Arc::new(Semaphore::new(1)),
+            reports: Mutex::new(History::new()),
+            watched_until: Mutex::default(),
+        }
+    }
+
+    pub(super) fn node(&self) -> &LocalNode {
+        &self.state.node
+    }
+
+    pub(super) fn now(&self) -> Millis {
+        millis(self.node().wall_clock())
+    }
+
+    /// Returns the report that was the latest one at `time`, or now if there is no time.
+    pub(super) fn report(&self, time: Option<Millis>) -> Option<Arc<Report>> {
+        let Some(time) = time else {
+            self.watch();
+            return Some(Arc::clone(&self.latest.borrow())).filter(|it| it.time > 0);
+        };
+        let packed = Arc::clone(self.reports.lock().at(time)?);
+        let encoded = decompress_to_vec(&packed).expect("`keep` has compressed it");
+        Some(decode_value(&encoded).expect("`keep` has encoded it"))
+    }
+
+    /// Adds a report to the history.
+    pub(super) fn keep(&self, report: &Report, is_change: bool) {
+        let encoded = encode_value(report).expect("a report is plain data");
+        let value: Arc<[u8]> = compress_to_vec(&encoded, COMPRESSION).into();
+        self.reports.lock().push(Entry {
+            time: report.time,
+            is_change,
+            size: value.len(),
+            value,
+        });
+    }
+
+    pub(super) fn watch(&self) {
+        *self.watched_until.lock() = self.node().uptime() + WATCH_TIME;
+    }
+
+    pub(super) fn is_watched(&self) -> bool {
+        self.node().uptime() < *self.watched_until.lock()
+    }
+}

@@ -1,0 +1,191 @@
+//! The HTTP routes of the dashboard.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Query, Request, State};
+use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::middleware::{Next, from_fn_with_state, map_response};
+use axum::response::sse::{Event, Sse};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use futures_util::{StreamExt, stream};
+use noex_core::NodeId;
+use parking_lot::Mutex;
+use serde::Deserialize;
+use serde_json::json;
+use tokio::sync::{OnceCell, Semaphore};
+use tokio::time::sleep;
+
+use super::access::{Access, Right};
+use super::action::Action;
+use super::assets;
+use super::gather::{self, Selection};
+use super::recording::Recording;
+use super::report::Millis;
+use super::timeline::Timeline;
+use crate::http::CONNECTION_TIMEOUT;
+
+/// The maximum number of live streams. It leaves most connections to health checks.
+const STREAMS_MAX: usize = 16;
+
+/// A stream ends before its connection times out, and the client opens the next one. Clients that
+/// have vanished or don't read thus need no detection.
+const STREAM_TIME: Duration = CONNECTION_TIMEOUT.saturating_sub(Duration::from_secs(1));
+
+/// The page loads only its own files, can't be framed, and can't turn a string into markup.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+    require-trusted-types-for 'script'";
+
+struct Port {
+    recording: Arc<Recording>,
+    access: Access,
+    streams: Arc<Semaphore>,
+    /// The moments for the latest report, so that streams of the same view share the work.
+    moments: Mutex<BTreeMap<(Millis, Selection), SharedMoment>>,
+}
+
+type SharedMoment = Arc<OnceCell<String>>;
+
+pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
+    let port = Arc::new(Port {
+        recording,
+        access,
+        streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+        moments: Mutex::default(),
+    });
+    Router::new()
+        .route("/api/live", get(live))
+        .route("/api/moment", get(moment))
+        .route("/api/timeline", get(timeline))
+        .route("/api/search", get(search))
+        .route("/api/process", get(process))
+        .route("/api/act", post(act))
+        .route_layer(from_fn_with_state(Arc::clone(&port), authorize))
+        // The routes after this line are public.
+        .route("/api/access", get(rights))
+        .merge(assets::router())
+        .layer(map_response(secure))
+        .with_state(port)
+}
+
+async fn authorize(port: State<Arc<Port>>, request: Request, next: Next) -> Response {
+    let needed = if request.method() == Method::GET {
+        Right::Read
+    } else {
+        Right::Act
+    };
+    if port.access.right(request.headers()) < needed {
+        let text = "this request needs the node's NOEX_HTTP_TOKEN\n";
+        return (
+            StatusCode::UNAUTHORIZED,
+            [(header::WWW_AUTHENTICATE, "Bearer")],
+            text,
+        )
+            .into_response();
+    }
+    next.run(request).await
+}
+
+async fn secure(response: Response) -> impl IntoResponse {
+    let headers = [
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    (headers, response)
+}
+
+async fn rights(port: State<Arc<Port>>, headers: HeaderMap) -> impl IntoResponse {
+    Json(json!({ "right": port.access.right(&headers), "has_token": port.access.has_token() }))
+}
+
+/// Sends a moment at once, and then one for each report.
+async fn live(State(port): State<Arc<Port>>, Query(selection): Query<Selection>) -> Response {
+    let Ok(permit) = Arc::clone(&port.streams).try_acquire_owned() else {
+        return (
+            StatusCode::TOO_MANY_REQUESTS,
+            "too many pages are open on this node\n",
+        )
+            .into_response();
+    };
+    let mut reports = port.recording.latest.subscribe();
+    reports.mark_changed();
+    let times = stream::unfold((reports, permit), async |(mut reports, permit)| {
+        reports.changed().await.ok()?;
+        let time = reports.borrow_and_update().time;
+        Some((time, (reports, permit)))
+    });
+    let events = times
+        .take_until(sleep(STREAM_TIME))
+        .then(move |time| live_event(Arc::clone(&port), time, selection.clone()));
+    // The header keeps nginx from buffering the stream.
+    ([("x-accel-buffering", "no")], Sse::new(events)).into_response()
+}
+
+async fn live_event(
+    port: Arc<Port>,
+    time: Millis,
+    selection: Selection,
+) -> Result<Event, Infallible> {
+    let shared = {
+        let mut moments = port.moments.lock();
+        moments.retain(|(other, _), _| *other == time);
+        if moments.len() > STREAMS_MAX {
+            moments.clear();
+        }
+        Arc::clone(moments.entry((time, selection.clone())).or_default())
+    };
+    let moment = shared.get_or_init(|| gather::moment(&port.recording, &selection));
+    Ok(Event::default().data(moment.await))
+}
+
+async fn moment(port: State<Arc<Port>>, selection: Query<Selection>) -> impl IntoResponse {
+    let json = gather::moment(&port.recording, &selection).await;
+    ([(header::CONTENT_TYPE, "application/json")], json)
+}
+
+#[derive(Deserialize)]
+struct Period {
+    from: Millis,
+    to: Millis,
+}
+
+async fn timeline(port: State<Arc<Port>>, period: Query<Period>) -> impl IntoResponse {
+    Json(Timeline::of(
+        &port.recording.points.lock(),
+        &(period.from..=period.to),
+    ))
+}
+
+#[derive(Deserialize)]
+struct Search {
+    text: String,
+    node: Option<NodeId>,
+}
+
+async fn search(port: State<Arc<Port>>, search: Query<Search>) -> impl IntoResponse {
+    Json(gather::search(&port.recording, &search.text, search.node.as_ref()).await)
+}
+
+#[derive(Deserialize)]
+struct Target {
+    pid: String,
+}
+
+async fn process(port: State<Arc<Port>>, target: Query<Target>) -> impl IntoResponse {
+    Json(gather::process(&port.recording, &target.pid).await)
+}
+
+async fn act(
+    port: State<Arc<Port>>,
+    target: Query<Target>,
+    Json(action): Json<Action>,
+) -> impl IntoResponse {
+    let outcome = gather::act(&port.recording, &target.pid, action).await;
+    outcome.map_err(|error| (StatusCode::CONFLICT, format!("{error}\n")))
+}

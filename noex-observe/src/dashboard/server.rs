@@ -1,0 +1,115 @@
+//! `DashboardServer`: answers the requests of the node that serves a page.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::{ExitReason, LocalNode, NodeId, Pid, ReplyTo, Wire, task};
+use noex_gen_server::{Context, Flow, GenServer};
+use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use super::action::{self, Action, ActionError};
+use super::briefs::{self, Briefs};
+use super::inspection::{self, Inspection, Matches};
+use super::recording::Recording;
+use super::report::{Millis, Report, View};
+
+const NAME: &str = "noex.dashboard";
+
+/// The maximum number of slow requests in progress. Further ones fail.
+const TASKS_MAX: usize = 16;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Request {
+    Briefs(ReplyTo<Briefs>),
+    /// The past is given as an age, because the clocks of two nodes can differ.
+    Report {
+        view: View,
+        age: Option<Millis>,
+        reply: ReplyTo<Option<Report>>,
+    },
+    Inspect(Pid, ReplyTo<Option<Inspection>>),
+    Search(String, ReplyTo<Matches>),
+    Act(Pid, Action, ReplyTo<Result<(), ActionError>>),
+}
+
+/// Calls the server of another node. Returns `None` if it has none, or does not answer in time.
+pub(super) async fn ask<R: Wire>(
+    node: &LocalNode,
+    peer: &NodeId,
+    limit: Duration,
+    make: impl FnOnce(ReplyTo<R>) -> Request + Send,
+) -> Option<R> {
+    // The time-out of the call does not fire while the runtime of the node is blocked. It is
+    // longer than the limit, so that a frozen peer does not count as calls that time out.
+    let call = DashboardServer::call((NAME, peer), make).timeout(limit * 4);
+    timeout(limit, task::within(node, call)).await.ok()?.ok()
+}
+
+pub(crate) struct DashboardServer {
+    recording: Arc<Recording>,
+    tasks: Arc<Semaphore>,
+}
+
+impl DashboardServer {
+    /// Answers in a task, so that requests for reports don't wait.
+    fn reply_later<R: Wire>(
+        &self,
+        reply: ReplyTo<R>,
+        answer: impl Future<Output = R> + Send + 'static,
+    ) {
+        if let Ok(permit) = Arc::clone(&self.tasks).try_acquire_owned() {
+            // The task ends by itself, because each of its steps has a time-out.
+            drop(task::spawn(self.recording.node(), async move {
+                reply.send(answer.await);
+                drop(permit);
+            }));
+        }
+    }
+}
+
+impl GenServer for DashboardServer {
+    type Args = Arc<Recording>;
+    type Call = Request;
+    type Cast = ();
+
+    async fn init(recording: Arc<Recording>, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        let tasks = Arc::new(Semaphore::new(TASKS_MAX));
+        Ok(Self { recording, tasks })
+    }
+
+    async fn handle_call(&mut self, request: Request, cx: &mut Context<Self>) -> Flow {
+        let recording = Arc::clone(&self.recording);
+        match request {
+            Request::Briefs(reply) => {
+                let latest = Arc::clone(&recording.latest.borrow());
+                reply.send(briefs::offer(cx.node().id(), &latest.brief, &latest.briefs));
+            }
+            Request::Report { view, age, reply } => {
+                let time = age.map(|age| recording.now().saturating_sub(age));
+                reply.send(recording.report(time).map(|it| it.select(view)));
+            }
+            Request::Inspect(pid, reply) => {
+                self.reply_later(
+                    reply,
+                    async move { inspection::inspect(&recording, pid).await },
+                );
+            }
+            Request::Search(text, reply) => {
+                self.reply_later(
+                    reply,
+                    async move { inspection::search(&recording, &text).await },
+                );
+            }
+            Request::Act(pid, action, reply) => {
+                self.reply_later(reply, action::perform(cx.node().clone(), pid, action));
+            }
+        }
+        Flow::Continue
+    }
+
+    fn protocol() -> &'static str {
+        NAME
+    }
+}

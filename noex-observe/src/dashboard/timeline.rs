@@ -1,0 +1,69 @@
+//! Pure: `Timeline`, the figures and the incidents of a period.
+
+use std::ops::RangeInclusive;
+
+use serde::Serialize;
+
+use super::briefs::Figures;
+use super::history::History;
+use super::problems::Level;
+use super::report::Millis;
+
+const POINTS_MAX: usize = 240;
+
+/// The figures of other nodes change only this often.
+const STEP_MIN: Millis = 4_000;
+
+/// The cluster at one moment, in a few bytes.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct Point {
+    pub(super) time: Millis,
+    pub(super) figures: Figures,
+    /// The level of the worst problem.
+    pub(super) level: Option<Level>,
+    #[serde(skip)]
+    pub(super) incident: Option<Incident>,
+}
+
+/// The beginning of a problem.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct Incident {
+    pub(super) time: Millis,
+    pub(super) level: Level,
+    pub(super) title: String,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Timeline {
+    /// The beginning of the whole history.
+    first: Option<Millis>,
+    points: Vec<Point>,
+    incidents: Vec<Incident>,
+}
+
+impl Timeline {
+    /// Of points and incidents that are too close to be drawn, this keeps the worst one.
+    pub(super) fn of(history: &History<Point>, period: &RangeInclusive<Millis>) -> Self {
+        let all = history.iter().map(|it| &it.value);
+        let all: Vec<&Point> = all.filter(|it| period.contains(&it.time)).collect();
+        let length = all
+            .first()
+            .zip(all.last())
+            .map_or(0, |(first, last)| last.time - first.time);
+        // With a power of two, the groups stay the same while the period moves.
+        let step = (length / POINTS_MAX as Millis)
+            .max(STEP_MIN)
+            .next_power_of_two();
+        let groups = || all.chunk_by(|a, b| a.time / step == b.time / step);
+        let point = |group: &[&Point]| group.iter().copied().max_by_key(|it| it.level).cloned();
+        let incident = |group: &[&Point]| {
+            let incidents = group.iter().rev().filter_map(|it| it.incident.as_ref());
+            incidents.max_by_key(|it| it.level).cloned()
+        };
+        Self {
+            first: history.iter().next().map(|it| it.time),
+            points: groups().filter_map(point).collect(),
+            incidents: groups().filter_map(incident).collect(),
+        }
+    }
+}
