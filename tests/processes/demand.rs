@@ -13,12 +13,17 @@ const DEMAND: &str = "NOEX_REQUIRE_NAMESPACES";
 /// # Panics
 /// If the machine did not allow it, but the environment requires it.
 pub(crate) fn allowed<T>(made: Result<T, String>, needs: &str) -> Option<T> {
+    available(made, needs, DEMAND)
+}
+
+/// Like [`allowed`], for something that the variable `demand` can require.
+pub(crate) fn available<T>(made: Result<T, String>, needs: &str, demand: &str) -> Option<T> {
     let error = match made {
         Ok(made) => return Some(made),
         Err(error) => error,
     };
     assert!(
-        std::env::var_os(DEMAND).is_none_or(|value| value != "1"),
+        std::env::var_os(demand).is_none_or(|value| value != "1"),
         "this test needs {needs}: {error}"
     );
     let written = writeln!(

@@ -39,6 +39,8 @@ mod calls;
 mod puppet;
 mod pairs;
 mod observing;
+mod browser;
+mod dashboard;
 mod order;
 mod overload;
 mod panics;

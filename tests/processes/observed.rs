@@ -1,11 +1,13 @@
 //! A web service that tests observe. Requests to `/NODE/ACTION` make a server on that node work, or
-//! get it into trouble.
+//! get it into trouble. With `TEST_CUSTOMERS`, it runs the shop in `observed_shop.rs` instead.
 
 #![expect(
     clippy::panic,
     clippy::disallowed_methods,
     reason = "the server panics and blocks on request"
 )]
+
+mod observed_shop;
 
 use std::error::Error;
 use std::future::pending;
@@ -67,7 +69,7 @@ async fn act(Path((node, action)): Path<(String, String)>) -> String {
         "block" => format!("{:?}", till.block()),
         "fail" => format!("{:?}", till.fail()),
         "flood" => format!("{:?}", noex::spawn(flood(till))),
-        _ => "no such action".to_owned(),
+        _ => format!("{:?}", observed_shop::act(&node, &action).await),
     }
 }
 
@@ -79,9 +81,7 @@ async fn flood(till: Global<String>) {
     }
 }
 
-#[noex::main(worker_threads = 1)]
-async fn main() -> Result<(), Box<dyn Error>> {
-    let node = Node::current().ok_or("a main has a node")?;
+async fn start_tills(node: &Node) -> Result<(), Box<dyn Error>> {
     let name = Global(format!("till-{}", node.id().name()));
     let till = move || {
         Till::start(())
@@ -97,6 +97,16 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .child(spare)
         .start()
         .await?;
+    Ok(())
+}
+
+#[noex::main(worker_threads = 1)]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let node = Node::current().ok_or("a main has a node")?;
+    match std::env::var("TEST_CUSTOMERS") {
+        Ok(customers) => observed_shop::start(node.id().name(), customers.parse()?).await?,
+        Err(_not_set) => start_tills(&node).await?,
+    }
     std::thread::spawn(|| tracing::info!("a thread of the program"));
 
     let routes = node

@@ -21,15 +21,15 @@ const GUIDE: &str = include_str!("../../docs/guide/in-production.md");
 const TROUBLESHOOTING: &str = include_str!("../../docs/guide/troubleshooting.md");
 
 /// A node that runs `observed.rs`.
-struct Observed {
-    node: NodeProcess,
+pub(crate) struct Observed {
+    pub(crate) node: NodeProcess,
     /// The port from `NOEX_HTTP`.
-    port: u16,
+    pub(crate) port: u16,
     service_port: u16,
 }
 
 impl Observed {
-    fn start(plan: Plan) -> Self {
+    pub(crate) fn start(plan: Plan) -> Self {
         Self::start_on(plan, free_port())
     }
 
@@ -51,7 +51,7 @@ impl Observed {
         (a, b)
     }
 
-    async fn request(&self, path: &str) -> String {
+    pub(crate) async fn request(&self, path: &str) -> String {
         get(self.service_port, path).await.unwrap().1
     }
 
