@@ -39,3 +39,6 @@ mod coming_from_elixir {}
 
 #[doc = include_str!("../docs/guide/in-production.md")]
 mod in_production {}
+
+#[doc = include_str!("../docs/guide/dashboard.md")]
+mod dashboard {}
