@@ -27,7 +27,7 @@ start() {
         NOEX_NAME=shop-$node NOEX_LISTEN=127.0.0.1 NOEX_PORT=$((port + 2 + node)) \
             NOEX_SEEDS=127.0.0.1:$((port + 3)) NOEX_SECRET=$token NOEX_JOIN_TIMEOUT=1s \
             NOEX_HTTP=$((port + node - 1)) NOEX_HTTP_TOKEN=$token TEST_CUSTOMERS=3000 \
-            RUST_LOG=error "${PROGRAM:-target/release/examples/test_observed}" \
+            TEST_HOSTS=$1 RUST_LOG=error "${PROGRAM:-target/release/examples/test_observed}" \
             <>"$work/input" >"$work/$node.out" &
         pids[node]=$!
         disown

@@ -245,12 +245,12 @@ fn facts(inspection: &Inspection) -> Vec<Row> {
     ];
     rows.extend(
         inspection
-            .awaited_nodes
+            .called_nodes
             .iter()
             .map(|it| Row::fact("waits for", it)),
     );
     for (relation, relatives) in [
-        ("waits for", &inspection.awaited),
+        ("waits for", &inspection.called),
         ("linked to", &inspection.links),
         ("monitors", &inspection.monitors),
         ("monitored by", &inspection.monitored_by),

@@ -14,12 +14,18 @@ use crate::support::{Plan, TIMEOUT, eventually};
 const TOKEN: &str = "a-token-for-tests-only";
 const LOCAL: &str = "Host: localhost";
 
-/// Starts a node that runs `observed_shop.rs`.
-fn shop(name: &str, seed: Option<&Observed>) -> Observed {
-    let plan = Plan::new(name).interval(Duration::from_secs(1));
-    let plan = seed.iter().fold(plan, |plan, it| plan.seed(&it.node.id));
+/// The heartbeats must survive the load of a browser on a small machine.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Starts one of `hosts` nodes that run `observed_shop.rs`.
+fn shop(name: &str, hosts: usize, seed: Option<&Observed>) -> Observed {
+    let plan = Plan::new(name).interval(INTERVAL);
+    let plan = seed.iter().fold(plan, |plan, it| {
+        plan.seed(&it.node.id).variable("NOEX_JOIN_TIMEOUT", "20s")
+    });
     Observed::start(
         plan.variable("TEST_CUSTOMERS", "100")
+            .variable("TEST_HOSTS", &hosts)
             .variable("NOEX_HTTP_TOKEN", TOKEN),
     )
 }
@@ -90,8 +96,8 @@ fn contract_c72_a_killed_and_a_frozen_node_are_on_the_page_and_in_its_history() 
     let Some(browser) = Browser::start() else {
         return;
     };
-    let a = shop("a", None);
-    let (mut b, c) = (shop("b", Some(&a)), shop("c", Some(&a)));
+    let a = shop("a", 3, None);
+    let (mut b, c) = (shop("b", 3, Some(&a)), shop("c", 3, Some(&a)));
     browser.open(&format!("http://localhost:{}", a.port));
     browser.sees(".verdict", "3 of 3");
     browser.until("document.querySelectorAll('.node .squares').length == 3");
@@ -115,9 +121,7 @@ fn contract_c72_a_killed_and_a_frozen_node_are_on_the_page_and_in_its_history() 
     browser.sees(".moves tr", "ca");
 
     c.node.signal(Signal::CONT);
-    let plan = Plan::new("b")
-        .port(b.node.id.port())
-        .interval(Duration::from_secs(1));
+    let plan = Plan::new("b").port(b.node.id.port()).interval(INTERVAL);
     let _b = plan.seed(&a.node.id).start();
     browser.press("1");
     browser.sees(".verdict", "3 of 3");
@@ -178,8 +182,8 @@ async fn contract_c72_an_operator_inspects_and_acts_on_a_process_of_another_node
     let Some(browser) = Browser::start() else {
         return;
     };
-    let a = shop("a", None);
-    let b = shop("b", Some(&a));
+    let a = shop("a", 2, None);
+    let b = shop("b", 2, Some(&a));
     b.request("/b/markup").await;
     browser.open(&format!(
         "http://127.0.0.1:{}/#/tree?only={}",
@@ -222,7 +226,7 @@ async fn contract_c72_an_operator_inspects_and_acts_on_a_process_of_another_node
     let orders = format!("process?pid={}", pid_of(&a, "orders"));
     a.request("/b/order").await;
     eventually("a waits for b", async || {
-        get(&a, &orders)["awaited_nodes"] == json!([b.node.id])
+        get(&a, &orders)["called_nodes"] == json!([b.node.id])
     })
     .await;
     open("orders");

@@ -123,6 +123,7 @@ pub(crate) async fn start(node: &str, customers: u64) -> Result<(), Box<dyn Erro
             }))
             .start()
     };
+    let hosts = std::env::var("TEST_HOSTS")?.parse()?;
     let jobs = || {
         let jobs = ["invoices", "newsletter", "reminders", "reports"].into_iter();
         let jobs = jobs.map(|id| ChildSpec::new(id, || Mailer::start(())));
@@ -138,8 +139,8 @@ pub(crate) async fn start(node: &str, customers: u64) -> Result<(), Box<dyn Erro
         }))
         .child(ChildSpec::supervisor("checkout", checkout))
         .child(ChildSpec::supervisor("jobs", jobs))
-        .child(ChildSpec::supervisor("carts", || {
-            Cart::host(()).limit(2_000_000).start()
+        .child(ChildSpec::supervisor("carts", move || {
+            Cart::host(()).min_hosts(hosts).start()
         }))
         .start()
         .name("shop")

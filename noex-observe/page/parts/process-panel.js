@@ -91,10 +91,10 @@ function Summary({ process, node, children }) {
     </div>`;
 }
 
-function Activity({ status, awaited, awaited_nodes }) {
-  if (awaited.total === 0 && awaited_nodes.length === 0) return STATUSES[status];
-  const nodes = awaited_nodes.map((id) => html`the node <${NodeLink} id=${id} />`);
-  return html`Waits for a reply from ${commas([...links(awaited), ...nodes])}.`;
+function Activity({ status, called, called_nodes }) {
+  if (called.total === 0 && called_nodes.length === 0) return STATUSES[status];
+  const nodes = called_nodes.map((id) => html`the node <${NodeLink} id=${id} />`);
+  return html`Waits for a reply from ${commas([...links(called), ...nodes])}.`;
 }
 
 function State({ state, is_busy }) {

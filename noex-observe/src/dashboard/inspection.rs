@@ -37,8 +37,8 @@ pub(crate) struct Inspection {
     /// Whether the process was too busy to answer the request for its state.
     is_busy: bool,
     /// The processes and nodes from which it expects a reply.
-    awaited: Relatives,
-    awaited_nodes: Vec<NodeId>,
+    called: Relatives,
+    called_nodes: Vec<NodeId>,
     parent: Relatives,
     links: Relatives,
     monitors: Relatives,
@@ -155,7 +155,7 @@ impl Scan<'_> {
         ];
         let pids = lists.iter().flat_map(|it| it.iter().take(RELATIVES_MAX));
         let names = self.names(pids.copied().chain([pid]));
-        let [awaited_processes, parent, links, monitors, monitored_by] = lists.map(|pids| {
+        let [called, parent, links, monitors, monitored_by] = lists.map(|pids| {
             let first = pids.iter().take(RELATIVES_MAX);
             Relatives {
                 first: first.map(|it| (it.to_string(), names.of(*it))).collect(),
@@ -178,8 +178,8 @@ impl Scan<'_> {
             messages: messages.collect(),
             state: None,
             is_busy: true,
-            awaited: awaited_processes,
-            awaited_nodes: awaited.nodes,
+            called,
+            called_nodes: awaited.nodes,
             parent,
             links,
             monitors,

@@ -26,6 +26,8 @@ pub(super) struct Placement {
     nodes: Vec<NodeId>,
     /// For each item, the index of its holder in `nodes`.
     pub(super) holders: Vec<Option<usize>>,
+    /// The number of items that had no holder twice in a row. Once is normal at a start or a move.
+    pub(super) unplaced: usize,
     /// For each child, its id. Empty for slots, which are numbered.
     ids: Vec<String>,
     /// For each slot, the number of its entities. Empty for children.
@@ -98,6 +100,8 @@ impl Placement {
         nodes.extend(holders.iter().flatten().copied());
         self.nodes = nodes.into_iter().cloned().collect();
         let index = |holder: &Option<&NodeId>| self.nodes.binary_search((*holder)?).ok();
+        let twice = self.holders.iter().zip(holders);
+        self.unplaced = twice.filter(|it| matches!(it, (None, None))).count();
         self.holders = holders.iter().map(index).collect();
 
         let mut counts = BTreeMap::new();
@@ -134,6 +138,9 @@ mod tests {
         let mut placement = Placement::default();
         placement.set_holders(&[Some(&a), Some(&b)], 1);
         placement.set_holders(&[Some(&a), None], 2);
+        assert_eq!(placement.unplaced, 0);
+        placement.set_holders(&[Some(&a), None], 2);
+        assert_eq!(placement.unplaced, 1);
         placement.set_holders(&[Some(&a), Some(&a)], 3);
         assert_eq!(placement.moved, [1]);
         placement.set_holders(&[Some(&a), Some(&a)], 3 + MOVED_TIME);

@@ -207,7 +207,7 @@ fn of_calls(calls: &CallRow) -> Option<Problem> {
 }
 
 fn of_placement(placement: &Placement) -> Option<Problem> {
-    let count = placement.holders.iter().filter(|it| it.is_none()).count();
+    let count = placement.unplaced;
     (count > 0).then(|| {
         let items = if placement.is_entity {
             "slots"

@@ -32,6 +32,9 @@ const CHANGE_DELAY: Duration = Duration::from_millis(200);
 /// How often a report is added to the history while no problem begins or ends.
 const HISTORY_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Without clients and changes, large inventories are this many times less frequent.
+const UNWATCHED_FACTOR: u32 = 6;
+
 const BRIEF_INTERVAL: Duration = Duration::from_secs(4);
 const BRIEF_TIMEOUT: Duration = Duration::from_secs(1);
 const CONNECTIONS_MAX: usize = 32;
@@ -76,12 +79,17 @@ async fn take_inventories(recording: &Arc<Recording>) {
         let census = Arc::clone(&scans.borrow_and_update());
         let has_changed = troubled.as_ref() != Some(&census.troubled);
         if has_changed || recording.is_watched() || Instant::now() >= due {
-            (due, troubled) = (
-                Instant::now() + HISTORY_INTERVAL,
-                Some(census.troubled.clone()),
-            );
+            troubled = Some(census.troubled.clone());
             let inventory = Inventory::take(recording, census).await;
             let pause = pause_after(inventory.effort);
+            due = Instant::now();
+            if !inventory
+                .placement
+                .iter()
+                .any(|it| it.holders.contains(&None))
+            {
+                due += HISTORY_INTERVAL.max(pause * UNWATCHED_FACTOR);
+            }
             *recording.inventory.lock() = inventory;
             sleep(pause).await;
         }
