@@ -16,6 +16,7 @@ import { Events } from './views/events.js';
 import { Overview } from './views/overview.js';
 import { Placement } from './views/placement.js';
 import { Processes } from './views/processes.js';
+import { Store } from './views/store.js';
 import { Tree } from './views/tree.js';
 
 // The id is a part of the URL. It also tells the node which lists to send: see `View` in
@@ -27,6 +28,7 @@ const VIEWS = [
   { id: 'placement', title: 'Placement', View: Placement },
   { id: 'calls', title: 'Calls', View: Calls },
   { id: 'events', title: 'Events', View: Events },
+  { id: 'store', title: 'Store', View: Store },
 ];
 
 function App() {

@@ -306,3 +306,39 @@ async fn contract_c72_only_the_token_allows_actions_and_reading_from_elsewhere()
         "{log}"
     );
 }
+
+/// `cargo test --workspace` enables the feature.
+#[cfg(feature = "store")]
+#[tokio::test]
+async fn the_page_lists_stored_states_and_alarms_and_shows_a_state_only_with_the_token() {
+    let Some(browser) = Browser::start() else {
+        return;
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let store = format!("file:{}/data.redb", folder.path().display());
+    let a = Observed::start(
+        Plan::new("a")
+            .variable("NOEX_STORE", &store)
+            .variable("NOEX_HTTP_TOKEN", TOKEN),
+    );
+    a.request("/a/invoices").await;
+    assert_eq!(
+        send(&a, "GET /api/state?kind=invoice&key=7", LOCAL, "").0,
+        401
+    );
+    browser.open(&format!("http://localhost:{}/#/store", a.port));
+    browser.click(".stored button", "Next page");
+    browser.sees(".stored [data-row]", "59");
+    browser.click(".choice button", "Next alarms");
+    browser.sees(".stored tbody:only-of-type", "55in 2");
+    browser.click(".stored [data-row]", "55");
+    browser.click(".stored button", "Sign in");
+    browser.sees("dialog[open]", "Sign in");
+    browser.write(TOKEN);
+    browser.press("Enter");
+    browser.sees(".stored pre", "55: \"<img");
+    browser.press("/");
+    browser.write("7");
+    browser.sees(".stored pre", "7: \"<img");
+    assert_eq!(browser.console.take(), [""; 0]);
+}

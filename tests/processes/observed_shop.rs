@@ -166,6 +166,23 @@ async fn visit(node: String, customers: u64) -> Result<(), CallError> {
     cart.total().await.map(drop)
 }
 
+#[derive(Serialize, Deserialize)]
+struct Invoice {
+    lines: std::collections::BTreeMap<u64, String>,
+}
+
+#[noex::server(entity, durable, protocol = "invoice")]
+impl Invoice {
+    fn init(number: u64, cx: &mut Context<Self>) -> Self {
+        if number == 55 {
+            cx.alarm_after(Duration::from_mins(150));
+        }
+        Self {
+            lines: [(number, MARKUP.to_owned())].into(),
+        }
+    }
+}
+
 pub(crate) async fn act(node: &str, action: &str) -> Result<(), Box<dyn Error>> {
     match action {
         "slow-payments" => Global(format!("payments/{node}")).slow_down()?,
@@ -175,6 +192,12 @@ pub(crate) async fn act(node: &str, action: &str) -> Result<(), Box<dyn Error>> 
             let stock = Stock::start(()).name(MARKUP).await?;
             stock.reserve(MARKUP.to_owned()).await?;
             Mailer::at("mailer").crash(MARKUP.to_owned())?;
+        }
+        "invoices" => {
+            Invoice::host(()).await?;
+            for number in 0..60 {
+                Invoice::of(number).locate().await?;
+            }
         }
         "million" => {
             for customer in 0..1_000_000_u64 {

@@ -341,7 +341,10 @@ impl Store {
 }
 
 /// Encodes a key in the same way as noex-entity.
-pub(super) fn encode_key(key: &impl Serialize) -> Result<EncodedKey, StoreError> {
+///
+/// # Errors
+/// [`StoreError::Codec`] if that fails.
+pub fn encode_key(key: &impl Serialize) -> Result<EncodedKey, StoreError> {
     match rmp_serde::to_vec(key) {
         Ok(bytes) => Ok(EncodedKey::from(&*bytes)),
         Err(error) => Err(StoreError::Codec(error.to_string())),

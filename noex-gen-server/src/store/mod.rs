@@ -24,7 +24,7 @@ mod held_cast;
 pub use backend::StateInfo;
 pub use claim::Claim;
 pub use connection::StoreStats;
-pub use handle::{Store, StoreError};
+pub use handle::{Store, StoreError, encode_key};
 pub use lease::is_lease_lost;
 pub use record::{NewerFormat, Place};
 pub use server::{Alarm, format_of, is_durable};

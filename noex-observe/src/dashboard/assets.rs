@@ -43,6 +43,7 @@ const FILES: &[(&str, &str)] = files![
     "views/overview.js",
     "views/placement.js",
     "views/processes.js",
+    "views/store.js",
     "views/tree.js",
 ];
 

@@ -153,6 +153,9 @@ const fn level(kind: EventKind) -> Option<Level> {
         | EventKind::CallsTimeOut
         | EventKind::Deadlock
         | EventKind::StateLost
+        | EventKind::StoreUnavailable
+        | EventKind::WrongStore
+        | EventKind::StateNotStored
         | EventKind::SupervisorGaveUp => Some(Level::Failure),
         _ => Some(Level::Warning),
     }

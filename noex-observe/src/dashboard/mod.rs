@@ -28,6 +28,7 @@ mod recorder;
 // What a node does on request.
 mod inspection;
 mod action;
+mod stored;
 mod server;
 
 // How the answers reach a client.

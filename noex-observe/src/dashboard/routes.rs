@@ -14,9 +14,10 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use futures_util::{StreamExt, stream};
 use noex_core::NodeId;
+use noex_gen_server::{Store, StoreError};
 use parking_lot::Mutex;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::sleep;
 
@@ -26,6 +27,7 @@ use super::assets;
 use super::gather::{self, Selection};
 use super::recording::Recording;
 use super::report::Millis;
+use super::stored::{self, Listing, Lookup};
 use super::timeline::Timeline;
 use crate::http::CONNECTION_TIMEOUT;
 
@@ -40,6 +42,9 @@ const STREAM_TIME: Duration = CONNECTION_TIMEOUT.saturating_sub(Duration::from_s
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
+
+/// Reading a stored state always needs the token, because a state can contain secrets.
+const STATE_ROUTE: &str = "/api/state";
 
 struct Port {
     recording: Arc<Recording>,
@@ -64,6 +69,8 @@ pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
         .route("/api/timeline", get(timeline))
         .route("/api/search", get(search))
         .route("/api/process", get(process))
+        .route("/api/states", get(states))
+        .route(STATE_ROUTE, get(state))
         .route("/api/act", post(act))
         .route_layer(from_fn_with_state(Arc::clone(&port), authorize))
         // The routes after this line are public.
@@ -74,7 +81,7 @@ pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
 }
 
 async fn authorize(port: State<Arc<Port>>, request: Request, next: Next) -> Response {
-    let needed = if request.method() == Method::GET {
+    let needed = if request.method() == Method::GET && request.uri().path() != STATE_ROUTE {
         Right::Read
     } else {
         Right::Act
@@ -188,4 +195,24 @@ async fn act(
 ) -> impl IntoResponse {
     let outcome = gather::act(&port.recording, &target.pid, action).await;
     outcome.map_err(|error| (StatusCode::CONFLICT, format!("{error}\n")))
+}
+
+async fn states(port: State<Arc<Port>>, Query(listing): Query<Listing>) -> Json<Value> {
+    with_store(&port, |store| stored::list(store, listing)).await
+}
+
+async fn state(port: State<Arc<Port>>, Query(lookup): Query<Lookup>) -> Json<Value> {
+    with_store(&port, |store| stored::read(store, lookup)).await
+}
+
+async fn with_store<F>(port: &Port, ask: impl FnOnce(Store) -> F) -> Json<Value>
+where
+    F: Future<Output = Result<Value, StoreError>>,
+{
+    let answer = async { ask(Store::of(&port.recording.state.node)?).await };
+    Json(
+        answer
+            .await
+            .unwrap_or_else(|error| json!({ "problem": error.to_string() })),
+    )
 }

@@ -1,0 +1,166 @@
+//! The states and alarms in the store of the serving node.
+
+use std::fmt::{self, Debug};
+
+use noex_core::id::EncodedKey;
+use noex_gen_server::store::encode_key;
+use noex_gen_server::{StateInfo, Store, StoreError};
+use serde::de::{Error, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::{Value, json};
+
+const PAGE_SIZE: usize = 50;
+
+/// A longer description of a state is cut.
+const TEXT_SIZE_MAX: usize = 64 << 10;
+
+/// Selects a page of the states of one kind.
+#[derive(Deserialize)]
+pub(super) struct Listing {
+    /// The default is the first kind.
+    kind: Option<String>,
+    #[serde(default)]
+    alarms: bool,
+    /// The id and the alarm of the last row of the previous page.
+    after: Option<String>,
+    due: Option<u64>,
+}
+
+/// Selects a state by the id from a list, or by a key that the user has typed.
+#[derive(Deserialize)]
+pub(super) struct Lookup {
+    kind: String,
+    id: Option<String>,
+    #[serde(default)]
+    key: String,
+}
+
+pub(super) async fn list(store: Store, listing: Listing) -> Result<Value, StoreError> {
+    let kinds = store.kinds().await?;
+    let kind = listing
+        .kind
+        .or_else(|| kinds.first().cloned())
+        .unwrap_or_default();
+    let after = listing.after.map(|id| StateInfo {
+        key: key_of(&id),
+        due: listing.due,
+        ..StateInfo::default()
+    });
+    let states = if listing.alarms {
+        store.alarms(&kind, after).await?
+    } else {
+        store.states(&kind, after).await?
+    };
+    let rows: Vec<Value> = states.iter().take(PAGE_SIZE).map(row).collect();
+    Ok(json!({ "kinds": kinds, "kind": kind, "rows": rows, "has_more": states.len() > PAGE_SIZE }))
+}
+
+pub(super) async fn read(
+    store: Store,
+    Lookup { kind, id, key }: Lookup,
+) -> Result<Value, StoreError> {
+    // A typed key can be a string, or JSON for a number or a tuple.
+    let typed = [Some(json!(key)), serde_json::from_str(&key).ok()];
+    let keys = match id {
+        Some(id) => vec![key_of(&id)],
+        None => typed.iter().flatten().flat_map(encode_key).collect(),
+    };
+    for key in keys {
+        if let Some(state) = store.read_as::<Shown>(&kind, key).await? {
+            return Ok(json!({ "text": state.text() }));
+        }
+    }
+    Ok(json!({ "text": "The store has no state with this key." }))
+}
+
+fn row(
+    StateInfo {
+        key,
+        version,
+        format,
+        size,
+        due,
+    }: &StateInfo,
+) -> Value {
+    let id: Vec<String> = key.0.iter().map(u8::to_string).collect();
+    json!({
+        "id": id.join("-"), "key": format!("{key:?}"),
+        "version": version, "format": format, "size": size, "due": due,
+    })
+}
+
+/// An id consists of the bytes of an encoded key.
+fn key_of(id: &str) -> EncodedKey {
+    EncodedKey(id.split('-').flat_map(str::parse::<u8>).collect())
+}
+
+/// Any encoded value. JSON would not do, because it has neither bytes nor maps with other keys than
+/// strings.
+enum Shown {
+    Plain(String),
+    List(Vec<Self>),
+    Map(Vec<(Self, Self)>),
+}
+
+impl Shown {
+    fn text(&self) -> String {
+        let mut out = std::io::Cursor::new(vec![0; TEXT_SIZE_MAX].into_boxed_slice());
+        let written = std::io::Write::write_fmt(&mut out, format_args!("{self:#?}"));
+        let text = String::from_utf8_lossy(&out.get_ref()[..out.position() as usize]);
+        text.into_owned() + if written.is_ok() { "" } else { "…" }
+    }
+}
+
+impl Debug for Shown {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Plain(text) => f.write_str(text),
+            Self::List(items) => items.fmt(f),
+            Self::Map(pairs) => f
+                .debug_map()
+                .entries(pairs.iter().map(|it| (&it.0, &it.1)))
+                .finish(),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Shown {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(ShownVisitor)
+    }
+}
+
+struct ShownVisitor;
+
+macro_rules! visit_plain {
+    ($($method:ident($plain:ty)),*) => {$(
+        fn $method<E: Error>(self, value: $plain) -> Result<Shown, E> {
+            Ok(Shown::Plain(format!("{value:?}")))
+        }
+    )*};
+}
+
+impl<'de> Visitor<'de> for ShownVisitor {
+    type Value = Shown;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a state")
+    }
+
+    visit_plain! { visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64) }
+    visit_plain! { visit_str(&str), visit_bytes(&[u8]) }
+
+    fn visit_unit<E: Error>(self) -> Result<Shown, E> {
+        Ok(Shown::Plain("null".into()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Shown, A::Error> {
+        let items = std::iter::from_fn(|| list.next_element().transpose());
+        items.collect::<Result<_, _>>().map(Shown::List)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Shown, A::Error> {
+        let pairs = std::iter::from_fn(|| map.next_entry().transpose());
+        pairs.collect::<Result<_, _>>().map(Shown::Map)
+    }
+}
