@@ -40,6 +40,10 @@ impl Room {
     /// Runs even if all nodes were restarted, and the room has had no visitor since.
     #[info]
     fn end(&mut self, _alarm: Alarm, cx: &mut Context<Self>) {
+        assert!(
+            !self.auction.is_sold,
+            "an alarm changes the state only once"
+        );
         self.auction.is_sold = true;
         self.auction.publish(cx.node().id());
     }

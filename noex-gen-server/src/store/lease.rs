@@ -192,12 +192,25 @@ impl Lease {
                 self.has_reads.notified().await;
                 continue;
             }
-            let read = || self.connection.backend.read(&keys);
+            let read = || self.read_batch(&keys);
             let rows = self.connection.retry(&self.node, read).await.ok()?;
             for (reader, row) in readers.into_iter().zip(rows) {
                 let _reader_has_ended = reader.send(row);
             }
         }
+    }
+
+    async fn read_batch(&self, keys: &[Key]) -> Result<Vec<Option<StoredRow>>, BackendError> {
+        let all = self.connection.backend.read(keys).await;
+        if all.is_ok() || keys.len() == 1 {
+            return all;
+        }
+        // The states together may be too large for the time-out of one request.
+        let mut rows = Vec::new();
+        for key in keys.chunks(1) {
+            rows.extend(self.connection.backend.read(key).await?);
+        }
+        Ok(rows)
     }
 
     /// Sends one batch at a time. The rows that arrive meanwhile form the next one.

@@ -17,8 +17,8 @@ const STATES: TableDefinition<'_, (&[u8], &[u8]), State<'_>> = TableDefinition::
 /// The kind, the time and the key of each alarm.
 const ALARMS: TableDefinition<'_, (&[u8], u64, &[u8]), ()> = TableDefinition::new("noex_alarm");
 
-/// Version, lease, format, alarm and data.
-type State<'a> = (u64, u64, u32, Option<u64>, &'a [u8]);
+/// Version, lease, format, alarm, data and checksum.
+type State<'a> = (u64, u64, u32, Option<u64>, &'a [u8], u32);
 
 pub(super) struct Tables {
     database: Database,
@@ -79,16 +79,23 @@ impl Tables {
             let old = match &row.data {
                 Some(data) => states.insert(
                     (kind, key),
-                    (row.version, lease, row.format, row.due, &**data),
+                    (
+                        row.version,
+                        lease,
+                        row.format,
+                        row.due,
+                        &**data,
+                        checksum(row),
+                    ),
                 )?,
                 None => states.remove((kind, key))?,
             };
             let old_due = match old.as_ref().map(|it| it.value()) {
-                Some((version, by, _, due, _)) if row.replaces(version, by == lease) => due,
-                Some((version, by, format, due, data)) => {
+                Some((version, by, _, due, ..)) if row.replaces(version, by == lease) => due,
+                Some((version, by, format, due, data, sum)) => {
                     let data = data.to_vec();
                     drop(old);
-                    states.insert((kind, key), (version, by, format, due, &*data))?;
+                    states.insert((kind, key), (version, by, format, due, &*data, sum))?;
                     refused.push(row.key.clone());
                     continue;
                 }
@@ -113,16 +120,20 @@ impl Tables {
             let Some(state) = states.get(key_of(&key))? else {
                 return Ok(None);
             };
-            let (version, lease, format, due, data) = state.value();
+            let (version, lease, format, due, data, sum) = state.value();
             let data = Some(Bytes::copy_from_slice(data));
+            let row = Row {
+                key,
+                version,
+                format,
+                due,
+                data,
+            };
+            if checksum(&row) != sum {
+                return Err(Error::Corrupted(format!("wrong checksum of {:?}", row.key)));
+            }
             Ok(Some(StoredRow {
-                row: Row {
-                    key,
-                    version,
-                    format,
-                    due,
-                    data,
-                },
+                row,
                 lease: (lease == self.lease.get()).then_some(lease),
             }))
         };
@@ -193,6 +204,17 @@ fn begin_write(database: &Database) -> Result<WriteTransaction, Error> {
     Ok(transaction)
 }
 
+/// redb verifies its own checksums only when it opens the file.
+fn checksum(row: &Row) -> u32 {
+    let mut sum = crc32fast::Hasher::new();
+    for number in [row.version, row.format.into(), row.due.unwrap_or(u64::MAX)] {
+        sum.update(&number.to_le_bytes());
+    }
+    sum.update(&row.key.key.0);
+    sum.update(row.data.as_deref().unwrap_or_default());
+    sum.finalize()
+}
+
 fn key_of(key: &Key) -> (&[u8], &[u8]) {
     (key.kind.as_bytes(), &key.key.0)
 }
@@ -202,7 +224,7 @@ fn successor(bytes: &[u8]) -> Vec<u8> {
     [bytes, &[0]].concat()
 }
 
-fn info(key: &[u8], (version, _, format, due, data): State<'_>) -> StateInfo {
+fn info(key: &[u8], (version, _, format, due, data, _): State<'_>) -> StateInfo {
     StateInfo {
         key: key.into(),
         version,

@@ -21,13 +21,14 @@ impl Address {
     pub(super) fn parse(url: &str) -> Result<Self, String> {
         let (base, query) = url.split_once('?').unwrap_or((url, ""));
         // Otherwise a part of the password would be taken for a host, and appear in errors.
-        if base.matches('@').count() > 1 || query.contains('@') {
+        if base.matches('@').count() > 1 || query.contains('@') || base.contains("password=") {
             return Err(
                 "in a user name, password or option, write `@` as %40 and `?` as %3F".into(),
             );
         }
         // tokio-postgres leaves the verification of certificates to its caller.
         let (mut tls, mut others) = (TlsOptions::default(), Vec::new());
+        (tls.mode, tls.roots) = (env::var("PGSSLMODE").ok(), env::var("PGSSLROOTCERT").ok());
         for option in query.split('&') {
             match option.split_once('=') {
                 Some(("sslmode", mode)) => tls.mode = Some(mode.into()),
@@ -38,15 +39,20 @@ impl Address {
             }
         }
         let url = format!("{base}?{}", others.join("&"));
-        let mut config: Config = url.parse().map_err(|error| describe(&error))?;
+        let mut config: Config = url.parse().map_err(|error| {
+            // The error could quote a part of the password.
+            if query.contains("password=") {
+                "an option is not valid".into()
+            } else {
+                describe(&error)
+            }
+        })?;
         let (mode, tls) = tls.build()?;
         config.ssl_mode(mode);
         // A standby would answer reads with stale states.
         config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        if config.get_hosts().len() > 1 {
-            // In a fixed order, a host that hangs during the login would hide the ones after it.
-            config.load_balance_hosts(LoadBalanceHosts::Random);
-        }
+        // In a fixed order, a host that hangs during the login would hide the ones after it.
+        config.load_balance_hosts(LoadBalanceHosts::Random);
         if config.get_application_name().is_none() {
             config.application_name("noex");
         }

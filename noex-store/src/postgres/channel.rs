@@ -1,7 +1,7 @@
 //! `Channel`: a connection that is replaced after a failure.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use noex_gen_server::store::backend::BackendError;
 use parking_lot::Mutex;
@@ -10,6 +10,7 @@ use tokio_postgres::Row;
 
 use super::address::Address;
 use super::connection::{Connection, Parameters, within};
+use super::sql;
 
 /// The time for a TCP connection to one host, unless the URL has a `connect_timeout`. It is short,
 /// because the retries of the operating system would notice the end of an outage late.
@@ -22,6 +23,8 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Channel {
     address: Address,
     store_id: i64,
+    /// The start time of the server that has last committed a lease. All channels share it.
+    primary: Arc<Mutex<SystemTime>>,
     request_timeout: Duration,
     current: Mutex<Option<Arc<Connection>>>,
     /// Lets one request connect at a time. It is closed with the channel.
@@ -33,11 +36,13 @@ impl Channel {
         first: Connection,
         address: Address,
         store_id: i64,
+        primary: Arc<Mutex<SystemTime>>,
         request_timeout: Duration,
     ) -> Self {
         Self {
             address,
             store_id,
+            primary,
             request_timeout,
             current: Mutex::new(Some(Arc::new(first))),
             connecting: Semaphore::new(1),
@@ -57,7 +62,18 @@ impl Channel {
                 within(limit, Box::pin(self.reconnect())).await?
             }
         };
-        let rows = within(self.request_timeout, connection.query(sql, parameters)).await;
+        // A former primary can't commit without its standby, but would answer with stale states.
+        let is_lease = [sql::BEGIN_LEASE, sql::RENEW, sql::END_LEASE].contains(&sql);
+        let rows = if is_lease || connection.server_start == *self.primary.lock() {
+            within(self.request_timeout, connection.query(sql, parameters)).await
+        } else {
+            Err(BackendError::Unavailable(
+                "this server has not renewed the lease yet".into(),
+            ))
+        };
+        if is_lease && rows.is_ok() {
+            *self.primary.lock() = connection.server_start;
+        }
         // Even a server that answers may be the wrong one by now, for example a former primary.
         if let Err(BackendError::Unavailable(_)) = rows {
             self.current

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
-use std::time::Duration;
+use std::future::poll_fn;
+use std::time::{Duration, SystemTime};
 
 use noex_core::task;
 use noex_gen_server::store::backend::BackendError;
@@ -11,7 +12,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_postgres::types::ToSql;
-use tokio_postgres::{Client, Error, Row, Statement};
+use tokio_postgres::{AsyncMessage, Client, Error, Row, Statement};
 
 use super::address::Address;
 use super::sql;
@@ -28,11 +29,13 @@ pub(super) struct Connection {
     client: Client,
     statements: Mutex<BTreeMap<&'static str, Statement>>,
     driver: Driver,
+    /// Tells a primary from its former primary, which has the same store id.
+    pub(super) server_start: SystemTime,
 }
 
 /// The task that has the socket. If it fails, the requests of the client fail too.
 #[derive(Debug)]
-struct Driver(JoinHandle<Result<(), Error>>);
+struct Driver(JoinHandle<()>);
 
 impl Connection {
     /// `connect_timeout` is used unless the address has its own.
@@ -45,11 +48,23 @@ impl Connection {
             config.connect_timeout(connect_timeout);
         }
         let connected = config.connect(address.tls.clone()).await;
-        let (client, driver) = connected.map_err(|it| unavailable(&it))?;
+        let (client, mut socket) = connected.map_err(|it| unavailable(&it))?;
+        let driver = Driver(task::spawn_on(&Handle::current(), async move {
+            while let Some(Ok(message)) = poll_fn(|cx| socket.poll_message(cx)).await {
+                // If the wait for the standby is cancelled, a commit succeeds with only a warning.
+                if matches!(message, AsyncMessage::Notice(it) if it.file() == Some("syncrep.c")) {
+                    return;
+                }
+            }
+        }));
+        let started = client.query_typed_one(sql::SERVER_START, &[]).await;
         let connection = Self {
+            server_start: started
+                .and_then(|row| row.try_get(0))
+                .map_err(|it| unavailable(&it))?,
             client,
             statements: Mutex::default(),
-            driver: Driver(task::spawn_on(&Handle::current(), driver)),
+            driver,
         };
         connection.run_script(sql::SETTINGS).await?;
         Ok(connection)

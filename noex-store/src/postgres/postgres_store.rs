@@ -10,9 +10,10 @@ use noex_gen_server::StoreError;
 use noex_gen_server::store::backend::{
     Answer, Backend, BackendError, Beat, Key, Row, Scan, StateInfo, StoredRow,
 };
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::address::Address;
 use super::channel::Channel;
@@ -49,13 +50,24 @@ impl PostgresStore {
     }
 
     async fn connect(address: &Address) -> Result<Self, BackendError> {
-        let connect = || Connection::open(address, OPEN_TIMEOUT / 5);
+        let connect = || async {
+            // If one host hangs during the login, the next attempt may choose another one.
+            loop {
+                let attempt = Connection::open(address, OPEN_TIMEOUT / 10);
+                if let Ok(opened) = timeout(OPEN_TIMEOUT / 4, attempt).await {
+                    return opened;
+                }
+            }
+        };
         let (leases, writes, reads) = tokio::try_join!(connect(), connect(), connect())?;
         let id = match writes.store_id().await {
             Ok(id) => id,
             Err(_no_schema) => create_schema(&writes, address).await?,
         };
-        let channel = |first, timeout| Channel::new(first, address.clone(), id, timeout);
+        let primary = Arc::new(Mutex::new(leases.server_start));
+        let channel = |first, timeout| {
+            Channel::new(first, address.clone(), id, Arc::clone(&primary), timeout)
+        };
         let writes = Arc::new(channel(writes, REQUEST_TIMEOUT));
         Ok(Self {
             id,

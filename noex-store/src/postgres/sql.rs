@@ -20,6 +20,8 @@ pub(super) const SETTINGS: &str = "
     SET enable_bitmapscan = off;
     SET jit = off";
 
+pub(super) const SERVER_START: &str = "SELECT pg_postmaster_start_time()";
+
 pub(super) const STORE_ID: &str = "SELECT id FROM noex_store";
 
 pub(super) const BEGIN_LEASE: &str = "INSERT INTO noex_lease VALUES ($1, 0)";

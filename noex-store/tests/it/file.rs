@@ -239,3 +239,33 @@ async fn a_node_that_is_stopped_or_dropped_releases_its_file() {
         .try_lock()
         .unwrap();
 }
+
+#[tokio::test]
+async fn a_state_that_was_damaged_while_the_file_was_open_is_not_served() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("data.redb");
+    let (url, node) = (
+        format!("file:{}", path.display()),
+        noex::Node::start_local().await,
+    );
+    node.open_store(&url).await.unwrap();
+    node.stop().await;
+    // The next write to a damaged page gives it a valid checksum of redb, like this one.
+    let database = redb::Database::open(&path).unwrap();
+    let transaction = database.begin_write().unwrap();
+    let states =
+        redb::TableDefinition::<(&[u8], &[u8]), (u64, u64, u32, Option<u64>, &[u8], u32)>::new(
+            "noex_state",
+        );
+    transaction
+        .open_table(states)
+        .unwrap()
+        .insert((&b"k"[..], &[1][..]), (1, 1, 0, None, &[7][..], 0))
+        .unwrap();
+    transaction.commit().unwrap();
+    drop(database);
+    let node = noex::Node::start_local().await;
+    let store = node.open_store(&url).await.unwrap();
+    let error = store.read_as::<u8>("k", [1][..].into()).await.unwrap_err();
+    assert!(error.to_string().contains("wrong checksum"), "{error}");
+}
