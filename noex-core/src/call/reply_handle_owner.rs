@@ -14,7 +14,7 @@ use crate::id::Creation;
 
 /// The maximum number of early reports that are kept for a call. Even a handle that moves quickly
 /// causes only a few.
-const EARLY_MAX: usize = 16;
+const EARLY_MAX: usize = 32;
 
 /// A report from a node about the reply handle of a call.
 #[derive(Debug, PartialEq, Eq)]
@@ -68,7 +68,11 @@ impl ReplyHandleOwner {
 
     #[cold]
     fn take_in_order(&mut self, from: Creation, step: Step) -> Option<Answer> {
-        if self.early.len() < EARLY_MAX || self.counts(from, &step) {
+        // A lost session of a former holder must not count later, if the handle returns there.
+        let is_obsolete = matches!(step, Step::Answered(_))
+            && self.former.contains(&from)
+            && self.early.iter().all(|(node, _)| *node != from);
+        if self.early.len() < EARLY_MAX && !is_obsolete || self.counts(from, &step) {
             self.early.push((from, step));
         }
         loop {
@@ -194,6 +198,12 @@ mod tests {
         assert!(!is_answered([(2, moved(3)), (3, moved(3)), (2, lost())]));
         assert!(!is_answered([(3, moved(3)), (2, moved(3)), (2, lost())]));
         assert!(!is_answered([(2, moved(3)), (3, moved(4)), (2, lost())]));
+        assert!(!is_answered([
+            (2, moved(3)),
+            (3, moved(3)),
+            (2, lost()),
+            (3, moved(2))
+        ]));
     }
 
     #[test]

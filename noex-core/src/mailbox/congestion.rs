@@ -68,13 +68,20 @@ impl Congestion {
             return true;
         }
         let (mut unseen, mut free) = (items.split_off(seen), Vec::new());
+        let mut is_mixed = false;
         while let Some(item) = unseen.pop_front_if(|it| !is_stop(it)) {
             self.seen += 1;
+            let known = self.nodes.len();
             if self.skips(&item, waker) {
+                is_mixed |= self.nodes.len() > known && !free.is_empty();
                 items.push_back(item);
             } else {
                 free.push(item);
             }
+        }
+        if is_mixed {
+            // A node became congested during the scan, and may have items among the free ones.
+            self.seen = 0;
         }
         let is_ready = !free.is_empty() || !unseen.is_empty();
         items.append(&mut unseen);

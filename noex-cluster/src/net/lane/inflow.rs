@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use noex_core::codec::Payload;
 use noex_core::{Signal, Target};
 
 use super::queue::LaneQueue;
@@ -48,6 +49,19 @@ impl Inflow {
             FlowFrame::Chunk(chunk) => return self.reassembly.add(&chunk),
         }
         Ok(None)
+    }
+
+    /// Copies a large message that did not come in chunks. It could otherwise keep a read buffer
+    /// alive that is much larger than its credit.
+    #[inline(always)]
+    pub(crate) fn detach(&self, mut signal: Signal) -> Signal {
+        if let Signal::Message(message) = &mut signal
+            && let (_, [shared]) = message.payload.parts()
+            && self.uses_credit
+        {
+            message.payload = Payload::copy_from_slice(shared);
+        }
+        signal
     }
 
     /// Gives a message its credit, before it is delivered.

@@ -163,12 +163,14 @@ impl LaneQueue {
                 let (waiting, parked) = pause();
                 *place = Some(parked);
                 state.since_write.has_paused = true;
-                return self.pushed(guard).map(|()| Some(waiting));
+                self.pushed(guard);
+                return Ok(Some(waiting));
             }
         } else {
             push().map_err(route_error)?;
         }
-        self.pushed(guard).map(|()| None)
+        self.pushed(guard);
+        Ok(None)
     }
 
     /// Takes back credit from the peer, and queues the messages that have waited for it.
@@ -323,14 +325,13 @@ impl LaneQueue {
             window.admit_waiting(|to, parked| push_parked(scheduler, to, parked));
         }
         if scheduler.load() != before {
-            // An error closes the session, which tells the senders.
-            let _overflowed = self.pushed(guard);
+            self.pushed(guard);
         }
     }
 
     /// Checks the size of the queue after a push, and wakes the writer.
     #[inline(always)]
-    fn pushed(&self, mut state: MutexGuard<'_, State>) -> Result<(), RouteError> {
+    fn pushed(&self, mut state: MutexGuard<'_, State>) {
         let (
             load,
             Limits {
@@ -347,8 +348,8 @@ impl LaneQueue {
             || load.messages > messages_max.saturating_add(queue_size_max)
         {
             (state.is_ending, state.windows) = (true, None);
-            self.overflowed.notify_one();
-            return Err(RouteError::NoConnection);
+            // This signal is queued and may still be written, so its sender gets no error.
+            return self.overflowed.notify_one();
         }
         if load.replies > self.congested_size() {
             self.returns.set_congested(true);
@@ -359,7 +360,6 @@ impl LaneQueue {
             drop(state);
             self.returns.wake.notify_one();
         }
-        Ok(())
     }
 
     fn congested_size(&self) -> usize {

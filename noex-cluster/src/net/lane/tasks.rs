@@ -229,7 +229,7 @@ fn deliver(
     let is_shut = gate.is_shut.lock();
     while let Some(frame) = reader.take()? {
         let (to, mut signal) = match frame {
-            Frame::Signal { to, signal } => (to, signal),
+            Frame::Signal { to, signal } => (to, inflow.detach(signal)),
             Frame::Flow(frame) => match inflow.handle(frame)? {
                 Some(completed) => completed,
                 None => continue,
