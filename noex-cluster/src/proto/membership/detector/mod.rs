@@ -5,8 +5,8 @@
 //! 1. **It is silent** (`watches.rs`). After T − I, an observer pings it and asks three other nodes
 //!    to do so (`indirect_pings.rs`), because only one path may be broken. If no answer arrives
 //!    within 0.3·I, the observer votes.
-//! 2. **It refuses connections** (`watches.rs`). An observer votes at once, because the host has
-//!    answered that the process is gone.
+//! 2. **It refuses connections** (`Evidence` in `dialling/`). The host has answered that the
+//!    process is gone, so an observer votes at once, unless it has suspected the member wrongly.
 //! 3. **It is absent from a partition check** (`partition_check.rs`). This needs no vote, because
 //!    all its observers may be on the other side.
 //!
@@ -17,10 +17,11 @@
 //! 1. **The voter keeps a vote for silence to itself until another node misses a member too**,
 //!    because a problem that only one node sees is probably its own.
 //! 2. **Every node counts the vote** (`suspicion.rs`), and forwards as many votes as a verdict
-//!    needs. Verdicts are not gossiped, so that one faulty node can't take others down.
+//!    needs. The verdict of another node is only a report, which the suspect can refute (see
+//!    `gossip/`), so that one faulty node can't take others down.
 //! 3. **The suspect refutes it** by raising its incarnation. A node that still hears from the
-//!    suspect objects too, because a suspect that receives nothing can't refute. Either drops all
-//!    votes against the suspect.
+//!    suspect objects with `Heard`, because a suspect that receives nothing can't refute. Either
+//!    drops all votes against the suspect.
 //! 4. **Otherwise it becomes *mature*** when the silence has lasted for T. The vote spreads before
 //!    that, so all nodes decide at the same time. A vote for a refused connection is mature at
 //!    once.

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | an address of a seed | when it is resolved | with back-off, forever |
 //! | a neighbour | when it is new, or has lost its session | soon, later with back-off |
-//! | any member | when a signal or the user needs a session | never: users get `SessionLost` |
+//! | any member | when a signal or the user needs a session | only if dials crossed, or to reconnect |
 //! | a lost member | after a back-off, by its two searchers | until it is forgotten |
 //! | a probe or a contact | when the failure detector asks | never |
 //!
@@ -17,11 +17,12 @@
 //!    went down.
 //! 3. **A neighbour is redialled at once when its session is lost.** If the process was killed, the
 //!    host refuses the connection, and this [`Evidence`] detects the failure without a time-out.
+//!    If the session was younger than a second, the dial waits 200 ms.
 //! 4. **An unanswered dial to a neighbour or a lost member is replaced after about an interval.**
 //!    When the network is back, a new socket connects sooner than one that waits to retransmit.
 //! 5. **Seeds are dialled for as long as the node runs**, so that parts of a cluster that were
 //!    started separately merge. One is asked for a session at a time, because it reveals all
-//!    members.
+//!    members. Seeds that are up are skipped.
 //! 6. **The number of dials is limited**, because each uses a socket. Dials to neighbours and
 //!    contacts don't wait for room, because the detection time depends on them.
 

@@ -57,8 +57,10 @@ fn new_sessions_carry_updates_for_a_while_but_not_back_to_their_source() {
 #[test]
 fn a_view_that_just_changed_is_not_compared_unless_two_parts_are_merging() {
     for (age, is_merging, views) in [(0, false, 0), (1, false, 1), (0, true, 1)] {
-        let (tables, mut cx) = cluster(2);
+        let (mut tables, mut cx) = cluster(3);
         let mut gossiper = Gossiper::new(cx.now);
+        cx.now += Duration::from_secs(10);
+        tables.members.set_state(slot(2), MemberState::Down, cx.now);
         cx.now += Duration::from_secs(age);
         if is_merging {
             gossiper.member_returned(cx.now);
