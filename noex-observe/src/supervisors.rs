@@ -22,8 +22,8 @@ const CHILDREN_MAX: usize = 100;
 const ROWS_MAX: usize = 5_000;
 
 /// A supervisor with a longer mailbox is not called, so that regular calls can't fill the mailbox
-/// of one that is blocked.
-const QUEUED_MAX: usize = 64;
+/// of one that is blocked. A fail-over of entities queues a few thousand messages.
+const QUEUED_MAX: usize = 8_192;
 
 /// A running process in a supervision tree. The rows of its children follow it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

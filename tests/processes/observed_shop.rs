@@ -168,7 +168,7 @@ async fn visit(node: String, customers: u64) -> Result<(), CallError> {
 
 #[derive(Serialize, Deserialize)]
 struct Invoice {
-    lines: std::collections::BTreeMap<u64, String>,
+    lines: BTreeMap<u64, String>,
 }
 
 #[noex::server(entity, durable, protocol = "invoice")]

@@ -44,7 +44,9 @@ pub(crate) enum ActionError {
 /// Must run in a task of its own, so that a restart is not cancelled after its first half.
 pub(super) async fn perform(node: LocalNode, pid: Pid, action: Action) -> Result<(), ActionError> {
     let info = node.process_info(pid).ok_or(ActionError::NoProcess)?;
-    let is_protected = info.names.iter().any(|it| it.starts_with("noex."));
+    // The program ends with its root supervisor.
+    let is_root = info.parent.is_some() && info.parent == node.whereis("noex.application");
+    let is_protected = info.names.iter().any(|it| it.starts_with("noex.")) || is_root;
     if is_protected && matches!(action, Action::Suspend | Action::Stop | Action::Restart) {
         return Err(ActionError::Protected);
     }

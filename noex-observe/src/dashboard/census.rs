@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
+use std::mem::discriminant;
 use std::time::Duration;
 
 use noex_core::Pid;
@@ -119,7 +120,13 @@ impl CensusBuilder<'_> {
     pub(crate) fn add(&mut self, process: &ProcessSummary, history: History) {
         let rate = self.count(process.pid.serial(), process.mailbox.handled as u32);
         if let Some(trouble) = self.trouble(process, history)
-            && self.census.troubled.len() < TROUBLED_MAX
+            && self
+                .census
+                .troubled
+                .values()
+                .filter(|it| discriminant(*it) == discriminant(&trouble))
+                .count()
+                < TROUBLED_MAX
         {
             self.census.troubled.insert(process.pid, trouble);
         }

@@ -51,6 +51,7 @@ pub(super) async fn moment(recording: &Recording, selection: &Selection) -> Stri
         return "null".to_owned();
     };
     let age = selection.at.map(|at| recording.now().saturating_sub(at));
+    let briefs = &own.briefs;
     let mut peers = nodes_to_ask(node.id(), &own, selection.node.as_ref());
     if age.is_some() {
         let up = recording.state.cluster.connected_nodes();
@@ -58,7 +59,13 @@ pub(super) async fn moment(recording: &Recording, selection: &Selection) -> Stri
     }
     let calls = peers.into_iter().map(|peer| async move {
         let request = |reply| Request::Report { view, age, reply };
-        let part = ask(node, peer, REPORT_TIMEOUT, request).await??;
+        // The page asks only once for a past moment.
+        let limit = age.map_or(REPORT_TIMEOUT, |_| SCAN_TIMEOUT);
+        let mut part = ask(node, peer, limit, request).await??;
+        if let Some(recorded) = briefs.get(peer).filter(|_| age.is_some()) {
+            // The time bar shows a problem at the time at which this node has learnt of it.
+            part.brief.problems.extend_from_slice(&recorded.problems);
+        }
         Some((peer.clone(), part))
     });
     let mut parts: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
@@ -72,7 +79,8 @@ pub(super) async fn search(
     selected: Option<&NodeId>,
 ) -> BTreeMap<NodeId, Matches> {
     let (node, own) = (recording.node(), Arc::clone(&recording.latest.borrow()));
-    let peers = nodes_to_ask(node.id(), &own, selected);
+    let mut peers = nodes_to_ask(node.id(), &own, selected);
+    peers.retain(|peer| selected.is_none_or(|it| it == *peer));
     let calls = peers.into_iter().map(|peer| async move {
         let request = |reply| Request::Search(text.to_owned(), reply);
         let matches = ask(node, peer, SCAN_TIMEOUT, request).await?;

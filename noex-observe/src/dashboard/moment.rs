@@ -73,7 +73,7 @@ impl<'a> Moment<'a> {
                 .map(|it| &it.brief)
                 .or_else(|| own.briefs.get(id))
         };
-        let (figures, problems) = summarize(&own.members, brief_of);
+        let (figures, problems) = summarize(own, brief_of);
         let nodes = own.members.iter().map(|member| {
             let brief = brief_of(&member.id).filter(|_| member.state == MemberState::Up);
             Node {
@@ -110,10 +110,10 @@ impl<'a> Moment<'a> {
 
 /// Returns the figures and the problems of the cluster, as far as its briefs are known.
 pub(super) fn summarize<'a>(
-    members: &[Member],
+    Report { members, time, .. }: &Report,
     brief_of: impl Fn(&NodeId) -> Option<&'a Brief>,
 ) -> (Figures, Vec<Problem>) {
-    let (mut figures, mut problems) = (Figures::default(), problems::of_members(members));
+    let (mut figures, mut problems) = (Figures::default(), problems::of_members(members, *time));
     for member in members.iter().filter(|it| it.state == MemberState::Up) {
         if let Some(brief) = brief_of(&member.id) {
             figures = figures.plus(brief.figures);

@@ -28,6 +28,9 @@ const FAILURE_RATE: f32 = 0.25;
 /// For how long an event is a problem. Trouble that lasts is reported again after a minute.
 const EVENT_TIME: Millis = 2 * MINUTE;
 
+/// After this time, a node that is down is only a warning. One with another name may have replaced it.
+const DOWN_TIME: Millis = 10 * MINUTE;
+
 /// A child is a problem after this many restarts within [`EVENT_TIME`].
 const RESTARTS_MIN: usize = 3;
 
@@ -105,8 +108,18 @@ pub(super) fn of_node(
     }))
 }
 
+/// Returns the problem of a node that is up, but does not tell its own problems.
+pub(super) fn of_no_answer(id: &NodeId, since: Millis) -> Problem {
+    let title = format!("{} does not answer", id.name());
+    let text = "It may be overloaded. Its figures are not up to date.".to_owned();
+    Problem {
+        since,
+        ..Problem::new(Level::Warning, Subject::Node(id.clone()), (title, text))
+    }
+}
+
 /// Returns the nodes that are down or silent.
-pub(super) fn of_members(members: &[Member]) -> Vec<Problem> {
+pub(super) fn of_members(members: &[Member], now: Millis) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (state, level, word) in [
         (MemberState::Down, Level::Failure, "down"),
@@ -116,6 +129,11 @@ pub(super) fn of_members(members: &[Member]) -> Vec<Problem> {
         nodes.sort_by_key(|it| Reverse(it.since));
         let problem = |node: &Member, words| Problem {
             since: node.since,
+            level: if now < node.since + DOWN_TIME {
+                level
+            } else {
+                Level::Warning
+            },
             ..Problem::new(level, Subject::Node(node.id.clone()), words)
         };
         if nodes.len() > NAMED_NODES_MAX {

@@ -101,7 +101,22 @@ async fn fetch_briefs(recording: &Recording) {
     loop {
         sleep(BRIEF_INTERVAL).await;
         let calls = node.neighbours().into_iter().map(async |peer| {
-            ask(node, &node.node_of(peer)?, BRIEF_TIMEOUT, Request::Briefs).await
+            let (peer, asked) = (node.node_of(peer)?, Instant::now());
+            let offer = ask(node, &peer, BRIEF_TIMEOUT, Request::Briefs).await;
+            // A node without an observer fails the call at once.
+            if offer.is_some() || asked.elapsed() < BRIEF_TIMEOUT {
+                return offer;
+            }
+            let mut last = recording
+                .briefs
+                .lock()
+                .get(&peer)
+                .cloned()
+                .unwrap_or_default();
+            last.problems
+                .push(problems::of_no_answer(&peer, recording.now()));
+            (last.problems, last.hops) = (problems::rank(last.problems.into_iter()), 0);
+            Some([(peer, last)].into())
         });
         let offers = join_all(calls).await.into_iter().flatten();
         *recording.briefs.lock() = Arc::new(briefs::merge(node.id(), offers));
@@ -196,7 +211,7 @@ impl Recorder {
 
     fn archive(&mut self, recording: &Recording, report: &Report) {
         let (node, time) = (recording.node(), report.time);
-        let (figures, problems) = summarize(&report.members, |id| {
+        let (figures, problems) = summarize(report, |id| {
             if id == node.id() {
                 Some(&report.brief)
             } else {
