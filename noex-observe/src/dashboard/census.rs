@@ -17,7 +17,7 @@ use crate::trouble::History;
 /// How many processes are kept for each order.
 const TOP: usize = 50;
 
-/// How many processes in trouble are kept.
+/// How many processes are kept for each kind of trouble.
 const TROUBLED_MAX: usize = 8;
 
 /// The result of a scan.

@@ -246,7 +246,7 @@ async fn a_state_that_was_damaged_while_the_file_was_open_is_not_served() {
     let path = folder.path().join("data.redb");
     let (url, node) = (
         format!("file:{}", path.display()),
-        noex::Node::start_local().await,
+        Node::start_local().await,
     );
     node.open_store(&url).await.unwrap();
     node.stop().await;
@@ -264,7 +264,7 @@ async fn a_state_that_was_damaged_while_the_file_was_open_is_not_served() {
         .unwrap();
     transaction.commit().unwrap();
     drop(database);
-    let node = noex::Node::start_local().await;
+    let node = Node::start_local().await;
     let store = node.open_store(&url).await.unwrap();
     let error = store.read_as::<u8>("k", [1][..].into()).await.unwrap_err();
     assert!(error.to_string().contains("wrong checksum"), "{error}");
