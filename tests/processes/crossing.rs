@@ -51,7 +51,11 @@ async fn nodes_that_dial_each_other_a_hundred_times_keep_one_session_and_one_vie
             .unwrap();
         drop(inside);
         assert_eq!(answered, *b.id());
-        assert!(is_joined(&a, b.id()) && is_joined(&b, a.id()));
+        // The dial of `b` can have reached `a` only after `a` was checked.
+        eventually("both have one session", async || {
+            is_joined(&a, b.id()) && is_joined(&b, a.id())
+        })
+        .await;
         b.stop().await;
         a.stop().await;
         for events in &mut events {

@@ -194,7 +194,7 @@ async fn contract_c72_an_operator_inspects_and_acts_on_a_process_of_another_node
     browser.sees(".processes", "Cart/");
     browser.press("/");
     browser.write("onerror");
-    browser.sees(".toolbar", "1 of 1");
+    browser.sees(".processes tbody tr:only-child", "onerror");
     for key in ["Escape", "j", "Enter"] {
         browser.press(key);
     }

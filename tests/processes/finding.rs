@@ -103,6 +103,7 @@ async fn contract_c02_a_second_node_with_the_same_identity_logs_one_error_and_th
         .unwrap();
     let _inside = node.enter();
     calls_all(&node, &[&first]).await;
+    node.cluster().running().await;
     let mut events = node.cluster().subscribe();
     let second = start_twin(&first, &first);
     assert_eq!(second.id, first.id);
