@@ -11,7 +11,7 @@ pub(super) fn is_worker() -> bool {
     worker_index().is_some() && Handle::try_current().is_ok_and(is_multi_thread)
 }
 
-/// Runs `work` on this worker thread. Not generic, so that it is not compiled for each message type.
+/// Runs `work` on this worker thread. Not generic, so that it is only compiled once.
 pub(super) fn run_large(work: &mut dyn FnMut()) {
     tokio::task::block_in_place(work);
 }

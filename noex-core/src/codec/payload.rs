@@ -274,7 +274,7 @@ pub(crate) fn export(address: ReplyAddress) -> Result<u32, &'static str> {
     })
 }
 
-/// Returns the index of the next handle, if it was taken in the first attempt to encode the message.
+/// Returns the index of the next handle, if the first attempt to encode has taken it.
 pub(crate) fn export_again() -> Option<usize> {
     SCOPE.with_borrow_mut(|scopes| match scopes.last_mut()? {
         Scope::Encoding { repeated, .. } => repeated.next(),

@@ -18,7 +18,7 @@ pub(super) struct Congestion {
 }
 
 impl<M> Mailbox<M> {
-    /// Waits until the first item of `batch` may be handled. It is now a call from a congested node.
+    /// Waits until the first item of `batch` may be handled. It is a call from a congested node.
     /// Such calls stay in the batch, and so does everything that their nodes have sent later.
     #[cold]
     #[inline(never)]

@@ -135,7 +135,7 @@ impl LocalNode {
         }
     }
 
-    /// Fails the calls that have their reply handle on the node `lost`, or on the way to or from it.
+    /// Fails the calls that have their handle on the node `lost`, or on the way to or from it.
     pub(super) fn fail_calls_via(&self, lost: Creation) {
         let mut calls = self.inner().forwarded.lock().disconnect(lost);
         if self.inner().draining.load(Ordering::Relaxed) {
