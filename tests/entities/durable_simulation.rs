@@ -6,6 +6,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::panic::catch_unwind;
 
 use noex::gen_server::Start;
@@ -164,7 +165,15 @@ impl Journal {
 
 #[test]
 fn contract_c65_random_faults_lose_no_answered_change_and_never_run_two_copies() {
-    let (mut answers, mut failed, seeds) = (0, Vec::new(), seeds(0..200));
+    let Range { start, end } = seeds(0..200);
+    std::thread::scope(|scope| {
+        scope.spawn(|| run_all(&(start..start.midpoint(end))));
+        run_all(&(start.midpoint(end)..end));
+    });
+}
+
+fn run_all(seeds: &Range<u64>) {
+    let (mut answers, mut failed) = (0, Vec::new());
     for seed in seeds.clone() {
         let passed = catch_unwind(|| {
             let mut runtime = tokio::runtime::Builder::new_current_thread();
