@@ -159,7 +159,7 @@ async fn watch_calls(node: &LocalNode) {
                 report!(
                     warn, node, kind, %server, %call, timeouts,
                     "calls keep timing out: look for a node that sends no heartbeats, and for a \
-                     slow handler or a long mailbox on the server's node"
+                     slow handler, a long mailbox or an unavailable store on the server's node"
                 );
             }
         }

@@ -84,6 +84,7 @@ pub(super) fn of_node(
     id: &NodeId,
     report: &Report,
     runtime_delay: Duration,
+    lacks_store: bool,
     before: &[Problem],
 ) -> Vec<Problem> {
     let recent = report
@@ -93,6 +94,7 @@ pub(super) fn of_node(
     let recent = &report.events[..recent.count()];
     let found = of_runtime(id, runtime_delay)
         .into_iter()
+        .chain(lacks_store.then(|| of_store(recent)))
         .chain(report.processes.iter().filter_map(of_process))
         .chain(report.calls.iter().filter_map(of_calls))
         .chain(report.placement.iter().filter_map(of_placement))
@@ -243,12 +245,28 @@ fn of_placement(placement: &Placement) -> Option<Problem> {
 }
 
 /// Returns a problem for the events about things that no list of a report shows.
+fn of_store(recent: &[EventRow]) -> Problem {
+    let kind = EventKind::StoreUnavailable;
+    let cause = recent
+        .iter()
+        .find(|it| it.kind == kind)
+        .and_then(|it| it.fields.get("error"));
+    let text = format!(
+        "Durable servers wait for it: {}",
+        cause.map_or("no answer", String::as_str)
+    );
+    Problem::new(
+        Level::Failure,
+        Subject::Events(kind),
+        ("The store is unavailable".into(), text),
+    )
+}
+
 fn of_event(event: &EventRow) -> Option<Problem> {
     let title = match event.kind {
         EventKind::Deadlock => "Processes were deadlocked",
         EventKind::SupervisorGaveUp => "A supervisor gave up",
         EventKind::StateLost => "A state was lost",
-        EventKind::StoreUnavailable => "The store was unavailable",
         EventKind::LeaseLost => "A node lost its lease in the store",
         EventKind::WrongStore => "Two nodes have different stores",
         EventKind::StateNotStored => "A state was not stored",

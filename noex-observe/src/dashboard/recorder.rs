@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use noex_cluster::ClusterEvent;
 use noex_core::EventKind;
-use noex_gen_server::call_stats;
+use noex_gen_server::{Store, call_stats};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::briefs::{self, Figures};
@@ -165,8 +165,14 @@ impl Recorder {
         };
         report.brief.figures = self.figures(recording, &report.calls);
         let (delay, before) = (*state.runtime_delay.lock(), recording.latest.borrow());
-        report.brief.problems =
-            problems::of_node(node.id(), &report, delay, &before.brief.problems);
+        let lacks_store = Store::of(node).is_ok_and(|store| !store.stats().is_available);
+        report.brief.problems = problems::of_node(
+            node.id(),
+            &report,
+            delay,
+            lacks_store,
+            &before.brief.problems,
+        );
         report
     }
 

@@ -34,6 +34,7 @@ enum Request {
 
 impl FileStore {
     pub(crate) async fn open(path: PathBuf) -> Result<Self, StoreError> {
+        tracing::info!(?path, "opening the store");
         let (requests, mut rx) = mpsc::channel(QUEUE_CAPACITY);
         let (opened, id) = oneshot::channel();
         // `file` is dropped before `rx`, which `close` waits for.

@@ -1,5 +1,6 @@
 //! `Address`: a parsed `postgres://` URL.
 
+use std::iter::repeat;
 use std::time::Duration;
 use std::{env, fmt};
 
@@ -77,6 +78,10 @@ impl fmt::Debug for Address {
             #[cfg(unix)]
             Host::Unix(path) => path.display().to_string(),
         });
+        let ports = self.config.get_ports().iter().cycle().chain(repeat(&5432));
+        let hosts = hosts
+            .zip(ports)
+            .map(|(host, port)| format!("{host}:{port}"));
         let database = self.config.get_dbname().unwrap_or_default();
         write!(
             f,
