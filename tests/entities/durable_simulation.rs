@@ -172,6 +172,12 @@ fn contract_c65_random_faults_lose_no_answered_change_and_never_run_two_copies()
     });
 }
 
+#[test]
+fn a_host_learns_the_formats_of_a_host_that_returns_from_a_freeze() {
+    run_all(&(355..356));
+    run_all(&(406..407));
+}
+
 fn run_all(seeds: &Range<u64>) {
     let (mut answers, mut failed) = (0, Vec::new());
     for seed in seeds.clone() {

@@ -216,6 +216,9 @@ enum Content {
     Pull(Vec<ItemId>),
     /// Sent to each new host before `Items`, if the sender has durable servers.
     Store(HostStore),
+    /// Asks for `Store` and `Items`. They were lost, or forgotten while only the sender considered
+    /// the receiver down.
+    Introduce,
     /// The sender could not renew this lease in the store.
     LeaseOverdue(u64),
     /// The answer to `LeaseOverdue`, if the sender can reach the store and the lease is gone.
@@ -600,6 +603,7 @@ impl DistributedSupervisor {
                 return self.update_host(from, cx);
             }
             Content::Store(store) => return self.store_announced(from, store, cx),
+            Content::Introduce => return self.introduce(from, cx),
             Content::LeaseOverdue(lease) => {
                 if self.servers.store().is_some_and(|it| it.is_removed(lease)) {
                     self.send(from, Content::LeaseRemoved(lease), cx);
@@ -653,6 +657,10 @@ impl DistributedSupervisor {
         let seed = Seed::of_node(&id);
         self.handle(Input::HostUp { node, seed }, cx);
         self.update_host(node, cx);
+        self.introduce(node, cx);
+    }
+
+    fn introduce(&self, node: Creation, cx: &Context<Self>) {
         if let Some(store) = self.own_store.clone() {
             self.send(node, Content::Store(store), cx);
         }
@@ -822,6 +830,9 @@ impl DistributedSupervisor {
             .keys()
             .copied()
             .filter(|it| self.placement.is_host(*it));
+        for node in others.clone().filter(|it| !self.lists.contains_key(it)) {
+            self.send(node, Content::Introduce, cx);
+        }
         if let Some(lease) = store.overdue_lease() {
             let turn = cx.node().uptime().div_duration_f64(STORE_CHECK_INTERVAL) as usize;
             let first = turn * ASKED_HOSTS % self.hosts.len().max(1);
