@@ -43,7 +43,7 @@ async fn an_invalid_url_is_refused_without_showing_its_password() {
             "postgres://ann:sesame@localhost?sslrootcert=%2Fmissing",
             "/missing",
         ),
-        ("postgres://ann:sesame@127.0.0.1:1/shop", "127.0.0.1/shop"),
+        ("postgres://ann:sesame@127.0.0.1:1/shop", "127.0.0.1:1/shop"),
     ] {
         refused(url, reason).await;
     }
