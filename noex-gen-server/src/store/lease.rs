@@ -41,7 +41,8 @@ pub(super) trait Writer: Send + Sync {
     }
 }
 
-type Write = (Row, Arc<dyn Writer>);
+type Waiter = (Arc<dyn Writer>, watch::Receiver<()>);
+type Write = (Row, Waiter);
 
 pub(super) struct Lease {
     pub(super) number: u64,
@@ -51,6 +52,8 @@ pub(super) struct Lease {
     state: Mutex<Option<State>>,
     has_writes: Notify,
     has_reads: Notify,
+    /// Each write has a receiver of this channel until its writer knows the outcome.
+    unconfirmed: watch::Sender<()>,
 }
 
 /// The queues have no limit of their own, because each server has at most one entry in them.
@@ -59,10 +62,8 @@ pub(super) struct State {
     pub(super) claims: BTreeMap<Arc<str>, watch::Sender<Option<u64>>>,
     /// The keys that are in use, each with the processes that want it next.
     pub(super) locked: BTreeMap<Key, Vec<oneshot::Sender<Infallible>>>,
-    writes: WriteQueue<Arc<dyn Writer>>,
+    writes: WriteQueue<Waiter>,
     reads: VecDeque<(Key, oneshot::Sender<Option<StoredRow>>)>,
-    /// These are dropped when no write is left.
-    flushes: Vec<oneshot::Sender<Infallible>>,
     /// `None` if the lease needs no renewal.
     valid_until: Option<Instant>,
     watch: LeaseWatch,
@@ -80,7 +81,6 @@ impl Lease {
             locked: BTreeMap::new(),
             writes: WriteQueue::new(),
             reads: VecDeque::new(),
-            flushes: Vec::new(),
             valid_until: None,
             watch: LeaseWatch::default(),
         };
@@ -91,6 +91,7 @@ impl Lease {
             state: Mutex::new(Some(state)),
             has_writes: Notify::new(),
             has_reads: Notify::new(),
+            unconfirmed: watch::Sender::new(()),
         };
         if lease.is_shared() {
             lease.extend(sent);
@@ -135,7 +136,11 @@ impl Lease {
 
     /// Queues a row, and returns its version. See [`WriteQueue::push`].
     pub(super) fn write(&self, row: Row, writer: Arc<dyn Writer>) -> Result<u64, BackendError> {
-        let version = self.with(|state| state.writes.push(row, writer));
+        let version = self.with(|state| {
+            state
+                .writes
+                .push(row, (writer, self.unconfirmed.subscribe()))
+        });
         self.has_writes.notify_one();
         version.ok_or(BackendError::LeaseLost)
     }
@@ -149,10 +154,7 @@ impl Lease {
 
     /// Waits until all queued writes have an outcome.
     pub(super) async fn flushed(&self) {
-        let (tx, rx) = oneshot::channel();
-        self.with(|state| state.flushes.push(tx));
-        self.has_writes.notify_one();
-        let Err(_dropped) = rx.await;
+        self.unconfirmed.closed().await;
     }
 
     /// Records that a renewal that was `sent` at this time has succeeded.
@@ -215,32 +217,42 @@ impl Lease {
 
     /// Sends one batch at a time. The rows that arrive meanwhile form the next one.
     async fn write_forever(&self) -> Option<Infallible> {
+        let mut stored = Vec::new();
         loop {
-            let mut batch = self.with(|state| {
-                if state.writes.is_empty() {
-                    state.flushes.clear();
-                }
-                state.writes.take_batch()
-            })?;
-            if batch.is_empty() {
-                self.has_writes.notified().await;
-                continue;
-            }
-            batch.retain(|(_, writer)| !writer.has_failed());
-            let mut parts = vec![&batch[..]];
-            while let Some(part) = parts.pop() {
-                match (self.commit(part).await, part) {
-                    (Ok(()), _) => {}
-                    (Err(BackendError::LeaseLost), _) => return None,
-                    (Err(error), [(_, writer)]) => writer.refused(&error.to_string()),
-                    // Find the bad row, so that only its server ends.
-                    (Err(_), _) => parts.extend(part.chunks(1)),
-                }
-            }
+            // The store works on the next batch while the effects of the last one are sent.
+            let (next, ()) = tokio::join!(biased; self.write_batch(), Self::confirm(stored));
+            stored = next?;
         }
     }
 
-    async fn commit(&self, batch: &[Write]) -> Result<(), BackendError> {
+    /// Waits for a batch, and writes it. Returns the rows that are stored, or `None` if the lease
+    /// is lost.
+    async fn write_batch(&self) -> Option<Vec<Write>> {
+        while self.with(|state| state.writes.is_empty())? {
+            self.has_writes.notified().await;
+        }
+        let mut batch = self.with(|state| state.writes.take_batch())?;
+        batch.retain(|(_, (writer, _))| !writer.has_failed());
+        let (mut parts, mut refused) = (vec![&batch[..]], BTreeMap::new());
+        while let Some(part) = parts.pop() {
+            let conflict = |key| (key, "the store has another version of it".to_owned());
+            match (self.commit(part).await, part) {
+                (Ok(keys), _) => refused.extend(keys.into_iter().map(conflict)),
+                (Err(BackendError::LeaseLost), _) => return None,
+                (Err(error), [(row, _)]) => refused.extend([(row.key.clone(), error.to_string())]),
+                // Find the bad row, so that only its server ends.
+                (Err(_), _) => parts.extend(part.chunks(1)),
+            }
+        }
+        for (row, (writer, _unconfirmed)) in
+            batch.extract_if(.., |(row, _)| refused.contains_key(&row.key))
+        {
+            writer.refused(&refused[&row.key]);
+        }
+        Some(batch)
+    }
+
+    async fn commit(&self, batch: &[Write]) -> Result<Vec<Key>, BackendError> {
         let rows: Arc<[Row]> = batch.iter().map(|(row, _)| row.clone()).collect();
         let write = || {
             self.connection
@@ -250,16 +262,15 @@ impl Lease {
         let began = Instant::now();
         let refused = self.connection.retry(&self.node, write).await?;
         self.connection.count_commit(rows.len(), began.elapsed());
-        for (row, writer) in batch {
-            if refused.contains(&row.key) {
-                writer.refused("the store has another version of it");
-            } else {
-                writer.stored(row.version);
-            }
-            // Sending the effects of a whole batch must not delay the renewal.
+        Ok(refused)
+    }
+
+    async fn confirm(stored: Vec<Write>) {
+        for (row, (writer, _unconfirmed)) in stored {
+            writer.stored(row.version);
+            // This must not delay the renewal, or the next batch.
             consume_budget().await;
         }
-        Ok(())
     }
 }
 
