@@ -1,10 +1,10 @@
 //! Calls: reply handles, reply cells, deadlines, and calls between nodes.
 //!
 //! `cell/` documents the states of a cell. It contains all `unsafe` code, in `reply_cell.rs`,
-//! `receiver.rs` (the caller) and `handle.rs`. `pool.rs` keeps free cells. `deadline.rs` is the
-//! sweep that ends the calls of a node when they time out. `pending.rs` has the calls whose reply
-//! handle is on another node, and `reply_handle_owner.rs` is pure and tracks which node may answer
-//! them. `inbound.rs` has the calls from other nodes.
+//! `receiver.rs` (the caller) and `handle.rs`. `pool.rs` keeps free cells. `deadline.rs` ends
+//! calls when they time out. `pending.rs` has the calls that wait for a reply from another node.
+//! `reply_handle_owner.rs` is pure and tracks which node may answer them. `inbound.rs` has the
+//! calls from other nodes.
 
 mod cell;
 mod reply_handle_owner;

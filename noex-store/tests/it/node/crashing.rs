@@ -40,6 +40,7 @@ impl Backend for Crashing {
         Box::pin(async move {
             rows.iter().for_each(|row| reach(steps(row).0));
             if *CRASH_AT.lock() == Some(Step::InCommit) {
+                // The delay puts the crash at a random point within the commit.
                 let delay = LAST_COMMIT_TIME.lock().mul_f64(rand::random());
                 thread::spawn(move || (thread::sleep(delay), crash()));
             }
