@@ -51,7 +51,11 @@ export function adjust(change) {
   route = parse(href(change));
   notify(route);
   clearTimeout(timer);
-  timer = setTimeout(() => history.replaceState(null, '', href()), REPLACE_DELAY);
+  const before = location.hash;
+  timer = setTimeout(() => {
+    // A link changes the URL before `hashchange` cancels this timer, and must not be undone.
+    if (location.hash === before) history.replaceState(null, '', href());
+  }, REPLACE_DELAY);
 }
 
 function parse(hash) {
