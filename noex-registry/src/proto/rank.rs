@@ -79,6 +79,14 @@ impl Rank {
         }
     }
 
+    /// Records that another node fell silent while this one was running and knew all claims. If
+    /// both were paused, this node was the first, so its claims must win when the other one is back.
+    pub(crate) fn other_timed_out(&mut self) {
+        if self.up.len() + 1 > self.lost.len() {
+            self.rank = self.rank.max(1);
+        }
+    }
+
     /// Keeps a lowered rank low, because this node still waits for the claims of others.
     pub(crate) fn delay_recovery(&mut self, now: Instant) {
         self.disturbed = self.disturbed.map(|_| now);
@@ -164,6 +172,27 @@ mod tests {
         rank.node_up(&peer(1), now);
         assert_eq!(rank.update(now), 1);
         assert_eq!(rank.update(now + RECOVERY), RANK_MAX);
+    }
+
+    #[test]
+    fn of_two_nodes_that_were_paused_in_turn_the_first_has_the_higher_rank() {
+        let (mut first, now) = rank(2);
+        first.paused(now);
+        first.node_down(&peer(1), false, now);
+        first.other_timed_out();
+        first.node_up(&peer(1), now);
+        assert_eq!(first.update(now), 1);
+        first.paused(now);
+        assert_eq!(first.update(now), 0);
+    }
+
+    #[test]
+    fn a_paused_node_that_loses_half_of_the_cluster_keeps_the_lowest_rank() {
+        let (mut rank, now) = rank(1);
+        rank.paused(now);
+        rank.node_down(&peer(1), false, now);
+        rank.other_timed_out();
+        assert_eq!(rank.update(now), 0);
     }
 
     #[test]

@@ -96,6 +96,10 @@ impl Replica {
             PeerEvent::Down { peer, reason } => {
                 let has_left = *reason == NodeDownReason::GracefulShutdown;
                 self.rank.node_down(peer, has_left, now.at);
+                let is_silent = *reason == NodeDownReason::HeartbeatTimeout;
+                if is_silent && !self.machine.is_syncing_after_pause() {
+                    self.rank.other_timed_out();
+                }
             }
             _ => {}
         }
