@@ -43,9 +43,14 @@ pub(crate) async fn serve() -> std::io::Result<()> {
 fn routes() -> Router {
     Router::new()
         .route("/", get(Html(include_str!("page.html"))))
+        .route("/rooms/{name}", get(view))
         .route("/rooms/{name}/bids", post(bid))
         .route("/rooms/{name}/live", get(live))
         .route("/readyz", get(ready))
+}
+
+async fn view(Path(name): Path<Name>) -> Result<Json<View>, Failure> {
+    Room::of(name).view().await.map(Json).map_err(unavailable)
 }
 
 /// Places a bid. If the room is moving, the call waits until it runs on its next node.

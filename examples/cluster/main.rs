@@ -1,148 +1,129 @@
-//! A cluster of three processes counts words, and one of the processes is killed.
+//! Runs `examples/auction` as a cluster of three processes, with bidders that never retry. Restarts
+//! each node as a deployment does, kills one, and reports what the bidders noticed.
 //!
-//! ```text
-//! cargo run --release --example cluster [-- FILE…]
-//! ```
-//!
-//! This process starts two more processes of itself. Each of the three is a node of one cluster, and
-//! starts the same `DistributedSupervisor`, which keeps six word counters running. This process cuts
-//! the text into chunks, and calls the counters by their names to count them. Half way through, it
-//! kills one of the others. The counters of that node start on the remaining ones, and its
-//! unfinished chunks are sent again. In the end the counts must equal those of a plain count.
+//! In a terminal, or with `--stay`, the cluster then keeps running until Ctrl+C.
 
-mod job;
-mod counter;
-mod workers;
-mod report;
-mod input;
-mod chunks;
-mod words;
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the bidders are outside of the cluster, and have no runtime"
+)]
 
+#[path = "../auction/auction.rs"]
+mod auction;
+mod bidders;
+mod http;
+mod node;
+#[path = "../auction/room.rs"]
+mod room;
+#[path = "../auction/web.rs"]
+mod web;
+
+use std::io::{Error, IsTerminal, Result, stdin};
 use std::process::ExitCode;
-use std::thread;
+use std::time::Instant;
 
-use chunks::CHUNK_SIZE;
-use input::File;
-use noex::{Bytes, StartError};
-use tokio::runtime::Runtime;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::oneshot;
-use words::Counts;
+use rustix::process::Signal;
+
+use crate::bidders::{Bidders, ROOMS};
+use crate::node::NodeProcess;
 
 fn main() -> ExitCode {
-    if std::env::var_os(workers::WORKER_VARIABLE).is_some() {
-        return worker();
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let result = match arguments.join(" ").as_str() {
+        node::ARGUMENT => return node::main(),
+        "" => run(stdin().is_terminal()),
+        "--stay" => run(true),
+        _ => Err(Error::other("the only option is --stay")),
+    };
+    if let Err(error) = result {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
     }
-    let (files, chunks) = match prepare() {
-        Ok(prepared) => prepared,
-        Err(message) => return refuse(&message),
-    };
-    let runtime = match Runtime::new() {
-        Ok(runtime) => runtime,
-        Err(error) => return fail(&format!("cannot start the runtime: {error}")),
-    };
-    runtime.block_on(until_signal(count(files, chunks)))
+    ExitCode::SUCCESS
 }
 
-/// Runs `job` until it ends or a signal asks the program to stop. Returns the exit code.
-async fn until_signal(job: impl Future<Output = ExitCode>) -> ExitCode {
-    let signals = (
-        signal(SignalKind::interrupt()),
-        signal(SignalKind::terminate()),
-    );
-    let (Ok(mut interrupt), Ok(mut terminate)) = signals else {
-        return fail("cannot listen for signals");
-    };
-    let signal = tokio::select! {
-        code = job => return code,
-        _ = interrupt.recv() => SignalKind::interrupt(),
-        _ = terminate.recv() => SignalKind::terminate(),
-    };
-    // The job was dropped, which has killed the worker nodes.
-    eprintln!("interrupted: the worker nodes were killed");
-    let code = 128 + signal.as_raw_value();
-    u8::try_from(code).map_or(ExitCode::FAILURE, ExitCode::from)
-}
+fn run(stays: bool) -> Result<()> {
+    let mut nodes = NodeProcess::start_cluster()?;
+    println!("Three nodes are running, each in a process of its own.");
+    println!("   auction:   http://localhost:{}", nodes[0].auction_port);
+    println!("   dashboard: http://localhost:{}", nodes[0].dashboard_port);
+    println!("   logs:      {}", node::log_path("*")?.display());
 
-/// Counts in the cluster and then without it. The last line says whether the results are equal.
-async fn count(files: Vec<Bytes>, chunks: Vec<Bytes>) -> ExitCode {
-    let report = match job::run(&chunks).await {
-        Ok(report) => report,
-        Err(error) => return fail(&error.to_string()),
-    };
-    report.print();
-    let equal = report.counts == count_directly(files.clone()).await;
-    let (state, verdict) = if equal {
-        ("ok", "counts equal")
-    } else {
-        ("failed", "COUNTS DIFFER")
-    };
-    println!(
-        "{state}: {} words in {} files, 3 nodes, 1 killed, {} chunks sent again, {verdict}",
-        report.counts.total(),
-        files.len(),
-        report.repeated,
-    );
-    if equal {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
+    println!("\n1. Bidding in {} rooms, through all nodes", ROOMS.len());
+    let mut bidders = Bidders::default();
+    bidders.bid_rounds(&nodes, 5);
+    println!("   {}", bidders.placement(&nodes));
+
+    deploy(&mut nodes, &mut bidders)?;
+    crash(&mut nodes, &mut bidders)?;
+    if stays {
+        return stay(&mut nodes, &mut bidders);
     }
+    println!("\nDone. To look at the pages, run this again with `-- --stay`.");
+    Ok(())
 }
 
-/// A worker node. It runs counters until the process that started it is gone.
-#[noex::main(worker_threads = 2)]
-async fn worker() -> Result<(), StartError> {
-    counter::supervise().await?;
-    let (gone, parent_gone) = oneshot::channel::<()>();
-    thread::spawn(move || {
-        // The pipe is closed when the process at its other end ends, for whatever reason.
-        let copied = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
-        drop(copied);
-        drop(gone);
-    });
-    tokio::select! {
-        _ = parent_gone => {}
-        () = noex::shutdown_signal() => {}
+/// Restarts one node after the other. No request may fail, and no bid may be lost.
+fn deploy(nodes: &mut [NodeProcess], bidders: &mut Bidders) -> Result<()> {
+    println!("\n2. Deploying: each node is restarted, and its rooms move to the others");
+    for index in (0..nodes.len()).rev() {
+        nodes[index].signal(Signal::TERM)?;
+        bidders.bid_until(nodes, |nodes| nodes[index].has_ended())?;
+        restart(nodes, index, bidders)?;
+        let name = nodes[index].name;
+        println!("   {name} is back; {}", bidders.placement(nodes));
+    }
+    let tally = bidders.take_tally();
+    println!("   {tally}");
+    if tally.failed > 0 || !tally.emptied.is_empty() {
+        return Err(Error::other("the bidders noticed the deployment"));
     }
     Ok(())
 }
 
-/// Reads the files and cuts them into chunks.
-fn prepare() -> Result<(Vec<Bytes>, Vec<Bytes>), String> {
-    let files = input::read(std::env::args_os().skip(1)).map_err(|error| error.to_string())?;
-    let mut texts = Vec::new();
-    let mut pieces = Vec::new();
-    for File { path, bytes } in files {
-        let text = Bytes::from(bytes);
-        let ranges = chunks::cut(&text, CHUNK_SIZE)
-            .map_err(|error| format!("can't cut {}: {error}", path.display()))?;
-        pieces.extend(ranges.into_iter().map(|range| text.slice(range)));
-        texts.push(text);
+/// Kills a node. Its rooms must start again, and all others must keep their bids.
+fn crash(nodes: &mut [NodeProcess], bidders: &mut Bidders) -> Result<()> {
+    // The first node is not killed, because its pages are open in the browser.
+    let victim = (1..nodes.len()).max_by_key(|index| bidders.rooms_on(&nodes[*index]).len());
+    let victim = victim.expect("there are three nodes");
+    let rooms = bidders.rooms_on(&nodes[victim]);
+    let (name, count) = (nodes[victim].name, rooms.len());
+    println!("\n3. Crashing: kill -9 of {name}, which runs {count} rooms");
+
+    let killed = Instant::now();
+    nodes[victim].signal(Signal::KILL)?;
+    node::wait_until(|| nodes[victim].has_ended())?;
+    node::wait_until(|| Ok(bidders::all_rooms_answer(&nodes[0])))?;
+    println!("   all rooms answer after {:.0?}", killed.elapsed());
+
+    restart(nodes, victim, bidders)?;
+    if bidders.take_tally().emptied != rooms {
+        return Err(Error::other("the wrong rooms have lost their bids"));
     }
-    Ok((texts, pieces))
+    println!("   the rooms of {name} started empty; all others kept their bids");
+    println!("   (examples/durable_auction has a store, and loses no bid in a crash)");
+    println!("   {name} is back; {}", bidders.placement(nodes));
+    Ok(())
 }
 
-/// Computes the expected result, on one thread and without chunks.
-async fn count_directly(files: Vec<Bytes>) -> Counts {
-    let (counted, counts) = oneshot::channel();
-    // Uses a thread, so that a signal does not have to wait for a large file.
-    thread::spawn(move || {
-        let mut counts = Counts::default();
-        for file in files {
-            words::count(&file, &mut counts);
+/// Keeps bidding, and restarts the nodes that the user ends.
+fn stay(nodes: &mut [NodeProcess], bidders: &mut Bidders) -> Result<()> {
+    println!("\nThe cluster runs until Ctrl+C. Place a bid, or `kill` a node:");
+    nodes.iter().for_each(|node| println!("   {node}"));
+    loop {
+        bidders.bid_rounds(nodes, 1);
+        for index in 0..nodes.len() {
+            if nodes[index].has_ended()? {
+                restart(nodes, index, bidders)?;
+                println!("   restarted: {}", nodes[index]);
+            }
         }
-        drop(counted.send(counts));
-    });
-    counts.await.expect("the thread counts to the end")
+    }
 }
 
-fn refuse(message: &str) -> ExitCode {
-    eprintln!("{message}");
-    ExitCode::from(2)
-}
-
-fn fail(message: &str) -> ExitCode {
-    eprintln!("failed: {message}");
-    ExitCode::FAILURE
+fn restart(nodes: &mut [NodeProcess], index: usize, bidders: &mut Bidders) -> Result<()> {
+    nodes[index].start_again()?;
+    bidders.bid_until(nodes, |nodes| nodes[index].check_ready())?;
+    bidders.bid_rounds(nodes, 2);
+    Ok(())
 }

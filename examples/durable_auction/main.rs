@@ -1,5 +1,11 @@
 //! The auction house of `examples/auction` with durable rooms: a crash loses no bid, and an auction
-//! ends five minutes after its first bid. Set `NOEX_STORE`, and open <http://localhost:3000>.
+//! ends five minutes after its first bid. Start it, and open <http://localhost:3000>:
+//!
+//! ```sh
+//! NOEX_STORE=file:auction.redb cargo run --example durable_auction --features store
+//! ```
+//!
+//! For several nodes, use `--features postgres`, and give each the same `NOEX_STORE=postgres://…`.
 
 #[path = "../auction/auction.rs"]
 mod auction;

@@ -1,0 +1,85 @@
+#!/usr/bin/env bash
+# Follows README.md as a new user does: runs its first command, checks the pages of the cluster, and
+# builds its smallest program. The commands are read from README.md. They run in a copy of the
+# repository, with an empty build folder, and with only Rust and a C compiler in PATH.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+work=$(mktemp -d)
+trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$work"' EXIT
+mkdir "$work/noex" "$work/bin"
+tar --create --exclude=target --exclude=.git . | tar --extract --directory "$work/noex"
+ln -s "$(rustc --print sysroot)"/bin/{cargo,rustc} $(command -v cc ar as ld) "$work/bin"
+unset CARGO_TARGET_DIR "${!NOEX_@}"
+as_user=(env "PATH=$work/bin")
+
+fail() {
+    echo "first run: $*" >&2
+    tail -n 30 "$work"/noex/target/debug/examples/*.log >&2 || true
+    exit 1
+}
+
+# Prints the first code block of README.md in this language.
+block() {
+    sed -n '/^```'"$1"'$/,/^```$/{/^```$/q;/^```/!p}' "$work/noex/README.md"
+}
+
+# Prints the response to a request for a port and a path.
+get() (
+    exec 3<>"/dev/tcp/127.0.0.1/$1"
+    printf 'GET %s HTTP/1.0\r\nhost: localhost\r\n\r\n' "$2" >&3
+    timeout 10 cat <&3
+) 2>/dev/null
+
+has() { [[ $(get "$1" "$2") == *"$3"* ]]; }
+is_closed() { ! get "$1" / >/dev/null; }
+
+eventually() {
+    local deadline=$((SECONDS + 30))
+    until "$@"; do
+        ((SECONDS < deadline)) || fail "timed out: $*"
+        sleep 0.1
+    done
+}
+
+cd "$work/noex"
+read -ra command < <(block sh | sed 's/ *#.*//')
+echo "\$ ${command[*]}"
+# There is no terminal here, so the cluster needs `--stay`.
+mkfifo "$work/output"
+"${as_user[@]}" "${command[@]}" --quiet -- --stay >"$work/output" &
+cluster=$!
+exec 4<"$work/output"
+line= ports=()
+until [[ $line == *'c is process'* ]]; do
+    IFS= read -r -t 1200 -u 4 line || fail 'the cluster has ended, or hangs'
+    printf '%4ss  %s\n' "$SECONDS" "$line"
+    case $line in
+        *dashboard:*) dashboard=${line##*:} ;;
+        *'is process'*) ports+=("${line##*:}") ;;
+    esac
+done
+
+eventually has "$dashboard" / '<title>noex'
+for name in a b c; do
+    eventually has "$dashboard" /api/moment '"name":"'$name'","state":"up"'
+done
+for port in "${ports[@]}"; do
+    eventually has "$port" / '<title>Auction'
+    eventually has "$port" /rooms/Lamp '"bidder"'
+done
+# Even this must not leave a node running.
+kill -9 "$cluster"
+wait "$cluster" 2>/dev/null || true
+for port in "${ports[@]}"; do eventually is_closed "$port"; done
+
+echo '$ cargo new hello'
+SECONDS=0
+cd "$work"
+"${as_user[@]}" cargo new --quiet hello
+cd hello
+block toml | grep -v '^\[dependencies\]' >>Cargo.toml
+block rust >src/main.rs
+output=$("${as_user[@]}" cargo run --quiet)
+printf '%4ss  %s\n' "$SECONDS" "$output"
+[[ $output == 42 ]] || fail 'the smallest program must print 42'
