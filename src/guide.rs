@@ -1,8 +1,5 @@
 //! Includes docs/guide/, so that its snippets are compiled and run as doc tests.
 
-#[doc = include_str!("../docs/guide/README.md")]
-mod index {}
-
 #[doc = include_str!("../docs/guide/processes.md")]
 mod processes {}
 
@@ -42,3 +39,85 @@ mod in_production {}
 
 #[doc = include_str!("../docs/guide/dashboard.md")]
 mod dashboard {}
+
+#[doc = include_str!("../docs/guide/first-server.md")]
+mod first_server {}
+
+#[doc = include_str!("../docs/guide/supervision-in-depth.md")]
+mod supervision_in_depth {}
+
+#[doc = include_str!("../docs/guide/entities-in-depth.md")]
+mod entities_in_depth {}
+
+#[doc = include_str!("../docs/guide/cluster.md")]
+mod cluster {}
+
+/// Runs the program of `cluster.md` in three processes, and stops and kills them as the chapter
+/// does. The test starts copies of itself, which saves building another program.
+///
+/// ```
+/// use std::io::{BufRead, BufReader};
+/// use std::process::{Child, ChildStdout, Command, Stdio};
+///
+/// use rustix::process::{Pid, Signal, kill_process};
+///
+/// mod program {
+///     include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/visits.rs"));
+///
+///     pub fn run() {
+///         let _ended = main();
+///     }
+/// }
+///
+/// struct Node(Child, BufReader<ChildStdout>);
+///
+/// impl Node {
+///     fn start(name: &str, seed: &str) -> Self {
+///         let mut child = Command::new(std::env::current_exe().unwrap())
+///             .envs([("NOEX_NAME", name), ("NOEX_PORT", "0"), ("NOEX_SEEDS", seed)])
+///             .env("IS_NODE", "1")
+///             .stdout(Stdio::piped())
+///             .spawn()
+///             .unwrap();
+///         let output = BufReader::new(child.stdout.take().unwrap());
+///         Self(child, output)
+///     }
+///
+///     /// Waits for a reply from the node `name`. Returns the count, and the id of that node.
+///     fn visit_on(&mut self, name: &str) -> (u64, String) {
+///         let mut lines = (&mut self.1).lines().take(20).map(Result::unwrap);
+///         let visit = lines.find_map(|line| {
+///             let (count, id) = line.strip_prefix("visit ")?.split_once(" on ")?;
+///             id.starts_with(name).then(|| (count.parse().unwrap(), id.to_owned()))
+///         });
+///         visit.expect("the page runs there")
+///     }
+/// }
+///
+/// impl Drop for Node {
+///     fn drop(&mut self) {
+///         self.0.kill().unwrap();
+///         self.0.wait().unwrap();
+///     }
+/// }
+///
+/// fn main() {
+///     if std::env::var_os("IS_NODE").is_some() {
+///         return program::run();
+///     }
+///     let mut a = Node::start("a", "");
+///     let mut b = Node::start("b", &a.visit_on("a").1);
+///     let (before, _) = b.visit_on("a");
+///     kill_process(Pid::from_child(&a.0), Signal::INT).unwrap();
+///     let (after, seed) = b.visit_on("b");
+///     assert!(after > before, "the state moves");
+///     assert!(a.0.wait().unwrap().success());
+///
+///     let mut c = Node::start("c", &seed);
+///     let (before, _) = c.visit_on("b");
+///     drop(b);
+///     assert!(c.visit_on("c").0 < before, "a crash loses the state");
+/// }
+/// ```
+#[cfg(unix)]
+mod cluster_in_processes {}

@@ -69,6 +69,37 @@ async fn customers_can_go_on_when_a_node_is_lost() {
     assert_eq!(net.run_on("b", buy("milk")).await, Ok(1));
 }
 
+#[derive(Serialize, Deserialize)]
+struct Wallet {
+    cents: u64,
+}
+
+#[noex::server(entity, durable, protocol = "wallet")]
+impl Wallet {
+    fn init(_customer: String) -> Self {
+        Self { cents: 0 }
+    }
+
+    #[call]
+    fn pay_in(&mut self, cents: u64) -> u64 {
+        self.cents += cents;
+        self.cents
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wallet_survives_the_crash_of_its_node() {
+    let net = testing::cluster(2).await;
+    net.open_store("a").await.unwrap();
+    net.open_store("b").await.unwrap();
+    net.run_on("a", Wallet::host(())).await.unwrap();
+    assert_eq!(net.run_on("b", Wallet::of("ann").pay_in(5)).await, Ok(5));
+    net.kill("a");
+    net.run_on("b", Wallet::host(())).await.unwrap();
+    net.settle().await;
+    assert_eq!(net.run_on("b", Wallet::of("ann").pay_in(2)).await, Ok(7));
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_cart_on_the_larger_side_is_kept_after_a_split() {
     let net = testing::cluster(3).await;

@@ -26,10 +26,7 @@ const IMPURE: &[&str] = &[
 ];
 
 /// Commands that README.md tells its readers to run, and that `.ci/run` must run, too.
-const COMMANDS: &[&str] = &[
-    "cargo run --release --example cluster",
-    "cargo test --workspace",
-];
+const COMMANDS: &[&str] = &["cargo run --example cluster", "cargo test --workspace"];
 
 fn is_text(extension: &OsStr) -> bool {
     ["rs", "md", "toml", "yaml"]
@@ -60,6 +57,11 @@ impl Files {
                 self.0.insert(relative, text);
             }
         }
+    }
+
+    fn pages(&self) -> impl Iterator<Item = (&str, &str)> {
+        let files = self.0.iter().filter(|(path, _)| path.ends_with(".md"));
+        files.map(|(path, text)| (path.as_str(), text.as_str()))
     }
 
     fn rust(&self) -> impl Iterator<Item = (&str, &str)> {
@@ -156,23 +158,123 @@ fn items_that_several_programs_of_the_guide_need_are_in_the_prelude() {
     assert_eq!(counts, BTreeMap::new(), "add them to `noex::prelude`");
 }
 
-/// This program is tested in `tests/web_server.rs`.
-#[test]
-fn the_web_server_in_the_guide_is_the_one_that_is_tested() {
-    let files = Files::read();
-    let example = &files.0["tests/processes/web_server.rs"];
-    let (_description, program) = example.split_once("\n\n").unwrap();
-    assert!(files.0["docs/guide/in-a-web-server.md"].contains(program));
+/// Returns the attributes and the code of each Rust snippet of a page.
+fn snippets(page: &str) -> impl Iterator<Item = (&str, &str)> {
+    let blocks = page.split("```rust").skip(1);
+    blocks.filter_map(|rest| rest.split("```").next()?.split_once('\n'))
 }
 
-/// The examples in `docs/guide/testing.md` are tests, so they can't run as doc tests.
+/// Tests, and programs that run until a signal, can't be doc tests. They are copies of tested code.
 #[test]
-fn the_tests_in_the_guide_are_in_tests_testing() {
+fn every_snippet_of_the_guide_is_compiled_and_run() {
     let files = Files::read();
-    let examples = files.0["docs/guide/testing.md"].split("```rust\n").skip(1);
-    for example in examples.filter_map(|rest| rest.split("```").next()) {
-        assert!(files.0["tests/testing.rs"].contains(example), "{example}");
+    let copies = ["testing", "processes/visits", "processes/web_server"];
+    let copies = copies.map(|name| &files.0[&format!("tests/{name}.rs")]);
+    for (path, page) in files
+        .pages()
+        .filter(|(path, _)| path.starts_with("docs/guide/"))
+    {
+        let is_included = files.0["src/guide.rs"].contains(&format!("(\"../{path}\")"));
+        for (attributes, code) in snippets(page) {
+            let is_doc_test = is_included && attributes.is_empty();
+            let is_copy = copies.iter().any(|text| text.contains(code));
+            assert!(is_doc_test || is_copy, "{path}: no test runs\n{code}");
+        }
     }
+}
+
+/// Returns the parts of `text` that are between `start` and the next `end`.
+fn between<'a>(text: &'a str, start: &'a str, end: char) -> impl Iterator<Item = &'a str> {
+    let parts = text.split(start).skip(1);
+    parts.filter_map(move |rest| Some(rest.split_once(end)?.0))
+}
+
+fn without_code_blocks(page: &str) -> String {
+    page.split("```").step_by(2).collect()
+}
+
+/// Whether a heading of the page has this anchor, by the rules of GitHub.
+fn has_anchor(page: &str, anchor: &str) -> bool {
+    let prose = without_code_blocks(page);
+    let mut headings = prose.lines().filter(|line| line.starts_with('#'));
+    headings.any(|heading| {
+        let mut title = heading.trim_start_matches(['#', ' ']).to_lowercase();
+        title.retain(|letter| letter.is_alphanumeric() || " -_".contains(letter));
+        title.replace(' ', "-") == anchor
+    })
+}
+
+fn resolves(page: &str, link: &str) -> bool {
+    let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let mut target = Path::new(env!("CARGO_MANIFEST_DIR")).join(page);
+    if !file.is_empty() {
+        target.set_file_name(file);
+    }
+    if anchor.is_empty() {
+        return target.exists();
+    }
+    fs::read_to_string(target).is_ok_and(|text| has_anchor(&text, anchor))
+}
+
+#[test]
+fn relative_links_lead_to_files_and_headings_that_exist() {
+    assert!(!resolves("README.md", "no-such-file.md"));
+    assert!(!resolves("README.md", "STYLE.md#no-such-heading"));
+    let mut broken = Vec::new();
+    for (path, page) in Files::read().pages() {
+        let prose = without_code_blocks(page);
+        let links = between(&prose, "](", ')').filter(|link| !link.contains(':'));
+        let links = links.filter(|link| !resolves(path, link));
+        broken.extend(links.map(|link| format!("{path}: {link}")));
+    }
+    assert_eq!(broken, [""; 0]);
+}
+
+/// Returns the variables that the library and the CLI read by their full names.
+fn variables(files: &Files) -> BTreeSet<String> {
+    let sources = files.rust().filter(|(path, _)| {
+        let is_crate = path.starts_with("noex-") && path.contains("/src/");
+        (is_crate || path.starts_with("src/")) && !path.contains("/tests")
+    });
+    sources
+        .filter_map(|(_, text)| text.split("#[cfg(test)]\nmod tests {").next())
+        .flat_map(|code| between(code, "\"NOEX_", '"'))
+        .filter(|name| !name.is_empty() && words(name).count() == 1)
+        .map(|name| format!("NOEX_{name}"))
+        .collect()
+}
+
+#[test]
+fn the_configuration_page_has_every_field_variable_feature_and_macro_argument() {
+    let files = Files::read();
+    let mut names = variables(&files);
+
+    let source = &files.0["noex-cluster/src/config/fields.rs"];
+    let source: String = source.split_whitespace().collect();
+    let fields = between(&source, "field(\"", '"').chain(between(&source, "secret(\"", '"'));
+    let fields: BTreeSet<&str> = fields.collect();
+    assert!(source.contains(&format!("[Field;{}]", fields.len())));
+    for field in fields {
+        names.extend([field.to_owned(), format!("NOEX_{}", field.to_uppercase())]);
+    }
+
+    let manifest = files.0["Cargo.toml"].lines();
+    let features = manifest.skip_while(|line| *line != "[features]");
+    let features = features.take_while(|line| !line.is_empty());
+    names.extend(features.filter_map(|line| Some(line.split_once(" = [")?.0.to_owned())));
+    names.remove("default");
+
+    let arms = files.0["noex-macros/src/server/arguments.rs"].lines();
+    let arms = arms.filter_map(|line| line.trim().strip_prefix('"')?.split_once("\" =>"));
+    names.extend(arms.map(|(argument, _)| argument.to_owned()));
+
+    for known in ["NOEX_STORE", "postgres", "movable"] {
+        assert!(names.contains(known), "this test no longer finds `{known}`");
+    }
+    for cell in between(&files.0["docs/guide/configuration.md"], "| `", '`') {
+        names.remove(words(cell).next().unwrap_or_default());
+    }
+    assert_eq!(names, BTreeSet::new(), "add them to configuration.md");
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {

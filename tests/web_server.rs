@@ -31,7 +31,7 @@ impl WebServer {
         path.pop();
         path.push("examples/test_web_server");
         let mut process = Command::new(path)
-            .envs([("PORT", "0"), ("NOEX_PORT", "0")])
+            .envs([("HTTP_ADDR", "127.0.0.1:0"), ("NOEX_PORT", "0")])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()
@@ -97,16 +97,16 @@ fn next_event(live: &mut BufReader<TcpStream>) -> String {
 fn a_web_server_stops_without_losing_a_request() {
     let mut server = WebServer::start();
     assert_eq!(server.ask("GET", "/ready").0, 200);
-    let mut live = server.send("GET", "/live");
+    let mut live = server.send("GET", "/live/tea");
     assert_eq!(next_event(&mut live), "0");
-    assert_eq!(server.ask("POST", "/vote"), (200, "1".into()));
+    assert_eq!(server.ask("POST", "/vote/tea"), (200, "1".into()));
     assert_eq!(next_event(&mut live), "1");
 
     let pid = Pid::from_child(&server.process);
     kill_process(pid, Signal::TERM).expect("it runs");
     assert!(!rest_of(live).contains("data"), "the stream only ends");
     assert_eq!(server.ask("GET", "/ready").0, 503);
-    assert_eq!(server.ask("POST", "/vote"), (200, "2".into()));
+    assert_eq!(server.ask("POST", "/vote/tea"), (200, "2".into()));
 
     let deadline = Instant::now() + TIMEOUT;
     let status = loop {

@@ -1,74 +1,71 @@
 //! The program of `docs/guide/in-a-web-server.md`, for `tests/web_server.rs`.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
-use axum::Router;
+use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
-use futures_util::{Stream, StreamExt, stream};
+use axum::routing::{Router, get, post};
+use futures_util::{StreamExt, stream};
 use noex::prelude::*;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
 
-/// Counts the votes.
-struct Votes {
-    count: watch::Sender<u64>,
+/// Counts the votes for one topic.
+#[derive(Serialize, Deserialize)]
+struct Topic {
+    name: String,
+    votes: u64,
 }
 
-#[noex::server(local)]
-impl Votes {
-    fn init() -> Self {
-        Self {
-            count: watch::Sender::new(0),
-        }
+#[noex::server(entity, movable, protocol = "topic")]
+impl Topic {
+    fn init(name: String) -> Self {
+        Self { name, votes: 0 }
     }
 
     #[call]
-    fn add(&mut self) -> u64 {
-        self.count.send_modify(|count| *count += 1);
-        *self.count.borrow()
+    fn vote(&mut self) -> u64 {
+        self.votes += 1;
+        viewers(&self.name).publish(&self.votes);
+        self.votes
     }
 
-    /// Returns a receiver of the current count and of all later ones.
     #[call]
-    fn follow(&self) -> watch::Receiver<u64> {
-        let mut counts = self.count.subscribe();
-        counts.mark_changed();
-        counts
+    fn votes(&self) -> u64 {
+        self.votes
     }
 }
 
-/// A call that has failed, as a response.
-struct Failure(CallError);
+fn viewers(topic: &str) -> Group<String> {
+    Group(format!("viewers/{topic}"))
+}
 
-impl From<CallError> for Failure {
-    fn from(error: CallError) -> Self {
-        Self(error)
+/// An error of noex, as a response.
+struct Failure(String);
+
+impl<E: std::error::Error> From<E> for Failure {
+    fn from(error: E) -> Self {
+        Self(error.to_string())
     }
 }
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
-        (StatusCode::SERVICE_UNAVAILABLE, self.0.to_string()).into_response()
+        (StatusCode::SERVICE_UNAVAILABLE, self.0).into_response()
     }
 }
 
-async fn vote() -> Result<String, Failure> {
-    let count = Votes::at("votes").add().await?;
-    Ok(count.to_string())
+async fn vote(Path(topic): Path<String>) -> Result<String, Failure> {
+    Ok(Topic::of(topic).vote().await?.to_string())
 }
 
-async fn live() -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, Failure> {
-    let counts = Votes::at("votes").follow().await?;
-    let events = stream::unfold(counts, async |mut counts| {
-        counts.changed().await.ok()?;
-        let event = Event::default().data(counts.borrow_and_update().to_string());
-        Some((Ok(event), counts))
-    });
-    Ok(Sse::new(events.take_until(shutdown_signal())))
+async fn live(Path(topic): Path<String>) -> Result<Response, Failure> {
+    let changes = viewers(&topic).subscribe::<u64>().await?;
+    let current = Topic::of(topic).votes().await?;
+    let counts = stream::iter([current]).chain(changes);
+    let events = counts.map(|votes| Event::default().json_data(votes));
+    Ok(Sse::new(events.take_until(shutdown_signal())).into_response())
 }
 
 async fn ready() -> StatusCode {
@@ -86,15 +83,14 @@ async fn delayed_shutdown() {
 
 #[noex::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let votes = ChildSpec::new("votes", || Votes::start(()).name("votes"));
-    Supervisor::builder().child(votes).start().await?;
+    Topic::host(()).limit(100_000).await?;
 
     let routes = Router::new()
-        .route("/vote", post(vote))
-        .route("/live", get(live))
+        .route("/vote/{topic}", post(vote))
+        .route("/live/{topic}", get(live))
         .route("/ready", get(ready));
-    let port = std::env::var("PORT").unwrap_or_else(|_| "3000".into());
-    let listener = TcpListener::bind(format!("0.0.0.0:{port}")).await?;
+    let address = std::env::var("HTTP_ADDR").unwrap_or_else(|_| "127.0.0.1:3000".into());
+    let listener = TcpListener::bind(address).await?;
     println!("listening on {}", listener.local_addr()?);
     axum::serve(listener, routes)
         .with_graceful_shutdown(delayed_shutdown())
