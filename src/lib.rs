@@ -1,74 +1,84 @@
 //! Actors with distribution built in.
 //!
-//! You write a [`GenServer`], start it under a [`Supervisor`], give it a name, and call it. The
-//! call is the same line of code when the server runs on another machine. Nodes discover each
-//! other, authenticate with a shared secret, encrypt their traffic, detect failed nodes within a
-//! time that you configure, and restart the servers of a lost node elsewhere.
+//! You write a [server](macro@server), start it under a [`Supervisor`], give it a name, and call
+//! it. The call is the same line of code when the server runs on another machine. Nodes discover
+//! each other, authenticate with a shared secret, encrypt their traffic, detect failed nodes within
+//! a time that you configure, and restart the servers of a lost node elsewhere.
 //!
 //! ```
 //! use noex::prelude::*;
 //!
 //! struct Counter(u64);
 //!
-//! #[derive(Serialize, Deserialize)]
-//! enum CounterCall {
-//!     Get(ReplyTo<u64>),
-//! }
-//!
-//! impl GenServer for Counter {
-//!     type Args = u64;
-//!     type Call = CounterCall;
-//!     type Cast = u64;
-//!
-//!     async fn init(start: u64, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
-//!         Ok(Self(start))
+//! #[noex::server]
+//! impl Counter {
+//!     fn init(start: u64) -> Self {
+//!         Self(start)
 //!     }
 //!
-//!     async fn handle_call(&mut self, call: CounterCall, _cx: &mut Context<Self>) -> Flow {
-//!         match call {
-//!             CounterCall::Get(reply) => reply.send(self.0),
-//!         }
-//!         Flow::Continue
+//!     #[call]
+//!     fn get(&self) -> u64 {
+//!         self.0
 //!     }
 //!
-//!     async fn handle_cast(&mut self, add: u64, _cx: &mut Context<Self>) -> Flow {
-//!         self.0 += add;
-//!         Flow::Continue
+//!     #[cast]
+//!     fn add(&mut self, by: u64) {
+//!         self.0 += by;
 //!     }
 //! }
 //!
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! // A node without a network. `#[noex::main]` starts one that is a member of a cluster.
-//! let node = Node::start_local().await;
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     // A node without a network. `#[noex::main]` starts one that is a member of a cluster.
+//!     let node = Node::start_local().await;
 //!
-//! Counter::start(40).name(Global("counter")).await?;
-//! Counter::cast(Global("counter"), 2)?; // here, or on any node of the cluster
-//! assert_eq!(Counter::call(Global("counter"), CounterCall::Get).await?, 42);
-//! node.stop().await;
-//! # Ok(())
-//! # }
+//!     Counter::start(40).name(Global("counter")).await?;
+//!     Global("counter").add(2)?; // here, or on any node of the cluster
+//!     assert_eq!(Global("counter").get().await?, 42);
+//!     node.stop().await;
+//!     Ok(())
+//! }
 //! ```
+//!
+//! # Where to start
+//!
+//! These pages are the reference. The guide begins at `docs/guide/README.md` in the repository, and
+//! complete programs are in `examples/`.
 //!
 //! | topic | start with |
 //! |---|---|
-//! | servers, calls, replies | [`GenServer`], [`server`](macro@server), [`ReplyTo`] |
-//! | references to a protocol | [`protocol`](macro@protocol), [`ProtocolRef`] |
+//! | servers, calls, replies | [`server`](macro@server), [`ServerRef`], [`ReplyTo`] |
+//! | servers without the macro | [`GenServer`] |
+//! | timers, links, monitors | [`Context`] |
+//! | errors, and when a retry is safe | [`CallError`], [`StartError`], [`ExitReason`] |
+//! | names, groups | [`Global`], [`Group`] |
+//! | restarting failed servers | [`Supervisor`], [`DynamicSupervisor`], [`DistributedSupervisor`] |
+//! | a program as a tree of supervisors | [`main`](macro@main), [`run_application`] |
+//! | nodes and their cluster | [`Node`], [`ClusterConfig`], [`cluster`] |
+//! | a server for each key | [`entity`] |
+//! | durable state, alarms | [`store`] |
+//! | tests with crashes and partitions | [`testing`] |
+//! | logs, metrics, health checks, the dashboard | [`logging`], [`observe`] |
+//! | one interface for several server types | [`protocol`](macro@protocol) |
 //! | state machines, plain state | [`state_machine`], [`Agent`] |
 //! | tasks, supervised or not | [`task`], [`TaskSupervisor`] |
 //! | blocking work, calls from other threads | [`blocking`] |
-//! | names, groups | [`Global`], [`Group`], [`Name`] |
-//! | a server for each key | [`entity`] |
-//! | restarting failed servers | [`Supervisor`], [`DynamicSupervisor`], [`DistributedSupervisor`] |
-//! | a program as a tree of supervisors | [`Application`], [`run_application`] |
-//! | dividing work by key | [`PartitionSupervisor`] |
-//! | nodes and their cluster | [`Node`], [`ClusterConfig`], [`Cluster`], [`main`](macro@main) |
+//! | plain processes, and what they are doing | [`process`], [`inspect`] |
 //!
-//! [`Application`]: supervisor::Application
-//! [`Cluster`]: cluster::Cluster
-//! [`Name`]: gen_server::Name
-//! [`PartitionSupervisor`]: supervisor::PartitionSupervisor
-//! [`ProtocolRef`]: gen_server::ProtocolRef
+//! # Cargo features
+//!
+//! | feature | default | adds |
+//! |---|---|---|
+//! | `cluster` | yes | [`cluster`]; without it, a node has no network |
+//! | `entities` | yes | [`entity`] |
+//! | `logging` | yes | [`logging`]: `#[noex::main]` writes log events to standard error |
+//! | `observe` | no | [`observe`] |
+//! | `store` | no | a file as the [`store`] of one node |
+//! | `postgres` | no | PostgreSQL as the [`store`] of a cluster |
+//! | `testing` | no | [`testing`], for `[dev-dependencies]` |
+//!
+#![cfg_attr(not(feature = "observe"), doc = "[`observe`]: #cargo-features")]
+#![cfg_attr(not(feature = "testing"), doc = "[`testing`]: #cargo-features")]
 
 mod application;
 #[cfg(doctest)]
@@ -103,6 +113,24 @@ pub use noex_gen_server::{
     Agent, CallError, CastError, Context, Flow, GenServer, ReplyTo, ServerRef, StartError,
     blocking, state_machine, task,
 };
+/// Makes an async function the entry point of a cluster node.
+///
+/// ```no_run
+/// use noex::prelude::*;
+/// # struct Counter(u64);
+/// # #[noex::server]
+/// # impl Counter {
+/// #     fn init(start: u64) -> Self { Self(start) }
+/// #     #[call] fn get(&self) -> u64 { self.0 }
+/// # }
+///
+/// #[noex::main]
+/// async fn main() -> Result<(), StartError> {
+///     Counter::start(0).name("counter").await?;
+///     shutdown_signal().await;
+///     Ok(())
+/// }
+/// ```
 pub use noex_macros::main;
 /// Turns a trait of calls and casts into a protocol: messages that servers of several types accept.
 ///
@@ -385,6 +413,8 @@ pub use run::spawn;
 pub use stopping::shutdown_signal;
 
 /// Clusters of nodes: configuration, discovery, events, and the known state of other nodes.
+///
+/// Needs the feature `cluster`, which is enabled by default.
 #[cfg(feature = "cluster")]
 pub mod cluster {
     pub use noex_cluster::{
@@ -395,6 +425,8 @@ pub mod cluster {
 }
 
 /// Entities: a server for each key, started on first use on some node of the cluster.
+///
+/// Needs the feature `entities`, which is enabled by default.
 ///
 /// ```
 /// use noex::prelude::*;

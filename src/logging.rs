@@ -1,4 +1,6 @@
 //! Default logging, for programs that do not set up their own. Panics are log events, too.
+//!
+//! Needs the feature `logging`, which is enabled by default.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::env;

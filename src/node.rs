@@ -140,6 +140,8 @@ impl Node {
 
     /// Starts a node in the current tokio runtime, and begins to join its cluster.
     ///
+    /// Needs the feature `cluster`, which is enabled by default.
+    ///
     /// [`Cluster::running`] waits until the node has joined, and knows the names and groups of the
     /// other nodes.
     ///
@@ -195,6 +197,8 @@ impl Node {
     }
 
     /// Returns this node's handle to the cluster.
+    ///
+    /// Needs the feature `cluster`, which is enabled by default.
     #[cfg(feature = "cluster")]
     #[must_use]
     pub fn cluster(&self) -> &Cluster {
@@ -209,6 +213,8 @@ impl Node {
 
     /// Returns the observer of this node, which has its health checks and metrics. The first call
     /// starts it. From then on, calls are counted, and trouble such as slow handlers is logged.
+    ///
+    /// Needs the feature `observe`.
     ///
     /// # Panics
     /// If the node already has an observer that was started with [`Observer::start`], or if the
@@ -225,6 +231,8 @@ impl Node {
     ///
     /// `url` is `file:data.redb`, or `postgres://user:password@host/database` with the feature
     /// `postgres`. The store is closed when the node [stops](Self::stop).
+    ///
+    /// Needs the feature `store`.
     ///
     /// # Errors
     /// - [`StoreError::Invalid`] if the URL is not valid, or the node already has a store.

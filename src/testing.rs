@@ -131,10 +131,22 @@ pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
     net
 }
 
-/// The nodes of one test, and the network between them. See the [module](self) for an example.
+/// The nodes of one test, and the network between them.
 ///
 /// All methods that take the name of a node, except [`start`](Self::start), panic if no node with
 /// this name is running.
+///
+/// # Examples
+/// The [module](self) has an example with a server.
+/// ```
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() {
+/// let net = noex::testing::cluster(3).await;
+/// net.kill("c");
+/// net.settle().await;
+/// assert_eq!(net.node("a").cluster().connected_nodes(), [net.node("b").id().clone()]);
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct TestCluster {
     network: Arc<Network>,

@@ -41,30 +41,25 @@ pub struct BoundCluster {
 /// # Examples
 /// Two nodes in one program. The second one gets the address of the first one as its seed:
 /// ```
-/// use noex_cluster::{Cluster, ClusterConfig, ClusterEvent};
-/// use noex_core::LocalNode;
+/// use noex::prelude::*;
 ///
 /// # #[tokio::main(flavor = "multi_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let bound = Cluster::bind(ClusterConfig::new("a").port(0))?;
-/// let a = bound.node_id().clone();
-/// let first = bound.start(&LocalNode::start(a.clone()));
+/// let a = Node::start(ClusterConfig::new("a").port(0)).await?;
+/// let b = Node::start(ClusterConfig::new("b").port(0).seed(a.id().to_string())).await?;
+/// b.cluster().running().await;
+/// assert_eq!(b.cluster().connected_nodes(), [a.id().clone()]);
 ///
-/// let bound = Cluster::bind(ClusterConfig::new("b").port(0).seed(a.to_string()))?;
-/// let node = LocalNode::start(bound.node_id().clone());
-/// let second = bound.start(&node);
-/// second.running().await;
-/// assert_eq!(second.connected_nodes(), [a.clone()]);
-///
-/// let mut events = second.subscribe();
-/// first.stop().await;
+/// let mut events = b.cluster().subscribe();
+/// a.stop().await;
 /// while let Some(event) = events.next().await {
 ///     if let ClusterEvent::NodeDown { id, reason } = event? {
-///         assert_eq!((id, reason.to_string()), (a, "graceful_shutdown".to_owned()));
+///         assert_eq!(&id, a.id());
+///         assert_eq!(reason.to_string(), "graceful_shutdown");
 ///         break;
 ///     }
 /// }
-/// second.stop().await;
+/// b.stop().await;
 /// # Ok(())
 /// # }
 /// ```
@@ -430,17 +425,14 @@ impl Cluster {
     ///
     /// # Examples
     /// ```
-    /// use noex_cluster::{Cluster, ClusterConfig, Secret};
-    /// use noex_core::LocalNode;
+    /// use noex::prelude::*;
     ///
     /// # #[tokio::main(flavor = "multi_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let old = Secret::generate();
     /// let config = ClusterConfig::new("a").port(0).listen("127.0.0.1");
-    /// let bound = Cluster::bind(config.secret(old.clone()))?;
-    /// let node = LocalNode::start(bound.node_id().clone());
-    /// let cluster = bound.start(&node);
-    /// cluster.set_secrets(&Secret::generate(), &[old])?;
+    /// let node = Node::start(config.secret(old.clone())).await?;
+    /// node.cluster().set_secrets(&Secret::generate(), &[old])?;
     /// # Ok(())
     /// # }
     /// ```

@@ -1,5 +1,7 @@
 //! Discovery, authenticated sessions, membership and the wire format.
 //!
+//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//!
 //! Two nodes are connected by a *session*. It has a control connection for heartbeats and
 //! membership, and a *lane* for *signals*, such as the messages and links between processes. A
 //! `Creation` identifies one run of a node, from its start to its exit.

@@ -12,7 +12,7 @@ use crate::id::Pid;
 ///
 /// # Examples
 /// ```
-/// use noex_core::ExitReason;
+/// use noex::ExitReason;
 ///
 /// assert!(ExitReason::Shutdown.is_orderly());
 /// assert!(!ExitReason::error("no disk").is_orderly());

@@ -1,6 +1,6 @@
 //! The core of noex: processes, and the signals that they send to each other.
 //!
-//! Most programs use the `noex` crate, which adds servers, supervisors and clusters.
+//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
 //!
 //! A [`LocalNode`] is a running node. A [`process`] is a task with a mailbox and an entry in the
 //! node's table. A message to a process of the same node is pushed into its mailbox without being

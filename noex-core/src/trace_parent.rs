@@ -24,7 +24,8 @@ tokio::task_local! {
 ///
 /// # Examples
 /// ```
-/// # use noex_core::TraceParent;
+/// use noex::observe::TraceParent;
+///
 /// # #[tokio::main(flavor = "current_thread")] async fn main() {
 /// let header = "00-0123456789abcdef0123456789abcdef-0123456789abcdef-01";
 /// let trace: TraceParent = header.parse().unwrap();

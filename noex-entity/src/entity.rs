@@ -19,6 +19,36 @@ use crate::{AsKey, EntityRef, Host};
 /// If the state is [movable](GenServer::STATE_CODEC), it moves to another node when nodes join or
 /// stop gracefully. A crash loses the state, and the entity starts again on its next use. A
 /// durable state survives both.
+///
+/// # Examples
+/// ```
+/// use noex::prelude::*;
+///
+/// struct Room(Vec<String>);
+///
+/// #[noex::server(entity)]
+/// impl Room {
+///     fn init(_name: String) -> Self {
+///         Self(Vec::new())
+///     }
+///
+///     #[call]
+///     fn enter(&mut self, guest: String) -> usize {
+///         self.0.push(guest);
+///         self.0.len()
+///     }
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let _node = Node::start_local().await;
+/// Room::host(()).await?;
+/// assert_eq!(Room::of("lobby").enter("Ann".into()).await?, 1);
+/// assert_eq!(Room::of("lobby").enter("Bob".into()).await?, 2);
+/// assert_eq!(Room::of("garden").enter("Eve".into()).await?, 1);
+/// # Ok(())
+/// # }
+/// ```
 pub trait Entity: GenServer {
     /// Identifies an entity. Keys are compared in their encoded form, which can have 1,024 bytes.
     type Key: Wire + Eq + Hash;

@@ -19,6 +19,32 @@ const LOCATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The address of an entity, with the typed methods of its server. Created by [`Entity::of`]. It
 /// stays valid when the entity stops, starts again or moves.
 ///
+/// # Examples
+/// ```
+/// use noex::prelude::*;
+/// # struct Room(Vec<String>);
+/// # #[noex::server(entity)]
+/// # impl Room {
+/// #     fn init(_name: String) -> Self { Self(Vec::new()) }
+/// #     #[call] fn enter(&mut self, guest: String) -> usize {
+/// #         self.0.push(guest);
+/// #         self.0.len()
+/// #     }
+/// # }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let _node = Node::start_local().await;
+/// Room::host(()).await?;
+/// let lobby: EntityRef<Room> = Room::of("lobby");
+/// assert_eq!(lobby.enter("Ann".into()).await?, 1);
+/// lobby.stop().await?;
+/// // The next message starts the room again, with a new state.
+/// assert_eq!(lobby.enter("Bob".into()).await?, 1);
+/// # Ok(())
+/// # }
+/// ```
+///
 /// # Delivery
 /// At most once, and in the order in which a process has sent its messages to this key. While the
 /// entity moves or has no node, messages wait on the sender's node: calls until their deadline,

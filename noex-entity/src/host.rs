@@ -22,6 +22,34 @@ const BATCH_SIZE: usize = 32;
 /// Awaiting it starts a [`DistributedSupervisor`], which shares the keys with the other nodes that
 /// host the type. If this supervisor ends, the entities of this node end too.
 ///
+/// # Examples
+/// The argument of `host` is passed to the `init` of each entity, after the key:
+/// ```
+/// use noex::prelude::*;
+///
+/// struct Room(String);
+///
+/// #[noex::server(entity)]
+/// impl Room {
+///     fn init(name: String, greeting: String) -> Self {
+///         Self(format!("{greeting} to the {name}"))
+///     }
+///
+///     #[call]
+///     fn greet(&self) -> String {
+///         self.0.clone()
+///     }
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let _node = Node::start_local().await;
+/// Room::host("Welcome".into()).limit(10_000).await?;
+/// assert_eq!(Room::of("lobby").greet().await?, "Welcome to the lobby");
+/// # Ok(())
+/// # }
+/// ```
+///
 /// # Errors
 /// [`StartError::AlreadyStarted`] if the node already hosts the type. [`StartError::Init`] if it
 /// uses another entity type with the same [protocol name](noex_gen_server::GenServer::protocol), or

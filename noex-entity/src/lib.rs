@@ -1,5 +1,7 @@
 //! Entities: a server for each key, started on first use on some node of the cluster.
 //!
+//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//!
 //! ```text
 //!   Room::of(key) ── hash ──► slot ── claim in the registry ──► node ── table ──► process
 //! ```

@@ -20,13 +20,12 @@ use crate::{Call, CastError, Context, Dest, Flow, GenServer, Start};
 ///
 /// # Examples
 /// ```
-/// use noex_core::LocalNode;
-/// use noex_gen_server::Agent;
+/// use noex::prelude::*;
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// let words = Agent::start(Vec::<String>::new).name("words").on(&node).await?;
+/// let _node = Node::start_local().await;
+/// let words = Agent::start(Vec::<String>::new).name("words").await?;
 /// Agent::update(&words, |words| words.push("one".into())).await?;
 /// Agent::cast(&words, |words| words.push("two".into()))?;
 /// assert_eq!(Agent::get(&words, Vec::len).await?, 2);

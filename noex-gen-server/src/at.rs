@@ -15,34 +15,24 @@ use crate::{Address, Call, CastError, CastWait, Dest, GenServer, HolderChange, R
 ///
 /// # Examples
 /// ```
-/// # use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// # use noex_gen_server::{Context, Flow, GenServer};
+/// use noex::prelude::*;
 /// # struct Counter(u64);
-/// # impl GenServer for Counter {
-/// #     type Args = u64;
-/// #     type Call = ReplyTo<u64>;
-/// #     type Cast = u64;
-/// #     async fn init(start: u64, _: &mut Context<Self>) -> Result<Self, ExitReason> {
-/// #         Ok(Self(start))
-/// #     }
-/// #     async fn handle_call(&mut self, reply: ReplyTo<u64>, _: &mut Context<Self>) -> Flow {
-/// #         reply.send(self.0);
-/// #         Flow::Continue
-/// #     }
-/// #     async fn handle_cast(&mut self, add: u64, _: &mut Context<Self>) -> Flow {
-/// #         self.0 += add;
-/// #         Flow::Continue
-/// #     }
+/// # #[noex::server]
+/// # impl Counter {
+/// #     fn init(start: u64) -> Self { Self(start) }
+/// #     #[call] fn get(&self) -> u64 { self.0 }
+/// #     #[cast] fn add(&mut self, by: u64) { self.0 += by; }
 /// # }
+///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let _node = LocalNode::start("a@127.0.0.1:4369".parse()?);
+/// let _node = Node::start_local().await;
 /// let pid = Counter::start(40).name("counter").await?.pid();
 ///
 /// let counter = Counter::at("counter");
-/// counter.cast(2)?;
-/// assert_eq!(counter.call(|reply| reply).await?, 42);
-/// assert_eq!(Counter::at(pid).call(|reply| reply).await?, 42);
+/// counter.add(2)?;
+/// assert_eq!(counter.get().await?, 42);
+/// assert_eq!(Counter::at(pid).get().await?, 42);
 /// # Ok(())
 /// # }
 /// ```

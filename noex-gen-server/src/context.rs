@@ -21,33 +21,23 @@ use crate::{GenServer, Request, ServerRef};
 /// # Examples
 /// A server that monitors other processes and stops after the last of them has ended:
 /// ```
-/// use noex_core::mailbox::Info;
-/// use noex_core::{ExitReason, Pid};
-/// use noex_gen_server::{Context, Flow, GenServer};
+/// use noex::prelude::*;
 ///
 /// struct Watcher(usize);
 ///
-/// impl GenServer for Watcher {
-///     type Args = Vec<Pid>;
-///     type Call = ();
-///     type Cast = ();
-///
-///     async fn init(others: Vec<Pid>, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+/// #[noex::server]
+/// impl Watcher {
+///     fn init(others: Vec<Pid>, cx: &mut Context<Self>) -> Self {
 ///         for pid in &others {
 ///             cx.monitor(*pid);
 ///         }
-///         Ok(Self(others.len()))
+///         Self(others.len())
 ///     }
 ///
-///     async fn handle_call(&mut self, _: (), _: &mut Context<Self>) -> Flow {
-///         Flow::Continue
-///     }
-///
-///     async fn handle_info(&mut self, info: Info, _: &mut Context<Self>) -> Flow {
-///         if let Info::Down(down) = info {
-///             println!("{} ended: {}", down.pid, down.reason);
-///             self.0 -= 1;
-///         }
+///     #[info]
+///     fn ended(&mut self, down: Down) -> Flow {
+///         println!("{} ended: {}", down.pid, down.reason);
+///         self.0 -= 1;
 ///         if self.0 == 0 { Flow::Stop(ExitReason::Normal) } else { Flow::Continue }
 ///     }
 /// }

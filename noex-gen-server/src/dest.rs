@@ -203,8 +203,8 @@ impl<S: GenServer> Dest<S> for (&str, &NodeId) {
 ///
 /// # Examples
 /// ```
-/// use noex_core::{LocalNode, Pid};
-/// use noex_gen_server::Whereis;
+/// use noex::gen_server::Whereis;
+/// use noex::process::{LocalNode, Pid};
 ///
 /// struct Shard(u32);
 ///

@@ -15,45 +15,40 @@ use crate::{GenServer, Request, ServerRef};
 ///
 /// # Examples
 /// ```
-/// use noex_core::inspect::Status;
-/// # use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// # use noex_gen_server::{Context, Flow, GenServer};
+/// use noex::inspect::Status;
+/// use noex::prelude::*;
 ///
+/// #[derive(Debug)]
 /// struct Counter(u64);
 ///
-/// impl GenServer for Counter {
-///     type Args = u64;
-///     type Call = ReplyTo<u64>;
-///     type Cast = u64;
-///     # async fn init(start: u64, _: &mut Context<Self>) -> Result<Self, ExitReason> {
-///     #     Ok(Self(start))
-///     # }
-///     # async fn handle_call(&mut self, reply: ReplyTo<u64>, _: &mut Context<Self>) -> Flow {
-///     #     reply.send(self.0);
-///     #     Flow::Continue
-///     # }
-///
-///     async fn handle_cast(&mut self, add: u64, _: &mut Context<Self>) -> Flow {
-///         self.0 += add;
-///         Flow::Continue
+/// #[noex::server(debug)]
+/// impl Counter {
+///     fn init(start: u64) -> Self {
+///         Self(start)
 ///     }
 ///
-///     fn describe(&self) -> Option<String> {
-///         Some(format!("{} so far", self.0))
+///     #[call]
+///     fn get(&self) -> u64 {
+///         self.0
+///     }
+///
+///     #[cast]
+///     fn add(&mut self, by: u64) {
+///         self.0 += by;
 ///     }
 /// }
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// let counter = Counter::start(40).on(&node).await?;
+/// let _node = Node::start_local().await;
+/// let counter = Counter::start(40).await?;
 /// counter.inspect().suspend();
-/// counter.cast(2)?;
+/// counter.add(2)?;
 /// let info = counter.inspect().info().ok_or("it has ended")?;
 /// assert_eq!((info.status, info.mailbox.len), (Status::Suspended, 1));
-/// assert_eq!(counter.inspect().state().await?.as_deref(), Some("40 so far"));
+/// assert_eq!(counter.inspect().state().await?.as_deref(), Some("Counter(\n    40,\n)"));
 /// counter.inspect().resume();
-/// assert_eq!(counter.call(|reply| reply).await?, 42);
+/// assert_eq!(counter.get().await?, 42);
 /// # Ok(())
 /// # }
 /// ```

@@ -1,5 +1,7 @@
 //! The `GenServer` trait: servers that handle typed calls and casts, from this node or another one.
 //!
+//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//!
 //! ```text
 //!   client                                server
 //!   GenServer::start(args)          ──►   init, then handle_continue

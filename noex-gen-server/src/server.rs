@@ -18,9 +18,7 @@ use crate::{
 ///
 /// # Examples
 /// ```
-/// use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// use noex_gen_server::{Context, Flow, GenServer};
-/// use serde::{Deserialize, Serialize};
+/// use noex::prelude::*;
 ///
 /// struct Counter(u64);
 ///
@@ -53,11 +51,11 @@ use crate::{
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// let counter = Counter::start(40).on(&node).await?;
-/// GenServer::cast(&counter, 2)?;
-/// assert_eq!(GenServer::call(&counter, CounterCall::Get).await?, 42);
-/// GenServer::stop(&counter).await?;
+/// let _node = Node::start_local().await;
+/// let counter = Counter::start(40).await?;
+/// counter.cast(2)?;
+/// assert_eq!(counter.call(CounterCall::Get).await?, 42);
+/// counter.stop().await?;
 /// # Ok(())
 /// # }
 /// ```
@@ -287,37 +285,23 @@ pub trait GenServer: Sized + Send + 'static {
     ///
     /// # Examples
     /// ```
-    /// use noex_core::LocalNode;
-    /// use noex_gen_server::GenServer;
-    /// # use noex_core::{ExitReason, ReplyTo};
-    /// # use noex_gen_server::{Context, Flow};
+    /// use noex::prelude::*;
     /// # struct Counter(u64);
-    /// # impl GenServer for Counter {
-    /// #     type Args = u64;
-    /// #     type Call = ReplyTo<u64>;
-    /// #     type Cast = u64;
-    /// #     async fn init(start: u64, _: &mut Context<Self>) -> Result<Self, ExitReason> {
-    /// #         Ok(Self(start))
-    /// #     }
-    /// #     async fn handle_call(&mut self, n: ReplyTo<u64>, _: &mut Context<Self>) -> Flow {
-    /// #         n.send(self.0);
-    /// #         Flow::Continue
-    /// #     }
-    /// #     async fn handle_cast(&mut self, add: u64, _: &mut Context<Self>) -> Flow {
-    /// #         self.0 += add;
-    /// #         Flow::Continue
-    /// #     }
+    /// # #[noex::server]
+    /// # impl Counter {
+    /// #     fn init(start: u64) -> Self { Self(start) }
+    /// #     #[call] fn get(&self) -> u64 { self.0 }
+    /// #     #[cast] fn add(&mut self, by: u64) { self.0 += by; }
     /// # }
     ///
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let _node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-    /// let room = const { std::num::NonZeroUsize::new(10).expect("it is not zero") };
-    /// let counter = Counter::start(0).mailbox_capacity(room).await?;
+    /// let _node = Node::start_local().await;
+    /// let counter = Counter::start(0).mailbox_capacity(10.try_into()?).await?;
     /// for _ in 0..1_000 {
-    ///     counter.cast_wait(1).await?;
+    ///     counter.cast_wait(CounterCast::Add { by: 1 }).await?;
     /// }
-    /// assert_eq!(counter.call(|n| n).await?, 1_000);
+    /// assert_eq!(counter.get().await?, 1_000);
     /// # Ok(())
     /// # }
     /// ```
@@ -340,30 +324,21 @@ pub trait GenServer: Sized + Send + 'static {
     /// ```
     /// use std::time::Duration;
     ///
-    /// use noex_core::{CallError, LocalNode};
-    /// use noex_gen_server::GenServer;
-    /// # use noex_core::{ExitReason, ReplyTo};
-    /// # use noex_gen_server::{Context, Flow};
+    /// use noex::prelude::*;
     /// # struct Shard(u64);
-    /// # impl GenServer for Shard {
-    /// #     type Args = u64;
-    /// #     type Call = ReplyTo<u64>;
-    /// #     type Cast = ();
-    /// #     async fn init(size: u64, _: &mut Context<Self>) -> Result<Self, ExitReason> {
-    /// #         Ok(Self(size))
-    /// #     }
-    /// #     async fn handle_call(&mut self, size: ReplyTo<u64>, _: &mut Context<Self>) -> Flow {
-    /// #         size.send(self.0);
-    /// #         Flow::Continue
-    /// #     }
+    /// # #[noex::server]
+    /// # impl Shard {
+    /// #     fn init(size: u64) -> Self { Self(size) }
+    /// #     #[call] fn size(&self) -> u64 { self.0 }
     /// # }
     ///
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let _node = LocalNode::start("a@127.0.0.1:4369".parse()?);
+    /// let _node = Node::start_local().await;
     /// let shards = [Shard::start(3).await?, Shard::start(4).await?];
     /// shards[1].stop().await?;
-    /// let sizes = Shard::call_many(&shards, |size| size).timeout(Duration::from_secs(1)).await;
+    /// let call = Shard::call_many(&shards, ShardCall::Size);
+    /// let sizes = call.timeout(Duration::from_secs(1)).await;
     /// assert_eq!(sizes.replies, [(&shards[0], 3)]);
     /// assert_eq!(sizes.failures, [(&shards[1], CallError::NoProcess)]);
     /// # Ok(())
@@ -389,36 +364,23 @@ pub trait GenServer: Sized + Send + 'static {
     ///
     /// # Examples
     /// ```
-    /// use noex_core::LocalNode;
-    /// use noex_gen_server::GenServer;
-    /// # use noex_core::{ExitReason, ReplyTo};
-    /// # use noex_gen_server::{Context, Flow};
+    /// use noex::prelude::*;
     /// # struct Counter(u64);
-    /// # impl GenServer for Counter {
-    /// #     type Args = u64;
-    /// #     type Call = ReplyTo<u64>;
-    /// #     type Cast = u64;
-    /// #     async fn init(start: u64, _: &mut Context<Self>) -> Result<Self, ExitReason> {
-    /// #         Ok(Self(start))
-    /// #     }
-    /// #     async fn handle_call(&mut self, n: ReplyTo<u64>, _: &mut Context<Self>) -> Flow {
-    /// #         n.send(self.0);
-    /// #         Flow::Continue
-    /// #     }
-    /// #     async fn handle_cast(&mut self, add: u64, _: &mut Context<Self>) -> Flow {
-    /// #         self.0 += add;
-    /// #         Flow::Continue
-    /// #     }
+    /// # #[noex::server]
+    /// # impl Counter {
+    /// #     fn init(start: u64) -> Self { Self(start) }
+    /// #     #[call] fn get(&self) -> u64 { self.0 }
+    /// #     #[cast] fn add(&mut self, by: u64) { self.0 += by; }
     /// # }
     ///
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let _node = LocalNode::start("a@127.0.0.1:4369".parse()?);
+    /// let _node = Node::start_local().await;
     /// let counters = [Counter::start(0).await?, Counter::start(40).await?];
-    /// for (counter, error) in Counter::cast_many(&counters, || 2) {
+    /// for (counter, error) in Counter::cast_many(&counters, || CounterCast::Add { by: 2 }) {
     ///     println!("{counter:?} did not get the message: {error}");
     /// }
-    /// let counts = Counter::call_many(&counters, |n| n).await;
+    /// let counts = Counter::call_many(&counters, CounterCall::Get).await;
     /// assert_eq!(counts.replies, [(&counters[0], 2), (&counters[1], 42)]);
     /// # Ok(())
     /// # }
@@ -446,8 +408,7 @@ pub trait GenServer: Sized + Send + 'static {
 ///
 /// # Examples
 /// ```
-/// use noex_core::ExitReason;
-/// use noex_gen_server::Flow;
+/// use noex::prelude::*;
 ///
 /// fn after(attempts_left: u32) -> Flow {
 ///     if attempts_left == 0 {

@@ -18,37 +18,35 @@ use crate::{Call, CastError, CastWait, GenServer, Request, Stop};
 ///
 /// # Examples
 /// ```
-/// # use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// # use noex_gen_server::{Context, Flow, GenServer, ServerRef};
-/// # use serde::{Deserialize, Serialize};
-/// # struct Counter(u64);
-/// # #[derive(Serialize, Deserialize)]
-/// # enum CounterCall { Get(ReplyTo<u64>) }
-/// # impl GenServer for Counter {
-/// #     type Args = u64;
-/// #     type Call = CounterCall;
-/// #     type Cast = u64;
-/// #     async fn init(start: u64, _: &mut Context<Self>) -> Result<Self, ExitReason> {
-/// #         Ok(Self(start))
-/// #     }
-/// #     async fn handle_call(&mut self, call: CounterCall, _: &mut Context<Self>) -> Flow {
-/// #         let CounterCall::Get(reply) = call;
-/// #         reply.send(self.0);
-/// #         Flow::Continue
-/// #     }
-/// #     async fn handle_cast(&mut self, add: u64, _: &mut Context<Self>) -> Flow {
-/// #         self.0 += add;
-/// #         Flow::Continue
-/// #     }
-/// # }
+/// use noex::prelude::*;
+///
+/// struct Counter(u64);
+///
+/// #[noex::server]
+/// impl Counter {
+///     fn init(start: u64) -> Self {
+///         Self(start)
+///     }
+///
+///     #[call]
+///     fn get(&self) -> u64 {
+///         self.0
+///     }
+///
+///     #[cast]
+///     fn add(&mut self, by: u64) {
+///         self.0 += by;
+///     }
+/// }
+///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// let counter: ServerRef<Counter> = Counter::start(40).on(&node).await?;
-/// counter.cast(2)?;
-/// assert_eq!(counter.call(CounterCall::Get).await?, 42);
+/// let _node = Node::start_local().await;
+/// let counter: ServerRef<Counter> = Counter::start(40).await?;
+/// counter.add(2)?;
+/// assert_eq!(counter.get().await?, 42);
 /// counter.stop().await?;
-/// assert!(counter.cast(1).is_err());
+/// assert!(counter.add(1).is_err());
 /// # Ok(())
 /// # }
 /// ```

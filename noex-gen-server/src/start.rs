@@ -27,8 +27,8 @@ use crate::{GenServer, HolderChange, Request, ServerRef, StartError};
 /// # Examples
 /// A type for numbered names:
 /// ```
-/// use noex_core::{LocalNode, NameError, Pid};
-/// use noex_gen_server::Name;
+/// use noex::gen_server::Name;
+/// use noex::process::{LocalNode, NameError, Pid};
 ///
 /// #[derive(Debug)]
 /// struct Shard(u32);

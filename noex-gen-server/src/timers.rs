@@ -24,51 +24,36 @@ const PERIODS: (Duration, Duration) = (
 /// ```
 /// use std::time::Duration;
 ///
-/// use noex_core::mailbox::Info;
-/// use noex_core::{ExitReason, TimerRef};
-/// use noex_gen_server::{Context, Flow, GenServer};
-/// use serde::{Deserialize, Serialize};
+/// use noex::prelude::*;
+/// use noex::process::TimerRef;
 ///
 /// struct Lamp {
 ///     off: TimerRef,
 /// }
 ///
-/// #[derive(Serialize, Deserialize)]
-/// enum Button {
-///     Longer,
-///     Off,
-/// }
-///
 /// struct Blink;
 ///
-/// impl GenServer for Lamp {
-///     type Args = ();
-///     type Call = ();
-///     type Cast = Button;
-///
-///     async fn init((): (), cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+/// #[noex::server]
+/// impl Lamp {
+///     fn init(cx: &mut Context<Self>) -> Self {
 ///         cx.send_interval(Duration::from_secs(1), || Blink);
-///         Ok(Self { off: cx.cast_after(Duration::from_secs(60), Button::Off) })
+///         Self { off: cx.cast_after(Duration::from_secs(60), LampCast::SwitchOff) }
 ///     }
 ///
-///     async fn handle_call(&mut self, _: (), _: &mut Context<Self>) -> Flow {
-///         Flow::Continue
-///     }
-///
-///     async fn handle_cast(&mut self, button: Button, cx: &mut Context<Self>) -> Flow {
-///         let Button::Longer = button else {
-///             return Flow::Stop(ExitReason::Normal);
-///         };
+///     #[cast]
+///     fn stay_on(&mut self, cx: &mut Context<Self>) {
 ///         cx.cancel_timer(self.off);
-///         self.off = cx.cast_after(Duration::from_secs(60), Button::Off);
-///         Flow::Continue
+///         self.off = cx.cast_after(Duration::from_secs(60), LampCast::SwitchOff);
 ///     }
 ///
-///     async fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> Flow {
-///         if let Info::Other(value) = info && value.is::<Blink>() {
-///             println!("blink; {:?} left", cx.read_timer(self.off));
-///         }
-///         Flow::Continue
+///     #[cast]
+///     fn switch_off(&self) -> Flow {
+///         Flow::Stop(ExitReason::Normal)
+///     }
+///
+///     #[info]
+///     fn blink(&self, _blink: Blink, cx: &mut Context<Self>) {
+///         println!("blink; {:?} left", cx.read_timer(self.off));
 ///     }
 /// }
 /// ```

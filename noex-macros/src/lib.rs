@@ -1,4 +1,6 @@
 //! Attribute macros of noex. The generated code only uses paths of the `noex` crate.
+//!
+//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
 
 mod main_fn;
 mod protocol;
@@ -6,8 +8,6 @@ mod server;
 
 use proc_macro::TokenStream;
 
-/// Makes an async function the entry point of a cluster node.
-///
 /// Starts the runtime, logging, and the node with its cluster, in this order. Logging and the node
 /// are configured by environment variables. The function runs as soon as the cluster is running.
 /// When it returns, or on SIGTERM or SIGINT, the node shuts down: it hands over its cluster-wide
@@ -27,15 +27,6 @@ use proc_macro::TokenStream;
 ///
 /// The argument `worker_threads = N` sets the number of worker threads. The default is one for each
 /// CPU core.
-///
-/// ```text
-/// #[noex::main]
-/// async fn main() -> Result<(), noex::StartError> {
-///     let counter = Counter::start(0).name("counter").await?;
-///     noex::shutdown_signal().await;
-///     Ok(())
-/// }
-/// ```
 #[proc_macro_attribute]
 pub fn main(arguments: TokenStream, function: TokenStream) -> TokenStream {
     main_fn::expand(arguments.into(), function.into()).into()

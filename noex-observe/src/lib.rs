@@ -1,5 +1,7 @@
 //! Health checks, metrics, and a view into running nodes.
 //!
+//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//!
 //! An [`Observer`] does four things for its node:
 //!
 //! - It answers questions about processes, supervisors, names, sessions and events, also from other

@@ -31,6 +31,25 @@ const THREAD_KEEP_ALIVE: Duration = Duration::from_mins(5);
 ///
 /// It has a thread of its own, so it still works while the runtime of the node is blocked. The
 /// thread ends when the last clone is dropped.
+///
+/// Needs the feature `observe`.
+///
+/// # Examples
+/// ```
+/// use noex::prelude::*;
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::start_local().await;
+/// let observer = node.observer().await;
+/// let address = observer.listen("127.0.0.1:0".parse()?)?;
+/// println!("the metrics are at http://{address}/metrics");
+///
+/// let words = Agent::start(Vec::<String>::new).await?;
+/// assert!(observer.local().process(words.pid()).await?.is_some());
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug, Clone)]
 pub struct Observer {
     state: Arc<State>,

@@ -22,36 +22,27 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 ///
 /// # Examples
 /// ```
-/// use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// use noex_gen_server::{Context, Flow, GenServer};
-/// use noex_registry::{Global, Registry};
+/// use noex::prelude::*;
 ///
-/// struct Answer;
+/// struct Counter(u64);
 ///
-/// #[derive(serde::Serialize, serde::Deserialize)]
-/// struct Ask(ReplyTo<u64>);
-///
-/// impl GenServer for Answer {
-///     type Args = ();
-///     type Call = Ask;
-///     type Cast = ();
-///
-///     async fn init((): (), _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
-///         Ok(Self)
+/// #[noex::server]
+/// impl Counter {
+///     fn init(start: u64) -> Self {
+///         Self(start)
 ///     }
 ///
-///     async fn handle_call(&mut self, Ask(reply): Ask, _cx: &mut Context<Self>) -> Flow {
-///         reply.send(42);
-///         Flow::Continue
+///     #[call]
+///     fn get(&self) -> u64 {
+///         self.0
 ///     }
 /// }
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// Registry::start(&node).await?;
-/// Answer::start(()).name(Global("answer")).await?;
-/// assert_eq!(Answer::call(Global("answer"), Ask).await?, 42);
+/// let _node = Node::start_local().await;
+/// Counter::start(42).name(Global("counter")).await?;
+/// assert_eq!(Global("counter").get().await?, 42); // on any node of the cluster
 /// # Ok(())
 /// # }
 /// ```
@@ -72,23 +63,21 @@ impl<N: AsRef<str>> Global<N> {
     ///
     /// # Examples
     /// ```
-    /// use noex_core::LocalNode;
-    /// use noex_core::process::SpawnOptions;
-    /// use noex_registry::{Global, Registry};
+    /// use noex::prelude::*;
+    /// # struct Printer;
+    /// # #[noex::server]
+    /// # impl Printer {
+    /// #     fn init() -> Self { Self }
+    /// # }
     ///
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-    /// let _inside = node.enter();
-    /// let registry = Registry::start(&node).await?;
-    /// let printer = node.spawn::<(), _, _>(SpawnOptions::default(), |_mailbox| async {
-    ///     std::future::pending().await
-    /// });
-    /// let (found, registered) = tokio::join!(Global("printer").wait_for_holder(), async {
-    ///     registry.register("printer", printer.pid())
-    /// });
-    /// registered?;
-    /// assert_eq!(found?, printer.pid());
+    /// let _node = Node::start_local().await;
+    /// let (found, printer) = tokio::join!(
+    ///     Global("printer").wait_for_holder(),
+    ///     Printer::start(()).name(Global("printer")),
+    /// );
+    /// assert_eq!(found?, printer?.pid());
     /// # Ok(())
     /// # }
     /// ```

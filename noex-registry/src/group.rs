@@ -25,37 +25,25 @@ use crate::global::{current_registry, registry_of};
 ///
 /// # Examples
 /// ```
-/// use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// use noex_gen_server::{Context, Flow, GenServer};
-/// use noex_registry::{Group, Registry};
+/// use noex::prelude::*;
 ///
 /// struct Worker(u32);
 ///
-/// #[derive(serde::Serialize, serde::Deserialize)]
-/// enum WorkerCall {
-///     Load(ReplyTo<u32>),
-/// }
-///
-/// impl GenServer for Worker {
-///     type Args = u32;
-///     type Call = WorkerCall;
-///     type Cast = ();
-///
-///     async fn init(load: u32, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
-///         Ok(Self(load))
+/// #[noex::server]
+/// impl Worker {
+///     fn init(load: u32) -> Self {
+///         Self(load)
 ///     }
 ///
-///     async fn handle_call(&mut self, call: WorkerCall, _cx: &mut Context<Self>) -> Flow {
-///         let WorkerCall::Load(reply) = call;
-///         reply.send(self.0);
-///         Flow::Continue
+///     #[call]
+///     fn load(&self) -> u32 {
+///         self.0
 ///     }
 /// }
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// Registry::start(&node).await?;
+/// let _node = Node::start_local().await;
 /// let one = Worker::start(3).name(Group("workers")).await?;
 /// let two = Worker::start(4).await?;
 /// Group("workers").join(&two)?;
@@ -122,23 +110,21 @@ impl<N: AsRef<str>> Group<N> {
     ///
     /// # Examples
     /// ```
-    /// use noex_core::LocalNode;
-    /// use noex_core::process::SpawnOptions;
-    /// use noex_registry::{Group, Registry};
+    /// use noex::prelude::*;
+    /// # struct Worker;
+    /// # #[noex::server]
+    /// # impl Worker {
+    /// #     fn init() -> Self { Self }
+    /// # }
     ///
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-    /// let _inside = node.enter();
-    /// Registry::start(&node).await?;
-    /// let worker = node.spawn::<(), _, _>(SpawnOptions::default(), |_mailbox| async {
-    ///     std::future::pending().await
-    /// });
-    /// let (found, joined) = tokio::join!(Group("workers").wait_for_members(1), async {
-    ///     Group("workers").join(worker.pid())
-    /// });
-    /// joined?;
-    /// assert_eq!(found?, [worker.pid()]);
+    /// let _node = Node::start_local().await;
+    /// let (found, worker) = tokio::join!(
+    ///     Group("workers").wait_for_members(1),
+    ///     Worker::start(()).name(Group("workers")),
+    /// );
+    /// assert_eq!(found?, [worker?.pid()]);
     /// # Ok(())
     /// # }
     /// ```

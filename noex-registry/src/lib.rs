@@ -1,5 +1,7 @@
 //! Cluster-wide names and process groups. Entries are removed when their process or node ends.
 //!
+//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//!
 //! ```text
 //!   Registry::register, join    ─► Machine ─► delta, flooded to the registries of all nodes
 //!            whereis, members   ─► one shard of the published tables of this node

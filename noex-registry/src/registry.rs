@@ -32,20 +32,19 @@ const END_TIMEOUT: Duration = Duration::from_secs(3);
 ///
 /// # Examples
 /// ```
-/// use noex_core::process::SpawnOptions;
-/// use noex_core::{ExitReason, LocalNode};
-/// use noex_registry::Registry;
+/// use noex::prelude::*;
+/// # struct Printer;
+/// # #[noex::server]
+/// # impl Printer {
+/// #     fn init() -> Self { Self }
+/// # }
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// let registry = Registry::start(&node).await?;
-/// let process = node.spawn::<(), _, _>(SpawnOptions::default(), |mut mailbox| async move {
-///     mailbox.recv().await;
-///     ExitReason::Normal
-/// });
-/// registry.register("printer", process.pid())?;
-/// assert_eq!(registry.whereis("printer"), Some(process.pid()));
+/// let node = Node::start_local().await;
+/// let printer = Printer::start(()).await?;
+/// node.registry().register("printer", printer.pid())?;
+/// assert_eq!(node.registry().whereis("printer"), Some(printer.pid()));
 /// # Ok(())
 /// # }
 /// ```

@@ -1,5 +1,7 @@
 //! Supervisors: processes that start other processes, monitor them and restart them.
 //!
+//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//!
 //! ```text
 //!   Supervisor               children on its own node, with the restart strategies of Erlang/OTP
 //!   DynamicSupervisor        children that are started at run time, such as one per connection

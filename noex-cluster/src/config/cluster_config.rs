@@ -21,14 +21,14 @@ use crate::secret::{Secret, SecretFile};
 ///
 /// # Examples
 /// ```
-/// use noex_cluster::{ClusterConfig, Preset, Secret};
+/// use noex::cluster::{ClusterConfig, Preset, Secret};
 ///
 /// let config = ClusterConfig::new("worker")
 ///     .seed("10.0.0.1:4369")
 ///     .secret(Secret::generate())
 ///     .preset(Preset::Lan);
 /// assert_eq!(config.validate()?.port, 4369);
-/// # Ok::<(), noex_cluster::ConfigError>(())
+/// # Ok::<(), noex::cluster::ConfigError>(())
 /// ```
 #[derive(Debug, Clone)]
 pub struct ClusterConfig {

@@ -54,7 +54,7 @@ impl ClusterConfig {
     ///
     /// # Examples
     /// ```
-    /// use noex_cluster::ClusterConfig;
+    /// use noex::cluster::ClusterConfig;
     ///
     /// let config = ClusterConfig::from_toml(
     ///     r#"
@@ -69,7 +69,7 @@ impl ClusterConfig {
     ///     mistyped.to_string(),
     ///     "line 1: prot: there is no such field; the nearest is port"
     /// );
-    /// # Ok::<(), noex_cluster::ConfigError>(())
+    /// # Ok::<(), noex::cluster::ConfigError>(())
     /// ```
     pub fn from_toml(text: &str) -> Result<Self, ConfigError> {
         let mut config = Self::new("noex");

@@ -26,7 +26,7 @@ pub type DiscoveryError = Box<dyn Error + Send + Sync>;
 /// use std::net::SocketAddr;
 /// use std::path::PathBuf;
 ///
-/// use noex_cluster::{ClusterConfig, Discovery, DiscoveryError};
+/// use noex::cluster::{ClusterConfig, Discovery, DiscoveryError};
 ///
 /// #[derive(Debug)]
 /// struct Listed(PathBuf);

@@ -13,7 +13,7 @@ use super::{Discovery, DiscoveryError};
 ///
 /// # Examples
 /// ```
-/// use noex_cluster::{ClusterConfig, Dns};
+/// use noex::cluster::{ClusterConfig, Dns};
 ///
 /// let pods = Dns::new("shop-headless.default.svc.cluster.local", 4369);
 /// let config = ClusterConfig::new("worker").discovery(pods);

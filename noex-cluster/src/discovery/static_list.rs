@@ -8,7 +8,7 @@ use super::{Discovery, DiscoveryError};
 ///
 /// # Examples
 /// ```
-/// use noex_cluster::{ClusterConfig, StaticList};
+/// use noex::cluster::{ClusterConfig, StaticList};
 ///
 /// let list = StaticList::new(["10.0.0.1:4369".parse()?, "[2001:db8::1]:4369".parse()?]);
 /// let config = ClusterConfig::new("worker").discovery(list);

@@ -16,7 +16,7 @@ use super::SecretFile;
 ///
 /// # Examples
 /// ```
-/// use noex_cluster::{ClusterConfig, Secret};
+/// use noex::cluster::{ClusterConfig, Secret};
 ///
 /// let secret = Secret::generate();
 /// assert_eq!(format!("{secret:?}"), "Secret(***)");

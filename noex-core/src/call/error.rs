@@ -14,7 +14,7 @@ use crate::router::RouteError;
 ///
 /// # Examples
 /// ```
-/// use noex_core::CallError;
+/// use noex::CallError;
 ///
 /// fn may_repeat(error: &CallError) -> bool {
 ///     error.is_not_executed() // a retry can't do the work twice

@@ -24,10 +24,28 @@ use crate::process::{Unanswered, fail_unanswered};
 ///
 /// # Examples
 /// ```
-/// use noex_core::call::ReplyTo;
+/// use noex::prelude::*;
 ///
-/// fn later(waiting: &mut Vec<ReplyTo<u64>>, reply: ReplyTo<u64>) {
-///     waiting.push(reply);
+/// /// Replies to all callers when it is opened.
+/// struct Gate(Vec<ReplyTo<()>>);
+///
+/// #[noex::server]
+/// impl Gate {
+///     fn init() -> Self {
+///         Self(Vec::new())
+///     }
+///
+///     #[call]
+///     fn wait(&mut self, reply: ReplyTo<()>) {
+///         self.0.push(reply);
+///     }
+///
+///     #[cast]
+///     fn open(&mut self) {
+///         for reply in self.0.drain(..) {
+///             reply.send(());
+///         }
+///     }
 /// }
 /// ```
 pub struct ReplyTo<R: Send + 'static>(Handle<R>);

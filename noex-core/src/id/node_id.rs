@@ -17,11 +17,11 @@ const PART_SIZE_MAX: usize = 253;
 /// as in `a@[::1]:4369`.
 ///
 /// ```
-/// use noex_core::NodeId;
+/// use noex::process::NodeId;
 ///
 /// let id: NodeId = "worker@10.0.0.7:4369".parse()?;
 /// assert_eq!((id.name(), id.host(), id.port()), ("worker", "10.0.0.7", 4369));
-/// # Ok::<(), noex_core::NodeIdError>(())
+/// # Ok::<(), noex::process::NodeIdError>(())
 /// ```
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]

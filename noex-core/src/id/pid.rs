@@ -8,6 +8,28 @@ use serde::{Deserialize, Serialize};
 ///
 /// A pid is printed as the first half of the creation of its node and the serial number of the
 /// process, as in `<9f3c01d2.42>`.
+///
+/// # Examples
+/// ```
+/// use noex::prelude::*;
+/// # struct Counter(u64);
+/// # #[noex::server]
+/// # impl Counter {
+/// #     fn init(start: u64) -> Self { Self(start) }
+/// #     #[call] fn get(&self) -> u64 { self.0 }
+/// #     #[cast] fn add(&mut self, by: u64) { self.0 += by; }
+/// # }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let _node = Node::start_local().await;
+/// let pid: Pid = Counter::start(42).await?.pid();
+/// assert_eq!(Counter::at(pid).get().await?, 42); // on any node of the cluster
+/// Counter::stop(pid).await?;
+/// assert_eq!(Counter::at(pid).get().await, Err(CallError::NoProcess));
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Pid {
     creation: Creation,

@@ -99,24 +99,27 @@ impl LocalNode {
     ///
     /// # Examples
     /// ```
-    /// use noex_core::inspect::Status;
-    /// use noex_core::process::SpawnOptions;
-    /// use noex_core::{ExitReason, LocalNode};
+    /// use noex::inspect::Status;
+    /// use noex::prelude::*;
+    /// # struct Counter(u64);
+    /// # #[noex::server]
+    /// # impl Counter {
+    /// #     fn init(start: u64) -> Self { Self(start) }
+    /// #     #[call] fn get(&self) -> u64 { self.0 }
+    /// #     #[cast] fn add(&mut self, by: u64) { self.0 += by; }
+    /// # }
     ///
-    /// # #[tokio::main(flavor = "current_thread")] async fn main() {
-    /// let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
-    /// let process = node.spawn(SpawnOptions::default(), |mut mailbox| async move {
-    ///     loop {
-    ///         let _message = mailbox.recv().await;
-    ///     }
-    /// });
-    /// node.register("sink", process.pid()).unwrap();
-    /// node.suspend(process.pid());
-    /// process.mailbox().push("a message").unwrap();
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let node = Node::start_local().await;
+    /// let counter = Counter::start(0).name("counter").await?;
+    /// node.local().suspend(counter.pid());
+    /// counter.add(1)?;
     ///
-    /// let info = node.process_info(process.pid()).unwrap();
-    /// assert_eq!(*info.names[0], *"sink");
+    /// let info = node.local().process_info(counter.pid()).ok_or("it has ended")?;
+    /// assert_eq!(*info.names[0], *"counter");
     /// assert_eq!((info.status, info.mailbox.len), (Status::Suspended, 1));
+    /// # Ok(())
     /// # }
     /// ```
     #[must_use]
@@ -250,13 +253,13 @@ impl LocalNode {
     ///
     /// # Examples
     /// ```
-    /// use noex_core::mailbox::{Incoming, Info};
-    /// use noex_core::process::SpawnOptions;
-    /// use noex_core::{ExitReason, LocalNode};
+    /// use noex::prelude::*;
+    /// use noex::process::{Incoming, SpawnOptions};
     ///
     /// # #[tokio::main(flavor = "current_thread")] async fn main() {
-    /// let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
-    /// let process = node.spawn::<(), _, _>(SpawnOptions::default(), |mut mailbox| async move {
+    /// let node = Node::start_local().await;
+    /// let local = node.local();
+    /// let process = local.spawn::<(), _, _>(SpawnOptions::default(), |mut mailbox| async move {
     ///     loop {
     ///         if let Incoming::Info(info) = mailbox.recv().await
     ///             && let Info::Describe(reply) = *info
@@ -265,7 +268,7 @@ impl LocalNode {
     ///         }
     ///     }
     /// });
-    /// let state = node.process_state(process.pid()).await.unwrap();
+    /// let state = local.process_state(process.pid()).await.unwrap();
     /// assert_eq!(state.as_deref(), Some("well"));
     /// # }
     /// ```

@@ -279,12 +279,26 @@ impl<M> fmt::Debug for Mailbox<M> {
 /// ```
 /// use std::num::NonZeroUsize;
 ///
-/// use noex_core::mailbox::{Mailbox, Overflow};
+/// use noex::prelude::*;
+/// use noex::process::Overflow;
+/// # struct Gauge;
+/// # #[noex::server]
+/// # impl Gauge {
+/// #     fn init() -> Self { Self }
+/// #     #[cast] fn show(&self, degrees: f64) { println!("{degrees}"); }
+/// # }
 ///
-/// let readings = Mailbox::new(NonZeroUsize::MIN, Overflow::DropOldest);
-/// readings.push(19.5).unwrap();
-/// readings.push(19.6).unwrap();
-/// assert_eq!((readings.len(), readings.dropped()), (1, 1));
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let _node = Node::start_local().await;
+/// let gauge = Gauge::start(())
+///     .mailbox_capacity(NonZeroUsize::MIN)
+///     .mailbox_overflow(Overflow::DropOldest)
+///     .await?;
+/// gauge.show(19.5)?;
+/// gauge.show(19.6)?; // replaces 19.5 if that is still queued
+/// # Ok(())
+/// # }
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]

@@ -46,11 +46,14 @@ pub(super) const NODE_SERIAL: u64 = 0;
 ///
 /// # Examples
 /// ```
-/// use noex_core::LocalNode;
+/// use noex::prelude::*;
 ///
-/// # #[tokio::main(flavor = "current_thread")] async fn main() {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
-/// assert_eq!(LocalNode::current().unwrap().id(), node.id());
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::start_local().await;
+/// let words = Agent::start(Vec::<String>::new).name("words").await?;
+/// assert_eq!(node.local().whereis("words"), Some(words.pid()));
+/// # Ok(())
 /// # }
 /// ```
 #[derive(Clone)]

@@ -22,13 +22,13 @@ impl LocalNode {
     /// ```
     /// use std::time::Duration;
     ///
-    /// use noex_core::mailbox::{Incoming, Info};
-    /// use noex_core::process::SpawnOptions;
-    /// use noex_core::{ExitReason, LocalNode};
+    /// use noex::prelude::*;
+    /// use noex::process::{Incoming, SpawnOptions};
     ///
     /// # #[tokio::main(flavor = "current_thread")] async fn main() {
-    /// let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
-    /// let process = node.spawn::<(), _, _>(SpawnOptions::default(), |mut mailbox| async move {
+    /// let node = Node::start_local().await;
+    /// let local = node.local();
+    /// let process = local.spawn::<(), _, _>(SpawnOptions::default(), |mut mailbox| async move {
     ///     let timer = mailbox.node().start_timer(mailbox.pid(), Duration::from_millis(1));
     ///     let Incoming::Info(info) = mailbox.recv().await else {
     ///         return ExitReason::error("not a timer");
@@ -36,7 +36,7 @@ impl LocalNode {
     ///     assert!(matches!(*info, Info::Timer(due) if due == timer));
     ///     ExitReason::Normal
     /// });
-    /// assert_eq!(node.ended(process.pid()).await, ExitReason::Normal);
+    /// assert_eq!(local.ended(process.pid()).await, ExitReason::Normal);
     /// # }
     /// ```
     pub fn start_timer(&self, owner: Pid, delay: Duration) -> TimerRef {

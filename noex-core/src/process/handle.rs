@@ -22,6 +22,26 @@ use crate::node::{Ended, LocalNode};
 /// A process that takes messages of type `M`: its pid, its mailbox and its relations.
 ///
 /// References stay valid after the process has ended. Its mailbox is then closed and empty.
+///
+/// # Examples
+/// ```
+/// use noex::prelude::*;
+/// use noex::process::{Incoming, SpawnOptions};
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let node = Node::start_local().await;
+/// let process = node.local().spawn(SpawnOptions::default(), |mut mailbox| async move {
+///     if let Incoming::Message(name) = mailbox.recv().await {
+///         println!("Hello {name}");
+///     }
+///     ExitReason::Normal
+/// });
+/// assert!(process.mailbox().push("Ann").is_ok());
+/// assert_eq!(process.ended().await, ExitReason::Normal);
+/// # Ok(())
+/// # }
+/// ```
 pub struct Process<M> {
     serial: u64,
     node: LocalNode,

@@ -21,9 +21,8 @@ use crate::node::LocalNode;
 /// # Examples
 /// A process that adds up numbers until it is asked to stop:
 /// ```
-/// use noex_core::ExitReason;
-/// use noex_core::mailbox::{Incoming, Info};
-/// use noex_core::process::Receiver;
+/// use noex::prelude::*;
+/// use noex::process::{Incoming, Receiver};
 ///
 /// async fn add_up(mut mailbox: Receiver<u64>) -> ExitReason {
 ///     let mut sum = 0;
@@ -109,8 +108,7 @@ impl<M: Send + 'static> Receiver<M> {
     /// # Examples
     /// Wait for an answer before handling other messages:
     /// ```
-    /// use noex_core::mailbox::Incoming;
-    /// use noex_core::process::Receiver;
+    /// use noex::process::{Incoming, Receiver};
     ///
     /// async fn answer(mailbox: &mut Receiver<(u32, String)>, question: u32) -> Option<String> {
     ///     let answers = |incoming: &Incoming<_>| {

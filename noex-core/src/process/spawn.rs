@@ -75,13 +75,13 @@ impl LocalNode {
     ///
     /// # Examples
     /// ```
-    /// use noex_core::mailbox::Incoming;
-    /// use noex_core::process::SpawnOptions;
-    /// use noex_core::{ExitReason, LocalNode};
+    /// use noex::prelude::*;
+    /// use noex::process::{Incoming, SpawnOptions};
     ///
     /// # #[tokio::main(flavor = "current_thread")] async fn main() {
-    /// let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
-    /// let process = node.spawn(SpawnOptions::default(), |mut mailbox| async move {
+    /// let node = Node::start_local().await;
+    /// let local = node.local();
+    /// let process = local.spawn(SpawnOptions::default(), |mut mailbox| async move {
     ///     while let Incoming::Message(number) = mailbox.recv().await {
     ///         if number == 0_u32 {
     ///             break;
@@ -90,7 +90,7 @@ impl LocalNode {
     ///     ExitReason::Normal
     /// });
     /// process.mailbox().push(0).unwrap();
-    /// assert_eq!(node.ended(process.pid()).await, ExitReason::Normal);
+    /// assert_eq!(local.ended(process.pid()).await, ExitReason::Normal);
     /// # }
     /// ```
     pub fn spawn<M, F, B>(&self, options: SpawnOptions, body: B) -> Arc<Process<M>>
@@ -117,13 +117,14 @@ impl LocalNode {
     ///
     /// # Examples
     /// ```
-    /// use noex_core::process::SpawnOptions;
-    /// use noex_core::{ExitReason, LocalNode};
+    /// use noex::prelude::*;
+    /// use noex::process::SpawnOptions;
     ///
     /// # #[tokio::main(flavor = "current_thread")] async fn main() {
-    /// let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
+    /// let node = Node::start_local().await;
+    /// let local = node.local();
     /// let options = SpawnOptions::default();
-    /// let process = node.spawn_with_init::<(), _, _, _>(options, |mut mailbox| async {
+    /// let process = local.spawn_with_init::<(), _, _, _>(options, |mut mailbox| async {
     ///     println!("first");
     ///     Ok(async move {
     ///         mailbox.recv().await;

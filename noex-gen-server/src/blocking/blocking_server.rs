@@ -22,9 +22,8 @@ pub type BlockingContext<B> = Context<OnThread<B>>;
 ///
 /// # Examples
 /// ```
-/// use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// use noex_gen_server::Flow;
-/// use noex_gen_server::blocking::{BlockingContext, BlockingServer};
+/// use noex::blocking::{BlockingContext, BlockingServer};
+/// use noex::prelude::*;
 ///
 /// struct Primes;
 ///
@@ -46,8 +45,8 @@ pub type BlockingContext<B> = Context<OnThread<B>>;
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// let primes = Primes::start(()).on(&node).await?;
+/// let _node = Node::start_local().await;
+/// let primes = Primes::start(()).await?;
 /// assert!(primes.call(|reply| (10_007, reply)).await?);
 /// primes.stop().await?;
 /// # Ok(())

@@ -34,36 +34,25 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 ///
 /// # Examples
 /// ```
-/// use noex_core::LocalNode;
-/// use noex_gen_server::blocking;
-/// # use noex_core::{ExitReason, ReplyTo};
-/// # use noex_gen_server::{Context, Flow, GenServer};
+/// use noex::blocking;
+/// use noex::prelude::*;
 /// # struct Counter(u64);
-/// # impl GenServer for Counter {
-/// #     type Args = u64;
-/// #     type Call = ReplyTo<u64>;
-/// #     type Cast = u64;
-/// #     async fn init(start: u64, _: &mut Context<Self>) -> Result<Self, ExitReason> {
-/// #         Ok(Self(start))
-/// #     }
-/// #     async fn handle_call(&mut self, get: ReplyTo<u64>, _: &mut Context<Self>) -> Flow {
-/// #         get.send(self.0);
-/// #         Flow::Continue
-/// #     }
-/// #     async fn handle_cast(&mut self, add: u64, _: &mut Context<Self>) -> Flow {
-/// #         self.0 += add;
-/// #         Flow::Continue
-/// #     }
+/// # #[noex::server]
+/// # impl Counter {
+/// #     fn init(start: u64) -> Self { Self(start) }
+/// #     #[call] fn get(&self) -> u64 { self.0 }
+/// #     #[cast] fn add(&mut self, by: u64) { self.0 += by; }
 /// # }
+///
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// let counter = Counter::start(40).on(&node).await?;
+/// let _node = Node::start_local().await;
+/// let counter = Counter::start(40).await?;
 /// let thread = std::thread::spawn(move || {
-///     blocking::cast(&counter, 2).ok()?;
-///     blocking::call(&counter, |reply| reply).ok()
+///     blocking::cast(&counter, CounterCast::Add { by: 2 }).ok()?;
+///     blocking::call(&counter, CounterCall::Get).ok()
 /// });
-/// assert_eq!(thread.join().ok(), Some(Some(42_u64)));
+/// assert_eq!(thread.join().ok(), Some(Some(42)));
 /// # Ok(())
 /// # }
 /// ```

@@ -31,18 +31,16 @@ use crate::call_stats::{Meter, variant_name};
 /// ```
 /// use std::time::Duration;
 ///
-/// use noex_gen_server::{CallError, ProtocolRef};
-/// # use noex_core::ReplyTo;
-/// # use noex_gen_server::Protocol;
-/// # enum Countable {}
-/// # impl Protocol for Countable {
-/// #     type Call = ReplyTo<u64>;
-/// #     type Cast = ();
-/// #     const NAME: &'static str = "countable";
-/// # }
+/// use noex::prelude::*;
 ///
-/// async fn count(things: &ProtocolRef<Countable>) -> Result<u64, CallError> {
-///     things.call(|reply| reply).timeout(Duration::from_secs(1)).await
+/// #[noex::protocol]
+/// trait Countable {
+///     #[call]
+///     fn count(&self) -> usize;
+/// }
+///
+/// async fn count(things: &CountableRef) -> Result<usize, CallError> {
+///     things.count().timeout(Duration::from_secs(1)).await
 /// }
 /// ```
 #[must_use = "a call does nothing unless it is awaited"]

@@ -18,9 +18,8 @@ use crate::request::protocol_id;
 ///
 /// # Examples
 /// ```
-/// use noex_core::ReplyTo;
-/// use noex_gen_server::Protocol;
-/// use serde::{Deserialize, Serialize};
+/// use noex::gen_server::Protocol;
+/// use noex::prelude::*;
 ///
 /// enum Store {}
 ///
@@ -56,12 +55,9 @@ pub trait Protocol: 'static {
 ///
 /// # Examples
 /// ```
-/// use noex_gen_server::Accepts;
-/// # use noex_core::ExitReason;
-/// # use noex_gen_server::{Accepted, Context, Flow, GenServer};
-/// # use serde::{Deserialize, Serialize};
-/// # use noex_core::ReplyTo;
-/// # use noex_gen_server::Protocol;
+/// use noex::gen_server::Accepts;
+/// use noex::prelude::*;
+/// # use noex::gen_server::{Accepted, Protocol};
 /// # enum Countable {}
 /// # impl Protocol for Countable {
 /// #     type Call = ReplyTo<u64>;
@@ -128,7 +124,7 @@ pub trait Accepts<P: Protocol + ?Sized>: GenServer {
 ///
 /// # Examples
 /// ```
-/// use noex_gen_server::{Accepted, Accepts, Protocol};
+/// use noex::gen_server::{Accepted, Accepts, Protocol};
 ///
 /// /// The protocols of a server that accepts two of them.
 /// fn both<P: Protocol, Q: Protocol, S: Accepts<P> + Accepts<Q>>() -> [Accepted<S>; 2] {

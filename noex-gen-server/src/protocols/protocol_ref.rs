@@ -20,6 +20,43 @@ use crate::{CastError, ServerRef, Whereis};
 /// A pid with the protocol that its server accepts. Does not depend on the type of the server.
 /// Cheap to clone, and serialized as the pid.
 ///
+/// # Examples
+/// ```
+/// use noex::gen_server::ProtocolRef;
+/// use noex::prelude::*;
+///
+/// #[noex::protocol]
+/// trait Countable {
+///     #[call]
+///     fn count(&self) -> usize;
+/// }
+///
+/// struct Basket(Vec<String>);
+///
+/// #[noex::server(implements(Countable))]
+/// impl Basket {
+///     fn init(items: Vec<String>) -> Self {
+///         Self(items)
+///     }
+///
+///     #[call]
+///     fn count(&self) -> usize {
+///         self.0.len()
+///     }
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let _node = Node::start_local().await;
+/// let basket = Basket::start(vec!["an egg".into()]).await?;
+/// let countable = ProtocolRef::<dyn Countable>::from(&basket);
+/// assert_eq!(countable.call(CountableCall::Count).await?, 1);
+/// // The macro also generates a reference with a method for each message.
+/// assert_eq!(CountableRef::from(&basket).count().await?, 1);
+/// # Ok(())
+/// # }
+/// ```
+///
 /// # Performance
 /// A message to a server on the same node costs one indirect call. It is queued as a message of the
 /// server's own type, without encoding or boxing it.
@@ -29,77 +66,6 @@ use crate::{CastError, ServerRef, Whereis};
 /// created: one look-up in the process table of the node for each server type of the program that
 /// accepts the protocol. If the process is not found, because it has ended or there was no [current
 /// node](LocalNode::current), each call looks it up again.
-///
-/// # Examples
-/// ```
-/// use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// use noex_gen_server::{Accepted, Accepts, Context, Flow, GenServer, Protocol, ProtocolRef};
-/// use serde::{Deserialize, Serialize};
-///
-/// /// A protocol for servers that can count their contents.
-/// enum Countable {}
-///
-/// impl Protocol for Countable {
-///     type Call = ReplyTo<u64>;
-///     type Cast = ();
-///     const NAME: &'static str = "countable";
-/// }
-///
-/// struct Basket(Vec<String>);
-///
-/// #[derive(Serialize, Deserialize)]
-/// enum BasketCall {
-///     Count(ReplyTo<u64>),
-///     Put(String, ReplyTo<()>),
-/// }
-///
-/// impl GenServer for Basket {
-///     type Args = ();
-///     type Call = BasketCall;
-///     type Cast = ();
-///
-///     async fn init((): (), _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
-///         Ok(Self(Vec::new()))
-///     }
-///
-///     async fn handle_call(&mut self, call: BasketCall, _cx: &mut Context<Self>) -> Flow {
-///         match call {
-///             BasketCall::Count(reply) => reply.send(self.0.len() as u64),
-///             BasketCall::Put(item, reply) => {
-///                 self.0.push(item);
-///                 reply.send(());
-///             }
-///         }
-///         Flow::Continue
-///     }
-///
-///     fn protocols() -> &'static [Accepted<Self>] {
-///         const { &[Accepted::of::<Countable>()] }
-///     }
-/// }
-///
-/// impl Accepts<Countable> for Basket {
-///     fn wrap_call(count: ReplyTo<u64>) -> BasketCall {
-///         BasketCall::Count(count)
-///     }
-///
-///     fn wrap_cast((): ()) {}
-///
-///     fn unwrap_cast((): ()) -> Option<()> {
-///         Some(())
-///     }
-/// }
-///
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// let basket = Basket::start(()).on(&node).await?;
-/// basket.call(|reply| BasketCall::Put("an egg".into(), reply)).await?;
-/// let countable: ProtocolRef<Countable> = (&basket).into();
-/// assert_eq!(countable.call(|reply| reply).await?, 1);
-/// # Ok(())
-/// # }
-/// ```
 pub struct ProtocolRef<P: Protocol + ?Sized> {
     pid: Pid,
     /// The server, if it runs on this node.

@@ -21,9 +21,8 @@ pub type StateContext<M> = Context<StateMachine<M>>;
 /// ```
 /// use std::time::Duration;
 ///
-/// use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// use noex_gen_server::state_machine::{Event, GenStateMachine, StateContext, Transition};
-/// use serde::{Deserialize, Serialize};
+/// use noex::prelude::*;
+/// use noex::state_machine::{Event, GenStateMachine, StateContext, Transition};
 ///
 /// struct Door {
 ///     code: u32,
@@ -76,8 +75,8 @@ pub type StateContext<M> = Context<StateMachine<M>>;
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// let door = Door::start(1234).on(&node).await?;
+/// let _node = Node::start_local().await;
+/// let door = Door::start(1234).await?;
 /// let knock = door.call(Ask::Knock);
 /// door.cast(1234)?;
 /// knock.await?;
@@ -111,9 +110,10 @@ pub trait GenStateMachine: Sized + Send + 'static {
     /// # Examples
     /// A machine that begins to connect as soon as it runs:
     /// ```
-    /// # use noex_core::{ExitReason, LocalNode, ReplyTo};
-    /// # use noex_gen_server::state_machine::{Event, GenStateMachine, StateContext, Transition};
-    /// #[derive(serde::Serialize, serde::Deserialize)]
+    /// use noex::prelude::*;
+    /// use noex::state_machine::{Event, GenStateMachine, StateContext, Transition};
+    ///
+    /// #[derive(Serialize, Deserialize)]
     /// struct Connect;
     ///
     /// struct Line;
@@ -147,8 +147,8 @@ pub trait GenStateMachine: Sized + Send + 'static {
     ///
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-    /// let line = Line::start(()).on(&node).await?;
+    /// let _node = Node::start_local().await;
+    /// let line = Line::start(()).await?;
     /// assert!(line.call(|reply| reply).await?);
     /// # Ok(())
     /// # }

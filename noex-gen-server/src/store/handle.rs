@@ -24,6 +24,23 @@ const PAGE_SIZE: usize = 1_000;
 /// The file or the database that keeps the states of a node's durable servers.
 ///
 /// This is a cheap handle. Its methods show what is stored, and start no servers.
+///
+/// # Examples
+/// ```
+/// use noex::store::{Store, StoreError};
+/// # #[derive(serde::Serialize, serde::Deserialize)]
+/// # struct Cart { items: Vec<String> }
+/// # #[noex::server(entity, durable, protocol = "cart")]
+/// # impl Cart {
+/// #     fn init(_customer: String) -> Self { Self { items: Vec::new() } }
+/// # }
+///
+/// /// Reads the state of a durable entity, without starting the entity.
+/// async fn count_items(customer: &str) -> Result<usize, StoreError> {
+///     let cart = Store::current()?.read::<Cart>(customer).await?;
+///     Ok(cart.map_or(0, |cart| cart.items.len()))
+/// }
+/// ```
 #[derive(Debug, Clone)]
 pub struct Store {
     connection: Arc<Connection>,

@@ -24,6 +24,37 @@ const LAST_CASTS_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The message that a durable server receives when its [alarm](Context::alarm_at) is due. Handle it
 /// with `#[info] fn ring(&mut self, _alarm: Alarm)`.
+///
+/// # Examples
+/// A trial that ends after two weeks, even if all nodes restart in between:
+/// ```
+/// use std::time::Duration;
+///
+/// use noex::prelude::*;
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Trial {
+///     is_active: bool,
+/// }
+///
+/// #[noex::server(entity, durable, protocol = "trial")]
+/// impl Trial {
+///     fn init(_customer: u64) -> Self {
+///         Self { is_active: false }
+///     }
+///
+///     #[call]
+///     fn begin(&mut self, cx: &mut Context<Self>) {
+///         self.is_active = true;
+///         cx.alarm_after(Duration::from_hours(14 * 24));
+///     }
+///
+///     #[info]
+///     fn expire(&mut self, _alarm: Alarm) {
+///         self.is_active = false;
+///     }
+/// }
+/// ```
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Alarm;

@@ -28,12 +28,11 @@ use super::{Task, TaskRef};
 /// ```
 /// use std::num::NonZeroUsize;
 ///
-/// use noex_core::LocalNode;
-/// use noex_gen_server::task::Task;
+/// use noex::prelude::*;
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let _node = LocalNode::start("a@127.0.0.1:4369".parse()?);
+/// let _node = Node::start_local().await;
 /// let four = NonZeroUsize::new(4).ok_or("four is not zero")?;
 /// let mut squares = Task::async_stream(1..=9, four, |number: u32| async move { number * number });
 /// let mut sum = 0;

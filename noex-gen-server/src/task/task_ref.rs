@@ -24,12 +24,11 @@ use super::TaskStream;
 /// ```
 /// use std::time::Duration;
 ///
-/// use noex_core::LocalNode;
-/// use noex_gen_server::task::Task;
+/// use noex::prelude::*;
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let _node = LocalNode::start("a@127.0.0.1:4369".parse()?);
+/// let _node = Node::start_local().await;
 /// let sum = Task::spawn(async { 1 + 1 });
 /// assert_eq!(sum.await, Ok(2));
 ///

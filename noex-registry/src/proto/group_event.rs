@@ -12,47 +12,37 @@ use noex_core::Pid;
 /// # Examples
 /// A server that counts the workers:
 /// ```
-/// use noex_core::mailbox::Info;
-/// use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// use noex_gen_server::{Context, Flow, GenServer};
-/// use noex_registry::{Group, GroupEvent, Registry};
+/// use noex::prelude::*;
 ///
 /// struct Count(usize);
 ///
-/// impl GenServer for Count {
-///     type Args = ();
-///     type Call = ReplyTo<usize>;
-///     type Cast = ();
-///
-///     async fn init((): (), cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+/// #[noex::server]
+/// impl Count {
+///     fn init(cx: &mut Context<Self>) -> Result<Self, ExitReason> {
 ///         let workers = Group("workers").monitor(cx.this()).map_err(ExitReason::error)?;
 ///         Ok(Self(workers.len()))
 ///     }
 ///
-///     async fn handle_call(&mut self, reply: ReplyTo<usize>, _: &mut Context<Self>) -> Flow {
-///         reply.send(self.0);
-///         Flow::Continue
+///     #[call]
+///     fn get(&self) -> usize {
+///         self.0
 ///     }
 ///
-///     async fn handle_info(&mut self, info: Info, _: &mut Context<Self>) -> Flow {
-///         if let Info::Other(news) = info {
-///             match news.downcast_ref() {
-///                 Some(GroupEvent::Joined { .. }) => self.0 += 1,
-///                 Some(GroupEvent::Left { .. }) => self.0 -= 1,
-///                 None => {}
-///             }
+///     #[info]
+///     fn changed(&mut self, event: GroupEvent) {
+///         match event {
+///             GroupEvent::Joined { .. } => self.0 += 1,
+///             GroupEvent::Left { .. } => self.0 -= 1,
 ///         }
-///         Flow::Continue
 ///     }
 /// }
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// # Registry::start(&node).await?;
+/// let _node = Node::start_local().await;
 /// let count = Count::start(()).await?;
 /// Group("workers").join(&count)?;
-/// assert_eq!(count.call(|reply| reply).await?, 1);
+/// assert_eq!(count.get().await?, 1);
 /// # Ok(())
 /// # }
 /// ```

@@ -14,28 +14,23 @@ use crate::supervisor::SupervisorBuilder;
 /// `noex::run_application` runs it as the whole program.
 ///
 /// # Examples
-/// ```
-/// # use noex_core::{ExitReason, LocalNode};
-/// # use noex_gen_server::{Context, Flow, GenServer};
-/// # struct Till;
-/// # impl GenServer for Till {
-/// #     type Args = String;
-/// #     type Call = ();
-/// #     type Cast = ();
-/// #     async fn init(_: String, _: &mut Context<Self>) -> Result<Self, ExitReason> { Ok(Self) }
-/// #     async fn handle_call(&mut self, _: (), _: &mut Context<Self>) -> Flow { Flow::Continue }
-/// # }
+/// ```no_run
 /// use std::error::Error;
 ///
-/// use noex_supervisor::supervisor::SupervisorBuilder;
-/// use noex_supervisor::{Application, ApplicationServer, ChildSpec, Supervisor};
+/// use noex::prelude::*;
+/// use noex::supervisor::SupervisorBuilder;
+/// # struct Till;
+/// # #[noex::server]
+/// # impl Till {
+/// #     fn init(_prices: String) -> Self { Self }
+/// # }
 ///
 /// struct Shop;
 ///
 /// impl Application for Shop {
 ///     async fn start(&mut self) -> Result<SupervisorBuilder, Box<dyn Error + Send + Sync>> {
-///         let prices = std::str::from_utf8(b"bread 3")?;
-///         let till = ChildSpec::new("till", || Till::start(prices.to_owned()).name("till"));
+///         let prices = std::fs::read_to_string("prices.txt")?;
+///         let till = ChildSpec::new("till", move || Till::start(prices.clone()).name("till"));
 ///         Ok(Supervisor::builder().child(till))
 ///     }
 ///
@@ -44,15 +39,10 @@ use crate::supervisor::SupervisorBuilder;
 ///     }
 /// }
 ///
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// let shop = ApplicationServer::start(Shop).on(&node).await?;
-/// assert!(node.whereis("till").is_some());
-/// shop.stop().await?;
-/// assert_eq!(node.process_count(), 0);
-/// # Ok(())
-/// # }
+/// #[noex::main]
+/// async fn main() -> Result<(), ApplicationError> {
+///     run_application(Shop).await
+/// }
 /// ```
 pub trait Application: Send + 'static {
     /// Returns the root supervisor. The application then starts it, and has started when all

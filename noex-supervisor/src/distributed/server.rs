@@ -62,33 +62,24 @@ const ASKED_HOSTS: usize = 3;
 ///
 /// # Examples
 /// ```
-/// # use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// # use noex_gen_server::{Context, Flow, GenServer};
+/// use noex::prelude::*;
 /// # struct Worker(u32);
-/// # impl GenServer for Worker {
-/// #     type Args = u32;
-/// #     type Call = ReplyTo<u32>;
-/// #     type Cast = ();
-/// #     async fn init(id: u32, _: &mut Context<Self>) -> Result<Self, ExitReason> { Ok(Self(id)) }
-/// #     async fn handle_call(&mut self, reply: ReplyTo<u32>, _: &mut Context<Self>) -> Flow {
-/// #         reply.send(self.0);
-/// #         Flow::Continue
-/// #     }
+/// # #[noex::server]
+/// # impl Worker {
+/// #     fn init(id: u32) -> Self { Self(id) }
+/// #     #[call] fn number(&self) -> u32 { self.0 }
 /// # }
-/// use noex_registry::{Global, Registry};
-/// use noex_supervisor::{ChildSpec, DistributedSupervisor};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// Registry::start(&node).await?;
+/// let _node = Node::start_local().await;
 /// let worker = |id| ChildSpec::new(format!("w-{id}"), move || Worker::start(id));
 /// let _supervisor = DistributedSupervisor::builder("workers")
 ///     .children((0..4).map(worker))
 ///     .start()
 ///     .await?;
 /// Global("workers/w-3").wait_for_holder().await?;
-/// assert_eq!(Worker::call(Global("workers/w-3"), |reply| reply).await?, 3);
+/// assert_eq!(Global("workers/w-3").number().await?, 3);
 /// # Ok(())
 /// # }
 /// ```

@@ -8,18 +8,16 @@
 ///
 /// # Examples
 /// ```
-/// # use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// # use noex_gen_server::{Context, Flow, GenServer};
 /// struct Worker;
-/// # impl GenServer for Worker {
-/// #     type Args = u32;
-/// #     type Call = ();
-/// #     type Cast = ();
-/// #     async fn init(_: u32, _: &mut Context<Self>) -> Result<Self, ExitReason> { Ok(Self) }
-/// #     async fn handle_call(&mut self, _: (), _: &mut Context<Self>) -> Flow { Flow::Continue }
-/// # }
 ///
-/// noex_supervisor::register_server!(Worker);
+/// #[noex::server]
+/// impl Worker {
+///     fn init() -> Self {
+///         Self
+///     }
+/// }
+///
+/// noex::supervisor::register_server!(Worker);
 /// # fn main() {}
 /// ```
 #[macro_export]

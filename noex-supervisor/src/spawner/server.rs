@@ -25,30 +25,23 @@ const REPLY_TIMEOUT: Duration = INIT_TIMEOUT.saturating_add(Duration::from_secs(
 ///
 /// # Examples
 /// ```
-/// # use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// # use noex_gen_server::{Context, Flow, GenServer};
-/// use noex_supervisor::{Spawner, register_server};
-///
-/// struct Worker(u32);
-/// # impl GenServer for Worker {
-/// #     type Args = u32;
-/// #     type Call = ReplyTo<u32>;
-/// #     type Cast = ();
-/// #     async fn init(id: u32, _: &mut Context<Self>) -> Result<Self, ExitReason> { Ok(Self(id)) }
-/// #     async fn handle_call(&mut self, reply: ReplyTo<u32>, _: &mut Context<Self>) -> Flow {
-/// #         reply.send(self.0);
-/// #         Flow::Continue
-/// #     }
+/// use noex::prelude::*;
+/// use noex::supervisor::{Spawner, register_server};
+/// # struct Worker(u32);
+/// # #[noex::server]
+/// # impl Worker {
+/// #     fn init(id: u32) -> Self { Self(id) }
+/// #     #[call] fn number(&self) -> u32 { self.0 }
 /// # }
+///
 /// register_server!(Worker);
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// # Spawner::start(&node).await?;
+/// let node = Node::start_local().await;
 /// // This can be the id of any node that runs this program.
 /// let worker = Spawner::start_server::<Worker>(node.id(), 7).await?;
-/// assert_eq!(worker.call(|reply| reply).await?, 7);
+/// assert_eq!(worker.number().await?, 7);
 /// # Ok(())
 /// # }
 /// ```

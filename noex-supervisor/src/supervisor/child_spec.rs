@@ -79,19 +79,14 @@ pub enum ChildKind {
 ///
 /// # Examples
 /// ```
-/// # use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// # use noex_gen_server::{Context, Flow, GenServer};
-/// # struct Worker;
-/// # impl GenServer for Worker {
-/// #     type Args = u32;
-/// #     type Call = ();
-/// #     type Cast = ();
-/// #     async fn init(_: u32, _: &mut Context<Self>) -> Result<Self, ExitReason> { Ok(Self) }
-/// #     async fn handle_call(&mut self, _: (), _: &mut Context<Self>) -> Flow { Flow::Continue }
-/// # }
 /// use std::time::Duration;
 ///
-/// use noex_supervisor::{ChildSpec, Restart, Shutdown};
+/// use noex::prelude::*;
+/// # struct Worker;
+/// # #[noex::server]
+/// # impl Worker {
+/// #     fn init(_id: u32) -> Self { Self }
+/// # }
 ///
 /// let spec = ChildSpec::new("worker", || Worker::start(7).name("worker"))
 ///     .restart(Restart::Transient)
@@ -152,7 +147,7 @@ impl ChildSpec {
     ///
     /// # Examples
     /// ```
-    /// use noex_supervisor::{ChildSpec, Restart, Supervisor};
+    /// use noex::prelude::*;
     ///
     /// let warm_up = ChildSpec::task("warm up", || async { println!("warm") });
     /// let builder = Supervisor::builder().child(warm_up.restart(Restart::Transient));

@@ -29,22 +29,17 @@ use crate::supervisor::{ChildCounts, ChildInfo, ChildSpec, StartChildError, Term
 ///
 /// # Examples
 /// ```
-/// # use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// # use noex_gen_server::{Context, Flow, GenServer};
+/// use noex::prelude::*;
 /// # struct Worker;
-/// # impl GenServer for Worker {
-/// #     type Args = u32;
-/// #     type Call = ();
-/// #     type Cast = ();
-/// #     async fn init(_: u32, _: &mut Context<Self>) -> Result<Self, ExitReason> { Ok(Self) }
-/// #     async fn handle_call(&mut self, _: (), _: &mut Context<Self>) -> Flow { Flow::Continue }
+/// # #[noex::server]
+/// # impl Worker {
+/// #     fn init(_id: u32) -> Self { Self }
 /// # }
-/// use noex_supervisor::{ChildSpec, DynamicSupervisor, DynamicSupervisorClient, Restart};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
-/// let workers = DynamicSupervisor::builder().max_children(2).start().on(&node).await?;
+/// let _node = Node::start_local().await;
+/// let workers = DynamicSupervisor::builder().max_children(2).start().await?;
 /// let worker = |n| ChildSpec::new("worker", move || Worker::start(n)).restart(Restart::Transient);
 ///
 /// let first = workers.start_child(worker(1)).await?;

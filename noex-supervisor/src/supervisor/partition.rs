@@ -25,34 +25,24 @@ use super::server::{Supervisor, SupervisorBuilder};
 ///
 /// # Examples
 /// ```
-/// # use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// # use noex_gen_server::{Context, Flow, GenServer};
-/// # struct Counter(u32);
-/// # #[derive(serde::Serialize, serde::Deserialize)]
-/// # enum CounterCall { Add(u32, ReplyTo<u32>) }
-/// # impl GenServer for Counter {
-/// #     type Args = u32;
-/// #     type Call = CounterCall;
-/// #     type Cast = ();
-/// #     async fn init(n: u32, _: &mut Context<Self>) -> Result<Self, ExitReason> { Ok(Self(n)) }
-/// #     async fn handle_call(&mut self, call: CounterCall, _: &mut Context<Self>) -> Flow {
-/// #         let CounterCall::Add(by, reply) = call;
-/// #         self.0 += by;
-/// #         reply.send(self.0);
-/// #         Flow::Continue
-/// #     }
+/// use noex::prelude::*;
+/// use noex::supervisor::PartitionSupervisor;
+/// # struct Counter(u64);
+/// # #[noex::server]
+/// # impl Counter {
+/// #     fn init(start: u64) -> Self { Self(start) }
+/// #     #[call] fn get(&self) -> u64 { self.0 }
+/// #     #[cast] fn add(&mut self, by: u64) { self.0 += by; }
 /// # }
-/// use noex_supervisor::PartitionSupervisor;
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
+/// let _node = Node::start_local().await;
 /// let counters = PartitionSupervisor::new("counters");
-/// counters.builder(|_partition| Counter::start(0)).start().on(&node).await?;
+/// counters.builder(|_partition| Counter::start(0)).start().await?;
 ///
-/// let alice = counters.of(&"alice");
-/// Counter::call(&alice, |reply| CounterCall::Add(40, reply)).await?;
-/// assert_eq!(Counter::call(&alice, |reply| CounterCall::Add(2, reply)).await?, 42);
+/// Counter::at(counters.of(&"alice")).add(42)?;
+/// assert_eq!(Counter::at(counters.of(&"alice")).get().await?, 42);
 /// # Ok(())
 /// # }
 /// ```

@@ -33,34 +33,28 @@ use crate::{AutoShutdown, RestartDelay, Strategy};
 ///
 /// # Examples
 /// ```
-/// # use noex_core::{ExitReason, LocalNode, ReplyTo};
-/// # use noex_gen_server::{Context, Flow, GenServer};
-/// # struct Worker;
-/// # impl GenServer for Worker {
-/// #     type Args = u32;
-/// #     type Call = ();
-/// #     type Cast = ();
-/// #     async fn init(_: u32, _: &mut Context<Self>) -> Result<Self, ExitReason> { Ok(Self) }
-/// #     async fn handle_call(&mut self, _: (), _: &mut Context<Self>) -> Flow { Flow::Continue }
-/// # }
 /// use std::time::Duration;
 ///
-/// use noex_supervisor::{ChildSpec, Restart, Strategy, Supervisor, SupervisorClient};
+/// use noex::prelude::*;
+/// # struct Worker;
+/// # #[noex::server]
+/// # impl Worker {
+/// #     fn init(_id: u32) -> Self { Self }
+/// # }
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
+/// let node = Node::start_local().await;
 /// let supervisor = Supervisor::builder()
 ///     .strategy(Strategy::OneForOne)
 ///     .intensity(3, Duration::from_secs(5))
 ///     .child(ChildSpec::new("one", || Worker::start(1).name("one")))
 ///     .child(ChildSpec::new("two", || Worker::start(2)).restart(Restart::Transient))
 ///     .start()
-///     .on(&node)
 ///     .await?;
 /// assert_eq!(supervisor.which_children().await?.len(), 2);
 /// supervisor.stop().await?;
-/// assert_eq!(node.whereis("one"), None);
+/// assert_eq!(node.local().whereis("one"), None);
 /// # Ok(())
 /// # }
 /// ```
@@ -154,7 +148,7 @@ impl SupervisorBuilder {
     /// ```
     /// use std::time::Duration;
     ///
-    /// use noex_supervisor::{RestartDelay, Supervisor};
+    /// use noex::supervisor::{RestartDelay, Supervisor};
     ///
     /// let builder = Supervisor::builder().restart_delay(RestartDelay {
     ///     first: Duration::from_millis(100),
@@ -177,33 +171,26 @@ impl SupervisorBuilder {
     /// # Examples
     /// A cache that is only needed while a job runs:
     /// ```
-    /// # use noex_core::{ExitReason, LocalNode};
-    /// # use noex_gen_server::{Context, Flow, GenServer};
+    /// use noex::prelude::*;
+    /// use noex::supervisor::AutoShutdown;
     /// # struct Server;
-    /// # impl GenServer for Server {
-    /// #     type Args = ();
-    /// #     type Call = ();
-    /// #     type Cast = ();
-    /// #     async fn init(_: (), _: &mut Context<Self>) -> Result<Self, ExitReason> { Ok(Self) }
-    /// #     async fn handle_call(&mut self, _: (), _: &mut Context<Self>) -> Flow {
-    /// #         Flow::Continue
-    /// #     }
+    /// # #[noex::server]
+    /// # impl Server {
+    /// #     fn init() -> Self { Self }
     /// # }
-    /// use noex_supervisor::{AutoShutdown, ChildSpec, Restart, Supervisor};
     ///
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
+    /// let node = Node::start_local().await;
     /// let job = ChildSpec::new("job", || Server::start(()).name("job"));
     /// let supervisor = Supervisor::builder()
     ///     .auto_shutdown(AutoShutdown::AnySignificant)
     ///     .child(ChildSpec::new("cache", || Server::start(())))
     ///     .child(job.restart(Restart::Transient).significant())
     ///     .start()
-    ///     .on(&node)
     ///     .await?;
     ///
-    /// let ended = node.ended(supervisor.pid());
+    /// let ended = node.local().ended(supervisor.pid());
     /// Server::stop("job").await?;
     /// assert_eq!(ended.await, ExitReason::Shutdown);
     /// # Ok(())

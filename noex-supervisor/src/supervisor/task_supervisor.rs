@@ -32,14 +32,13 @@ use crate::{Restart, Shutdown};
 ///
 /// # Examples
 /// ```
-/// use noex_core::LocalNode;
-/// use noex_supervisor::{ChildSpec, DynamicSupervisorClient, Supervisor, TaskSupervisor};
+/// use noex::prelude::*;
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let node = LocalNode::start("a@127.0.0.1:4369".parse()?);
+/// let _node = Node::start_local().await;
 /// let tasks = TaskSupervisor::new("tasks").max_children(100);
-/// let root = Supervisor::builder().child(tasks.child_spec()).start().on(&node).await?;
+/// let root = Supervisor::builder().child(tasks.child_spec()).start().await?;
 ///
 /// let sum = tasks.spawn_unlinked(async { 1 + 1 }).await?;
 /// assert_eq!(sum.await, Ok(2));

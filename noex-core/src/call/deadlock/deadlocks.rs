@@ -48,9 +48,8 @@ impl LocalNode {
     ///
     /// # Examples
     /// ```
-    /// # use noex_core::LocalNode;
-    /// # async fn watch(node: LocalNode) {
-    /// let mut deadlocks = node.deadlocks();
+    /// # async fn watch(node: noex::Node) {
+    /// let mut deadlocks = node.local().deadlocks();
     /// while let Some(deadlock) = deadlocks.next().await {
     ///     println!("these wait for each other: {deadlock}");
     /// }
