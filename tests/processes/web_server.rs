@@ -1,4 +1,4 @@
-//! The program of `docs/guide/in-a-web-server.md`, for `tests/web_server.rs`.
+//! The program of `docs/guide/in-a-web-server.md`, for `tests/examples/web_server.rs`.
 
 use std::time::Duration;
 

@@ -1,0 +1,171 @@
+//! `Example`: a process of an example, its output, and requests to it.
+
+use std::io::{Write, read_to_string};
+use std::net::TcpStream;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tempfile::NamedTempFile;
+
+/// How long to wait for something that should happen soon.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Returns the command for an example, which `cargo test` builds first. It listens on free ports.
+pub(crate) fn command(example: &str) -> Command {
+    let mut path = std::env::current_exe().expect("this test runs from a file");
+    path.pop();
+    path.set_file_name(format!("examples/{example}"));
+    assert!(path.exists(), "run `cargo build --example {example}` first");
+    let mut command = Command::new(path);
+    command
+        .env("NOEX_PORT", "0")
+        .envs([("HTTP_ADDR", "127.0.0.1:0"), ("CHAT_ADDR", "127.0.0.1:0")])
+        .envs([("NOEX_LOG", "json"), ("RUST_LOG", "info")])
+        .stdin(Stdio::null());
+    command
+}
+
+/// Returns the command for the node `name`, which joins `seeds`.
+pub(crate) fn node_command(example: &str, name: &str, seeds: &[Example]) -> Command {
+    let seeds: Vec<String> = seeds.iter().map(Example::id).collect();
+    let mut command = command(example);
+    command.envs([("NOEX_NAME", name), ("NOEX_SEEDS", &seeds.join(","))]);
+    command
+}
+
+/// Starts nodes one after the other, and waits until they serve requests.
+pub(crate) fn cluster(example: &str, names: &[&str]) -> Vec<Example> {
+    let mut nodes = Vec::new();
+    for name in names {
+        nodes.push(Example::serve(&mut node_command(example, name, &nodes)));
+    }
+    nodes
+}
+
+/// A process that is killed when this is dropped.
+pub(crate) struct Example {
+    process: Child,
+    output: NamedTempFile,
+    log: NamedTempFile,
+    /// The address for clients, once it is known.
+    pub(crate) addr: Option<String>,
+}
+
+impl Example {
+    pub(crate) fn spawn(command: &mut Command) -> Self {
+        let output = NamedTempFile::new().expect("a temporary file");
+        let log = NamedTempFile::new().expect("a temporary file");
+        let process = command
+            .stdout(output.reopen().expect("the file exists"))
+            .stderr(log.reopen().expect("the file exists"))
+            .spawn()
+            .expect("the example starts");
+        Self {
+            process,
+            output,
+            log,
+            addr: None,
+        }
+    }
+
+    /// Like `spawn`, but waits until the example serves requests.
+    pub(crate) fn serve(command: &mut Command) -> Self {
+        let mut example = Self::spawn(command);
+        let fields = poll(|| example.logged("serving requests").pop());
+        example.addr = fields["addr"].as_str().map(String::from);
+        example
+    }
+
+    pub(crate) fn wait_for_success(&mut self) {
+        let status = poll(|| self.process.try_wait().expect("a child process"));
+        assert!(status.success(), "{status}");
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.process), signal).expect("it runs");
+    }
+
+    /// Sends a request and returns the status and the body of the response.
+    pub(crate) fn ask(&self, request: &str, body: &str) -> (u16, String) {
+        response(self.send(request, body))
+    }
+
+    /// Sends a request. With HTTP/1.0, the response has no chunks and ends with the connection.
+    pub(crate) fn send(&self, request: &str, body: &str) -> TcpStream {
+        let mut stream = self.connect();
+        let length = body.len();
+        let headers = format!("content-type: application/json\r\ncontent-length: {length}");
+        let request = format!("{request} HTTP/1.0\r\n{headers}\r\n\r\n{body}");
+        stream.write_all(request.as_bytes()).expect("it reads");
+        stream
+    }
+
+    pub(crate) fn connect(&self) -> TcpStream {
+        let addr = self.addr.as_ref().expect("the address is known");
+        let stream = TcpStream::connect(addr).expect("it listens");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("not zero");
+        stream
+    }
+
+    /// Returns the standard output so far.
+    pub(crate) fn output(&self) -> String {
+        complete_lines(&self.output)
+    }
+
+    /// Returns the fields of the log lines that contain `text`.
+    pub(crate) fn logged(&self, text: &str) -> Vec<Value> {
+        let log = complete_lines(&self.log);
+        let lines = log.lines().filter(|line| line.contains(text));
+        lines.map(|line| json(line)["fields"].take()).collect()
+    }
+
+    fn id(&self) -> String {
+        let id = |line: &str| json(line)["node"].as_str().map(String::from);
+        poll(|| complete_lines(&self.log).lines().find_map(id))
+    }
+}
+
+impl Drop for Example {
+    fn drop(&mut self) {
+        // The process may have ended already.
+        drop(self.process.kill());
+        drop(self.process.wait());
+        // This is only shown if the test fails.
+        println!("{}{}", self.output(), complete_lines(&self.log));
+    }
+}
+
+/// Waits for a response, and returns its status and its body.
+pub(crate) fn response(stream: TcpStream) -> (u16, String) {
+    let response = read_to_string(stream).expect("it responds");
+    let (head, body) = response.split_once("\r\n\r\n").expect("a response");
+    let status = head.split(' ').nth(1).expect("a status");
+    (status.parse().expect("a number"), body.to_owned())
+}
+
+/// Calls `check` until it returns a value.
+#[track_caller]
+pub(crate) fn poll<T>(mut check: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        if let Some(value) = check() {
+            return value;
+        }
+        assert!(Instant::now() < deadline, "timed out");
+        thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// Reads a file without its last line, if the process is still writing this line.
+fn complete_lines(file: &NamedTempFile) -> String {
+    let bytes = fs::read(file).expect("the file is readable");
+    let text = String::from_utf8_lossy(&bytes);
+    text.trim_end_matches(|letter| letter != '\n').into()
+}
+
+fn json(line: &str) -> Value {
+    serde_json::from_str(line).expect("each log line is JSON")
+}
