@@ -314,9 +314,10 @@ pub use noex_macros::protocol;
 ///   parameters also runs right after `init`, and after a move. It returns nothing or [`Flow`].
 /// - `#[terminate]` runs last; see [`GenServer::terminate`]. It can take `reason: &ExitReason`.
 ///
-/// All of them can be async, take `&self` or `&mut self` first (except `init`), and
-/// `cx: &mut Context<Self>` last. An async handler with `&self` requires the server to be `Sync`;
-/// use `&mut self` if it is not. Methods without a marker are ordinary methods of the type.
+/// All of these functions can be async, and can take `cx: &mut Context<Self>` as their last
+/// parameter. All except `init` take `&self` or `&mut self`. An async handler with `&self` requires
+/// the server to be `Sync`; use `&mut self` if it is not. Methods without a marker are ordinary
+/// methods of the type.
 ///
 /// # Arguments
 ///
@@ -328,7 +329,8 @@ pub use noex_macros::protocol;
 ///   The others are passed to [`host`](entity::Entity::host).
 /// - `idle_timeout = Duration::from_secs(60)`: an entity stops when it gets no message for so long.
 /// - `durable`: the state is kept in the [`store`] of the node, and survives crashes. It needs
-///   `protocol`. With `format = 1`, programs with a lower number do not load the state.
+///   `protocol`. `format = 1` sets the format number of the stored state. A program does not load
+///   a state whose format number is higher than its own.
 /// - `movable`: the state moves to another node when nodes join or stop gracefully; see
 ///   [`GenServer::STATE_CODEC`]. A crash loses the state.
 /// - `implements(Store, Audited)`: the [protocols](macro@protocol) that the server accepts.

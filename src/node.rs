@@ -38,8 +38,8 @@ const CHILDREN_TIMEOUT: Duration = Duration::from_secs(9);
 const APPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
 const PROCESS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// [`Node::stop`] kills the remaining processes after this time. If the steps in between finish
-/// early, the processes have more time to end.
+/// How long after it begins [`Node::stop`] kills the remaining processes. If the earlier steps
+/// finish quickly, the processes have more time to end.
 const PROCESSES_DEADLINE: Duration = Duration::from_secs(16);
 
 /// How long a stopping node waits until it can send its last messages to entities that are moving.
@@ -297,8 +297,9 @@ impl Node {
         let began = Instant::now();
         let deadline = began + PROCESSES_DEADLINE;
         hand_over_children(local, HANDOVER_TIMEOUT).await;
-        // The time that this step took is subtracted from the time-outs of the calls (a quarter of
-        // it) and of the application (the rest), so that the node still stops in time.
+        // Subtract the duration of the handover from the later time-outs, so that the node still
+        // stops in time: a quarter from that of the calls, and the rest from that of the
+        // application.
         let (less_for_calls, less_for_application) = (began.elapsed() / 4, began.elapsed() * 3 / 4);
         if timeout(NAMES_TIMEOUT, registry.drain()).await.is_err() {
             tracing::warn!(

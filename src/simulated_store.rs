@@ -44,7 +44,7 @@ pub(crate) struct Database {
     rng: Rng,
 }
 
-/// What a key had before a write.
+/// The row that a key had before it was overwritten.
 struct Overwritten {
     at: Instant,
     key: Key,

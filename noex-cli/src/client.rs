@@ -12,11 +12,12 @@ const RESPONSE_SIZE_MAX: u64 = 64 << 20;
 
 pub(crate) struct Client {
     address: String,
-    /// A whole line of the request, or empty.
+    /// The `Authorization` header line, including its line break. Empty if there is no token.
     authorization: String,
 }
 
-/// The messages contain no text of the other side, which could control the terminal.
+/// Why a request failed. The messages never quote the response, because it could contain terminal
+/// escape sequences.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FetchError {
     #[error("no answer from {0}: {1}; does a node run there with NOEX_HTTP?")]

@@ -125,7 +125,7 @@ pub(crate) struct Message {
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct Relatives {
-    /// Pids and names.
+    /// The pids and names of the first few of the `total` processes.
     pub(crate) first: Vec<(String, Option<String>)>,
     pub(crate) total: usize,
 }

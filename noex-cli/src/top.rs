@@ -40,7 +40,8 @@ pub(crate) fn run(client: Client) -> Result<(), Box<dyn Error>> {
     let mut terminal = Terminal::new(TermionBackend::new(output))?;
 
     let (tx, inputs) = sync_channel(1);
-    // This needs no limit: it gets at most one query for each key, and is emptied after each fetch.
+    // This channel can be unbounded: each key press adds at most one query, and the channel is
+    // drained after each fetch.
     let (queries, rx) = channel();
     let keys = tx.clone();
     thread::spawn(move || read_keys(&keys));

@@ -225,7 +225,7 @@ async fn contract_c72_status_tells_a_script_what_has_failed() {
             .contains(&format!("■ {SAFE_NAME} has"))
     );
 
-    // This is loopback for the operating system, but a foreign host for the node.
+    // `127.1` is a loopback address, but the node does not recognize it as a local host name.
     let foreign = ["status", &format!("127.1:{port}")];
     assert!(exits_with(2, &foreign).await.contains("NOEX_HTTP_TOKEN"));
     let with_token = noex(&foreign).env("NOEX_HTTP_TOKEN", TOKEN).output();

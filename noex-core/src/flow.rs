@@ -137,7 +137,8 @@ pub fn park(message: Encoded) -> (Waiting, Parked) {
     sides(Some(message))
 }
 
-/// Lets the sender of a message that is already queued wait, until the router drops its side.
+/// Like [`park`], for a message that is already queued. Its sender waits until the router drops the
+/// [`Parked`].
 #[must_use]
 pub fn pause() -> (Waiting, Parked) {
     sides(None)

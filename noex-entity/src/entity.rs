@@ -50,7 +50,8 @@ use crate::{AsKey, EntityRef, Host};
 /// # }
 /// ```
 pub trait Entity: GenServer {
-    /// Identifies an entity. Keys are compared in their encoded form, which can have 1,024 bytes.
+    /// Identifies an entity. Keys are compared in their encoded form, which is limited to 1,024
+    /// bytes.
     type Key: Wire + Eq + Hash;
 
     /// What the entities of one node share, such as a pool of database connections.

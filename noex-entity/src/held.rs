@@ -12,7 +12,8 @@ pub(crate) const HELD_BYTES_MAX: usize = 8 << 20;
 /// Added to the size of each message. With it, all held messages fit into one mailbox.
 const OVERHEAD: usize = 128;
 
-/// How long a cast is held at most. Hosts can wait 30 s for each other when they start.
+/// The maximum time for which a cast is held. It is longer than the 30 s for which starting hosts
+/// may wait for each other.
 const HOLD_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A call fails this much before its deadline. At the deadline, its caller would get a time-out,
@@ -41,10 +42,10 @@ impl Held {
         now - self.since >= timeout
     }
 
-    /// Returns the message, with the time that its caller still waits.
+    /// Returns a copy of the message, with its time-out reduced by the time that it has been held.
     pub(crate) fn message_at(&self, now: Instant) -> Encoded {
         let mut message = self.message.clone();
-        // It is too late to refuse the message.
+        // The message was already accepted, so it must wait for credit instead of being refused.
         message.flow.can_wait = true;
         message.remaining = message
             .remaining

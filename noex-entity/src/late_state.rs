@@ -33,7 +33,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 #[derive(Clone)]
 pub(crate) struct LateStates {
     host: Pid,
-    /// Each keeper has a receiver of this channel. Nothing is sent.
+    /// Used to wait until all keepers have ended: each holds a receiver. No values are sent.
     keepers: watch::Sender<()>,
 }
 

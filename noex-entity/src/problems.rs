@@ -8,7 +8,7 @@ use noex_core::{CallError, EventKind, LocalNode, report, task};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-/// How long a problem is counted before its first log line, so that this covers a whole burst.
+/// The delay before a problem is first logged, so that one log line covers a whole burst.
 const REPORT_DELAY: Duration = Duration::from_millis(100);
 
 /// The minimum time between two log lines about the same problem.

@@ -108,7 +108,7 @@ impl<P: Clone> Slot<P> {
         self.processes.iter().map(|(_, (_, process))| process)
     }
 
-    /// Returns where a message goes that this node, `me`, sends.
+    /// Returns the route for a message sent by this node, `me`.
     #[inline]
     pub(crate) fn outgoing_route(&self, me: Creation) -> Route {
         match self.holder {

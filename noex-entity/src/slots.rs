@@ -30,8 +30,8 @@ use crate::late_state::{self, LateStates};
 use crate::life::Origin;
 use crate::table::{Hosting, Leaving, Table, slot_name};
 
-/// How long a slot waits for its entities before it moves without them, and how much each entity
-/// adds to this time.
+/// How long a slot waits for its entities to end before it moves without them: a fixed time, plus a
+/// time per entity.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 const CLOSE_TIMEOUT_PER_ENTITY: Duration = Duration::from_micros(200);
 

@@ -189,7 +189,8 @@ impl<E: Entity> Table<E> {
     ) -> Result<(u32, EntityProcess<E>), CallError> {
         let hosting = self.hosting().ok_or(CallError::NoHost)?;
         let running = self.running.fetch_add(1, Ordering::Relaxed);
-        // The limit only applies to first use, so that no state and no accepted message is lost.
+        // Entities that move or restart are exempt from the limit, because refusing them would lose
+        // their state or messages that were already accepted.
         let is_full = running >= hosting.limit || shard.slot.len() >= SLOT_SIZE_MAX;
         if is_full && matches!(origin, Origin::FirstUse) {
             self.running.fetch_sub(1, Ordering::Relaxed);
@@ -248,7 +249,7 @@ impl<E: Entity> Table<E> {
         mut moved: Vec<(EncodedKey, Origin<E>)>,
     ) {
         self.locked(slot, |shard| {
-            // The claim can already be lost again.
+            // The host may have lost its claim in the meantime.
             shard.slot.is_open = shard
                 .slot
                 .holder

@@ -105,7 +105,8 @@ pub(crate) fn release_state<S: GenServer>(state: S, reason: &ExitReason, cx: &Co
         return;
     };
     let encoded = encode_state(&state);
-    // The destructor must not run at the same time as the next process.
+    // Drop the state before sending it, so that its destructor has finished when the server starts
+    // on the new node.
     drop(state);
     match encoded {
         // Sending fails if the host has ended.

@@ -46,7 +46,7 @@ export function go(change) {
   adjust(change);
 }
 
-// Changes some values without a step in the history, for typing and dragging.
+// Updates the route without adding an entry to the browser history. Used while typing or dragging.
 export function adjust(change) {
   route = parse(href(change));
   notify(route);

@@ -42,7 +42,7 @@ pub(crate) struct Reading {
 /// only has to be stored for the others.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct History {
-    /// The length of the mailbox, if it is long.
+    /// The length of the mailbox if it is at least [`GROWING_LEN`], otherwise 0.
     long_len: usize,
     growing_scans: u32,
     full_scans: u32,

@@ -307,7 +307,7 @@ impl ClusterConfig {
 
     /// Limits the replies and other signals that wait to be sent to one node. Default: 64 MiB.
     ///
-    /// Replies may take twice as much. A reply that finds no room fails its call with
+    /// The limit for replies is twice this size. If a reply does not fit, its call fails with
     /// [`ReplyQueueFull`](noex_core::CallError::ReplyQueueFull).
     #[must_use]
     pub fn send_queue_size_max(mut self, bytes: usize) -> Self {

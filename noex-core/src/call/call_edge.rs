@@ -17,7 +17,8 @@ use crate::process::{Process, current_process_addr};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CallEdge {
     caller: usize,
-    /// Contains the flag [`FAIL_ON_DEADLOCK`] if a deadlock fails the call.
+    /// The address of the callee. The bit [`FAIL_ON_DEADLOCK`] is set if the call should fail in a
+    /// deadlock.
     callee: usize,
 }
 

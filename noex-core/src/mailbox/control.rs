@@ -314,7 +314,8 @@ impl<M> Mailbox<M> {
         self.with_control(|control, _| control.extras().skipped.count(why));
     }
 
-    /// Marks the handler that is running. Returns `true` if it was already marked.
+    /// Marks the running handler, to detect slow handlers. Returns `true` if it was already marked,
+    /// which means that it has been running since an earlier call of this method.
     pub(crate) fn mark_handler(&self) -> bool {
         self.last_kind().is_handling()
             && self.control_flags.fetch_or(MARKED, Ordering::Relaxed) & MARKED != 0

@@ -268,8 +268,8 @@ impl Links {
     /// Tells all nodes with a session that `node` has closed it.
     fn close_connections(&mut self, node: Creation, reason: NodeDownReason, now: Instant) {
         for peer in self.connected(node) {
-            // The peer ignores this packet if it has lost the session. It then notices later that
-            // there is no path to the node.
+            // A peer that has already lost the session ignores this packet, and notices later that
+            // the node is unreachable.
             let _sent = self.push(node, peer, Content::Closed(reason), now);
         }
     }

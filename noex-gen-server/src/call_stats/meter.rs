@@ -12,7 +12,7 @@ use super::counters::{Counters, is_enabled};
 /// The name of a message that was not built, for example because there was no such process.
 const NO_MESSAGE: &str = "unknown";
 
-/// Counts and times one call. `S` is always the type of the server, or the protocol.
+/// Counts and times one call. In its methods, `S` is the type of the server or of the protocol.
 pub(crate) struct Meter {
     /// `None` if nothing is counted, or if the message was not built yet.
     counters: Option<&'static Counters>,

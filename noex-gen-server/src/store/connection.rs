@@ -35,7 +35,7 @@ pub(super) struct Connection {
     stats: Mutex<StoreStats>,
     /// When the current outage was last logged.
     reported: Mutex<Option<Instant>>,
-    /// Each request that is being retried has a clone of this.
+    /// Counts the requests that are being retried: each of them holds a clone of this `Arc`.
     retrying: Arc<()>,
 }
 

@@ -268,7 +268,8 @@ impl Lease {
     async fn confirm(stored: Vec<Write>) {
         for (row, (writer, _unconfirmed)) in stored {
             writer.stored(row.version);
-            // This must not delay the renewal, or the next batch.
+            // Yield regularly, so that a large batch does not delay the lease renewal or the next
+            // batch.
             consume_budget().await;
         }
     }

@@ -34,7 +34,7 @@ export function Actions({ process, status, is_traced, onDone }) {
   const [act, note] = useAction(onDone);
   const bar = useRef();
   const isUsed = useRef(false);
-  // The buttons are replaced, so the focus moves to the first new one, which is harmless.
+  // When the buttons are replaced, focus the first new one. It is safe to press by accident.
   useEffect(() => {
     if (isUsed.current) bar.current.querySelector('button').focus();
     isUsed.current = true;

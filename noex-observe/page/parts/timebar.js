@@ -115,7 +115,7 @@ function labels(incidents, share, width) {
   return placed;
 }
 
-// Round local times, each with its text.
+// Returns the ticks of the time axis as [time, label] pairs, at round values of the local time.
 function ticks(from, to, width) {
   const step = TICKS.find((step) => (step / (to - from)) * width >= TICK_WIDTH) ?? DAY;
   const offset = new Date(from).getTimezoneOffset() * MINUTE;

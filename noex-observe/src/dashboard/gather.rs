@@ -17,7 +17,8 @@ use super::recording::Recording;
 use super::report::{Millis, View};
 use super::server::{Request, ask};
 
-/// A frozen node delays a moment by this time, until its heartbeats are missed.
+/// How long to wait for the current report of another node. A frozen node delays each [`Moment`] by
+/// this time, until its missing heartbeats are noticed.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
 
 const SCAN_TIMEOUT: Duration = Duration::from_secs(3);

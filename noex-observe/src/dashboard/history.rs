@@ -14,7 +14,8 @@ const SIZE_MAX: usize = 16 << 20;
 /// Added to each age, so that the last minutes have about the same resolution.
 const AGE_OFFSET: Millis = 5 * MINUTE;
 
-/// The gap that a change would leave counts this many times.
+/// The factor for the gap of an entry in which a problem began or ended, so that such entries are
+/// kept longer.
 const CHANGE_WEIGHT: f32 = 64.0;
 
 #[derive(Debug)]

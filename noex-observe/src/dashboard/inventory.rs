@@ -175,7 +175,8 @@ impl Tree<'_> {
     }
 
     fn restarts(&self, supervisor: Pid, child: Option<&str>) -> Restarts {
-        // Events call a distributed supervisor by its name, and others by their pids.
+        // Events identify a distributed supervisor by its name, and any other supervisor by its
+        // pid.
         let name = self.hosts.get(&supervisor).cloned();
         self.events
             .restarts(name.unwrap_or_else(|| supervisor.to_string()), child)

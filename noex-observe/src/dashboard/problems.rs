@@ -79,7 +79,7 @@ impl Problem {
     }
 }
 
-/// Returns the problems of the node `id`. Those that were there `before` keep their start.
+/// Returns the problems of the node `id`. A problem that is also in `before` keeps its start time.
 pub(super) fn of_node(
     id: &NodeId,
     report: &Report,

@@ -36,7 +36,7 @@ pub(crate) struct Recording {
     /// Lets one request at a time read all processes.
     pub(super) scans: Arc<Semaphore>,
     reports: Mutex<History<Arc<[u8]>>>,
-    /// An uptime of the node.
+    /// The node's uptime at which [`is_watched`](Self::is_watched) becomes `false`.
     watched_until: Mutex<Duration>,
 }
 

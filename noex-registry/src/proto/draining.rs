@@ -28,8 +28,8 @@ impl Machine {
     fn give_up(&mut self, key: &Key) {
         match key {
             Key::Name(name) => {
-                // No other node can take an item that was not handed over by now. Processes of this
-                // node still call its server.
+                // Claims of items are not marked as draining: it is too late to hand them over, and
+                // processes on this node still call their servers.
                 let claim = self.table.claim(name, self.me);
                 if let Some(claim) = claim.filter(|claim| claim.host.is_none()) {
                     let (name, claim) = (name.clone(), claim.draining(true));

@@ -64,7 +64,7 @@ pub struct HandedOver {
     pub history: ClaimHistory,
 }
 
-/// All items, and those that hosts of this node hold.
+/// The holders of all items in the cluster, and details of the items held on this node.
 #[derive(Debug, Default)]
 pub(crate) struct Items {
     holders: BTreeMap<Arc<str>, ItemHolder>,

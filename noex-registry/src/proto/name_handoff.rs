@@ -21,7 +21,7 @@ pub(crate) struct NameHandoff {
 /// How long a new holder is awaited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Handoff {
-    /// A new holder is awaited as long as the node of the last one is stopping.
+    /// The last holder's node is stopping. Until that holder is gone, there is no deadline.
     Draining,
     /// The last holder is gone. [`NameHandoff::set_deadlines`] sets the deadline.
     Gone,

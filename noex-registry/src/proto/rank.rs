@@ -87,7 +87,7 @@ impl Rank {
         }
     }
 
-    /// Keeps a lowered rank low, because this node still waits for the claims of others.
+    /// Delays the recovery of a lowered rank while this node waits for the claims of other nodes.
     pub(crate) fn delay_recovery(&mut self, now: Instant) {
         self.disturbed = self.disturbed.map(|_| now);
     }

@@ -350,7 +350,7 @@ fn winner(claims: &[Claim]) -> Option<&Claim> {
     super::claim::winner(claims, |_| RANK_MAX)
 }
 
-/// The claim of a host on `node`, after `claim` was handed over `times` more times.
+/// Returns a claim by the host on `node`, with the history of `claim` plus `times` handovers.
 fn handed_over(claim: Claim, node: u64, times: u32) -> Claim {
     Claim::of_host(pid(node, HOST), claim.history.handed_over(times))
 }

@@ -15,7 +15,7 @@ use crate::support::{Ask, Network, Whoami, end, idle, on, registry, settle};
 /// How a caller learns that the node of the called process is draining.
 #[derive(Clone, Copy)]
 enum Stop {
-    /// The registry announces it before the call.
+    /// The registry announces the draining before the call is made.
     Known,
     /// The node refuses the call.
     Unknown,

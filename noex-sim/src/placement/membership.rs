@@ -29,8 +29,8 @@ const OBSERVERS: usize = 8;
 const MESSAGE_SIZE_MAX: usize = 1 << 20;
 
 impl World {
-    /// Schedules what the nodes notice after a fault or a repair. Nodes that can reach each other
-    /// again connect after the time `contact`.
+    /// Schedules the membership changes that follow a fault or a repair. Nodes that can reach each
+    /// other again reconnect after a random delay from the range `contact`.
     pub(crate) fn check_paths(&mut self, contact: Range<Duration>) {
         let parts = self.parts();
         let contact = self.rng.random_range(contact);

@@ -58,7 +58,7 @@ pub(crate) struct Server {
     pub pid: Pid,
     /// The index of the copy, once it has started.
     pub copy: Option<usize>,
-    /// Whether it has to end as soon as it has started.
+    /// Whether the server was told to end. If it is still starting, it ends once it has started.
     pub is_ending: bool,
 }
 

@@ -1,4 +1,4 @@
-//! `Scenario`: the scenarios, their names, and the simple ones themselves.
+//! `Scenario`: lists and names all scenarios, and implements the simple ones.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Compares durable calls with the same writes by hand, and measures the times without answers.
+//! Compares durable calls with equivalent hand-written writes, and measures how long outages last.
 //!
 //! Run `cargo bench -p noex-store --bench store`. Add `-- file`, `-- postgres` or `-- outages` for
 //! one part. The file and the database are in `TMPDIR`, which should be on a real disk.

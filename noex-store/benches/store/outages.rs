@@ -66,7 +66,7 @@ pub(crate) async fn measure() {
     line(nodes, ("the store stopped for 10 s", goal), stop).await;
 }
 
-/// Measures a fault of the node with the most accounts.
+/// Applies `fault` to the node with the most accounts, measures the outage, and prints the result.
 async fn line(
     nodes: &mut Nodes,
     (name, goal): (&str, &str),

@@ -16,7 +16,8 @@ use super::tables::Tables;
 /// Running servers have their states in memory, so the cache is mostly for the index.
 const CACHE_SIZE: usize = 64 << 20;
 
-/// A node that was just killed or dropped can have the lock for another moment.
+/// The number of attempts to lock the file. A node that was just killed or dropped may still hold
+/// the lock briefly.
 const LOCK_ATTEMPTS: u32 = 100;
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(10);
 

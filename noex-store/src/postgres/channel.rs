@@ -23,7 +23,8 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Channel {
     address: Address,
     store_id: i64,
-    /// The start time of the server that has last committed a lease. All channels share it.
+    /// Identifies the primary server by its start time. The primary is the last server on which a
+    /// lease statement succeeded. Shared by all channels.
     primary: Arc<Mutex<SystemTime>>,
     request_timeout: Duration,
     current: Mutex<Option<Arc<Connection>>>,

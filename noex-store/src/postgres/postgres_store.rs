@@ -153,7 +153,8 @@ impl Backend for PostgresStore {
 
     fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>> {
         Box::pin(async move {
-            // PostgreSQL has no text with a NUL. Such a kind must not fail the other keys.
+            // PostgreSQL rejects text that contains a NUL byte. Such a kind is sent as `NULL`, so
+            // that the query still succeeds for the other keys.
             let kinds = column(keys, |it| {
                 Some(&*it.kind).filter(|kind| !kind.contains('\0'))
             });

@@ -21,7 +21,7 @@ pub(crate) struct Nodes {
     pub(crate) url: String,
     pub(crate) plan: Plan,
     pub(crate) running: BTreeMap<Run, NodeProcess>,
-    /// Another test can get the port of a killed node, and must not be joined then.
+    /// Random, so that these nodes don't join another test that reuses the port of a killed node.
     cluster_name: String,
     folder: TempDir,
     history: Vec<Entry>,
@@ -31,7 +31,7 @@ pub(crate) struct Nodes {
 
 pub(crate) struct NodeProcess {
     pub(crate) child: Child,
-    /// The other nodes reach this one through it.
+    /// The proxy through which the other nodes reach this node.
     pub(crate) proxy: Proxy,
 }
 
@@ -91,8 +91,8 @@ impl Nodes {
         self.served(None).await;
     }
 
-    /// Waits until each account has answered a new call of each node, and each ticker has ticked.
-    /// The node `without` does not count.
+    /// Waits until every account has answered a new call from every node, and every ticker has
+    /// ticked. Ignores the node `without`.
     pub(crate) async fn served(&mut self, without: Option<Run>) {
         let (since, mut read) = (now(), self.history().len());
         let callers = self.running.len() - without.iter().len();

@@ -1,4 +1,4 @@
-//! Waiting, ports, and tests that not every machine can run.
+//! Helpers for waiting, finding free ports, and skipping tests that this machine can't run.
 
 use std::io::Write;
 use std::net::TcpListener;

@@ -45,9 +45,9 @@ use crate::supervisor::SupervisorBuilder;
 /// }
 /// ```
 pub trait Application: Send + 'static {
-    /// Returns the root supervisor. The application then starts it, and has started when all
-    /// children of the supervisor have started. Create everything that the children need in this
-    /// method.
+    /// Returns the root supervisor, which the application then starts. The application counts as
+    /// started once all children of this supervisor have started. Use this method to create
+    /// everything that the children need.
     ///
     /// # Errors
     /// If this returns an error, the application does not start, and no other hook runs.

@@ -163,7 +163,7 @@ pub struct DistributedSupervisorArgs {
     servers: Box<MakeServers>,
 }
 
-/// Creates the servers of the host with this pid.
+/// A function that creates the [`Servers`] of a host, given the host's node and pid.
 type MakeServers = dyn FnOnce(&LocalNode, Pid) -> Result<Box<dyn Servers>, ExitReason> + Send;
 
 impl fmt::Debug for DistributedSupervisorArgs {

@@ -8,7 +8,7 @@ use serde_json::Value;
 pub(crate) const ACCOUNTS: usize = 12;
 pub(crate) const TICKERS: usize = 3;
 
-/// Counts the nodes that a test has started.
+/// Identifies one run of a node. A test numbers its nodes in the order in which it starts them.
 pub(crate) type Run = usize;
 
 /// The variable `TEST_PLAN`.

@@ -192,7 +192,7 @@ struct Item {
     holder: Option<ItemHolder>,
     state: State,
     server: Server,
-    /// The number of restarts since the server ran for [`GOOD_RUN`].
+    /// The number of restarts in a row. It is reset by a run that lasts at least [`GOOD_RUN`].
     restarts: u32,
     /// Whether the server has ended on the last holder, and is not restarted. The item keeps a
     /// holder, so that hosts that join later learn of this.

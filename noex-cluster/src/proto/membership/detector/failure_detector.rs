@@ -327,7 +327,8 @@ impl FailureDetector {
 
     // Partition checks.
 
-    /// Starts a partition check if many members are suspected, or most subjects of this node.
+    /// Starts a partition check if many members are suspected, or if this node suspects most of the
+    /// members that it observes.
     pub(crate) fn consider_partition_check(&mut self, tables: &Tables, cx: &mut Context) {
         let members = &tables.members;
         let size = members.len() - members.lost().len();

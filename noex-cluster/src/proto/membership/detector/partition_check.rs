@@ -4,9 +4,9 @@
 //! vote against it. So when many members fall silent at once, each node announces itself to all
 //! that it can reach, and members that do not announce themselves are considered unreachable.
 //!
-//! A node announces itself only if it sees a reason for the check too. If a member is heard from
-//! but does not announce itself, the problem is this node's connection, and no member is considered
-//! unreachable.
+//! A node announces itself only if it has started a check of its own. If this node hears from a
+//! member that does not announce itself, the fault is in this node's connection, and no member is
+//! considered unreachable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -163,7 +163,7 @@ impl PartitionCheck {
         self.present().nth(1).is_some()
     }
 
-    /// The lives that announced themselves.
+    /// The creations of the members that have announced themselves in the current check.
     pub(super) fn present(&self) -> impl Iterator<Item = Creation> {
         self.running
             .iter()

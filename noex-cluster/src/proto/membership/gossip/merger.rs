@@ -168,8 +168,8 @@ impl Merger {
         })
     }
 
-    /// Handles a life that is reported as up and is not in the table. If another life of its node
-    /// is up, either the earlier one has ended, or two live nodes have the same identity.
+    /// Handles a report that an unknown life (one run of a node) is up. If another life of the same
+    /// node is up, either the earlier one has ended, or two running nodes have the same identity.
     fn unknown_life(
         &mut self,
         record: &Record,

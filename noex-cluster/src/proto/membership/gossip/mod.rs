@@ -20,8 +20,9 @@
 //! 2. **A report that a member is down is not adopted at once.** It is gossiped, and the member has
 //!    one heartbeat interval to refute it. Otherwise the two sides of a healed partition would take
 //!    each other down.
-//! 3. **A later life of a node is a report that the earlier one is down**, and replaces it once it
-//!    is. Votes are not enough: all observers may already have accepted the later life.
+//! 3. **A new life (run) of a node counts as a report that its previous life is down.** The new
+//!    life replaces the previous one once that is down. Votes alone are not enough, because all
+//!    observers may already have accepted the new life.
 //! 4. **An implausibly high incarnation is ignored.** Otherwise one faulty member could use up all
 //!    incarnations of a life, which could then not refute anything.
 

@@ -43,9 +43,9 @@ fn loom_a_sweep_sets_the_deadlines_of_its_own_calls_only() {
                 && cell.timeout_info().is_of(OWNER)
                 && cell.start(generation, 7) == at
             {
-                // `start` set the deadline, so the cell still had the first call. The second call
-                // stores its own deadline later. The model does not check which deadline is read
-                // after that, because loom may return the old value.
+                // `start` succeeded, so the cell still belonged to the first call. The second call
+                // overwrites the deadline later. This test does not check the final deadline,
+                // because loom may return the old value.
                 assert_eq!(generation, first);
             }
         })];
