@@ -1,0 +1,134 @@
+//! Rules for the code: purity, lints, and the tests of the contract.
+
+use std::collections::BTreeSet;
+
+use crate::files::{Files, words};
+
+/// What a file that begins with `//! Pure:` must not use.
+const IMPURE: &[&str] = &[
+    "async ",
+    ".await",
+    "tokio::",
+    "std::fs",
+    "std::thread",
+    "TcpListener",
+    "TcpStream",
+    "Mutex",
+    "RwLock",
+    "mpsc",
+    "Instant::now",
+    "SystemTime",
+    // Their iteration order differs from run to run.
+    "HashMap",
+    "HashSet",
+    "rand::rng",
+];
+
+fn impure_lines(text: &str) -> Vec<&str> {
+    if !text.starts_with("//! Pure:") {
+        return Vec::new();
+    }
+    let code = text
+        .lines()
+        .take_while(|line| !line.starts_with("#[cfg(test)]"));
+    let code = code.filter(|line| !line.trim_start().starts_with("//"));
+    code.filter(|line| IMPURE.iter().any(|word| line.contains(word)))
+        .collect()
+}
+
+#[test]
+fn pure_files_do_nothing_impure() {
+    assert_eq!(
+        impure_lines("//! Pure: x.\n// a Mutex\nuse tokio::sync;\n"),
+        ["use tokio::sync;"]
+    );
+    for (path, text) in Files::read().rust() {
+        assert_eq!(
+            impure_lines(text),
+            [""; 0],
+            "{path}: take it as an argument or return it as an output"
+        );
+    }
+}
+
+#[test]
+fn every_crate_takes_the_lints_of_the_workspace() {
+    for (path, text) in &Files::read().0 {
+        let is_other_workspace = path.starts_with("fuzz/") || path.starts_with("peers/");
+        if path.ends_with("Cargo.toml") && !is_other_workspace {
+            assert!(text.contains("[lints]\nworkspace = true"), "{path}");
+        }
+    }
+}
+
+/// Returns the texts between backquotes.
+fn quoted(text: &str) -> Vec<&str> {
+    text.split('`').skip(1).step_by(2).collect()
+}
+
+/// Whether this test exists, written `package/target name`, as in `docs/contract.md`.
+fn is_test(files: &Files, test: &str) -> bool {
+    let Some((target, name)) = test.split_once(' ') else {
+        return false;
+    };
+    let Some((package, target)) = target.split_once('/') else {
+        return false;
+    };
+    let package = if package == "noex" {
+        String::new()
+    } else {
+        format!("{package}/")
+    };
+    let place = match target {
+        "lib" => format!("{package}src/"),
+        _ => format!("{package}tests/{target}"),
+    };
+    let head = format!("fn {name}()");
+    files
+        .rust()
+        .any(|(path, text)| path.starts_with(&place) && text.contains(&head))
+}
+
+/// Checks the input of `scripts/contract_red.sh` without building anything.
+#[test]
+fn the_contract_names_tests_that_exist_and_changes_that_can_be_made() {
+    let files = Files::read();
+    let contract = &files.0["docs/contract.md"];
+    let rows = contract.lines().filter(|line| line.starts_with("| C"));
+    let known: BTreeSet<&str> = files.rust().flat_map(|(_, text)| words(text)).collect();
+    for row in rows.filter(|row| !row.contains("| not yet |")) {
+        let cells: Vec<&str> = row.trim_end_matches(" |").split(" | ").collect();
+        let [number, _, tests, change] = cells[..] else {
+            panic!("four cells: {row}")
+        };
+        let prefix = format!(" contract_{}_", number[2..].to_lowercase());
+        assert!(!quoted(tests).is_empty(), "{row}");
+        for test in quoted(tests) {
+            assert!(
+                test.contains(&prefix) && is_test(&files, test),
+                "there is no test `{test}`"
+            );
+        }
+        let [file, old, new] = quoted(change)[..] else {
+            panic!("file, old, new: {change}")
+        };
+        let count = files.0[file].matches(old).count();
+        assert!(
+            count == 1 && old != new,
+            "`{old}` is in {file} {count} times"
+        );
+        for word in words(new).filter(|word| word.starts_with(char::is_uppercase)) {
+            assert!(known.contains(word), "`{new}`: there is no `{word}`");
+        }
+    }
+    for (path, text) in files.rust() {
+        for line in text.lines() {
+            let line = line.trim_start().trim_start_matches("async ");
+            if line.starts_with("fn contract_c") {
+                let name = &line["fn ".len()..line.find('(').unwrap()];
+                let in_table = contract.contains(&format!(" {name}`"));
+                assert!(in_table, "{path}: `{name}` is not in docs/contract.md");
+            }
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! Checks the rules of the repository that neither Cargo nor clippy can check.
+
+mod files;
+
+mod code;
+mod docs;
