@@ -5,7 +5,7 @@ use noex_core::{Encoded, Signal, Target};
 
 use super::address::{SessionEnds, put_creation, put_sender, put_target};
 use super::error::EncodeError;
-use super::frame::{TRACE, put_frame, put_frame_head};
+use super::header::{TRACE, put_frame, put_frame_head};
 use super::limits::{REPLIES_MAX, message_size};
 use super::msgpack::{put_call_error, put_reason};
 use super::varint::put_varint;

@@ -6,7 +6,7 @@ use noex_core::Target;
 use super::address::{SessionEnds, put_target, take_target};
 use super::body::Body;
 use super::error::{EncodeError, WireError};
-use super::frame::{put_frame, put_frame_head};
+use super::header::{put_frame, put_frame_head};
 use super::varint::put_varint;
 
 const WINDOW: u8 = 5;

@@ -9,6 +9,7 @@ use super::decode::{decode_signal, is_signal};
 use super::encode::encode_signal;
 use super::error::{EncodeError, WireError};
 use super::flow::{FlowFrame, put_flow, take_flow};
+use super::header::{TRACE, put_frame};
 use super::limits::LENGTH_SIZE;
 use super::verdict::{Verdict, put_verdict, take_verdict};
 
@@ -19,8 +20,6 @@ const LANE_END: u8 = 3;
 const GOODBYE: u8 = 4;
 /// The first optional kind. A reader skips unknown optional kinds.
 const OPTIONAL: u8 = 128;
-/// The `traceparent` of the call in the next frame.
-pub(super) const TRACE: u8 = 128;
 
 /// The payloads of frames up to this size are copied, because a slice would keep the whole read
 /// buffer alive.
@@ -161,40 +160,5 @@ pub(crate) fn encode_frame(
             Ok(())
         }),
         Frame::Unknown { .. } => Err(EncodeError::Unsupported),
-    }
-}
-
-/// Appends a frame with the body that `put_body` appends, or nothing if that fails.
-pub(super) fn put_frame(
-    kind: u8,
-    out: &mut BytesMut,
-    put_body: impl FnOnce(&mut BytesMut) -> Result<(), EncodeError>,
-) -> Result<(), EncodeError> {
-    put_frame_head(kind, 0, out, put_body)
-}
-
-/// Like [`put_frame`], for a frame that has `rest` more bytes.
-pub(super) fn put_frame_head(
-    kind: u8,
-    rest: usize,
-    out: &mut BytesMut,
-    put_body: impl FnOnce(&mut BytesMut) -> Result<(), EncodeError>,
-) -> Result<(), EncodeError> {
-    let start = out.len();
-    out.put_slice(&[0, 0, 0, 0, kind]);
-    let written = put_body(out).and_then(|()| {
-        let size = out.len() - start - LENGTH_SIZE + rest;
-        u32::try_from(size).map_err(|_too_large| EncodeError::TooLarge(size))
-    });
-    match (written, out.get_mut(start..start + LENGTH_SIZE)) {
-        (Ok(size), Some(length)) => {
-            length.copy_from_slice(&size.to_be_bytes());
-            Ok(())
-        }
-        (Ok(_), None) => unreachable!("room for the length was made above"),
-        (Err(error), _) => {
-            out.truncate(start);
-            Err(error)
-        }
     }
 }

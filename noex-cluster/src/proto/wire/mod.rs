@@ -10,6 +10,7 @@
 
 mod limits;
 mod varint;
+mod header;
 mod body;
 mod address;
 mod msgpack;

@@ -1,0 +1,44 @@
+//! Pure: writes the header of a frame, which is its length and its kind.
+
+use bytes::{BufMut, BytesMut};
+
+use super::error::EncodeError;
+use super::limits::LENGTH_SIZE;
+
+/// The kind of the frame that has the `traceparent` of the call in the next frame.
+pub(super) const TRACE: u8 = 128;
+
+/// Appends a frame with the body that `put_body` appends, or nothing if that fails.
+pub(super) fn put_frame(
+    kind: u8,
+    out: &mut BytesMut,
+    put_body: impl FnOnce(&mut BytesMut) -> Result<(), EncodeError>,
+) -> Result<(), EncodeError> {
+    put_frame_head(kind, 0, out, put_body)
+}
+
+/// Like [`put_frame`], for a frame that has `rest` more bytes.
+pub(super) fn put_frame_head(
+    kind: u8,
+    rest: usize,
+    out: &mut BytesMut,
+    put_body: impl FnOnce(&mut BytesMut) -> Result<(), EncodeError>,
+) -> Result<(), EncodeError> {
+    let start = out.len();
+    out.put_slice(&[0, 0, 0, 0, kind]);
+    let written = put_body(out).and_then(|()| {
+        let size = out.len() - start - LENGTH_SIZE + rest;
+        u32::try_from(size).map_err(|_too_large| EncodeError::TooLarge(size))
+    });
+    match (written, out.get_mut(start..start + LENGTH_SIZE)) {
+        (Ok(size), Some(length)) => {
+            length.copy_from_slice(&size.to_be_bytes());
+            Ok(())
+        }
+        (Ok(_), None) => unreachable!("room for the length was made above"),
+        (Err(error), _) => {
+            out.truncate(start);
+            Err(error)
+        }
+    }
+}
