@@ -7,13 +7,13 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use noex_core::{Creation, NodeId, Peer};
+use noex_core::{Creation, NodeDownReason, NodeId, Peer};
 
 use super::dialling::WANTED_DIALS_MAX;
 use super::fixtures::{KEY, life, next_life, own, peer, record};
 use super::message::{Cause, Life, RECORDS_MAX, State, Update, Vote};
 use super::{DialFailure, DialId, Endpoint, Input, Machine, Message, OBSERVERS, Output, SessionId};
-use super::{Stream, Via};
+use super::{Notice, Stream, Via};
 use crate::proto::wire::Refusal;
 use crate::sim::RULES;
 
@@ -41,6 +41,12 @@ fn gossip(update: Update) -> Input {
 const fn received(message: Message) -> Input {
     let session = SESSION;
     Input::Message { session, message }
+}
+
+/// A message to node 1.
+const fn reply(message: Message) -> Output {
+    let session = SESSION;
+    Output::Send { session, message }
 }
 
 /// The machine of node 0, which has had a session with node 1 for a while. It has just received the
@@ -187,10 +193,82 @@ fn a_vote_of_any_age_is_forwarded_after_its_suspect_was_confirmed_to_be_alive() 
         age: Duration::MAX,
         cause: Cause::Silent,
     };
-    for update in [Update::Heard(suspect), Update::Vote(vote)] {
-        machine.handle_input(gossip(update), now);
-        now = advance(&mut machine, now, RULES.ping_timeout());
-    }
+    let second = SessionId(1);
+    machine.handle_input(gossip(Update::Heard(suspect)), now);
+    now = advance(&mut machine, now, RULES.ping_timeout());
+    open(&mut machine, second, peer(4), KEY, now).unwrap();
+    machine.handle_input(gossip(Update::Vote(vote)), now);
+    machine.handle_timeout(now + RULES.heartbeat_interval / 2);
+    let is_vote = |update: &Update| matches!(update, Update::Vote(it) if it.voter == vote.voter);
+    let has_vote = |output: &Output| match output {
+        Output::Send {
+            session,
+            message: Message::Updates(updates),
+        } => *session == second && updates.iter().any(is_vote),
+        _ => false,
+    };
+    assert!(outputs(&mut machine).iter().any(has_vote));
+}
+
+#[test]
+fn a_ping_is_answered() {
+    let (mut machine, now) = machine(2);
+    machine.handle_input(received(Message::Ping), now);
+    assert!(outputs(&mut machine).contains(&reply(Message::Pong)));
+}
+
+#[test]
+fn an_indirect_ping_is_acknowledged_when_the_member_answers_a_ping() {
+    let (mut machine, mut now) = machine(3);
+    let (session, about) = (SessionId(1), peer(2).creation);
+    open(&mut machine, session, peer(2), KEY, now).unwrap();
+    now = advance(&mut machine, now, 2 * RULES.heartbeat_interval);
+    let ack = reply(Message::IndirectAck { about });
+
+    machine.handle_input(received(Message::IndirectPing { about }), now);
+    let message = Message::Ping;
+    assert_eq!(outputs(&mut machine), [Output::Send { session, message }]);
+    let message = Message::Pong;
+    machine.handle_input(Input::Message { session, message }, now);
+    assert_eq!(outputs(&mut machine), [ack]);
+}
+
+#[test]
+fn an_indirect_ping_is_acknowledged_when_the_member_answers_a_probe() {
+    let (mut machine, now) = machine(3);
+    let about = peer(2).creation;
+    machine.handle_input(received(Message::IndirectPing { about }), now);
+    let (dial, peer, key) = (dials(&mut machine)[0].0, peer(2), KEY);
+    machine.handle_input(Input::Identified { dial, peer, key }, now);
+    assert!(outputs(&mut machine).contains(&reply(Message::IndirectAck { about })));
+}
+
+#[test]
+fn a_member_that_declines_a_dial_because_it_stops_has_left() {
+    let (mut machine, now) = machine(2);
+    machine.handle_input(CLOSED, now);
+    let dial = dials(&mut machine)[0].0;
+    let how = DialFailure::Declined(Refusal::Stopping);
+    machine.handle_input(Input::DialFailed { dial, how }, now);
+    let (peer, reason) = (peer(1), NodeDownReason::GracefulShutdown);
+    assert!(outputs(&mut machine).contains(&Output::PeerDown { peer, reason }));
+}
+
+#[test]
+fn a_pause_and_a_wrong_key_are_reported() {
+    let (mut machine, now) = machine(2);
+    machine.handle_timeout(now + 2 * RULES.heartbeat_interval);
+    assert!(outputs(&mut machine).contains(&Output::Notice(Notice::Paused)));
+
+    let (session, key) = (SessionId(1), [9; 32]);
+    let asked = Input::Asked {
+        session,
+        peer: peer(1),
+        key,
+    };
+    machine.handle_input(asked, now + 2 * RULES.heartbeat_interval);
+    let notice = Notice::KeyMismatch { peer: peer(1) };
+    assert!(outputs(&mut machine).contains(&Output::Notice(notice)));
 }
 
 #[test]

@@ -4,7 +4,8 @@
 //!
 //! 1. **A life keeps the key that it proved**, so that no other node can speak for it.
 //! 2. **Of two live nodes with the same identity, the first one keeps it.** Otherwise each would
-//!    keep replacing the other. A new life is accepted once the previous one is silent or down.
+//!    keep replacing the other. A new life is accepted once the previous one is silent, down or
+//!    disconnected, or is a neighbour without a session.
 //! 3. **A refusal as a duplicate is reported only if it outlasts the detection time.** Until then,
 //!    the other life may be an earlier run of this node.
 //! 4. **Of two crossing dials, that of the smaller identity wins.** A dialler learns which node

@@ -5,20 +5,24 @@
 //! 1. **It is silent** (`watches.rs`). After T − I, an observer pings it and asks three other nodes
 //!    to do so (`indirect_pings.rs`), because only one path may be broken. If no answer arrives
 //!    within 0.3·I, the observer votes.
-//! 2. **It refuses connections** (`Evidence` in `dialling/`). The host has answered that the
-//!    process is gone, so an observer votes at once, unless it has suspected the member wrongly.
+//!    An observer that replaces failed observers pings at once and votes within one interval,
+//!    because the member may have failed with them.
+//! 2. **It refuses connections** (`Evidence` in `dialling/`): its port is closed, another life
+//!    answers there, or it declines every session. Waiting would not help, so an observer votes at
+//!    once, unless it has suspected the member wrongly.
 //! 3. **It is absent from a partition check** (`partition_check.rs`). This needs no vote, because
 //!    all its observers may be on the other side.
 //!
 //! # What happens to a vote
 //!
-//! These steps are in `failure_detector.rs`.
+//! `Machine::vote_received` refutes the votes against this node. The other steps are in
+//! `failure_detector.rs`. Members are trusted to name the voter truthfully.
 //!
 //! 1. **The voter keeps a vote for silence to itself until another node misses a member too**,
 //!    because a problem that only one node sees is probably its own.
 //! 2. **Every node counts the vote** (`suspicion.rs`), and forwards as many votes as a verdict
 //!    needs. The verdict of another node is only a report, which the suspect can refute (see
-//!    `gossip/`), so that one faulty node can't take others down.
+//!    `gossip/`), so that one mistaken node can't take others down.
 //! 3. **The suspect refutes it** by raising its incarnation. A node that still hears from the
 //!    suspect objects with `Heard`, because a suspect that receives nothing can't refute. Either
 //!    drops all votes against the suspect.
@@ -28,10 +32,14 @@
 //! 5. **[`QUORUM`](verdict::QUORUM) mature votes take the member down** (`verdict.rs`). Fewer are
 //!    enough if no observer can add one, so that small clusters decide too.
 //!
+//! Without votes, a member is down if it leaves, if it does not refute a report (`gossip/`), or if
+//! a new life of its node opens a session.
+//!
 //! # Protection against wrong votes
 //!
 //! 1. **A wrong vote makes its voter slower** (`penalty.rs`), and after several it sends none. A
-//!    node that often suspects healthy members is probably the one with the problem.
+//!    node that often suspects healthy members is probably the one with the problem. It also
+//!    doubles the time-out of that member, which may have a slow connection.
 //! 2. **After wrong votes, further ones against that member are forwarded with a delay**
 //!    (`objections.rs`), so that an objection overtakes them before they flood the cluster.
 //! 3. **A node that was paused reaches no verdict until it has read its sockets**

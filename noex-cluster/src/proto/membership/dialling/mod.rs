@@ -3,9 +3,9 @@
 //! | target | first dial | after a failure |
 //! |---|---|---|
 //! | an address of a seed | when it is resolved | with back-off, forever |
-//! | a neighbour | when it is new, or has lost its session | soon, later with back-off |
+//! | a neighbour | when it is new or silent, or its session ended | soon, later with back-off |
 //! | any member | when a signal or the user needs a session | only if dials crossed, or to reconnect |
-//! | a lost member | after a back-off, by its two searchers | until it is forgotten |
+//! | a lost member | after a back-off, by its searchers | until it is forgotten |
 //! | a probe or a contact | when the failure detector asks | never |
 //!
 //! # Rules

@@ -85,6 +85,8 @@ fn a_refusal_is_evidence_and_a_timeout_is_not() {
     );
     assert_eq!(evidence(refused), Some(Evidence::Refuses(slot(1))));
     assert_eq!(evidence(stopping), Some(Evidence::Leaves(life(1))));
+    let reset = evidence(DialFailure::Reset);
+    assert_eq!(reset, Some(Evidence::Refuses(slot(1))));
     assert_eq!(evidence(DialFailure::NoAnswer), None);
 }
 

@@ -11,15 +11,15 @@
 //!    only connection between two parts of the cluster that are merging.
 //! 4. **Nodes compare hashes of their views, and exchange the views if they differ**
 //!    (anti-entropy), because updates are lost with their session. A view that has just changed is
-//!    not compared: the updates are probably on their way.
+//!    not compared, except while parts of the cluster merge: the updates are probably on their way.
 //!
 //! # Rules for merging
 //!
 //! 1. **The higher incarnation wins.** A member that is down comes up only with a higher one, so
 //!    that outdated gossip can't bring it back.
 //! 2. **A report that a member is down is not adopted at once.** It is gossiped, and the member has
-//!    one heartbeat interval to refute it. Otherwise the two sides of a healed partition would take
-//!    each other down.
+//!    one to two heartbeat intervals to refute it. Otherwise the two sides of a healed partition
+//!    would take each other down.
 //! 3. **A new life (run) of a node counts as a report that its previous life is down.** The new
 //!    life replaces the previous one once that is down. Votes alone are not enough, because all
 //!    observers may already have accepted the new life.

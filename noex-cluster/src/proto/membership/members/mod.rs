@@ -10,7 +10,8 @@
 //! 3. **A member that said goodbye is reported as down after its signals were delivered**, so that
 //!    its last replies arrive. The wait has a time-out, because the member may fail meanwhile.
 //! 4. **Only a node itself raises its incarnation.** So a higher incarnation proves that the node
-//!    was alive after it was suspected.
+//!    was alive after it was suspected. The one exception is a new life with a clock that was set
+//!    back: the peer of its first session puts it above the previous life.
 //! 5. **A key counts only after the member proved it.** A key from gossip could be wrong, and would
 //!    lock out the real member.
 //! 6. **A member that is not up is remembered for a day**, so that outdated gossip does not bring
