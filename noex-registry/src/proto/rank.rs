@@ -80,10 +80,12 @@ impl Rank {
     }
 
     /// Records that another node fell silent while this one was running and knew all claims. If
-    /// both were paused, this node was the first, so its claims must win when the other one is back.
+    /// this node is on the larger side, its claims must win when the other one is back, even if
+    /// this node is still recovering from a pause.
     pub(crate) fn other_timed_out(&mut self) {
-        if self.up.len() + 1 > self.lost.len() {
-            self.rank = self.rank.max(1);
+        let seen = self.up.len() + 1;
+        if seen > self.lost.len() {
+            self.rank = self.rank.max(u32::try_from(seen).unwrap_or(RANK_MAX));
         }
     }
 
@@ -181,9 +183,23 @@ mod tests {
         first.node_down(&peer(1), false, now);
         first.other_timed_out();
         first.node_up(&peer(1), now);
-        assert_eq!(first.update(now), 1);
+        assert_eq!(first.update(now), 2);
         first.paused(now);
         assert_eq!(first.update(now), 0);
+    }
+
+    #[test]
+    fn a_node_that_was_paused_has_a_higher_rank_than_one_that_is_cut_off_afterwards() {
+        let (mut paused, now) = rank(2);
+        paused.paused(now);
+        paused.node_down(&peer(1), false, now);
+        paused.other_timed_out();
+        let (mut cut_off, now) = rank(2);
+        for other in [1, 2] {
+            cut_off.node_down(&peer(other), false, now);
+            cut_off.other_timed_out();
+        }
+        assert!(paused.update(now) > cut_off.update(now));
     }
 
     #[test]
