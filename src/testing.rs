@@ -66,8 +66,9 @@
 //!
 //! # Limits
 //!
-//! - The real detection of failures takes longer or shorter, depending on the configuration. Sizes
-//!   of messages and queues are not limited.
+//! - The real detection of failures takes longer or shorter, depending on the configuration.
+//! - A full mailbox slows down its senders on other nodes, as in a real cluster, but only the number
+//!   of messages counts. Their sizes are not limited.
 //! - Tasks that were started with `tokio::spawn` do not belong to a node: start them with
 //!   [`noex::spawn`](crate::spawn). Neither do threads, such as those of
 //!   [blocking servers](crate::blocking). Freezing or killing a node does not stop them.

@@ -4,6 +4,7 @@
 //! or kill nodes. `noex::testing` is built on it, and has the documentation for users.
 
 mod control;
+mod credits;
 mod links;
 mod network;
 mod rng;

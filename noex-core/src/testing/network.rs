@@ -16,11 +16,13 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
 use super::control::{Condition, TestControl};
+use super::credits::Credits;
 use super::links::{Input, Links, News, Output};
+use crate::flow::Waiting;
 use crate::id::{Creation, NodeId};
 use crate::node::{LocalNode, NodeDownReason, Peer, PeerEvent};
 use crate::router::{RouteError, Router};
-use crate::signal::{Signal, Target};
+use crate::signal::{Encoded, Signal, Target};
 use crate::task;
 
 /// Connects nodes in memory. Faults only affect the nodes of this network.
@@ -36,14 +38,27 @@ pub struct Network {
 struct Shared {
     started: Instant,
     state: Mutex<State>,
-    /// Notified when the next time-out of the links can have changed.
-    changed: Notify,
+    /// Notified when the next time-out of the links can have changed, and when credit returns.
+    changed: Arc<Notify>,
 }
 
 #[derive(Debug)]
 struct State {
     links: Links,
+    credits: Credits,
     members: BTreeMap<Creation, Arc<Member>>,
+}
+
+impl State {
+    fn handle_timeout(&mut self, now: std::time::Instant) {
+        let Self { links, credits, .. } = self;
+        links.handle_timeout(now);
+        credits.retain_connected(|from, to| links.connected(from).contains(&to));
+        credits.admit_waiting(|(from, to), message| {
+            let sent = links.send(*from, to, Signal::Message(message), now);
+            sent.expect("only the messages of connected nodes wait");
+        });
+    }
 }
 
 type PeerHook = Box<dyn Fn(&PeerEvent) + Send + Sync>;
@@ -71,13 +86,15 @@ impl Network {
     /// Panics outside of a tokio runtime.
     #[must_use]
     pub fn new(seed: u64) -> Self {
+        let changed = Arc::new(Notify::new());
         let shared = Arc::new(Shared {
             started: Instant::now(),
             state: Mutex::new(State {
                 links: Links::new(seed),
+                credits: Credits::new(Arc::clone(&changed)),
                 members: BTreeMap::new(),
             }),
-            changed: Notify::new(),
+            changed,
         });
         let running = Arc::clone(&shared);
         let control = TestControl::default();
@@ -210,7 +227,7 @@ impl Shared {
     async fn run(&self) {
         loop {
             let now = Instant::now().into_std();
-            self.state.lock().links.handle_timeout(now);
+            self.state.lock().handle_timeout(now);
             while let Some((member, news)) = self.next_news() {
                 member.tell(news);
             }
@@ -283,12 +300,27 @@ struct Connections {
 
 impl Router for Connections {
     fn route(&self, to: &Target, signal: Signal) -> Result<(), RouteError> {
+        if let Signal::Message(message) = signal {
+            return self.route_message(to, message).map(drop);
+        }
         let now = Instant::now().into_std();
         let mut state = self.shared.state.lock();
         state.links.send(self.own, to, signal, now)?;
         drop(state);
         self.shared.changed.notify_one();
         Ok(())
+    }
+
+    fn route_message(&self, to: &Target, message: Encoded) -> Result<Option<Waiting>, RouteError> {
+        self.connect(to.creation())?;
+        let now = Instant::now().into_std();
+        let mut state = self.shared.state.lock();
+        let State { links, credits, .. } = &mut *state;
+        let send = |message| links.send(self.own, to, Signal::Message(message), now);
+        let waiting = credits.admit((self.own, to.clone()), message, send)?;
+        drop(state);
+        self.shared.changed.notify_one();
+        Ok(waiting)
     }
 
     fn connect(&self, node: Creation) -> Result<(), RouteError> {
