@@ -13,6 +13,7 @@ use std::time::Duration;
 use noex::prelude::*;
 use noex::supervisor::Spawner;
 use noex::testing::{TestCluster, cluster, cluster_with_seed};
+use noex_core::EventKind;
 use tokio::time::{Instant, sleep, timeout};
 
 /// A server that knows where it runs.
@@ -352,4 +353,62 @@ async fn a_server_can_be_started_on_any_node() {
     net.settle().await;
     let refused = StartError::Node(CallError::NoConnection { sent: false });
     assert_eq!(start(&gone).await, Err(refused));
+}
+
+/// Takes a tenth of a second for each cast.
+struct Slow(u64);
+
+#[noex::server]
+impl Slow {
+    fn init(cx: &mut Context<Self>) -> Self {
+        cx.trap_exit(true);
+        Self(0)
+    }
+
+    #[cast]
+    async fn work(&mut self) {
+        sleep(Duration::from_millis(100)).await;
+        self.0 += 1;
+    }
+
+    #[call]
+    fn done(&self) -> u64 {
+        self.0
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_mailbox_slows_down_its_senders_on_other_nodes_and_loses_nothing() {
+    let net = cluster(2).await;
+    let start = async {
+        let start = Slow::start(()).name(Global("slow"));
+        start.mailbox_capacity(10.try_into().unwrap()).await
+    };
+    net.run_on("a", start).await.unwrap();
+    net.settle().await;
+    let send = async {
+        // The first message tells this node the capacity.
+        assert_eq!(Global("slow").done().await, Ok(0));
+        let (slow, began) = (Slow::at(Global("slow")), Instant::now());
+        for _ in 0..100 {
+            Slow::cast_wait(Global("slow"), SlowCast::Work)
+                .await
+                .unwrap();
+        }
+        assert!(began.elapsed() > Duration::from_secs(8));
+        assert!(matches!(slow.work(), Err(noex::CastError::Full(_))));
+        assert_eq!(slow.done().await, Ok(100));
+    };
+    net.run_on("b", send).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_that_is_killed_because_of_its_backlog_is_reported() {
+    let node = Node::start_local().await;
+    let child = ChildSpec::new("slow", || Slow::start(()).name(Global("slow")));
+    let supervisor = Supervisor::builder().child(child).start().await.unwrap();
+    (0..100).for_each(|_| Global("slow").work().unwrap());
+    assert_eq!(node.local().event_count(EventKind::ChildFailed), 0);
+    supervisor.stop().await.unwrap();
+    assert_eq!(node.local().event_count(EventKind::ChildFailed), 1);
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use noex_core::node::Ended;
-use noex_core::{ExitReason, LocalNode, Pid, RouteError};
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, RouteError, report};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -32,7 +32,8 @@ pub(crate) async fn stop_child_with(
     let in_time = match shutdown {
         Shutdown::After(limit) => {
             request();
-            timeout(limit, &mut ended).await.is_ok()
+            let outcome = timeout(limit, &mut ended).await;
+            outcome.inspect_err(|_| log_overdue(node, child)).is_ok()
         }
         Shutdown::Unlimited => {
             request();
@@ -80,6 +81,7 @@ pub(crate) async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(
             continue;
         };
         if timeout_at(deadline, &mut ended).await.is_err() {
+            log_overdue(node, child);
             send_exit(node, parent, child, ExitReason::Killed);
             killed.push((child, ended));
         }
@@ -102,6 +104,16 @@ fn log_unsent(child: Pid, sent: Result<(), RouteError>) {
         // and the child's node ends it, because it is linked to its supervisor.
         tracing::debug!(%child, %error, "could not ask the child to end");
     }
+}
+
+fn log_overdue(node: &LocalNode, pid: Pid) {
+    let info = node.process_info(pid);
+    let server = info.as_ref().and_then(|info| info.server);
+    let unhandled = info.map(|info| info.mailbox.len);
+    report!(
+        warn, node, EventKind::ChildFailed, %pid, server?, unhandled?,
+        "child did not stop in time: killing it, and dropping its unhandled messages"
+    );
 }
 
 fn log_still_running(child: Pid) {
