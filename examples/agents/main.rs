@@ -41,6 +41,8 @@ const COMMAND_BYTES_MAX: usize = 4_096;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A crash publishes nothing, and changes can be lost. So each socket also asks its session.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// A client that has vanished is only noticed when something is written to it.
+const PING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What a client sends, as JSON: `{"ask": "Hello"}` or `"cancel"`.
 #[derive(Deserialize)]
@@ -97,6 +99,7 @@ async fn connect(Path(id): Path<u64>, upgrade: WebSocketUpgrade) -> Response {
 async fn serve(mut socket: WebSocket, id: u64) -> Result<(), BoxError> {
     let mut changes = viewers(id).subscribe().await?;
     let mut refresh = interval(REFRESH_INTERVAL);
+    let mut ping = interval(PING_INTERVAL);
     let mut client = Client {
         session: Session::of(id),
         seen: None,
@@ -110,6 +113,10 @@ async fn serve(mut socket: WebSocket, id: u64) -> Result<(), BoxError> {
             },
             change = changes.recv() => client.follow(change.ok_or("the client is too slow")?).await,
             _ = refresh.tick() => client.refresh().await,
+            _ = ping.tick() => {
+                timeout(WRITE_TIMEOUT, socket.send(Message::Ping(Vec::new().into()))).await??;
+                continue;
+            }
             // The page connects again.
             () = shutdown_signal() => return Ok(()),
         };

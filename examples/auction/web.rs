@@ -13,6 +13,7 @@ use futures_util::{StreamExt, stream};
 use noex::prelude::*;
 use noex::registry::Subscription;
 use tokio::net::TcpListener;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 use crate::auction::{Bid, Name, Refusal, View, viewers};
@@ -21,6 +22,8 @@ use crate::room::{Room, RoomClient};
 /// If a room publishes nothing for this long, its viewers ask it. So they notice a move or a crash,
 /// and the room is not idle.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+const VIEWERS_MAX: usize = 10_000;
 
 /// How long a load balancer needs to notice that `/readyz` fails.
 const DRAIN_DELAY: Duration = Duration::from_secs(2);
@@ -65,6 +68,8 @@ async fn bid(Path(name): Path<Name>, Json(bid): Json<Bid>) -> Result<(), Failure
 
 /// Returns the current view of a room and the later ones, as server-sent events.
 async fn live(Path(name): Path<Name>) -> Result<impl IntoResponse, Failure> {
+    static VIEWERS: Semaphore = Semaphore::const_new(VIEWERS_MAX);
+    let permit = VIEWERS.try_acquire().map_err(unavailable)?;
     let updates = viewers(&name).subscribe().await.map_err(unavailable)?;
     let room = Room::of(name);
     let first = room.view().await.map_err(unavailable)?;
@@ -72,6 +77,7 @@ async fn live(Path(name): Path<Name>) -> Result<impl IntoResponse, Failure> {
         room,
         updates,
         bid_count: first.bid_count,
+        _permit: permit,
     };
     let views = stream::iter([first]).chain(stream::unfold(viewer, Viewer::next));
     let events = views.map(|view| Event::default().json_data(view));
@@ -85,6 +91,7 @@ struct Viewer {
     updates: Subscription<View>,
     /// The number of bids in the last view.
     bid_count: u32,
+    _permit: SemaphorePermit<'static>,
 }
 
 impl Viewer {

@@ -29,6 +29,7 @@ const LINE_BYTES_MAX: u64 = 1_024;
 const LINE_PAUSE: Duration = Duration::from_millis(50);
 /// A slow client misses new lines while this many are queued for it.
 const QUEUED_LINES_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
+const NAME_TIMEOUT: Duration = Duration::from_mins(1);
 /// A client that does not read for this long is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -65,7 +66,8 @@ async fn serve(socket: TcpStream) -> Result<(), Box<dyn Error>> {
     let (reader, mut writer) = socket.into_split();
     let mut reader = BufReader::new(reader);
     writer.write_all(b"* What is your name?\n").await?;
-    let name = short(&read_line(&mut reader).await.ok_or("no name")?);
+    let name = timeout(NAME_TIMEOUT, read_line(&mut reader)).await?;
+    let name = short(&name.ok_or("no name")?);
     writer.write_all(b"* Commands: /who, /join ROOM\n").await?;
 
     // Because of the link, this task ends if the server fails, and the other way round.

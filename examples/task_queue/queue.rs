@@ -83,11 +83,15 @@ impl Queue {
         self.dispatch();
     }
 
-    /// A monitor reports a panic and the loss of a node in the same way.
+    /// A monitor also reports the loss of a node.
     #[info]
     fn worker_down(&mut self, down: Down, cx: &mut Context<Self>) {
-        if let Some(attempt) = self.workers.remove(&down.pid).flatten() {
-            self.retry(attempt, down.reason.to_string(), cx);
+        let was_stopped = matches!(down.reason, ExitReason::Shutdown | ExitReason::Killed);
+        match self.workers.remove(&down.pid).flatten() {
+            // A deployment is not the fault of the task, so this attempt does not count.
+            Some(attempt) if was_stopped => self.enqueue(attempt),
+            Some(attempt) => self.retry(attempt, down.reason.to_string(), cx),
+            None => {}
         }
     }
 

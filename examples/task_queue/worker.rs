@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use noex::prelude::*;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::queue::{QUEUE, Queue, QueueClient};
@@ -51,8 +52,7 @@ impl Worker {
     async fn run(&self, attempt: Attempt, cx: &mut Context<Self>) -> Flow {
         let Attempt { queue, task, .. } = attempt;
         tracing::info!(task, attempt = attempt.number, "task started");
-        let outcome = timeout(ATTEMPT_TIMEOUT, perform(attempt, cx.node().id().name())).await;
-        let outcome = outcome.unwrap_or_else(|_| Err("timed out".into()));
+        let outcome = isolate(perform(attempt, cx.node().id().name().to_owned())).await;
         match Queue::at(queue).report(cx.pid(), task, outcome).await {
             Ok(()) => Flow::Continue,
             // If the queue still waits for this attempt, its monitor now makes it retry.
@@ -61,8 +61,21 @@ impl Worker {
     }
 }
 
+/// Turns a panic or a time-out into an error. If a panic ended the worker, its supervisor would
+/// restart it less and less often, and a few bad tasks would stop the pool.
+async fn isolate(work: impl Future<Output = Outcome> + Send + 'static) -> Outcome {
+    // The task is aborted when the set is dropped, also if the worker is stopped.
+    let mut task = JoinSet::new();
+    task.spawn(work);
+    match timeout(ATTEMPT_TIMEOUT, task.join_next()).await {
+        Ok(Some(Ok(outcome))) => outcome,
+        Ok(Some(Err(panic))) => Err(panic.to_string()),
+        Ok(None) | Err(_) => Err("timed out".into()),
+    }
+}
+
 #[expect(clippy::panic, reason = "shows what a bug in a task does")]
-async fn perform(Attempt { work, number, .. }: Attempt, node: &str) -> Outcome {
+async fn perform(Attempt { work, number, .. }: Attempt, node: String) -> Outcome {
     sleep(Duration::from_millis(100)).await;
     match work {
         Work::Flaky if number < 3 => Err("the mail server is busy".into()),

@@ -1,5 +1,6 @@
 //! The example `agents`.
 
+use std::iter;
 use std::net::TcpStream;
 
 use rustix::process::Signal;
@@ -21,13 +22,15 @@ fn an_answer_continues_without_a_gap_while_all_nodes_are_replaced() {
         let new = Example::serve(&mut node_command("agents", name, &nodes));
         client = Client::connect(&new);
         client.wait_for_token();
+        let before = client.answer().len();
         nodes[0].signal(Signal::TERM);
         nodes[0].wait_for_success();
         nodes[0] = new;
         client.wait_for(|view| view["node"] == name);
+        assert!(client.answer().len() >= before, "it has started over");
         client.wait_for_token();
         assert_eq!(client.view["turns"][0], first);
-        let answer = client.view["turns"][1]["answer"].as_str().unwrap();
+        let answer = client.answer();
         let whole: String = (1..=2_000).map(|n| format!("{n} ")).collect();
         assert!(whole.starts_with(answer), "{answer}");
     }
@@ -56,7 +59,8 @@ fn a_session_survives_a_panic_of_the_model_and_a_long_prompt() {
     assert_eq!(client.ask("panic")["end"], "failed");
     assert_eq!(client.ask("count to 1")["end"], "done");
     client.send(&json!({ "ask": "x".repeat(5_000) }));
-    assert!(client.socket.read().is_err(), "the socket is closed");
+    let mut messages = iter::from_fn(|| client.socket.read().ok());
+    assert!(messages.all(|it| it.is_ping()), "the socket is closed");
     assert_eq!(Client::connect(&nodes[0]).turns().len(), 2);
 }
 
@@ -105,7 +109,8 @@ impl Client {
 
     /// Applies the next event to the view, and returns it.
     fn receive(&mut self) -> Value {
-        let message = self.socket.read().expect("an event arrives");
+        let mut messages = iter::repeat_with(|| self.socket.read().expect("an event arrives"));
+        let message = messages.find(Message::is_text).expect("it repeats");
         let event: Value = serde_json::from_slice(&message.into_data()).expect("JSON");
         if let Some(token) = event["token"].as_str() {
             let answer = &mut self.turns().last_mut().expect("a turn")["answer"];
@@ -114,6 +119,11 @@ impl Client {
             self.view = view.clone();
         }
         event
+    }
+
+    /// Returns the answer to the second prompt.
+    fn answer(&self) -> &str {
+        self.view["turns"][1]["answer"].as_str().expect("a text")
     }
 
     fn turns(&mut self) -> &mut Vec<Value> {

@@ -84,6 +84,19 @@ fn a_stopping_node_ends_its_streams_and_still_accepts_bids() {
     node.wait_for_success();
 }
 
+#[cfg(feature = "store")]
+#[test]
+fn the_durable_auction_keeps_its_bids_in_a_crash() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = format!("file:{}/auction.redb", folder.path().display());
+    let mut command = node_command("durable_auction", "a", &[]);
+    let node = Example::serve(command.env("NOEX_STORE", store));
+    assert_eq!(bid(&node, "vase", 10).0, 200);
+    node.signal(Signal::KILL);
+    let node = Example::serve(&mut command);
+    assert_eq!(bid(&node, "vase", 10), (409, "Bid more than 10.".into()));
+}
+
 #[test]
 fn low_bids_and_long_names_are_refused() {
     let node = start("a", &[]);

@@ -8,11 +8,11 @@ use crate::support::{Example, node_command, poll, response};
 
 #[test]
 fn tasks_are_retried_with_back_off_until_their_third_attempt() {
-    // There is only one worker, so it has to be restarted after each panic.
     let node = start("a", 1, &[]);
     let (status, text) = response(submit(&node, "poison"));
     assert_eq!(status, 422);
-    assert!(text.starts_with("gave up after 3 attempts: panicked"));
+    assert!(text.starts_with("gave up after 3 attempts") && text.contains("has a bug"));
+    assert!(node.logged("restarting").is_empty(), "the worker survives");
     assert_eq!(response(submit(&node, "flaky")), done("a", 3));
     let retries = node.logged("task failed: retrying");
     let delays: Vec<_> = retries.iter().map(|retry| &retry["delay"]).collect();
@@ -25,6 +25,14 @@ fn the_task_of_a_killed_node_is_retried_on_another_one() {
     nodes.push(start("c", 2, &nodes));
     nodes[1].signal(Signal::KILL);
     assert_eq!(response(stuck), done("c", 2));
+}
+
+#[test]
+fn an_attempt_on_a_node_that_is_stopped_does_not_count() {
+    let (mut nodes, _stuck) = with_stuck_task(0);
+    nodes.push(start("c", 2, &nodes));
+    nodes[1].signal(Signal::TERM);
+    assert_eq!(poll(|| nodes[2].logged("task started").pop())["attempt"], 1);
 }
 
 #[test]
