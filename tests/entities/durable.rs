@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 use std::num::NonZeroUsize;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use noex::CastError;
 use noex::prelude::*;
@@ -129,6 +129,12 @@ impl Purse {
     #[call]
     fn wake(&self, after: Option<Duration>, cx: &mut Context<Self>) {
         after.map_or_else(|| cx.cancel_alarm(), |after| cx.alarm_after(after));
+    }
+
+    #[call]
+    fn wake_at(&self, time: SystemTime, cx: &mut Context<Self>) -> Option<SystemTime> {
+        cx.alarm_at(time);
+        cx.alarm()
     }
 
     #[info]
@@ -363,6 +369,22 @@ async fn an_alarm_runs_again_if_its_node_crashes_after_a_commit_in_its_handler()
     let store = host(&net, "b").await;
     sleep(secs(20)).await;
     assert_eq!(store.read::<Purse>(1).await.unwrap().unwrap().coins, 100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alarm_rings_at_its_time_after_all_nodes_were_replaced() {
+    let net = cluster(2).await;
+    host(&net, "a").await;
+    let now = net.node("a").local().wall_clock();
+    let time = SystemTime::UNIX_EPOCH + secs(now.as_secs() + 60);
+    let set = net.run_on("a", Purse::of(1).wake_at(time)).await;
+    assert_eq!(set, Ok(Some(time)));
+    net.kill("a");
+    let store = host(&net, "b").await;
+    for (wait, coins) in [(55, 0), (10, 100)] {
+        sleep(secs(wait)).await;
+        assert_eq!(store.read::<Purse>(1).await.unwrap().unwrap().coins, coins);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -77,6 +77,8 @@ async fn an_application_whose_root_gives_up_ends_with_an_error() {
     let (node, mut shop) = start(&["stock", "till"]).await;
     let _inside = node.enter();
     known(&node, "till").await;
+    // The name is registered before `init` runs.
+    shop.wait_for("+till", |line| line == "+till");
     Global("stock").end(ExitReason::error("no stock")).unwrap();
     shop.logged(&["the program failed", "`stock`", "too often"])
         .await;
