@@ -108,11 +108,18 @@ impl Scanner {
         let name = || names_of(node, [pid]).into_values().flatten().next();
         if history.is_slow() && is_due(EventKind::SlowHandler) {
             let (name, handling, busy_for) = (name(), process.last_message, history.busy_for);
+            let advice = if server.starts_with("noex_supervisor::")
+                || server.starts_with("noex_entity::")
+            {
+                "it is a part of noex, and waits for a server that is slow to start, stop or move, \
+                 or for the store"
+            } else {
+                "look for blocking code, or an await that does not end"
+            };
             report!(
                 warn, node, EventKind::SlowHandler,
                 %server, name?, %pid, handling?, ?busy_for, queued,
-                "slow handler: the server takes no other message until it returns; look for \
-                 blocking code, or an await that does not end"
+                "slow handler: the server takes no other message until it returns; {advice}"
             );
         }
         if history.is_full() && is_due(EventKind::MailboxFull) {

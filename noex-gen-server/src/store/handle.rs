@@ -70,8 +70,8 @@ enum Status {
 pub enum StoreError {
     /// The node has no store.
     #[error(
-        "this node has no store: enable the feature `store` of noex, and set \
-         NOEX_STORE=file:data.redb or call Node::open_store"
+        "this node has no store: set NOEX_STORE=file:data.redb, or call Node::open_store; both \
+         need the feature `store` or `postgres` of noex"
     )]
     NoStore,
     /// The address of the store is not valid, or the node already has a store.

@@ -82,6 +82,7 @@ impl Task {
 
     /// Like [`spawn_on`](Self::spawn_on), but links the task to `parent`, which is notified of its
     /// end, and to `caller`, if there is one. Supervisors start their tasks with it.
+    #[doc(hidden)]
     pub fn spawn_child<F>(
         node: &LocalNode,
         parent: Pid,

@@ -259,7 +259,8 @@ pub async fn hand_over_children(node: &LocalNode, limit: Duration) {
     for (_, error) in calls.timeout(limit).await.failures {
         tracing::warn!(
             node = %node.id(), %error,
-            "handover not finished in time: remaining children and entities stop with the node"
+            "handover not finished in time: remaining children and entities stop with the node; \
+             look for a slow handler, or an unavailable store"
         );
     }
 }
