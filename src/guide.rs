@@ -28,6 +28,9 @@ mod entities {}
 #[doc = include_str!("../docs/guide/state-that-survives.md")]
 mod state_that_survives {}
 
+#[doc = include_str!("../docs/guide/durable-state-in-depth.md")]
+mod durable_state_in_depth {}
+
 #[doc = include_str!("../docs/guide/looking-inside.md")]
 mod looking_inside {}
 

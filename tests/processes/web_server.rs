@@ -52,6 +52,7 @@ impl<E: std::error::Error> From<E> for Failure {
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
+        tracing::warn!(error = self.0, "request failed");
         (StatusCode::SERVICE_UNAVAILABLE, self.0).into_response()
     }
 }
