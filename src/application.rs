@@ -35,10 +35,10 @@ impl fmt::Debug for ApplicationError {
 /// [`#[noex::main]`](macro@crate::main), SIGTERM or SIGINT asks the program to stop. A
 /// [`SupervisorBuilder`](crate::supervisor::SupervisorBuilder) is an application, too.
 ///
-/// After a signal this returns while the application still runs. [`Node::stop`](crate::Node::stop)
-/// then stops it: [`prep_stop`](Application::prep_stop) runs, calls in flight are answered, names
-/// are released, the children stop in reverse order, [`stop`](Application::stop) runs, and the node
-/// leaves the cluster.
+/// After a signal, this function returns while the application is still running.
+/// [`Node::stop`](crate::Node::stop) then stops it: [`prep_stop`](Application::prep_stop) runs,
+/// calls in flight are answered, names are released, the children stop in reverse order,
+/// [`stop`](Application::stop) runs, and the node leaves the cluster.
 ///
 /// If the root supervisor ends normally, because its [significant](crate::ChildSpec::significant)
 /// children have ended or it was stopped, the program is done. If the root supervisor gives up,

@@ -212,17 +212,17 @@ pub use noex_macros::main;
 ///
 /// # Contents of the trait
 ///
-/// Methods marked `#[call]` or `#[cast]`, as in a [`server`](macro@server), but without bodies,
-/// `async`, [`Flow`] and [`Context`], which are up to each server. Each server also decides whether
-/// a handler replies at once or takes the [`ReplyTo`]. The trait stays unchanged and is never
-/// implemented. `dyn Store` names the protocol, as in [`ProtocolRef`]`<dyn Store>` and
+/// The trait contains methods marked `#[call]` or `#[cast]`, as in a [`server`](macro@server), but
+/// without bodies, `async`, [`Flow`] and [`Context`], which are up to each server. Each server also
+/// decides whether a handler replies at once or takes the [`ReplyTo`]. The trait stays unchanged
+/// and is never implemented. `dyn Store` names the protocol, as in [`ProtocolRef`]`<dyn Store>` and
 /// [`Accepts`]`<dyn Store>`.
 ///
 /// # Calls through a reference
 ///
-/// They have the same time-outs as all other calls, and fail with [`CallError::WrongServer`] if the
-/// server does not accept the protocol. [`ProtocolRef`](gen_server::ProtocolRef#performance)
-/// describes what they cost.
+/// Calls through a protocol reference have the same time-outs as all other calls, and fail with
+/// [`CallError::WrongServer`] if the server does not accept the protocol.
+/// [`ProtocolRef`](gen_server::ProtocolRef#performance) describes what they cost.
 ///
 /// # Arguments
 ///
@@ -308,7 +308,7 @@ pub use noex_macros::protocol;
 /// - `#[cast]` handles a message without a reply. It returns nothing or [`Flow`].
 /// - `#[info]` handles a notification. The type of its parameter selects which: [`Down`], [`Exit`],
 ///   [`PeerEvent`], or your own type, posted as [`Info::Other`]. A handler that takes [`Info`] gets
-///   all the others. It returns nothing or [`Flow`].
+///   all notifications that no other handler takes. It returns nothing or [`Flow`].
 /// - `#[continue_]` handles follow-up work, before the next message. Another handler requests it
 ///   with `cx.continue_with(CounterContinue::Load { key })`. A `#[continue_]` handler without
 ///   parameters also runs right after `init`, and after a move. It returns nothing or [`Flow`].
@@ -327,10 +327,10 @@ pub use noex_macros::protocol;
 ///   instead.
 /// - `entity`: there is [a server for each key](entity). The first parameter of `init` is the key.
 ///   The others are passed to [`host`](entity::Entity::host).
-/// - `idle_timeout = Duration::from_secs(60)`: an entity stops when it gets no message for so long.
-/// - `durable`: the state is kept in the [`store`] of the node, and survives crashes. It needs
-///   `protocol`. `format = 1` sets the format number of the stored state. A program does not load
-///   a state whose format number is higher than its own.
+/// - `idle_timeout = Duration::from_secs(60)`: an entity stops after this time without a message.
+/// - `durable`: the state is kept in the [`store`] of the node, and survives crashes. It needs the
+///   `protocol` argument. `format = 1` sets the format number of the stored state. A program does
+///   not load a state whose format number is higher than its own.
 /// - `movable`: the state moves to another node when nodes join or stop gracefully; see
 ///   [`GenServer::STATE_CODEC`]. A crash loses the state.
 /// - `implements(Store, Audited)`: the [protocols](macro@protocol) that the server accepts.
@@ -475,7 +475,8 @@ pub mod gen_server {
     };
 }
 
-/// Processes below the level of servers: mailboxes, links, monitors, and the node that runs them.
+/// The low-level process API that servers are built on: mailboxes, links, monitors, and the node
+/// that runs the processes.
 pub mod process {
     pub use noex_core::mailbox::{Down, Exit, Incoming, Info, Overflow};
     pub use noex_core::process::{Process, Receiver, SpawnOptions};
@@ -511,8 +512,8 @@ pub mod supervisor {
 
 /// The items that most programs need.
 ///
-/// The traits [`Dest`], [`Name`] and [`Whereis`] are not among them, because a call of a server can
-/// have the same name as one of their methods.
+/// The traits [`Dest`], [`Name`] and [`Whereis`] are not included, because their methods could
+/// conflict with a server's calls of the same name.
 ///
 /// [`Dest`]: gen_server::Dest
 /// [`Name`]: gen_server::Name

@@ -28,7 +28,7 @@ where
         Self(self.0.timeout(timeout))
     }
 
-    /// Sets the time at which the call ends at the latest; see [`Call::deadline`].
+    /// Sets a deadline for the call; see [`Call::deadline`].
     pub fn deadline(self, deadline: Option<Instant>) -> Self {
         Self(self.0.deadline(deadline))
     }

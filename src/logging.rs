@@ -62,8 +62,8 @@ fn layer_of<S: Subscriber + for<'a> LookupSpan<'a>>(
     let origin = Origin { default_node: node };
     let lines = tracing_subscriber::fmt::layer()
         .with_writer(stderr)
-        // Otherwise a failed write is reported on standard error, where the report fails, too, and
-        // panics. A full disk or a closed pipe must not stop the node, so such lines are dropped.
+        // Drop lines that can't be written. By default, the failure is reported on standard error,
+        // which fails too and panics. A full disk or a closed pipe must not stop the node.
         .log_internal_errors(false);
     if env::var("NOEX_LOG").is_ok_and(|format| format == "json") {
         lines
@@ -80,7 +80,8 @@ fn layer_of<S: Subscriber + for<'a> LookupSpan<'a>>(
 
 /// Finds the node and the process that write a log line.
 struct Origin {
-    /// The node of threads that the program has started itself.
+    /// The node to log on threads without a current node, such as those that the program starts
+    /// itself.
     default_node: Arc<OnceLock<LocalNode>>,
 }
 
@@ -94,7 +95,7 @@ impl Origin {
     }
 }
 
-/// In a line of text, the origin follows the time.
+/// Writes the node, pid and server type after the timestamp of a plain-text line.
 impl FormatTime for Origin {
     fn format_time(&self, line: &mut Writer<'_>) -> fmt::Result {
         SystemTime.format_time(line)?;
@@ -103,7 +104,7 @@ impl FormatTime for Origin {
     }
 }
 
-/// Adds the origin to the JSON object of each line.
+/// Adds the node, pid and server type to the JSON object of each line.
 struct JsonWithOrigin {
     format: Format<Json>,
     origin: Origin,
@@ -131,7 +132,7 @@ where
     }
 }
 
-/// The target of the events for panics.
+/// The `tracing` target with which panics are logged.
 const TARGET: &str = "noex::panic";
 
 /// A panic hook that logs the panic, and the process if there is one. If the process has a
@@ -139,7 +140,7 @@ const TARGET: &str = "noex::panic";
 fn log_panic(info: &PanicHookInfo<'_>) {
     let message = info.payload_as_str().unwrap_or("no message");
     let location = info.location().map(|location| location.to_string().into());
-    // Logged as a string, because line breaks in a string are escaped.
+    // Log the reason as a string field, so that its line breaks are escaped.
     let reason = Panic::new(message.into(), location).to_string();
     let backtrace = Backtrace::capture();
     let is_captured = backtrace.status() == BacktraceStatus::Captured;

@@ -42,7 +42,7 @@ const PROCESS_TIMEOUT: Duration = Duration::from_secs(5);
 /// finish quickly, the processes have more time to end.
 const PROCESSES_DEADLINE: Duration = Duration::from_secs(16);
 
-/// How long a stopping node waits until it can send its last messages to entities that are moving.
+/// How long a stopping node waits to deliver the messages that it holds for moving entities.
 const HELD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a stopping node waits for its last writes to the store: at least, and at most.
@@ -113,7 +113,7 @@ struct Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        // Running processes keep the `LocalNode` alive, so without this it would never end.
+        // Kill the processes explicitly, because they would keep the `LocalNode` alive forever.
         self.local.kill_processes();
         if let Ok(store) = Store::of(&self.local) {
             store.abort();
@@ -211,8 +211,9 @@ impl Node {
         &self.0.registry
     }
 
-    /// Returns the observer of this node, which has its health checks and metrics. The first call
-    /// starts it. From then on, calls are counted, and trouble such as slow handlers is logged.
+    /// Returns the observer of this node, which provides its health checks and metrics. The first
+    /// call starts the observer. From then on, calls are counted, and problems such as slow
+    /// handlers are logged.
     ///
     /// Needs the feature `observe`.
     ///
@@ -273,8 +274,8 @@ impl Node {
     ///
     /// If the first step takes longer than 0.5 s, steps 2 and 3 have less time.
     ///
-    /// If a call by a [`Global`](crate::Global) name is refused, it waits until another node takes
-    /// over the name. Concurrent calls of this method wait for the first one.
+    /// A refused call to a [`Global`](crate::Global) name waits until another node takes over the
+    /// name. If this method is called concurrently, the later calls wait for the first one.
     ///
     /// # Cancel safety
     /// Completed steps are not undone. Call this again to continue.
@@ -298,8 +299,8 @@ impl Node {
         let deadline = began + PROCESSES_DEADLINE;
         hand_over_children(local, HANDOVER_TIMEOUT).await;
         // Subtract the duration of the handover from the later time-outs, so that the node still
-        // stops in time: a quarter from that of the calls, and the rest from that of the
-        // application.
+        // stops in time: a quarter from the time-out for calls in flight, and the rest from the
+        // time-out for the application.
         let (less_for_calls, less_for_application) = (began.elapsed() / 4, began.elapsed() * 3 / 4);
         if timeout(NAMES_TIMEOUT, registry.drain()).await.is_err() {
             tracing::warn!(
@@ -359,7 +360,8 @@ pub(crate) async fn start_servers(node: &LocalNode) -> Arc<Registry> {
     registry.expect("a new node has no other registry")
 }
 
-/// Waits until the node holds no more messages for servers that move, for a limited time.
+/// Waits until the node has sent the messages that it holds for moving servers, or until
+/// `HELD_TIMEOUT` has passed.
 async fn wait_for_held_messages(node: &LocalNode) {
     let deadline = Instant::now() + HELD_TIMEOUT;
     let holds_messages = || {

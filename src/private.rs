@@ -14,7 +14,8 @@ use serde::{Deserializer, Serialize, Serializer};
 /// Does nothing. Makes the compiler report an error if a `T` can't be sent in a message.
 pub const fn is_message<T: Wire>() {}
 
-/// Returns the codec of a movable server. If the state can't be encoded, the compiler reports why.
+/// Returns the codec of a movable server. Gives a clear compiler error if the state type can't be
+/// encoded.
 #[must_use]
 pub const fn state_codec<S: Wire>() -> Option<StateCodec<S>> {
     Some(StateCodec::SERDE)
@@ -26,8 +27,8 @@ pub const fn durable_codec<S: Wire>(format: u32) -> Option<StateCodec<S>> {
     Some(StateCodec::durable(format))
 }
 
-/// Replaces [`ReplyTo::send`] if the reply can't be a message. Otherwise the compiler would report
-/// a missing method in addition to the error of [`is_message`].
+/// A fallback for [`ReplyTo::send`] if the reply type can't be sent in a message. Without it, the
+/// compiler would report a missing method in addition to the error of [`is_message`].
 pub trait NoMessage<R> {
     /// Never called, because the program does not compile.
     fn send(self, reply: R);
@@ -63,7 +64,7 @@ impl InPrelude for Module {
     fn uses_prelude(self) {}
 }
 
-/// Returns the future of a handler. If the future is not `Send`, the compiler reports why.
+/// Returns the future of a handler unchanged. Gives a clear compiler error if it is not `Send`.
 pub const fn require_send<F: Future + Send>(handled: F) -> F {
     handled
 }
@@ -131,9 +132,9 @@ pub fn same<P: SameAs<T>, T>(given: P) -> T {
     given.convert()
 }
 
-/// Converts a parameter back to the type that the protocol has. [`same`] has checked that the types
-/// are equal. This function has no such bound itself, because the compiler would report the same
-/// error twice.
+/// Converts a parameter back to its type in the protocol. [`same`] has already checked that the
+/// types are equal. This function does not repeat the `SameAs` bound, because the compiler would
+/// then report a mismatch twice.
 pub fn convert_back<P: 'static, T: 'static>(taken: T) -> P {
     into(taken).unwrap_or_else(|_other| unreachable!("`same` has checked the type"))
 }

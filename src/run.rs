@@ -21,7 +21,7 @@ use crate::logging::init as init_logging;
 use crate::node::STOP_TIMEOUT;
 use crate::stopping::{self, StopSignals};
 
-/// How long the body may take to return after a signal, if the program uses
+/// How long the body of `main` may take to return after a signal, if the program uses
 /// [`shutdown_signal`](crate::shutdown_signal).
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -169,7 +169,7 @@ async fn start_node() -> Result<Node, std::convert::Infallible> {
     Ok(Node::start_local().await)
 }
 
-/// Starts the optional parts of a node that the environment asks for.
+/// Starts the HTTP server and opens the store, if `NOEX_HTTP` and `NOEX_STORE` are set.
 async fn start_services(node: &Node) -> Result<(), String> {
     let variable = |name| std::env::var_os(name).filter(|it| !it.is_empty());
     if let Some(address) = variable("NOEX_HTTP") {
@@ -219,7 +219,7 @@ fn serve_http(_node: &Node, _address: &str) -> std::future::Ready<Result<(), &'s
     ))
 }
 
-/// Without the feature `logging`, the program sets up its own logging.
+/// Does nothing: without the feature `logging`, the program sets up its own logging.
 #[cfg(not(feature = "logging"))]
 fn init_logging(_node: Arc<OnceLock<LocalNode>>) {}
 

@@ -13,16 +13,17 @@ use noex_gen_server::store::backend::{
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// How long a request or an answer takes.
+/// The range of the one-way delay of a request or an answer.
 const DELAY: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_millis(2);
 
-/// How long a request takes that fails although it arrives.
+/// The range of the delay of a late request. Such a request fails for the client, but still takes
+/// effect when it arrives.
 const LATE_DELAY: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(5);
 
-/// How long it takes until a request fails if the node is cut off.
+/// The time after which a request fails if its node is cut off from the store.
 const TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How far a fail-over can go back.
+/// The maximum age of the writes that a simulated fail-over can undo.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
 type Request = Box<dyn FnOnce(&mut Database) + Send>;
@@ -34,11 +35,11 @@ pub(crate) struct Database {
     /// The names of the nodes that can't reach the store.
     pub(crate) cut_off: BTreeSet<String>,
     pub(crate) failure_rate: f64,
-    /// Each row has the lease that has written it.
+    /// The stored rows, each with the lease under which it was written.
     rows: BTreeMap<Key, (Row, u64)>,
     beats: BTreeMap<u64, u64>,
     last_lease: u64,
-    /// Requests by their times of arrival. They arrive even if their node is killed meanwhile.
+    /// The requests in flight, by arrival time. They arrive even if their node is killed meanwhile.
     in_flight: BTreeMap<Instant, Vec<Request>>,
     recent: VecDeque<Overwritten>,
     rng: Rng,
@@ -160,7 +161,7 @@ impl Database {
     }
 }
 
-/// The connection of one node.
+/// The connection of one node to the simulated store.
 #[derive(Debug)]
 struct Client {
     store: SimulatedStore,

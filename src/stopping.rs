@@ -23,8 +23,9 @@ fn stopping() -> &'static watch::Sender<bool> {
 /// Waits until the program has to stop: after SIGTERM or SIGINT (on Windows, Ctrl+Break or Ctrl+C),
 /// or because a supervisor without a parent gave up.
 ///
-/// Under [`#[noex::main]`](macro@crate::main) the body then has 5 s to return, if the program has
-/// called this at least once, in any task. Without `#[noex::main]` this never completes.
+/// Under [`#[noex::main]`](macro@crate::main), the body of `main` then has 5 s to return, provided
+/// that some task has called this function at least once. Without `#[noex::main]`, this function
+/// never completes.
 ///
 /// # Cancel safety
 /// Dropping the future loses nothing: a signal that has arrived is remembered.
@@ -47,7 +48,7 @@ pub(crate) fn request_stop() -> bool {
 /// How long the program may take to exit after a second signal.
 const SECOND_SIGNAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Signals that arrive within this time after the last one are ignored.
+/// A signal is ignored if it arrives within this time after the previous signal.
 const REPEAT_WINDOW: Duration = Duration::from_millis(100);
 
 #[cfg(unix)]
@@ -104,11 +105,11 @@ impl StopSignals {
     }
 }
 
-/// Exits with code 1 if the program still runs `limit` after the first signal or `root_failure`, or
-/// one second after the next signal.
+/// Starts a watchdog that exits with code 1 if the program is still running `limit` after the first
+/// signal or `root_failure`, or one second after a further signal.
 ///
-/// This uses a thread and a runtime of its own: if `main` or all workers of the program's runtime
-/// are blocked, they handle neither signals nor failures.
+/// The watchdog has its own thread and runtime, so that it also works if `main` or all workers of
+/// the program's runtime are blocked.
 pub(crate) fn exit_after(limit: Duration, root_failure: Arc<RootFailure>) -> std::io::Result<()> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let exit = async move {

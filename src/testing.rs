@@ -53,12 +53,12 @@
 //!
 //! - A message takes 1 to 3 ms. [`set_delay`](TestCluster::set_delay) changes this. Messages from
 //!   one process to another keep their order.
-//! - The connections of a [killed](TestCluster::kill) node are closed, so it is down for the others
-//!   after a few milliseconds.
+//! - The connections of a [killed](TestCluster::kill) node are closed, so the other nodes consider
+//!   it down after a few milliseconds.
 //! - If two nodes can't send to each other, their messages wait. After 5 s
 //!   ([`set_detection_time`](TestCluster::set_detection_time)) the connection is lost: calls fail,
-//!   and monitors report [`ExitReason::NoConnection`](crate::ExitReason::NoConnection). A node is
-//!   down for another one if there is no path between them through other nodes either.
+//!   and monitors report [`ExitReason::NoConnection`](crate::ExitReason::NoConnection). The nodes
+//!   consider each other down only if they can't reach each other through other nodes either.
 //! - Nodes connect again half a second after a fault has ended.
 //!
 //! All delays depend on the seed only, so a test always runs in the same way, unless the code under
@@ -66,18 +66,18 @@
 //!
 //! # Limits
 //!
-//! - The real detection of failures takes longer or shorter, depending on the configuration.
+//! - In a real cluster, the time to detect a failure depends on the configuration.
 //! - A full mailbox slows down its senders on other nodes, as in a real cluster, but only the number
 //!   of messages counts. Their sizes are not limited.
-//! - Tasks that were started with `tokio::spawn` do not belong to a node: start them with
-//!   [`noex::spawn`](crate::spawn). Neither do threads, such as those of
-//!   [blocking servers](crate::blocking). Freezing or killing a node does not stop them.
+//! - Freezing or killing a node does not stop threads, such as those of
+//!   [blocking servers](crate::blocking), or tasks started with `tokio::spawn`, because they do not
+//!   belong to a node. Start tasks with [`noex::spawn`](crate::spawn) instead.
 //! - Events and lists of nodes contain no statistics about the nodes.
 //!   [`Cluster::node_info`](crate::cluster::Cluster::node_info) returns them.
 //! - All nodes share the memory of the test, such as `static` variables.
-//! - A [`ServerRef`](crate::ServerRef) leads directly to its server, without the network, if it was
-//!   created on the node of the server and `run_on` has returned it. Use the name or the pid of the
-//!   server to call it from another node.
+//! - A [`ServerRef`](crate::ServerRef) that was created on the server's node and returned from
+//!   `run_on` bypasses the simulated network. Use the name or the pid of the server to call it from
+//!   another node.
 //!
 //! [paused clock]: https://docs.rs/tokio/latest/tokio/time/fn.pause.html
 #![expect(clippy::panic, reason = "this is how tests fail")]
@@ -201,14 +201,14 @@ impl TestCluster {
                 while !matches!(events.next().await, Some(Ok(ClusterEvent::NodeUp(_)))) {}
                 initial_sync.await;
             };
-            // A node that finds no other one in time runs alone.
+            // If no other node is found in time, this node runs alone.
             let _joined = timeout(JOIN_TIMEOUT, joined).await;
         }
         membership.set_running();
         let node = Node::new(local.clone(), registry, cluster);
         self.nodes().insert(name.to_owned(), node.clone());
         let network = Arc::downgrade(&self.network);
-        // The test can also stop the node with `Node::stop`. It has to leave the network then, too.
+        // Also remove the node from the network if the test calls `Node::stop` directly.
         let leave = async move {
             membership.stopped().await;
             if let Some(network) = network.upgrade() {
@@ -239,8 +239,8 @@ impl TestCluster {
         self.network.kill(self.take(name).local());
     }
 
-    /// Ends a node like [`kill`](Self::kill), but together with its machine: the others only see
-    /// that it is silent.
+    /// Ends a node like [`kill`](Self::kill), but as if its machine lost power: its connections are
+    /// not closed, so the other nodes only notice that it is silent.
     pub fn power_off(&self, name: &str) {
         self.network.power_off(self.take(name).local());
     }
@@ -274,7 +274,7 @@ impl TestCluster {
         }
     }
 
-    /// Ends all cuts.
+    /// Restores all connections that were cut, including those to the store.
     pub fn heal(&self) {
         self.network.heal();
         self.store.database().cut_off.clear();
@@ -297,8 +297,8 @@ impl TestCluster {
             .insert(self.node(name).id().name().into());
     }
 
-    /// Makes this share of the requests to the store fail, from 0.0 to 1.0. They still take effect,
-    /// up to 5 s later.
+    /// Sets the fraction of store requests that fail, from 0.0 to 1.0. A failed request still takes
+    /// effect, up to 5 s later.
     pub fn set_store_failure_rate(&self, rate: f64) {
         self.store.database().failure_rate = rate;
     }
@@ -314,7 +314,7 @@ impl TestCluster {
     /// changed for half a second.
     ///
     /// # Panics
-    /// Panics if this takes ten minutes.
+    /// Panics if the cluster has not settled after ten minutes.
     pub async fn settle(&self) {
         let began = Instant::now();
         let mut last = (began, None);

@@ -44,7 +44,8 @@ impl Client {
         }
     }
 
-    /// Returns the answer of a route below `/api/`. Its strings are safe to print.
+    /// Requests `/api/{route}` and decodes the JSON response. All strings in the result are
+    /// sanitized, so they are safe to print to a terminal.
     pub(crate) fn fetch<T: DeserializeOwned>(&self, route: &str) -> Result<T, FetchError> {
         let response = self
             .exchange(route)
@@ -58,7 +59,8 @@ impl Client {
         }
     }
 
-    /// With HTTP/1.0, the body is simply all that comes before the connection closes.
+    /// Sends a GET request and returns the raw response. Uses HTTP/1.0, so that the response simply
+    /// ends when the connection closes.
     fn exchange(&self, route: &str) -> io::Result<String> {
         let Self {
             address,
@@ -80,7 +82,7 @@ impl Client {
     }
 }
 
-/// Encodes a value for a query string.
+/// Percent-encodes a value for a query string.
 pub(crate) fn escape(text: &str) -> String {
     text.bytes().map(|byte| format!("%{byte:02x}")).collect()
 }
@@ -91,8 +93,9 @@ fn parse<T: DeserializeOwned>(json: &str) -> Option<T> {
     serde_json::from_value(value).ok()
 }
 
-/// Names, states and reasons can come from the users of a service. This replaces the characters in
-/// them that would control the terminal or reorder a line. Line breaks stay.
+/// Replaces control characters (except line breaks) and bidirectional formatting characters with
+/// `?` in all strings. Names, states and exit reasons can contain untrusted input, which must not
+/// control the terminal.
 fn sanitize(value: &mut Value) {
     let is_unsafe = |it: char| {
         it.is_control() && it != '\n'

@@ -1,4 +1,4 @@
-//! Pure: numbers, durations and problems as text.
+//! Pure: formats numbers, durations and problems as text.
 
 use crate::moment::{Level, Moment, Problem};
 
@@ -15,7 +15,8 @@ pub(crate) fn summary(moment: &Moment) -> String {
     )
 }
 
-/// Each level has its own mark, so that no meaning depends on colour alone.
+/// Formats a problem as one line. Warnings and failures have different symbols, so that they can be
+/// told apart without colour.
 pub(crate) fn problem(problem: &Problem) -> String {
     let mark = match problem.level {
         Level::Warning => '▲',

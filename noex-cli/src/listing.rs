@@ -18,7 +18,8 @@ const NUMBERS: &[&str] = &[
 /// Cells are cut to this width, except for those of the last column.
 const WIDTH_MAX: usize = 36;
 
-/// A node sends this many processes for each order.
+/// The maximum number of rows in the process list. Each node only sends this many of its top
+/// processes for each sort order.
 const PROCESSES_MAX: usize = 50;
 
 #[derive(Debug, Default)]
@@ -34,14 +35,14 @@ pub(crate) struct Row {
     pub(crate) link: Option<Link>,
 }
 
-/// What Enter opens.
+/// The node or process that is opened when the user presses Enter on a row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Link {
     Node(String),
     Process(String),
 }
 
-/// An order of processes: its name, and the value by which it sorts.
+/// A sort order for processes: its name, and a function that returns the sort key.
 pub(crate) type Order = (&'static str, fn(&Process) -> f64);
 
 pub(crate) const ORDERS: [Order; 4] = [

@@ -1,7 +1,7 @@
-//! `noex top` and `noex status`: a running cluster in the terminal.
+//! `noex top` and `noex status`: commands that show the state of a running cluster in the terminal.
 //!
-//! Both read the HTTP port of one node, like the dashboard. They don't join the cluster, so they
-//! don't need its secret.
+//! Both commands query the HTTP API of one node, as the dashboard does. They don't join the
+//! cluster, so they don't need the cluster secret.
 
 mod client;
 mod moment;

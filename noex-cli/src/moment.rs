@@ -1,11 +1,11 @@
-//! `Moment` and `Lookup`: the parts of a node's answers that this program shows.
+//! `Moment` and `Lookup`: the parts of a node's HTTP responses that this program shows.
 //!
-//! The fields that are serialized are the output of `noex status --json`. Scripts rely on them.
-//! Times are milliseconds since 1970.
+//! The serialized fields are the output of `noex status --json`, so scripts rely on them.
+//! Timestamps are in milliseconds since the Unix epoch.
 
 use serde::{Deserialize, Serialize};
 
-/// The cluster at one time.
+/// A snapshot of the cluster at one point in time.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct Moment {
     pub(crate) time: u64,
@@ -91,7 +91,7 @@ pub(crate) struct Restarts {
     pub(crate) reason: String,
 }
 
-/// One process in detail.
+/// The result of asking for the details of one process.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub(crate) enum Lookup {
@@ -113,7 +113,7 @@ pub(crate) struct Inspection {
     pub(crate) links: Relatives,
     pub(crate) monitors: Relatives,
     pub(crate) monitored_by: Relatives,
-    /// The milliseconds until the next request.
+    /// How long to wait before requesting these details again, in milliseconds.
     pub(crate) refresh: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Pure: `Screen`, what `noex top` shows, and what its keys do.
+//! Pure: `Screen`, which draws the display of `noex top` and handles key presses.
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout};
@@ -23,13 +23,13 @@ pub(crate) enum Page {
     Tree,
 }
 
-/// What the screen needs from the node.
+/// Selects the data that is fetched from the node for the current screen.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Query {
     pub(crate) page: Page,
-    /// Limits the processes and the trees to this node.
+    /// If set, only the processes and supervision trees of the node with this id are shown.
     pub(crate) node: Option<String>,
-    /// The process that is shown instead of the page.
+    /// If set, the details of the process with this pid are shown instead of `page`.
     pub(crate) pid: Option<String>,
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct Screen {
     moment: Moment,
     lookup: Option<Lookup>,
     error: Option<FetchError>,
-    /// An index into [`ORDERS`].
+    /// The sort order of the process list, as an index into [`ORDERS`].
     order: usize,
     cursor: ListState,
 }
@@ -85,14 +85,15 @@ impl Screen {
         }
     }
 
-    /// After an error, the previous data stays on the screen.
+    /// Applies the result of a fetch. If the fetch failed, the previous data stays on the screen.
     pub(crate) fn handle_answer(&mut self, answer: Answer) {
         let link = self.link();
         match answer {
             Ok((moment, lookup)) => (self.moment, self.lookup, self.error) = (moment, lookup, None),
             Err(error) => self.error = Some(error),
         }
-        // Once the cursor was moved, it follows its row when the order changes.
+        // Keep the same node or process selected when the rows are reordered, unless the cursor is
+        // on the first row.
         if self.row() > 0
             && link.is_some()
             && link != self.link()

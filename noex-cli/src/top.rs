@@ -1,7 +1,7 @@
 //! `noex top`: connects a [`Screen`] to the terminal and to a node.
 //!
-//! Keys and answers come from threads of their own, so a frozen node does not block the keys. The
-//! threads end with the program.
+//! Key presses and responses from the node are read on separate threads, so that a frozen node does
+//! not block keyboard input. The threads run until the program exits.
 
 use std::error::Error;
 use std::io::{IsTerminal, stdin, stdout};
@@ -22,7 +22,7 @@ use crate::screen::{Answer, Page, Query, Screen};
 
 const FETCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The screen is drawn at least this often, so that it follows the size of the terminal.
+/// The screen is redrawn at least this often, so that it adapts when the terminal is resized.
 const DRAW_INTERVAL: Duration = Duration::from_millis(250);
 
 enum Input {
@@ -35,7 +35,8 @@ pub(crate) fn run(client: Client) -> Result<(), Box<dyn Error>> {
         return Err("`top` needs a terminal; in a script, use `noex status --json`".into());
     }
     let mut screen = Screen::new(client.fetch("moment")?);
-    // Dropping these restores the terminal, also after an error or a panic.
+    // Dropping `terminal`, which owns `output`, restores the terminal's original mode and screen,
+    // even after an error or a panic.
     let output = stdout().into_raw_mode()?.into_alternate_screen()?;
     let mut terminal = Terminal::new(TermionBackend::new(output))?;
 
@@ -62,7 +63,8 @@ pub(crate) fn run(client: Client) -> Result<(), Box<dyn Error>> {
 }
 
 fn read_keys(inputs: &SyncSender<Input>) {
-    // The program ends if its terminal is closed.
+    // Add a final `q` when standard input ends, so that the program quits if its terminal is
+    // closed.
     for key in stdin().keys().map_while(Result::ok).chain([Key::Char('q')]) {
         if inputs.send(Input::Key(key)).is_err() {
             return;

@@ -1,4 +1,4 @@
-//! Runs the program against a node, with `noex top` in a pseudo-terminal.
+//! Runs the `noex` binary against a real node. `noex top` runs in a pseudo-terminal.
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic, like tests")]
 
@@ -18,7 +18,7 @@ use tokio::time::{interval, timeout};
 const TIMEOUT: Duration = Duration::from_secs(20);
 const TOKEN: &str = "a-token-for-tests-only";
 
-/// Would clear the screen if it were printed.
+/// A process name with escape sequences that would clear the screen if printed unchanged.
 const HOSTILE_NAME: &str = "till\x1b[2J\u{9b}2J";
 const SAFE_NAME: &str = "till?[2J?2J";
 
@@ -44,7 +44,7 @@ impl Till {
     }
 }
 
-/// Starts a node with a supervised till. Returns them, and the HTTP port.
+/// Starts a node with a supervised `Till` server. Returns the node, the server and the HTTP port.
 async fn start() -> (Node, ServerRef<Till>, String) {
     let node = Node::start_local().await;
     let till = || {
@@ -74,7 +74,8 @@ fn noex(arguments: &[&str]) -> Command {
     command
 }
 
-/// Runs the program until it exits with this code. Returns all that it has printed then.
+/// Runs the program repeatedly until it exits with `code`. Returns the stdout and stderr of that
+/// last run.
 async fn exits_with(code: i32, arguments: &[&str]) -> String {
     let mut ticks = interval(Duration::from_millis(100));
     let runs = async {
@@ -136,7 +137,7 @@ impl Terminal {
         }
     }
 
-    /// Presses keys, and waits until the screen has all these texts.
+    /// Types `keys`, and waits until the screen contains all of `texts`.
     fn expect(&mut self, keys: &str, texts: &[&str]) {
         self.keyboard.write_all(keys.as_bytes()).unwrap();
         self.wait(|screen| {
@@ -168,7 +169,7 @@ impl Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // These fail if the program has already ended.
+        // Ignore errors, because the program may have exited already.
         drop((self.child.kill(), self.child.wait()));
     }
 }

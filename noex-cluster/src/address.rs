@@ -28,14 +28,14 @@ pub(crate) fn listen(host: &str, port: u16) -> Result<TcpListener, BindError> {
     })
 }
 
-/// For IPv4 and IPv6: the local address to bind, and the remote address to connect to, when looking
-/// for the address that this machine uses to reach others. The remote addresses are reserved for
-/// documentation.
+/// Pairs of a local and a remote address, one for IPv4 and one for IPv6. A UDP socket is bound to
+/// the first and connected to the second, to find the address that this machine uses to reach
+/// others. The remote addresses are reserved for documentation.
 const ROUTES: [(&str, &str); 2] = [("0.0.0.0:0", "192.0.2.1:9"), ("[::]:0", "[2001:db8::1]:9")];
 
-/// The host to advertise for a node that listens on every address of the family of `listen`: the
-/// DNS name of the pod if there is one, otherwise the local address that this machine uses to reach
-/// other machines.
+/// Returns the host to advertise if `listen` is a wildcard address such as `0.0.0.0`: the DNS name
+/// of the Kubernetes pod if there is one, otherwise the local address that this machine uses to
+/// reach other machines.
 pub(crate) fn own_host(listen: &str) -> String {
     let (ipv4, ipv6) = ROUTES.split_at(1);
     let hears_ipv4_alone = listen.parse::<Ipv4Addr>().is_ok();
@@ -74,8 +74,8 @@ fn pod_host() -> Option<String> {
     }
 }
 
-/// The local address that this machine uses to reach others. Connecting a UDP socket selects it
-/// without sending anything.
+/// Returns the local address that this machine uses to reach others. When a UDP socket is
+/// connected, the operating system selects this address without sending any packet.
 fn own_address(ways: &[(&str, &str)]) -> Option<IpAddr> {
     ways.iter().find_map(|(own, other)| {
         let socket = UdpSocket::bind(own).ok()?;
@@ -126,7 +126,7 @@ pub enum BindError {
     NodeId(#[from] NodeIdError),
 }
 
-/// What to do about the error.
+/// Returns a hint on how to fix the error, to append to its message. May be empty.
 fn advice(source: &io::Error) -> &'static str {
     if source.kind() == io::ErrorKind::AddrInUse {
         "; set NOEX_PORT to a free port. If another noex node uses this port, add its address to \

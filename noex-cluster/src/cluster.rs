@@ -210,7 +210,8 @@ impl Cluster {
         )
     }
 
-    /// Makes this node ignore the windows that `peer` has granted it. For tests of that node.
+    /// Makes this node ignore the flow control windows that `peer` has granted it. Used to test how
+    /// `peer` handles a node that sends too much.
     #[cfg(feature = "testing")]
     #[doc(hidden)]
     pub fn grant_itself_credit(&self, peer: noex_core::Creation) {

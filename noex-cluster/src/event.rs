@@ -120,8 +120,8 @@ impl Drop for Subscription {
     }
 }
 
-/// Calls the callback and catches a panic. After a panic, only the state of the callback itself can
-/// be inconsistent.
+/// Calls the callback, and logs a panic instead of propagating it. This is safe because a panic can
+/// only leave the callback's own state inconsistent.
 fn call(callback: &mut impl FnMut(ClusterEvent), event: &ClusterEvent, node: &NodeId) {
     let argument = event.clone();
     if catch_unwind(AssertUnwindSafe(|| callback(argument))).is_err() {
@@ -159,8 +159,8 @@ mod tests {
         calls.recv().unwrap();
         drop(subscription);
         drop(go);
-        // The end of the subscription drops the callback and its sender `begun`, so this iterator
-        // ends.
+        // When the subscription's task ends, it drops the callback and with it the sender `begun`,
+        // which ends this iterator.
         assert_eq!(calls.iter().count(), 0);
     }
 }

@@ -100,8 +100,8 @@ pub fn preamble(bytes: &[u8]) {
     }
 }
 
-/// Reads the bytes as each message of the handshake. They must be refused every time, because they
-/// were not made with the secret.
+/// Passes the bytes to the handshake as its first, second and third message. They must be refused
+/// each time, because they were not created with the secret.
 pub fn handshake(bytes: &[u8]) {
     let (node, message) = (&*NODE, Bytes::copy_from_slice(bytes));
     let mut first_messages = FirstMessages::default();
@@ -120,7 +120,8 @@ pub fn handshake(bytes: &[u8]) {
 /// Decrypts the records of a session. They must be refused, because the peer did not encrypt them.
 pub fn records(bytes: &[u8]) {
     thread_local! {
-        /// Shared by all inputs, because a refused record changes no state.
+        /// The decryption state. All inputs can share it, because a refused record does not change
+        /// it.
         static OPENER: RefCell<Opener> = RefCell::new(NODE.connect().1.channel.opener);
     }
     let (mut wire, mut plain) = (BytesMut::from(bytes), BytesMut::new());
@@ -155,8 +156,9 @@ pub fn frames(bytes: &[u8]) {
     }
 }
 
-/// Passes frames to the flow control of a lane. Unknown optional frames stand for what this node
-/// does in between: it sends, writes, handles its messages, or ends the lane.
+/// Passes frames to the flow control of a lane. Frames of unknown kinds let the fuzzer trigger
+/// actions of the local node, such as sending a message, writing, or emptying the mailbox. Other
+/// frames that don't belong to the flow control end the lane.
 pub fn lane(bytes: &[u8]) {
     static PAYLOAD: [u8; 3 << 20] = [0; _];
     let ends = SessionEnds {

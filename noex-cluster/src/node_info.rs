@@ -20,8 +20,8 @@ pub struct NodeInfo {
     pub process_count: u64,
     /// How long the node has been running. Zero if it is not up.
     pub uptime: Duration,
-    /// The age of the node's last report. It came in a heartbeat, or through other nodes: in a
-    /// large cluster each node sends heartbeats to only some of the others.
+    /// The age of the node's last report. Reports arrive in heartbeats or through other nodes,
+    /// because in a large cluster each node sends heartbeats to only some of the others.
     pub last_heartbeat_ago: Duration,
 }
 
@@ -100,8 +100,9 @@ pub struct SessionStats {
     /// The size of the messages from the other node that wait in mailboxes.
     #[serde(default)]
     pub unhandled_received_bytes: usize,
-    /// How many bytes of small messages, and as many of large ones, the other node may have in the
-    /// mailboxes of this one. 0 if it has no flow control.
+    /// The flow control window: how many bytes of messages the other node may have in this node's
+    /// mailboxes. It applies separately to small and to large messages. 0 if the other node has no
+    /// flow control.
     #[serde(default)]
     pub window_bytes: usize,
 }

@@ -11,7 +11,8 @@ pub use crate::proto::membership::{
 };
 pub use crate::proto::wire::Refusal;
 
-/// The default rules: a heartbeat each second, and a node is down after five missing ones.
+/// The simulator's default settings: one heartbeat per second, and a node is down after five missed
+/// heartbeats.
 pub const RULES: Rules = Rules {
     heartbeat_interval: Duration::from_secs(1),
     miss_threshold: 5,

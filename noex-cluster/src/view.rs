@@ -85,8 +85,8 @@ impl View {
         });
     }
 
-    /// Updates the statistics of a member with ones that are `age` old. Does nothing if newer ones
-    /// are known already, or if they are of another creation.
+    /// Updates the statistics of a member. `age` is how long ago they were measured. Does nothing
+    /// if newer statistics are already known, or if they come from another run of the node.
     pub(crate) fn update_stats(&self, peer: &Peer, stats: NodeStats, age: Duration) {
         let now = Instant::now();
         let measured_at = now.checked_sub(age).unwrap_or(now);
@@ -106,8 +106,8 @@ impl View {
     /// Changes the status of this node and sends the event. Returns `false` if the status is
     /// already the same or a later one.
     pub(crate) fn enter(&self, status: Status) -> bool {
-        // The lock is held for both steps: several threads change the status, and subscribers have
-        // to see the changes in order.
+        // Hold the lock while changing the status and sending the event. Several threads change the
+        // status, and subscribers have to see the changes in order.
         let events = self.events.lock();
         let is_further = |known: &mut Status| {
             let is_further = status as u8 > *known as u8;

@@ -1,4 +1,5 @@
-//! `Effects`: what a durable server has sent, held until its state is stored.
+//! `Effects`: the outgoing replies, casts and signals of a durable server, which are held back
+//! until its state is stored.
 //!
 //! ```text
 //!   hold ──► current ── seal(version) ──► queue ── stored(version) ──► sent, in order
@@ -21,13 +22,14 @@ use parking_lot::Mutex;
 use crate::process::{AnyProcess, Process, Scope, catch};
 use crate::{CallError, ExitReason, task};
 
-/// A server takes no further message while this many effects wait for the store.
+/// The limit for effects (such as replies and casts) that are waiting to be sent. While it is
+/// reached, the server takes no further message.
 const QUEUED_MAX: usize = 1_024;
 
-/// Casts are refused after one handler has had this many effects.
+/// The number of effects that one handler can hold before its further casts are refused.
 const CURRENT_MAX: usize = 65_536;
 
-/// Sends a cast. It can have to wait, for a limited time.
+/// A future that sends a cast. It may have to wait, but only for a limited time.
 type Cast = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 enum Effect {
@@ -47,17 +49,20 @@ pub fn are_held() -> bool {
     ARE_HELD.get()
 }
 
-/// Holds an effect of the current handler. Requires [`are_held`].
+/// Holds back an effect of the current handler until the state is stored. Must only be called if
+/// [`are_held`] returns `true`.
 pub fn hold(send: Box<dyn FnOnce() + Send>) {
     with_current(|effects| effects.state.lock().current.push(Effect::Other(send)));
 }
 
-/// Like [`hold`]. If the cast has to wait, it delays later casts and calls, but no replies.
+/// Like [`hold`], for a cast. If sending the cast has to wait, later casts and calls wait too, but
+/// replies don't.
 pub fn hold_cast(send: Cast) {
     with_current(|effects| effects.state.lock().current.push(Effect::Cast(send)));
 }
 
-/// Returns `true` if the current handler may hold another cast. Requires [`are_held`].
+/// Returns `true` if the current handler may hold another cast. Must only be called if [`are_held`]
+/// returns `true`.
 #[must_use]
 pub fn has_room() -> bool {
     with_current(|effects| effects.state.lock().current.len() < CURRENT_MAX)
@@ -77,7 +82,8 @@ pub fn poll_earlier(cx: &Context<'_>) -> Poll<()> {
     }
 }
 
-/// Runs `work` without holding its effects. This is for code of noex that runs within a handler.
+/// Runs `work`, and sends its effects at once instead of holding them. For noex's own code that
+/// runs within a handler.
 #[inline]
 pub fn immediately<T>(work: impl FnOnce() -> T) -> T {
     let _restore = RestoreFlag(ARE_HELD.replace(false));
@@ -88,8 +94,9 @@ fn with_current<T>(work: impl FnOnce(&Effects) -> T) -> T {
     CURRENT.with_borrow(|effects| work(effects.as_ref().expect("effects are held")))
 }
 
-/// The effects of one process. They outlive the process while its changes are being stored. Calls
-/// that are unanswered when this is dropped fail with [`CallError::Exited`].
+/// The effects (such as replies and casts) that one process holds back until its state is stored.
+/// They can outlive the process while its changes are being stored. Calls that are still unanswered
+/// when this value is dropped fail with [`CallError::Exited`].
 pub struct Effects {
     process: Arc<dyn AnyProcess>,
     state: Mutex<State>,
@@ -101,12 +108,14 @@ struct State {
     current: Vec<Effect>,
     /// The effects of earlier handlers, each with the version of the state that it waits for.
     queue: VecDeque<(u64, Effect)>,
-    /// The latest version that a handler has left, and the latest one that is stored.
+    /// The latest version of the state that was passed to `seal`. `stored` is the latest version
+    /// that has been stored.
     sealed: u64,
     stored: u64,
-    /// Only one thread sends at a time, which keeps the order.
+    /// Whether a thread is sending effects. Only one thread sends at a time, which keeps them in
+    /// order.
     is_sending: bool,
-    /// The casts after one that waits. `None` if no cast waits.
+    /// The casts that are queued after a cast that has to wait. `None` if no cast is waiting.
     delayed: Option<VecDeque<Cast>>,
     waiters: Vec<Waker>,
 }
@@ -118,7 +127,7 @@ impl Effects {
         Arc::new(Self { process, state })
     }
 
-    /// Runs `future`, and holds its effects.
+    /// Runs `future`, and holds back the replies, casts and other effects that it produces.
     pub fn holding<F: Future>(
         self: &Arc<Self>,
         future: F,
@@ -129,7 +138,8 @@ impl Effects {
         }
     }
 
-    /// Sends the effects of the current handler as soon as this version of the state is stored.
+    /// Queues the effects of the current handler. They are sent as soon as `version` of the state
+    /// is stored.
     pub fn seal(self: &Arc<Self>, version: u64) {
         self.change(|state| {
             state.sealed = version;
@@ -138,7 +148,8 @@ impl Effects {
         });
     }
 
-    /// Sends the effects that have waited for this version of the state.
+    /// Records that `version` of the state is stored, and sends the effects that were waiting for
+    /// it.
     pub fn stored(self: &Arc<Self>, version: u64) {
         self.change(|state| state.stored = version);
     }
@@ -149,7 +160,7 @@ impl Effects {
         drop(current);
     }
 
-    /// Waits until all sealed versions are stored, and their effects are sent.
+    /// Waits until all versions passed to `seal` are stored, and their effects are sent.
     pub fn poll_sent(&self, cx: &Context<'_>) -> Poll<()> {
         ready!(self.poll_stored(cx));
         self.poll_until(cx, |it| it.delayed.is_none())
@@ -247,8 +258,8 @@ impl Effects {
         polled.unwrap_or(Poll::Ready(()))
     }
 
-    /// Runs `work` with the process as the sender. Calls that it drops fail with `error`. Returns
-    /// `None` if the destructor of a message panics.
+    /// Runs `work` with the process as the sender. If `work` drops a reply handle, its call fails
+    /// with `error`. Returns `None` if the destructor of a message panics.
     fn as_process<T>(&self, error: &CallError, work: impl FnOnce() -> T) -> Option<T> {
         let mut scope = Scope::Process(Arc::clone(&self.process));
         let (result, unanswered) = scope.run(|| catch(|| immediately(work)));
@@ -275,7 +286,7 @@ impl fmt::Debug for Effects {
     }
 }
 
-/// Holds the effects of a future, including those of its destructors.
+/// A future that holds back the effects of the inner future, including those of its destructors.
 struct Holding<F> {
     effects: Arc<Effects>,
     future: Option<Pin<Box<F>>>,

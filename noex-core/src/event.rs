@@ -1,7 +1,7 @@
 //! Events: things that have happened on a node, and that an operator should know about.
 //!
-//! [`report!`](crate::report) logs an event, counts it, and keeps it for observers. So the log, the
-//! metrics and the list of events use the same names.
+//! [`report!`](crate::report) logs an event, counts it, and keeps it for observers. This way, the
+//! log, the metrics and the list of events use the same names.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Write};
@@ -14,11 +14,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::LocalNode;
 
-/// How many events of each kind are kept. Frequent events thus don't displace rare ones.
+/// How many events of each kind are kept. The limit is per kind, so that frequent events don't
+/// displace rare ones.
 const KEPT_MAX: usize = 64;
 
-/// An event is kept for at least this long. The first events of a burst usually show its cause, and
-/// the others then don't have to be formatted.
+/// The minimum age of an event before a newer one may replace it. This keeps the first events of a
+/// burst, which usually show its cause, and avoids formatting the rest.
 const BURST_TIME: Duration = Duration::from_secs(1);
 
 /// The maximum length of the text of an event, in bytes.
@@ -26,12 +27,13 @@ const TEXT_SIZE_MAX: usize = 1_024;
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal,)*) => {
-        /// What has happened.
+        /// The kind of an event.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[non_exhaustive]
         pub enum EventKind {
             $($(#[$doc])* #[serde(rename = $name)] $kind,)*
-            /// An event of a node with a newer version of noex.
+            /// A kind that this version does not know, reported by a node with a newer version of
+            /// noex.
             #[serde(other)]
             Unknown,
         }
@@ -65,17 +67,18 @@ kinds! {
     NodeSuspected = "node_suspected",
     /// Another node is up, but does not answer at the address that it advertises.
     NodeUnreachable = "node_unreachable",
-    /// This node did nothing for a while.
+    /// This node did not run for a while, for example because its OS process was paused.
     NodePaused = "node_paused",
     /// Tasks of this node wait for a long time before they run.
     RuntimeOverloaded = "runtime_overloaded",
-    /// This node runs no tasks, and has stopped sending heartbeats.
+    /// The runtime of this node is blocked: it runs no tasks, and the node has stopped sending
+    /// heartbeats.
     RuntimeBlocked = "runtime_blocked",
     /// The addresses of a seed could not be looked up.
     DiscoveryFailed = "discovery_failed",
     /// No node answers at the address of a seed.
     SeedUnreachable = "seed_unreachable",
-    /// A peer has another secret or another cluster name.
+    /// A peer has a different secret or cluster name.
     WrongSecret = "wrong_secret",
     /// Two live nodes have the same name, host and port.
     DuplicateNode = "duplicate_node",
@@ -111,7 +114,8 @@ kinds! {
     StoreUnavailable = "store_unavailable",
     /// This node has lost its lease in the store, and has ended the servers that depended on it.
     LeaseLost = "lease_lost",
-    /// A server can't start, because another node still has its claim in the store.
+    /// A server can't start, because the store shows that another node still holds the claim to run
+    /// it.
     ClaimTaken = "claim_taken",
     /// Two nodes run the same durable servers with different stores.
     WrongStore = "wrong_store",
@@ -143,7 +147,7 @@ pub struct Event {
 #[derive(Debug)]
 pub(crate) struct EventLog {
     counts: [AtomicU64; EventKind::Unknown as usize + 1],
-    /// Not set until [`LocalNode::keep_events`] is called.
+    /// The latest events of each kind. Not set until [`LocalNode::keep_events`] is called.
     kept: OnceLock<Mutex<BTreeMap<EventKind, VecDeque<Event>>>>,
 }
 

@@ -51,7 +51,7 @@ pub enum ExitReason {
 pub struct Panic {
     /// The message of the panic.
     pub message: Arc<str>,
-    /// `file:line:column`, or `None` if the panic hook was replaced.
+    /// The location as `file:line:column`, or `None` if noex's panic hook was replaced.
     pub location: Option<Arc<str>>,
 }
 

@@ -1,4 +1,5 @@
-//! What processes see of the flow control between nodes. The cluster implements the rest.
+//! The part of the flow control between nodes that processes use. `noex-cluster` implements the
+//! rest.
 //!
 //! A node needs *credit* to send a message to another one. The credit returns when the receiver has
 //! taken the message out of its mailbox. Without credit, a message is refused, or waits.
@@ -13,31 +14,32 @@ use tokio::time::Instant;
 use crate::signal::{Calls, Encoded};
 use crate::{CallError, Creation, LocalNode};
 
-/// Collects the credit that one receiver returns to one session.
+/// Collects the flow control credit that one receiving process gives back to one session.
 pub trait Account: Debug + Send + Sync {
     /// Returns the node of the senders.
     fn node(&self) -> Creation;
 
-    /// Returns the credit of one message.
+    /// Gives back the credit of one message, which was `cost`.
     fn release(self: Arc<Self>, cost: u32);
 
-    /// Tells the senders that the receiver's mailbox does not have the default capacity.
+    /// Tells the senders the capacity of the receiver's mailbox. Only called if it differs from the
+    /// default.
     fn set_capacity(self: Arc<Self>, messages: u32);
 
-    /// Returns `true` if so many replies wait for the session that its calls should not be handled.
-    /// `waker` is then called when this changes.
+    /// Returns `true` if too many replies are queued for the session, so that no more of its calls
+    /// should be handled. In that case, `waker` is woken when the congestion ends.
     fn is_congested(&self, waker: &Waker) -> bool;
 }
 
-/// What the flow control knows about a message. None of it is sent.
+/// The flow control state of a message. It is local, and never sent to the other node.
 ///
 /// A received message can hold credit. It is then accepted even by a full mailbox. Dropping this
-/// returns the credit.
+/// value gives the credit back.
 #[derive(Debug)]
 pub struct MessageFlow {
     /// Whether the message waits if there is no credit for it.
     pub can_wait: bool,
-    /// Its place in the queue to the other node.
+    /// How the message is ordered in the queue to the other node.
     pub order: Order,
     account: Option<Arc<dyn Account>>,
     cost: u32,
@@ -51,7 +53,8 @@ impl MessageFlow {
         cost: 0,
     };
 
-    /// Gives a received message the credit for this many bytes.
+    /// Attaches `cost` bytes of credit to a received message. The credit goes back to `account`
+    /// when this value is dropped.
     #[inline]
     pub fn hold_credit(&mut self, account: Arc<dyn Account>, cost: u32) {
         (self.account, self.cost) = (Some(account), cost);
@@ -73,7 +76,7 @@ impl Drop for MessageFlow {
     }
 }
 
-/// Only the original returns the credit.
+/// A clone holds no credit, so that the credit is only given back once.
 impl Clone for MessageFlow {
     fn clone(&self) -> Self {
         let account = self.account.clone();
@@ -85,7 +88,7 @@ impl Clone for MessageFlow {
     }
 }
 
-/// This is not a part of the content of a message.
+/// Always equal, because the flow control state is not part of the content of a message.
 impl PartialEq for MessageFlow {
     fn eq(&self, _other: &Self) -> bool {
         true
@@ -100,12 +103,13 @@ impl PartialEq for MessageFlow {
     reason = "a router must handle every variant"
 )]
 pub enum Order {
-    /// There is no other rule.
+    /// The message only keeps its order relative to other messages of the same sender.
     Plain,
-    /// The receiver can move to another node. A cast stops waiting for credit when any handover is
-    /// confirmed, so that its sender looks the receiver up again.
+    /// The receiver may move to another node. If the message is a cast that waits for credit, it is
+    /// withdrawn when the confirmation of any handover is queued, so that its sender looks the
+    /// receiver up again.
     ToMovable,
-    /// The message confirms a handover, so it follows all queued messages.
+    /// The message confirms a handover, so it is sent after the queued messages of all senders.
     Confirmation,
 }
 
@@ -123,15 +127,15 @@ pub struct Parked {
 
 #[derive(Debug)]
 struct State {
-    /// Its `can_wait` is `false` if it is detached.
+    /// The waiting message. Its `can_wait` is `false` after `Waiting::detach`.
     message: Option<Encoded>,
     is_sent: bool,
-    /// Whether the router still has its side.
+    /// Whether the router still holds the `Parked`.
     is_parked: bool,
     sender: Option<Waker>,
 }
 
-/// Lets a message wait for credit.
+/// Parks a message that has to wait for credit. Returns the sender's side and the router's side.
 #[must_use]
 pub fn park(message: Encoded) -> (Waiting, Parked) {
     sides(Some(message))
@@ -156,7 +160,7 @@ fn sides(message: Option<Encoded>) -> (Waiting, Parked) {
 }
 
 impl Waiting {
-    /// Waits until the message no longer waits. Returns `true` if it was sent.
+    /// Waits until the router has sent or dropped the message. Returns `true` if it was sent.
     pub fn poll_sent(&self, cx: &Context<'_>) -> Poll<bool> {
         let mut state = self.0.lock();
         state.sender = Some(cx.waker().clone());
@@ -179,15 +183,17 @@ impl Waiting {
         !is_sent
     }
 
-    /// Lets the message wait without its sender, until it is sent or its session is lost.
+    /// Detaches the message from its sender. It keeps waiting until it is sent or its session is
+    /// lost.
     pub fn detach(self) {
         if let Some(message) = &mut self.0.lock().message {
             message.flow.can_wait = false;
         }
     }
 
-    /// Returns the error of a call that has waited and then failed with `error`. If the call was
-    /// never sent, the error says so.
+    /// Returns the error to report for a call that waited for credit and then failed with `error`.
+    /// If the call was never sent, it is withdrawn, and the result is an error that means "not
+    /// executed".
     #[must_use]
     pub fn call_error(&self, error: CallError) -> CallError {
         match error {

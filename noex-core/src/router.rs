@@ -52,8 +52,8 @@ pub trait Router: fmt::Debug + Send + Sync + 'static {
     /// Returns a [`RouteError`] if the signal was not sent.
     fn route(&self, to: &Target, signal: Signal) -> Result<(), RouteError>;
 
-    /// Like [`route`](Self::route). If there is no room and the message
-    /// [can wait](Encoded::flow), it is sent later, as long as the returned value exists.
+    /// Like [`route`](Self::route). If there is no room and the message [can wait](Encoded::flow),
+    /// it is sent later, unless the returned `Waiting` is dropped first.
     ///
     /// # Errors
     /// Returns a [`RouteError`] if the message was not sent and does not wait.

@@ -27,7 +27,8 @@ pub enum Target {
     },
     /// The node itself, for signals about calls, such as replies.
     Node(Creation),
-    /// An entity, which a message starts if it is not running. Other signals don't reach it.
+    /// An entity. A message starts the entity if it is not running. Other kinds of signals are not
+    /// delivered to entities.
     Entity {
         /// The node that looks the entity up.
         node: Creation,
@@ -179,7 +180,7 @@ pub struct Encoded {
     pub payload: Payload,
     /// The trace to which a call belongs.
     pub trace: Option<Box<TraceParent>>,
-    /// What the flow control knows about the message.
+    /// The flow control state of the message.
     pub flow: MessageFlow,
 }
 
@@ -213,7 +214,7 @@ impl Encoded {
         self.own_call().map_or_else(forwarded, Calls::Own)
     }
 
-    /// Returns the address of the call, if the message is one and has no other reply handles.
+    /// Returns the reply address if the message is a call and contains no other reply handles.
     #[must_use]
     #[inline]
     pub fn own_call(&self) -> Option<ReplyAddress> {
@@ -230,13 +231,14 @@ impl Encoded {
 pub enum Calls {
     /// The message is a call, and has no other handles.
     Own(ReplyAddress),
-    /// A server may have handled these calls, and passed on their handles.
+    /// The message carries forwarded reply handles, so a server may already have handled these
+    /// calls.
     Forwarded(Vec<ReplyAddress>),
 }
 
 #[cfg(test)]
 mod tests {
-    /// A signal is moved many times on its way. A larger value is moved with a call to `memcpy`.
+    /// Signals are moved often, and moving more than 128 bytes needs a call to `memcpy`.
     #[test]
     fn a_signal_has_at_most_128_bytes() {
         assert!(size_of::<super::Signal>() <= 128);

@@ -83,7 +83,7 @@ impl TraceParent {
 
     fn span(self) -> Span {
         let trace_id = format_args!("{:032x}", u128::from_be_bytes(self.trace_id));
-        // With this level, the span is enabled whenever any log line is.
+        // Use the level `error`, so that the span is enabled whenever any log line is.
         tracing::error_span!(target: TraceParent::TARGET, "request", %trace_id)
     }
 }
@@ -96,7 +96,7 @@ impl FromStr for TraceParent {
         let [version] = hex(parts.next())?;
         let (trace_id, parent_id) = (hex(parts.next())?, hex(parts.next())?);
         let [flags] = hex(parts.next())?;
-        // Later versions may append parts.
+        // Only version 0 has exactly four parts. Later versions of the header may append more.
         let is_too_long = version == 0 && parts.next().is_some();
         if version == 0xff || is_too_long || trace_id == [0; 16] || parent_id == [0; 8] {
             return Err(TraceParentError);

@@ -1,4 +1,5 @@
-//! Starts durable entities shortly before their alarms. A running entity has a timer of its own.
+//! Starts durable entities shortly before their alarms are due. Once an entity is running, its own
+//! timer fires the alarm.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,16 +13,18 @@ use tokio::time::sleep;
 use crate::table::Table;
 use crate::{Entity, key};
 
-/// How often a host looks for alarms. An alarm with a failing handler is repeated this often.
+/// How often a host scans the store for alarms that are due. An alarm whose handler fails is
+/// retried at this interval.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long before its alarm an entity can be started.
+/// An entity is started if its alarm is due within this time.
 const LEAD_TIME: Duration = Duration::from_millis(1_500);
 
-/// The pause after each page of alarms, so that a burst of them leaves room for calls.
+/// The pause after each page of scan results, so that a burst of alarms does not delay calls.
 const PAGE_DELAY: Duration = Duration::from_millis(50);
 
-/// Runs until it is aborted.
+/// Scans the store periodically, and starts the entities in this node's slots whose alarms are due
+/// soon. Runs until its task is aborted.
 pub(crate) async fn start_due<E: Entity>(node: LocalNode, table: Arc<Table<E>>, store: Store) {
     let (mut after, mut due_by) = (None, None);
     loop {
@@ -29,8 +32,8 @@ pub(crate) async fn start_due<E: Entity>(node: LocalNode, table: Arc<Table<E>>, 
             sleep(SCAN_INTERVAL).await;
             due_by = Some(due_of(node.wall_clock() + LEAD_TIME));
         }
-        // The store logs its outages, the table logs entities that it can't start, and the next scan
-        // finds their alarms again.
+        // Errors can be ignored here, because the next scan finds the same alarms again. The store
+        // logs its own outages, and the table logs the entities that it can't start.
         let page = store
             .scan(E::protocol(), due_by, after)
             .await

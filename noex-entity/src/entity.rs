@@ -16,9 +16,9 @@ use crate::{AsKey, EntityRef, Host};
 /// type. If the server ends, the next message starts it again. During a network partition, each
 /// side can have a server for the same key.
 ///
-/// If the state is [movable](GenServer::STATE_CODEC), it moves to another node when nodes join or
-/// stop gracefully. A crash loses the state, and the entity starts again on its next use. A
-/// durable state survives both.
+/// If the state is [movable](GenServer::STATE_CODEC), it can move to another node when a node joins
+/// or stops gracefully. If a node crashes, the states of its entities are lost, and each entity
+/// starts again on its next use. A durable state survives both moves and crashes.
 ///
 /// # Examples
 /// ```
@@ -54,13 +54,15 @@ pub trait Entity: GenServer {
     /// bytes.
     type Key: Wire + Eq + Hash;
 
-    /// What the entities of one node share, such as a pool of database connections.
+    /// A value that all entities of this type on one node share, such as a database connection
+    /// pool.
     type Shared: Clone + Send + Sync + 'static;
 
-    /// Stops an entity, and drops its state, when it has handled no message for this long. If this
-    /// is set, an entity can change its own time-out with [`Context::set_idle_timeout`].
+    /// An entity that has handled no message for this long is stopped, and its state is dropped. If
+    /// this is `Some`, an entity can change its own time-out with [`Context::set_idle_timeout`].
     ///
-    /// The default is ten minutes for durable entities, which lose nothing, and `None` for others.
+    /// The default is ten minutes for durable entities, because their state stays in the store, and
+    /// `None` for all other entities.
     const IDLE_TIMEOUT: Option<Duration> = if is_durable::<Self>() {
         Some(Duration::from_mins(10))
     } else {
@@ -70,19 +72,20 @@ pub trait Entity: GenServer {
     /// Returns the arguments of [`init`](GenServer::init).
     fn init_args(key: Self::Key, shared: Self::Shared) -> Self::Args;
 
-    /// Lets the current node run entities of this type. Await the result.
+    /// Lets the current node run entities of this type. The returned `Host` must be awaited.
     fn host(shared: Self::Shared) -> Host<Self> {
         Host::new(shared)
     }
 
-    /// Returns the address of the entity with this key. It works on every node of the cluster.
+    /// Returns the address of the entity with this key. The address can be used on any node of the
+    /// cluster.
     #[must_use]
     fn of(key: impl AsKey<Self::Key>) -> EntityRef<Self> {
         EntityRef::new(&key)
     }
 
     /// Returns the value that was passed to [`host`](Self::host) on this node. A movable entity
-    /// uses this instead of keeping the value in its state.
+    /// should call this function instead of keeping the value in its state.
     ///
     /// # Panics
     /// Panics if the node does not host this type.

@@ -13,11 +13,11 @@ use serde::Serialize;
 use crate::table::Table;
 use crate::{Entity, key};
 
-/// The time-out of [`EntityRef::locate`]. It is the same as that of calls.
+/// The time-out of [`EntityRef::locate`]. It equals the default time-out of a call.
 const LOCATE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The address of an entity, with the typed methods of its server. Created by [`Entity::of`]. It
-/// stays valid when the entity stops, starts again or moves.
+/// The address of an entity, with the typed methods of its server. Created by [`Entity::of`]. The
+/// address stays valid when the entity stops, starts again or moves.
 ///
 /// # Examples
 /// ```
@@ -46,11 +46,13 @@ const LOCATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// ```
 ///
 /// # Delivery
-/// At most once, and in the order in which a process has sent its messages to this key. While the
-/// entity moves or has no node, messages wait on the sender's node: calls until their deadline,
-/// casts for a minute. If 8 MiB of messages wait, further ones fail with [`CallError::Full`].
+/// Messages are delivered at most once. The messages from one process to one key keep their order.
+/// While the entity is moving or has no node, messages wait on the sender's node: calls until their
+/// deadline, and casts for up to a minute. If 8 MiB of messages are waiting, further messages fail
+/// with [`CallError::Full`].
 pub struct EntityRef<E> {
-    /// If the key can't be encoded, each message fails with this error.
+    /// The id of the entity. If the key can't be encoded or is too large, this is the error with
+    /// which every message fails.
     id: Result<EntityId, CallError>,
     entity: PhantomData<fn() -> E>,
 }
@@ -86,8 +88,9 @@ impl<E: Entity> EntityRef<E> {
         E::cast_wait(self, message)
     }
 
-    /// Stops the entity after it has handled all earlier messages, and drops its state, unless it
-    /// is durable. Like any message, the request first starts the entity if it is not running.
+    /// Stops the entity after it has handled all earlier messages. Its state is dropped, unless the
+    /// entity is durable. Like any message, the stop request first starts the entity if it is not
+    /// running.
     pub fn stop(&self) -> Stop<E, &Self> {
         E::stop(self)
     }
@@ -96,7 +99,7 @@ impl<E: Entity> EntityRef<E> {
     /// it is not running. When the entity moves, this process ends.
     ///
     /// # Errors
-    /// The same as those of a call.
+    /// Fails with the same errors as a call.
     pub async fn locate(&self) -> Result<ServerRef<E>, CallError> {
         if matches!(self.resolve()?, Address::Local(process) if process.is_current()) {
             return Err(CallError::CallingSelf);

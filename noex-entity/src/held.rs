@@ -6,18 +6,19 @@ use std::time::{Duration, Instant};
 use noex_core::id::EntityId;
 use noex_core::{Creation, Encoded};
 
-/// The maximum size of the messages that a table holds.
+/// The maximum total size, in bytes, of the held messages of one entity type on this node.
 pub(crate) const HELD_BYTES_MAX: usize = 8 << 20;
 
-/// Added to the size of each message. With it, all held messages fit into one mailbox.
+/// The number of bytes added to the size of each held message. It limits the number of held
+/// messages, so that they all fit into one mailbox.
 const OVERHEAD: usize = 128;
 
 /// The maximum time for which a cast is held. It is longer than the 30 s for which starting hosts
 /// may wait for each other.
 const HOLD_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// A call fails this much before its deadline. At the deadline, its caller would get a time-out,
-/// which does not tell it that the call was not handled.
+/// A held call is failed this long before its deadline. Otherwise the caller would get a time-out
+/// error, which does not tell the caller that the call was never handled.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
 
 /// A message that waits until its slot has a node.

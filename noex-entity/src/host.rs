@@ -19,8 +19,9 @@ const BATCH_SIZE: usize = 32;
 
 /// Lets the current node run entities of type `E`. Created by [`Entity::host`].
 ///
-/// Awaiting it starts a [`DistributedSupervisor`], which shares the keys with the other nodes that
-/// host the type. If this supervisor ends, the entities of this node end too.
+/// Awaiting a `Host` starts a [`DistributedSupervisor`], which divides the keys between this node
+/// and the other nodes that host the type. If the supervisor ends, the entities on this node end
+/// too.
 ///
 /// # Examples
 /// The argument of `host` is passed to the `init` of each entity, after the key:
@@ -51,9 +52,10 @@ const BATCH_SIZE: usize = 32;
 /// ```
 ///
 /// # Errors
-/// [`StartError::AlreadyStarted`] if the node already hosts the type. [`StartError::Init`] if it
-/// uses another entity type with the same [protocol name](noex_gen_server::GenServer::protocol), or
-/// if the type is durable and the node has no store.
+/// [`StartError::AlreadyStarted`] if the node already hosts the type. [`StartError::Init`] if the
+/// node uses another entity type with the same
+/// [protocol name](noex_gen_server::GenServer::protocol), or if the type is durable and the node
+/// has no store.
 #[must_use = "nothing is started unless this is awaited"]
 pub struct Host<E: Entity> {
     shared: E::Shared,
@@ -70,22 +72,24 @@ impl<E: Entity> Host<E> {
         }
     }
 
-    /// Starts no new entity while this many run on this node. Calls that would start one fail with
+    /// Limits the number of entities of this type on this node. At the limit, calls that would
+    /// start a new entity fail with
     /// [`CallError::TooManyEntities`](noex_core::CallError::TooManyEntities). Entities that move
-    /// here are always accepted.
+    /// here from another node are always accepted.
     pub const fn limit(mut self, entities: usize) -> Self {
         self.limit = entities;
         self
     }
 
-    /// Waits until `hosts` nodes host the type before the first entity of a new cluster is started,
-    /// but at most 30 s. Otherwise, entities that are not movable can all stay on the first node.
+    /// Delays the start of the first entity in a new cluster until `hosts` nodes host the type, but
+    /// by at most 30 s. Without this delay, entities that are not movable may all start on the
+    /// first node and stay there.
     pub const fn min_hosts(mut self, hosts: usize) -> Self {
         self.min_hosts = hosts;
         self
     }
 
-    /// Returns the start of the supervisor, for
+    /// Returns a `Start` for the distributed supervisor of this host, to be used with
     /// [`ChildSpec::supervisor`](noex_supervisor::ChildSpec::supervisor).
     pub fn start(self) -> Start<DistributedSupervisor> {
         let Self {
@@ -122,7 +126,8 @@ impl<E: Entity> IntoFuture for Host<E> {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async {
-            // Check this first: `AlreadyStarted` would not say that there are two types.
+            // Check first whether another entity type has the same protocol name. `start` would
+            // report that as `AlreadyStarted`, which hides the cause.
             let node = LocalNode::current().ok_or(StartError::NoNode)?;
             table::<E>(&node).map_err(StartError::Init)?;
             self.start().await

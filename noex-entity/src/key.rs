@@ -11,7 +11,7 @@ use serde::Serialize;
 /// The number of slots of each entity type.
 pub(crate) const SLOTS: u16 = 1_024;
 
-/// How many keys each thread remembers with their slots.
+/// The number of entries in each thread's cache of keys and their slots.
 const CACHE_SIZE: usize = 256;
 
 /// A value that is encoded like a key of type `K`: the key, a reference to it, or a `&str` for a
@@ -55,8 +55,8 @@ fn slot_of(key: &[u8]) -> u16 {
     u16::from_le_bytes([low, high]) % SLOTS
 }
 
-/// Like [`slot_of`], but faster for keys that were used recently. BLAKE3 would add a third to the
-/// time of a call to a busy entity.
+/// Like [`slot_of`], but caches the slots of recently used keys. Computing the BLAKE3 hash every
+/// time would make a call to a busy entity take a third longer.
 #[inline]
 fn cached_slot_of(key: &[u8]) -> u16 {
     thread_local! {
@@ -81,8 +81,8 @@ mod tests {
 
     #[test]
     fn the_slot_of_a_key_never_changes() {
-        // The number 0 is encoded as one zero byte. The published test vectors of BLAKE3 have the
-        // hash 2d3a… for this input.
+        // The number 0 is encoded as one zero byte. According to the published BLAKE3 test vectors,
+        // the hash of this input starts with 2d3a.
         assert_eq!(
             id_of(1, encode(&0_u64).unwrap()).unwrap().slot,
             0x3a2d % 1_024

@@ -1,9 +1,9 @@
-//! The states of entities that are still busy when their slot moves.
+//! Transfers the states of entities that are still busy when their slot moves to another node.
 //!
-//! A slot can't wait for such an entity: its handler may itself wait for a call to the same slot,
-//! which is held until the slot has moved. So the slot moves without the state. On the new node,
-//! the entity's messages wait in its mailbox while it fetches the state from a `Keeper` on the old
-//! node.
+//! The move can't wait for such an entity: its handler may be waiting for a call to the same slot,
+//! and that call is held until the slot has moved. So the slot moves without the entity's state.
+//! The entity's new process fetches the state from a `Keeper` process on the old node. Until then,
+//! messages wait in the mailbox of the new process.
 
 use std::time::Duration;
 
@@ -21,15 +21,17 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::Entity;
 use crate::table::Leaving;
 
-/// An entity that is still busy after this time is killed.
+/// How long a keeper waits for a busy entity to end before it kills the entity.
 const BUSY_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// The time-out for fetching a state. A keeper ends if it is not asked within this time.
+/// The time-out for fetching a state from a keeper. A keeper also ends if it receives no request
+/// for this long.
 const FETCH_TIMEOUT: Duration = BUSY_TIMEOUT.saturating_add(Duration::from_secs(30));
 
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Starts the keepers of a host.
+/// Starts and tracks the keepers of a host. A keeper is a process that waits for the state of a
+/// busy entity, and passes the state to the entity's new node.
 #[derive(Clone)]
 pub(crate) struct LateStates {
     host: Pid,
@@ -59,7 +61,8 @@ impl LateStates {
     }
 }
 
-/// Waits until the last process of an entity has ended, and returns its state, if it has sent one.
+/// Fetches the state of an entity from `keeper`, which answers once the entity's previous process
+/// has ended. Returns `None` if that process left no state, or if the transfer failed.
 pub(crate) async fn fetch<E: Entity>(keeper: Pid, key: &EncodedKey) -> Option<Box<E>> {
     let node = LocalNode::current()?;
     let bytes = read(&node, keeper).await;
@@ -106,9 +109,10 @@ async fn read(node: &LocalNode, keeper: Pid) -> Result<Vec<u8>, CallError> {
     }
 }
 
-/// Waits for the state of a busy entity, and keeps it until the entity's next process has it.
+/// A process on an entity's old node that waits for the busy entity to end, and keeps its state
+/// until the entity's new process has fetched it.
 struct Keeper {
-    /// `None` after the entity has ended.
+    /// The entity to wait for. `None` after the entity has ended.
     entity: Option<Leaving>,
     state: Result<Bytes, CallError>,
     _running: watch::Receiver<()>,
@@ -160,7 +164,8 @@ impl GenServer for Keeper {
     }
 
     async fn handle_cast(&mut self, _release: (), cx: &mut Context<Self>) -> Flow {
-        // A stopping node waits for its keepers. This gives the entity time for `terminate`.
+        // Wait for the entity even though its state is no longer needed. A stopping node waits for
+        // its keepers, so this gives the entity time to run `terminate`.
         self.wait_for_entity(cx).await;
         Flow::Stop(ExitReason::Normal)
     }

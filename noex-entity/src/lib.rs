@@ -6,10 +6,11 @@
 //!   Room::of(key) ── hash ──► slot ── claim in the registry ──► node ── table ──► process
 //! ```
 //!
-//! The keys of an entity type are divided among 1,024 *slots*. The nodes that *host* the type share
-//! the slots, in the same way as the children of a distributed supervisor. Each node that hosts or
-//! calls the type has a *table*, with the node of each slot and the processes of its own slots.
-//! While a slot has no node, the table *holds* the messages for it.
+//! The keys of an entity type are divided among 1,024 *slots*. The slots are spread over the nodes
+//! that *host* the type, in the same way as the children of a distributed supervisor. Each node
+//! that hosts or calls the type has a *table*, which records the node of each slot and the
+//! processes in the local slots. While a slot has no node, the table *holds* (queues) the messages
+//! for that slot.
 
 mod entity;
 mod key;

@@ -1,4 +1,4 @@
-//! The start and the end of the process of an entity.
+//! Starts the process of an entity, and cleans up when the process ends.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -19,17 +19,18 @@ use crate::{Entity, late_state};
 
 /// Why an entity is started.
 pub(crate) enum Origin<E> {
-    /// There is a message for it.
+    /// A message has arrived for an entity that is not running.
     FirstUse,
-    /// Messages have arrived while its last process stopped.
+    /// Messages arrived while the entity's previous process was stopping.
     Restart,
-    /// It has moved here with this state.
+    /// The entity has moved to this node. Contains its state.
     Moved(Box<E>),
-    /// It is still busy on its old node. Contains the keeper that waits for its state.
+    /// The entity's slot has moved to this node, but the entity is still busy on its old node.
+    /// Contains the pid of the keeper, the process from which the state can be fetched.
     Late(Pid),
 }
 
-/// An entity that is in the table, and has no task yet.
+/// An entity whose process is already in the table, but whose task has not been spawned yet.
 pub(crate) struct NewEntity<E: Entity> {
     pub(crate) process: Unstarted<Request<E>>,
     pub(crate) guard: EntryGuard<E>,
@@ -74,10 +75,11 @@ impl<E: Entity> NewEntity<E> {
     }
 }
 
-/// Belongs to the process of an entity, and removes it from the table when it is dropped.
+/// A guard owned by the process of an entity. Dropping the guard removes the process from the
+/// table.
 pub(crate) struct EntryGuard<E: Entity> {
-    /// The slot and the number of the process in it. There is no pointer to the table, because
-    /// each idle entity would pay for it.
+    /// The slot and the number of the process in that slot, packed into one integer. The guard has
+    /// no pointer to the table, to keep idle entities small.
     place: u32,
     entity: PhantomData<fn() -> E>,
 }
@@ -108,7 +110,8 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
     fn ended(&self, reason: &ExitReason, unhandled: &mut Unhandled<'_, E>) {
         let process = unhandled.process();
         if reason.is_orderly() {
-            // An entity that always stops before its first message would be restarted forever.
+            // `retire` restarts the entity if messages are left. Skip it if no message was handled,
+            // or an entity that always stops before its first message would be restarted forever.
             if process.mailbox().handled() > 0 {
                 self.with_table(|table, slot, number| table.retire(slot, number, unhandled));
             }

@@ -1,4 +1,4 @@
-//! `Problems`: counts what goes wrong with the entities of one type, and logs the sums.
+//! `Problems`: counts the problems of one entity type, and logs totals instead of single events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,14 +14,15 @@ const REPORT_DELAY: Duration = Duration::from_millis(100);
 /// The minimum time between two log lines about the same problem.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Something that can happen to thousands of entities or messages at once.
+/// A problem that is counted instead of logged each time, because it can affect thousands of
+/// entities or messages at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Problem {
-    /// An entity was not started.
+    /// An entity was not started, because the node has reached its limit of entities.
     LimitReached,
     /// A cast was dropped for this reason.
     DroppedCast(&'static str),
-    /// An entity was ended, because another node has its slot.
+    /// An entity was stopped, because another node now holds its slot.
     Conflict,
 }
 
@@ -37,8 +38,8 @@ impl Problem {
 
 pub(crate) struct Problems {
     entity: &'static str,
-    /// How often each problem has happened since its last log line, and when the next one is
-    /// allowed.
+    /// For each problem, the number of occurrences since it was last logged, and the earliest time
+    /// at which it may be logged again.
     counts: Mutex<BTreeMap<Problem, (u64, Option<Instant>)>>,
 }
 

@@ -1,4 +1,4 @@
-//! Pure: `Slot`, where the messages for one slot go, and its processes on this node.
+//! Pure: `Slot`, which routes the messages for one slot and tracks its processes on this node.
 
 use std::hash::BuildHasher;
 
@@ -16,22 +16,24 @@ pub(crate) enum Route {
     Here,
     /// To another node.
     Node(Creation),
-    /// Nowhere, until the slot has changed.
+    /// The message is queued on this node until the slot has a node that can receive it.
     Hold,
-    /// The message comes from a node that does not know yet that the slot has moved. If it were
-    /// forwarded, later messages of its sender could overtake it.
+    /// The message is refused, because its sender's node does not know yet that the slot has moved.
+    /// If the message were forwarded, later messages from the same sender could overtake it.
     Refuse,
 }
 
-/// One slot, as this node sees it. `P` is a process.
+/// This node's view of one slot. `P` is the type of a process handle.
 pub(crate) struct Slot<P> {
     pub(crate) holder: Option<ItemHolder>,
     /// Whether this node runs the entities of the slot.
     pub(crate) is_open: bool,
-    /// All processes that have not ended, by their numbers.
+    /// The processes that have not ended, with their keys. The index in the slab is the *number* of
+    /// a process.
     processes: Slab<(EncodedKey, P)>,
-    /// The numbers of the processes that get new messages, by the hashes of their keys. A map from
-    /// keys to processes would need more memory, because up to half of a hash table is unused.
+    /// The number of each key's current process, which receives new messages, indexed by the hash
+    /// of the key. Only numbers are stored here to save memory, because up to half of a hash table
+    /// is unused.
     current: HashTable<u32>,
     hasher: RandomState,
 }
@@ -47,7 +49,7 @@ impl<P: Clone> Slot<P> {
         }
     }
 
-    /// Adds the process for a key that has no current one. Returns the number of the process.
+    /// Adds a process for a key that has no current process. Returns the number of the new process.
     pub(crate) fn insert(&mut self, key: EncodedKey, process: P) -> u32 {
         let hash = self.hasher.hash_one(&key);
         let number = self.processes.insert((key, process));
@@ -57,7 +59,8 @@ impl<P: Clone> Slot<P> {
         number
     }
 
-    /// Sends no more messages to a process. Returns `true` if it was the current one for its key.
+    /// Stops routing new messages to a process. Returns `true` if it was the current process for
+    /// its key.
     pub(crate) fn retire(&mut self, number: u32) -> bool {
         let hash = self.hasher.hash_one(self.key(number));
         let entry = self.current.find_entry(hash, |it| *it == number);
@@ -73,11 +76,13 @@ impl<P: Clone> Slot<P> {
         }
     }
 
-    /// Closes the slot. Retires all current processes, and returns them.
+    /// Closes the slot, so that its processes get no new messages. Returns the processes that were
+    /// receiving messages until now.
     pub(crate) fn close(&mut self) -> Vec<(EncodedKey, P)> {
         self.is_open = false;
         let mut numbers: Vec<u32> = self.current.drain().collect();
-        // The order of a hash table is random, but tests with the same seed must run the same way.
+        // Sort, because the order of a hash table is random, and tests with the same seed must be
+        // reproducible.
         numbers.sort_unstable();
         let entry = |number| self.processes[number as usize].clone();
         numbers.into_iter().map(entry).collect()
@@ -119,12 +124,12 @@ impl<P: Clone> Slot<P> {
         }
     }
 
-    /// Returns where a message goes that another node has sent to this node, `me`.
+    /// Returns the route for a message that another node has sent to this node, `me`.
     pub(crate) fn incoming_route(&self, me: Creation) -> Route {
         match self.holder {
-            // In a handover, the slot stays open until all nodes have stopped sending.
+            // During a handover, the slot stays open until all nodes have stopped sending to it.
             _ if self.is_open => Route::Here,
-            // The host has claimed the slot, and is about to open it.
+            // The host on this node has claimed the slot, and is about to open it.
             Some(holder) if holder.node == me && !holder.is_draining => Route::Hold,
             Some(_) | None => Route::Refuse,
         }

@@ -35,13 +35,14 @@ use crate::table::{Hosting, Leaving, Table, slot_name};
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 const CLOSE_TIMEOUT_PER_ENTITY: Duration = Duration::from_micros(200);
 
-/// How much longer a slot waits for entities that already run `terminate`.
+/// How much longer a moving slot waits for entities that are already running `terminate`.
 const TERMINATE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long the entities have to stop when their host ends.
 const STOP_TIMEOUT: Duration = Duration::from_millis(4_500);
 
-/// The slots of an entity type, as the items of its host.
+/// The slots of an entity type on this node. The host, a distributed supervisor, starts and stops
+/// each slot as one item.
 pub(crate) struct Slots<E: Entity> {
     node: LocalNode,
     host: Pid,
@@ -51,18 +52,20 @@ pub(crate) struct Slots<E: Entity> {
     late_states: LateStates,
     /// How many entities this host has handed over since it started.
     handed_over: usize,
-    /// The store of durable entities, and the task that looks for their alarms.
+    /// The store, and the task that scans it for alarms. Both are `None` unless the entity type is
+    /// durable.
     store: Option<Store>,
     alarms: Option<JoinHandle<()>>,
 }
 
-/// The state of a slot on its way to another host: the keys of its entities, with their states.
+/// The state that is sent when a slot moves to another host: the key and state of each entity.
 type SlotState = Vec<(Bytes, EntityState)>;
 
 #[derive(Serialize, Deserialize)]
 enum EntityState {
     Encoded(Bytes),
-    /// The entity is still busy. Contains the keeper that waits for its state.
+    /// The entity is still busy. Contains the pid of the keeper, the process from which the state
+    /// can be fetched later.
     Late(Pid),
 }
 
@@ -116,12 +119,13 @@ impl<E: Entity> Servers for Slots<E> {
         let leaving = match (end, E::STATE_CODEC) {
             (End::InOrder, Some(_)) => self.table.close(slot_of(&item), &ExitReason::Moved),
             (End::InOrder, None) => self.table.close(slot_of(&item), &ExitReason::Shutdown),
-            // The registry has already told the table, which has ended the entities.
+            // The registry has already notified the table of the new holder, and the table has
+            // stopped the entities.
             (End::Evicted(_), _) => Vec::new(),
         };
         self.handed_over += leaving.len();
         let (node, host, late_states) = (self.node.clone(), self.host, self.late_states.clone());
-        // The task ends by itself, because it waits with a deadline.
+        // The task can be detached, because it only waits for the entities until a deadline.
         drop(task::spawn(&self.node, async move {
             let state = if is_durable::<E>() {
                 wait_for_durable(&node, leaving, &late_states).await;
@@ -161,7 +165,8 @@ impl<E: Entity> Servers for Slots<E> {
             let ended = async {
                 for entity in leaving {
                     let _no_state = entity.state.await;
-                    // A durable entity still sends its last effects.
+                    // Also wait for the process to exit, because a durable entity may still have to
+                    // send its last replies and casts.
                     node.ended(entity.pid).await;
                 }
             };
@@ -222,7 +227,7 @@ impl<E: Entity> Servers for Slots<E> {
             Change::TakenOver => {
                 tracing::info!(entity, slots, "took over slots from another node");
             }
-            // The table logs how many entities it has ended.
+            // Nothing to log here: the table logs how many entities it has stopped.
             Change::Lost(_) => {}
         }
     }
@@ -251,7 +256,8 @@ impl<E: Entity> Servers for Slots<E> {
     }
 }
 
-/// The host is dropped before the registry releases its claims, even if it is killed.
+/// Kills the remaining entities. This runs before the registry releases the host's claims on the
+/// slots, even if the host is killed.
 impl<E: Entity> Drop for Slots<E> {
     fn drop(&mut self) {
         self.alarms.iter().for_each(JoinHandle::abort);
@@ -271,7 +277,8 @@ fn slot_of(item: &str) -> u16 {
     number.expect("the host only runs its own items")
 }
 
-/// Waits for the entities of a slot, and returns the encoded state of the slot.
+/// Waits for the entities of a closed slot to end, and returns their states as an encoded
+/// `SlotState`.
 async fn collect_states(
     node: &LocalNode,
     leaving: Vec<Leaving>,
@@ -302,8 +309,8 @@ async fn collect_states(
     encode_value(&states).expect("plain data can be encoded")
 }
 
-/// Waits for the durable entities of a slot. It is of no use to move the slot earlier, because they
-/// keep its claim in the store.
+/// Waits for the durable entities of a closed slot to end. Moving the slot earlier would not help,
+/// because they hold the slot's claim in the store until they have ended.
 async fn wait_for_durable(node: &LocalNode, leaving: Vec<Leaving>, late_states: &LateStates) {
     let is_cut_off = Store::of(node).is_ok_and(|store| store.is_cut_off());
     let deadline = Instant::now()
@@ -320,7 +327,8 @@ async fn wait_for_durable(node: &LocalNode, leaving: Vec<Leaving>, late_states: 
             .process_info(entity.pid)
             .filter(|it| it.mailbox.handled == 0)
         {
-            // It could get the claim after the next host, and handle old messages after newer ones.
+            // Kill an entity that has not loaded its state yet. It could otherwise get the slot's
+            // claim after the next host, and handle old messages after newer ones.
             node.end_process(entity.pid, ExitReason::Killed);
             let (key, dropped) = (entity.key, info.mailbox.len.saturating_sub(1));
             report!(
@@ -338,7 +346,8 @@ async fn wait_for_durable(node: &LocalNode, leaving: Vec<Leaving>, late_states: 
     }
 }
 
-/// Waits until an entity has ended, and returns its state, if it has sent one.
+/// Waits until an entity has ended, and returns the state that it sent, if any. Fails if the entity
+/// is still running at `deadline`.
 async fn wait(state: &mut LastState, deadline: Instant) -> Result<Option<Bytes>, Elapsed> {
     match state.try_recv() {
         Err(TryRecvError::Empty) => timeout_at(deadline, state).await.map(Result::ok),

@@ -1,8 +1,9 @@
-//! `Table`: the entities of one type, as one node sees them.
+//! `Table`: routes the messages for one entity type, and tracks its processes on this node.
 //!
 //! Each slot has a lock. Messages for other nodes are sent under this lock, and the registry takes
-//! it before it confirms a handover. So each message is either sent before the confirmation, or
-//! held. No code of the user runs under the lock, and no code that locks the registry.
+//! the same lock before it confirms a handover of the slot. So each message is either sent before
+//! the confirmation, or held until the handover is over. Code that runs under the lock must not
+//! call user code or lock the registry.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -31,33 +32,35 @@ use crate::life::{EntryGuard, NewEntity, Origin};
 use crate::problems::{Problem, Problems};
 use crate::slot::{Route, Slot};
 
-/// How often held messages are checked for their time-outs, and sent again if that has failed.
+/// The interval at which held messages are retried and checked for expiry.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The limit of entities in a slot. Only keys that were chosen for their hashes can reach it.
+/// The maximum number of entities in one slot. In practice, it is only reached if keys are
+/// deliberately chosen to hash to the same slot.
 const SLOT_SIZE_MAX: usize = 1 << 20;
 
 type EntityProcess<E> = Arc<Process<Request<E>>>;
 
-/// The entities of one type, as one node sees them.
+/// One node's view of an entity type: the node of each slot, the local processes, and the messages
+/// that are waiting for a route.
 pub(crate) struct Table<E: Entity> {
     this: Weak<Self>,
     shards: Box<[Mutex<Shard<E>>]>,
-    /// `None` if this node only calls the entities.
+    /// The settings for starting entities. `None` if this node does not host the entity type.
     hosting: RwLock<Option<Arc<Hosting<E>>>>,
     running: AtomicUsize,
     held_bytes: AtomicUsize,
-    /// Whether a task checks the held messages.
+    /// Whether the `check_held` task, which retries and expires held messages, is running.
     is_checking: AtomicBool,
     problems: Arc<Problems>,
 }
 
-/// What the lock of a slot protects.
+/// The data of one slot, protected by the slot's lock.
 struct Shard<E: Entity> {
     number: u16,
     slot: Slot<EntityProcess<E>>,
     held: VecDeque<Held>,
-    /// The entities that get their tasks as soon as the lock is released.
+    /// The entities that were added under the lock. Their tasks are spawned after it is released.
     new: Vec<NewEntity<E>>,
 }
 
@@ -75,18 +78,19 @@ pub(crate) struct Leaving {
     pub(crate) state: LastState,
 }
 
-/// Returns the name of the hosts of `E`.
+/// Returns the name of the distributed supervisor that hosts `E`.
 pub(crate) fn host_name<E: Entity>() -> String {
     format!("entity:{}", E::protocol())
 }
 
-/// Returns the name of a slot, as an item of its host.
+/// Returns the item name under which a host claims a slot in the registry.
 pub(crate) fn slot_name<E: Entity>(slot: u16) -> Arc<str> {
     format!("{}/{slot}", host_name::<E>()).into()
 }
 
 impl<E: Entity> Table<E> {
-    /// Returns the table of `node`. Fails if another type with the same protocol name has one.
+    /// Returns the table for `E` on `node`, and creates it if necessary. Fails if the node already
+    /// has a table for another type with the same protocol name.
     pub(crate) fn of(node: &LocalNode) -> Result<&Self, CallError> {
         Self::with_protocol(node, protocol_of::<E>())
     }
@@ -135,7 +139,8 @@ impl<E: Entity> Table<E> {
         let _old = std::mem::replace(&mut *self.hosting.write(), hosting.map(Arc::new));
     }
 
-    /// Runs `work` under the lock of a slot, then starts the entities that it has added.
+    /// Runs `work` under the lock of a slot. After releasing the lock, starts the entities that
+    /// `work` has added.
     #[inline]
     fn locked<T>(&self, slot: u16, work: impl FnOnce(&mut Shard<E>) -> T) -> T {
         let mut shard = self.shards[usize::from(slot)].lock();
@@ -150,7 +155,8 @@ impl<E: Entity> Table<E> {
 
     // ---- processes ----
 
-    /// Returns the process of an entity, or `None` if its messages don't go to this node now.
+    /// Returns the local process of an entity, and starts the entity if it is not running. Returns
+    /// `None` if messages for the entity are not currently routed to this node.
     #[inline]
     pub(crate) fn local_process(
         &self,
@@ -178,7 +184,7 @@ impl<E: Entity> Table<E> {
         }
     }
 
-    /// Creates the process of an entity. Returns it with its number in the slot.
+    /// Creates the process of an entity. Returns its number in the slot, and the process.
     #[inline(never)]
     fn add(
         &self,
@@ -210,8 +216,8 @@ impl<E: Entity> Table<E> {
         Ok((number, process))
     }
 
-    /// Retires a process that has stopped gracefully. If messages have arrived in the meantime,
-    /// starts the entity again for them.
+    /// Stops routing messages to a process that has stopped gracefully. If messages are left in its
+    /// mailbox, starts a new process for the entity and passes them on.
     pub(crate) fn retire(&self, slot: u16, number: u32, unhandled: &mut Unhandled<'_, E>) {
         self.locked(slot, |shard| {
             let was_current = shard.slot.retire(number);
@@ -219,7 +225,7 @@ impl<E: Entity> Table<E> {
                 return;
             }
             let (node, key) = (unhandled.process().node(), shard.slot.key(number).clone());
-            // This only fails if the host has ended, which ends all entities.
+            // `add` only fails here if the host has ended, in which case all entities end anyway.
             if let Ok((number, next)) = self.add(node, shard, &key, Origin::Restart) {
                 unhandled.pass_to(&next);
                 if !was_current {
@@ -241,7 +247,8 @@ impl<E: Entity> Table<E> {
 
     // ---- slots ----
 
-    /// Begins to run a slot that the host has claimed, with the entities that have moved here.
+    /// Opens a slot that the host has claimed, and starts the entities that have moved here with
+    /// it.
     pub(crate) fn open(
         &self,
         node: &LocalNode,
@@ -265,7 +272,7 @@ impl<E: Entity> Table<E> {
         });
     }
 
-    /// Stops running a slot. Its entities handle the messages that they have, and stop.
+    /// Closes a slot. Its entities handle the messages in their mailboxes, and then stop.
     pub(crate) fn close(&self, slot: u16, reason: &ExitReason) -> Vec<Leaving> {
         let stop = |(key, process): (_, EntityProcess<E>)| Leaving {
             key,
@@ -277,7 +284,7 @@ impl<E: Entity> Table<E> {
         })
     }
 
-    /// Stops running a slot, and kills its entities.
+    /// Closes a slot, and kills its entities.
     pub(crate) fn kill(&self, slot: u16) {
         self.locked(slot, |shard| shard.exit_all(&ExitReason::Killed));
     }
@@ -288,7 +295,8 @@ impl<E: Entity> Table<E> {
 
     // ---- encoded messages ----
 
-    /// Sends a message on its route, or holds it.
+    /// Delivers a message locally, sends it to the node of its slot, or holds it until there is a
+    /// route.
     fn accept(
         &self,
         node: &LocalNode,
@@ -303,7 +311,8 @@ impl<E: Entity> Table<E> {
             Route::Hold => self.hold(node, shard, from, to, message),
             Route::Node(_) if !shard.held.is_empty() => self.hold(node, shard, from, to, message),
             Route::Node(_) => match self.pass_on(node, shard, from, to, message.clone()) {
-                // If the caller sent the message again itself, later ones could overtake it.
+                // Hold the message and retry it from here. If the caller had to retry, later
+                // messages could overtake this one.
                 Err(CallError::NoConnection { .. }) => self.hold(node, shard, from, to, message),
                 sent => sent,
             },
@@ -345,7 +354,8 @@ impl<E: Entity> Table<E> {
         to: &Arc<EntityId>,
         message: Encoded,
     ) -> Result<Option<Waiting>, CallError> {
-        // Credit already limits the messages from other nodes, and their senders were told `Ok`.
+        // Messages from other nodes are exempt from the limit: flow control already limits them,
+        // and their senders were already told that sending succeeded.
         if self.held_bytes() >= HELD_BYTES_MAX && message.flow.account().is_none() {
             return Err(CallError::Full);
         }
@@ -384,8 +394,8 @@ impl<E: Entity> Table<E> {
         }
         let now = now();
         for held in std::mem::take(&mut shard.held) {
-            // Messages of this node must not hold back those of other nodes: once the slot is open,
-            // their next messages are delivered at once.
+            // Held local messages must not block held messages from other nodes. Once the slot is
+            // open, new messages from those nodes are delivered at once, and would overtake them.
             let is_blocked = match shard.route(node, held.from) {
                 Route::Hold => true,
                 Route::Node(_) => !shard.held.is_empty(),
@@ -412,7 +422,8 @@ impl<E: Entity> Table<E> {
         }
     }
 
-    /// Fails the calls in a message that is dropped. A dropped cast is logged.
+    /// Fails the calls in a message that is being dropped. If the message is a cast, counts it for
+    /// the log.
     fn fail(&self, node: &LocalNode, calls: Calls, error: &CallError) {
         if matches!(calls, Calls::Forwarded(_)) {
             self.problems.count(node, Problem::dropped_cast(error));
@@ -491,8 +502,9 @@ impl<E: Entity> ItemObserver for Table<E> {
             let before = std::mem::replace(&mut shard.slot.holder, holder.map(|it| it.0));
             let is_down = |before: ItemHolder| node.node_of(before.node).is_none();
             if !shard.slot.is_open && shard.slot.len() > 0 && before.is_some_and(is_down) {
-                // Entities that were busy in a handover still run here, and the node that waited
-                // for their states has crashed. The next holder starts them again.
+                // Kill the entities that are still busy here after a handover, because the node
+                // that was waiting for their states is down. The slot's next holder starts them
+                // again.
                 shard.exit_all(&ExitReason::Killed);
             }
             if let Some((holder, winner)) = holder

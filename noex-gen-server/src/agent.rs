@@ -90,7 +90,8 @@ impl<T: Send + 'static> Agent<T> {
         }
     }
 
-    /// Sends `change` to the agent, which applies it to the state later. Does not wait for this.
+    /// Sends `change` to the agent, which applies it to the state later. Returns without waiting
+    /// for the change.
     ///
     /// # Errors
     /// See [`GenServer::cast`]. After an error, the state is unchanged.
@@ -143,7 +144,7 @@ impl<T: Send + 'static, R: Send + 'static, D: Dest<Agent<T>>> AgentCall<T, R, D>
         }
     }
 
-    /// Also ends the call at `deadline`, see [`Call::deadline`].
+    /// Sets a deadline in addition to the time-out, see [`Call::deadline`].
     pub fn deadline(self, deadline: Option<Instant>) -> Self {
         Self {
             call: self.call.deadline(deadline),

@@ -1,4 +1,4 @@
-//! `At`: an address with the type of its server.
+//! `At`: an address that also carries the type of its server.
 
 use std::sync::Arc;
 use std::{fmt, marker::PhantomData};
@@ -9,7 +9,8 @@ use noex_core::{CallError, Pid, ReplyTo};
 
 use crate::{Address, Call, CastError, CastWait, Dest, GenServer, HolderChange, Request, Stop};
 
-/// An address with the type of its server. Created by [`GenServer::at`].
+/// An address, such as a pid or a name, that also carries the type of its server. Created by
+/// [`GenServer::at`].
 ///
 /// Each call looks the address up again, so it goes to the process that has the name at that time.
 ///

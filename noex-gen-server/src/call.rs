@@ -1,4 +1,4 @@
-//! `Call`: a call that is being made.
+//! `Call`: the future that sends a request to a server and waits for the reply.
 
 use std::fmt;
 use std::future::Future;
@@ -19,31 +19,32 @@ use crate::handover_retry::HandoverRetry;
 use crate::request::protocol_of;
 use crate::{Address, Dest, GenServer, Request};
 
-/// A call that is being made; created by [`GenServer::call`]. The request is sent when the future
-/// is first polled.
+/// A future that sends a request to a server and waits for the reply. Created by
+/// [`GenServer::call`]. The request is sent when the future is first polled.
 ///
 /// # Errors
 /// [`CallError`] says what happened, and whether the server may have handled the request.
 ///
-/// A call to a cluster-wide name waits for the next holder of the name if the current one did not
-/// handle it, because its node is stopping. It fails with [`CallError::Draining`] only if there is
-/// no new holder before the call times out.
+/// If the holder of a cluster-wide name does not handle a call because its node is stopping, the
+/// call waits for the next holder. The call fails with [`CallError::Draining`] only if there is no
+/// new holder before the call times out.
 ///
 /// # Cancel safety
 /// Dropping the future cancels the call. The server skips the request if it is still queued.
 #[must_use = "a call does nothing unless it is awaited"]
 pub struct Call<S: GenServer, R: Send + 'static, D, F> {
     to: D,
-    /// `None` after the request was built.
+    /// Builds the request from the reply handle. `None` after the request was built.
     make: Option<F>,
     options: CallOptions,
     /// Waits for the reply. `None` until the request was built.
     reply: Option<ReplyFuture<R>>,
     /// The request, while it waits for room in the mailbox or for the next holder of the name.
     parked: Option<Box<Parked<S>>>,
-    /// The request, if it had to wait for credit to another node.
+    /// Tracks a request to another node that had to wait for flow-control credit.
     waiting: Option<Waiting>,
-    /// Only used if the address is a name that can move to another node.
+    /// The state for retrying the call. Only used if the address is a name that can move to another
+    /// node.
     handover: Option<Box<HandoverRetry<R>>>,
     meter: Meter,
 }
@@ -82,8 +83,8 @@ where
         self
     }
 
-    /// Also ends the call at `deadline`, with [`CallError::DeadlineInherited`]. `None` has no
-    /// effect.
+    /// Sets a deadline in addition to the time-out. If the deadline comes first, the call fails
+    /// with [`CallError::DeadlineInherited`]. `None` has no effect.
     ///
     /// A server that calls other servers can pass on the deadline of its own caller with
     /// `.deadline(cx.deadline())`.
@@ -123,7 +124,8 @@ where
                 return Poll::Ready(Err(error));
             }
             if self.parked.is_none() && self.handover.is_none() {
-                // If the reply has already arrived, it has woken the task, which then polls again.
+                // No need to poll the reply yet: if it has already arrived, it has woken the task,
+                // which will poll again.
                 return Poll::Pending;
             }
         }
@@ -396,8 +398,8 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CallOptions {
     timeout: Duration,
-    /// The deadline that was set with [`Call::deadline`]. After [`begin`](Self::begin) it is `None`
-    /// if the call times out earlier.
+    /// The deadline that was set with [`Call::deadline`]. [`begin`](Self::begin) resets it to
+    /// `None` if the time-out expires first.
     inherited: Option<Instant>,
     fail_on_deadlock: bool,
 }
@@ -474,8 +476,8 @@ impl CallOptions {
         ReplyFuture::with_edge(edge, node, wait, caller)
     }
 
-    /// Makes an error more precise: tells if the request was still `waiting` for credit, or if the
-    /// inherited deadline has ended the call.
+    /// Replaces an error with a more precise one if the request was still `waiting` for
+    /// flow-control credit, or if the inherited deadline ended the call.
     #[inline]
     pub(crate) fn map_error<R>(
         &self,

@@ -31,7 +31,7 @@ pub struct CallManyOutcome<D, R> {
 /// Dropping it cancels the calls that have not been answered.
 #[must_use = "a call does nothing unless it is awaited"]
 pub struct CallMany<S: GenServer, R: Send + 'static, T: IntoIterator, F> {
-    /// `None` after the first poll.
+    /// The addresses, and the function that builds the requests. `None` after the first poll.
     unsent: Option<(T, F)>,
     options: CallOptions,
     calls: Calls<S, R, T::Item, F>,

@@ -22,7 +22,7 @@ use crate::{Address, CastError, Dest, GenServer, Request};
 /// How long a cast waits for room, unless it sets another time-out.
 pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
-/// How soon a cast tries again if nothing can tell it when there is room.
+/// The delay before a cast is retried, in cases where there is no notification to wait for.
 const RETRY_DELAY: Duration = Duration::from_millis(5);
 
 /// Queues `message` for the server at `to`. The error contains the message.
@@ -46,7 +46,8 @@ fn send_to<S: GenServer, D: Dest<S>>(
 ) -> Result<(), CastError<S::Cast>> {
     match address {
         Ok(Address::Local(process)) => match (push(&process, message), to.as_entity()) {
-            // The process of the entity has just ended. The table finds or starts the next one.
+            // The entity's process has just ended. Send the cast to the entity table, which finds
+            // or starts the next process.
             (Err(CastError::NoProcess(message)), Some(id)) => {
                 send_to(to, Ok(table_address(process.node().clone(), id)), message)
             }
@@ -110,27 +111,29 @@ pub(crate) fn into_cast<S: GenServer>(request: Request<S>) -> S::Cast {
 /// [`CastError::Full`] if there was no room within 5 s, or the [`timeout`](Self::timeout).
 ///
 /// # Cancel safety
-/// Dropping the future withdraws the message. A message for another node can already be queued.
+/// Dropping the future withdraws the message. A message for another node may already have been
+/// queued, and is then still sent.
 #[must_use = "a cast that waits does nothing unless it is awaited"]
 pub struct CastWait<S: GenServer, D> {
     to: D,
-    /// `None` after the message was queued.
+    /// The message to send. `None` after it was moved to a mailbox or held by a durable server.
     message: Option<S::Cast>,
     wait: Wait<S>,
     mode: Mode,
     timeout: Duration,
-    /// Created when the cast first has to wait.
+    /// The timer for `timeout`. Created when the cast first has to wait.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
-/// Whether the sender was already told `Ok`, because a durable server has held the cast. Then a lack
-/// of room must not fail the cast.
+/// Whether a cast is sent directly, or was held until the state of a durable server was stored. The
+/// sender of a held cast has already received `Ok`, so a full queue must not fail the cast.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
     Direct,
-    /// Leaves the wait for credit to the queue of the session.
+    /// A held `cast`. Without flow-control credit, the message is left in the session's queue, and
+    /// the server does not wait for it.
     HeldCast,
-    /// Waits for credit, which slows the server down.
+    /// A held `cast_wait`. It waits for flow-control credit, which slows the sending server down.
     HeldCastWait,
 }
 
@@ -139,12 +142,12 @@ enum Wait<S: GenServer> {
     Nothing,
     /// Room in the mailbox of a process of this node.
     Room(Arc<Process<Request<S>>>),
-    /// Credit to another node.
+    /// Flow-control credit for sending to another node.
     Credit {
         waiting: Waiting,
         can_retry: bool,
     },
-    /// The next attempt.
+    /// The end of the delay before the next attempt.
     Retry(Pin<Box<Sleep>>),
 }
 
@@ -174,7 +177,8 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
         self
     }
 
-    /// Like [`poll_queued`](Self::poll_queued), in a durable server.
+    /// Like [`poll_queued`](Self::poll_queued), but for a cast sent by a durable server. The cast
+    /// is held until the server's state is stored.
     #[cold]
     fn poll_held(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CallError>> {
         loop {
@@ -243,7 +247,8 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
                 (request, Poll::Pending)
             }
             Err(PushError::Closed(request)) => (request, Poll::Ready(Err(CallError::NoProcess))),
-            // A process that waits can't make room in its own mailbox.
+            // Fail a cast to the current process at once: while the process waits, it can't make
+            // room in its own mailbox.
             Err(PushError::Full(request)) if process.is_current() => {
                 (request, Poll::Ready(Err(CallError::Full)))
             }
@@ -256,12 +261,13 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
         outcome
     }
 
-    /// Sends the message to another node, and returns what it has to wait for.
+    /// Sends the message to another node, and returns what the cast has to wait for next.
     fn send(&self, node: &LocalNode, target: &Target) -> Result<Wait<S>, CallError> {
         let message = self.message.as_ref().expect("the cast is not finished");
         let mut encoded = encode::<S>(node, target, message, self.to.order())?;
         encoded.flow.can_wait = true;
-        // Reply handles fail with the first attempt.
+        // A message that contains reply handles can't be retried, because the handles fail when the
+        // first attempt fails.
         let can_retry = encoded.replies.is_empty();
         let is_up = || node.node_of(target.creation()).is_some();
         match node.send_or_wait(target, encoded) {

@@ -45,15 +45,15 @@ use crate::{GenServer, Request, ServerRef};
 pub struct Context<S: GenServer> {
     process: Arc<Process<Request<S>>>,
     deadline: Deadline,
-    /// Created on first use, because most servers have no timers.
+    /// Timers and other scheduled work. Created on first use, because most servers have none.
     pending_work: OnceBox<Arc<PendingWork<S>>>,
 }
 
 /// The deadline of the call that is being handled.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Deadline {
-    /// The uptime of the node at the deadline, in nanoseconds, if there is a deadline. An `Instant`
-    /// would make every server larger.
+    /// The deadline in nanoseconds since the node started, or `None` if there is no deadline. Not
+    /// an `Instant`, because that would make every server larger.
     At(Option<NonZeroU64>),
     /// The call comes from this node. Its guard gives access to the deadline.
     OfCall(CallGuard),
@@ -127,7 +127,7 @@ impl<S: GenServer> Context<S> {
         self.deadline = deadline;
     }
 
-    /// Sets the `deadline` of an earlier call again. A state machine does this before it handles an
+    /// Restores the `deadline` of an earlier call. A state machine does this before it handles an
     /// event that the call has caused. Returns `false`, and counts the call as skipped, if its
     /// caller has stopped waiting.
     pub(crate) fn restore_deadline(&mut self, deadline: Deadline) -> bool {

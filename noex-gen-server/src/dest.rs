@@ -27,8 +27,8 @@ pub trait Dest<S: GenServer> {
     /// node](LocalNode::current).
     fn resolve(&self) -> Result<Address<S>, CallError>;
 
-    /// Returns the process if the address already contains it. This saves a look-up and a reference
-    /// count.
+    /// Returns the process if the address already contains it. This avoids a look-up and a clone of
+    /// the `Arc`.
     fn as_local(&self) -> Option<&Arc<Process<Request<S>>>> {
         None
     }
@@ -46,13 +46,14 @@ pub trait Dest<S: GenServer> {
         false
     }
 
-    /// Returns a copy of an address that can move, for a cast that is sent later.
+    /// Returns an owned copy of the address if it is a name that can move, so that a cast can be
+    /// sent to it later.
     #[doc(hidden)]
     fn to_boxed(&self) -> Option<Box<dyn Dest<S> + Send + Sync>> {
         None
     }
 
-    /// Returns the place of messages to this address in the queue to another node.
+    /// Returns how messages to this address are ordered in the queue to another node.
     #[doc(hidden)]
     fn order(&self) -> Order {
         if self.can_move() {
@@ -74,7 +75,7 @@ pub trait Dest<S: GenServer> {
     }
 }
 
-/// A future that is ready when a name belongs to another process, or to none.
+/// A future that completes when a name has passed to another process, or has been released.
 pub type HolderChange = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The place where a server was found.

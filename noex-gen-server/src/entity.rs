@@ -22,8 +22,8 @@ use crate::{Accepted, Address, Context, Dest, Flow, GenServer, HolderChange, Req
 /// How long a call waits before it is sent again, after another node did not accept it.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// Runs within the process of a server, and is told when the server ends. If the process is killed,
-/// or panics outside of a handler, the hook is only dropped.
+/// A hook that is called within the process of a server when the server ends. If the process is
+/// killed, or panics outside of a handler, the hook is dropped without being called.
 pub trait ExitHook<S: GenServer>: Send + 'static {
     /// The server stops when it has handled no message for this long.
     const IDLE_TIMEOUT: Option<Duration>;
@@ -53,20 +53,21 @@ impl<'a, S: GenServer> Unhandled<'a, S> {
         self.process
     }
 
-    /// Seals the mailbox, and takes the items out of it. Returns `true` if a message is among them.
+    /// Seals the mailbox, so that it refuses new messages, and takes all items out of it. Returns
+    /// `true` if they include a call or a cast.
     pub fn take(&mut self) -> bool {
         self.items = self.inbox.take_all(self.process);
         self.items.iter().any(is_message)
     }
 
-    /// Returns `true` if the items include the request of
+    /// Returns `true` if the items include the stop request sent by
     /// [`seal_and_stop`](crate::moving::seal_and_stop).
     #[must_use]
     pub fn has_stop_request(&self) -> bool {
         self.items.iter().any(is_stop_request)
     }
 
-    /// Queues the messages for another process, and also the stop request, if there is one.
+    /// Moves the messages to the mailbox of `next`, together with the stop request if there is one.
     pub fn pass_to(&mut self, next: &Process<Request<S>>) {
         if self.has_stop_request() {
             next.mailbox().seal();
@@ -146,7 +147,8 @@ pub fn start_durable<S: GenServer, O: ExitHook<S>>(
     });
 }
 
-/// Returns the address at which the table of `node` takes encoded messages for an entity.
+/// Returns an address that sends encoded messages for the entity `id` to the entity table of
+/// `node`, which routes them.
 #[must_use]
 pub fn table_address<S: GenServer>(node: LocalNode, id: &EntityId) -> Address<S> {
     let target = Target::Entity {
@@ -156,8 +158,9 @@ pub fn table_address<S: GenServer>(node: LocalNode, id: &EntityId) -> Address<S>
     Address::Remote { node, target }
 }
 
-/// Implements [`Dest::holder_change`] for entities. If a process of this node has refused the call,
-/// the table already knows where the call has to go instead.
+/// Implements [`Dest::holder_change`] for entities. A call that a process of this node has refused
+/// is retried at once, because the entity table already knows the new destination. Other calls are
+/// retried after a delay.
 #[must_use]
 pub fn retry(refused_by: Option<Pid>) -> HolderChange {
     match refused_by {
@@ -180,14 +183,16 @@ pub async fn locate(
     call.timeout(timeout).await
 }
 
-/// The call that the message loop of a server answers itself.
+/// A call that asks an entity for its pid, and can also stop it. The message loop answers it
+/// without running a handler.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Locate {
     pub(crate) stop: Option<ExitReason>,
     pub(crate) reply: ReplyTo<Pid>,
 }
 
-/// Stands for the receiver of [`Locate`]. There are no servers of this type.
+/// A placeholder server type for sending [`Locate`] to an entity of any type. There are no servers
+/// of this type.
 pub(crate) enum AnyEntity {}
 
 impl GenServer for AnyEntity {

@@ -17,7 +17,7 @@ pub enum StartError {
     /// `init` did not finish in time, so the server was killed.
     #[error("init timed out")]
     Timeout,
-    /// Another process, with this pid, has the name of the server.
+    /// The name of the server is already taken by the process with this pid.
     #[error("already started as {0}")]
     AlreadyStarted(Pid),
     /// The name of the server has the wrong length.
@@ -80,7 +80,7 @@ impl<C> CastError<C> {
         }
     }
 
-    /// Reverses [`of`](Self::of).
+    /// Returns the corresponding `CallError`. This is the inverse of [`of`](Self::of).
     pub(crate) fn cause(&self) -> CallError {
         match self {
             Self::Full(_) => CallError::Full,

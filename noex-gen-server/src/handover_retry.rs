@@ -31,9 +31,9 @@ struct Sent {
 
 /// The wait for the next holder of the name.
 struct WaitingForHolder<R: Send + 'static> {
-    /// Waits for the reply to the next attempt. No request was sent with `reply_to` yet, so until
-    /// then this is only ready when the call times out. Declared before `reply_to`, because it has
-    /// to be dropped first.
+    /// Waits for the reply to the next attempt. Until that attempt is made with `reply_to`, this
+    /// future only completes if the call times out. Declared before `reply_to`, because it has to
+    /// be dropped first.
     reply: ReplyFuture<R>,
     reply_to: ReplyTo<R>,
     holder_change: HolderChange,
@@ -60,7 +60,7 @@ impl<R: Wire> HandoverRetry<R> {
         });
     }
 
-    /// Whether a request was sent that can be sent again.
+    /// Whether a request was sent and is stored for a retry.
     pub(crate) const fn is_sent(&self) -> bool {
         self.sent.is_some()
     }

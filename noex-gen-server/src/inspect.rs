@@ -55,8 +55,8 @@ use crate::{GenServer, Request, ServerRef};
 pub struct Inspect<'a, S: GenServer>(Option<&'a Arc<Process<Request<S>>>>);
 
 impl<S: GenServer> ServerRef<S> {
-    /// Inspects the server while it runs. If it has ended or runs on another node, the methods of
-    /// the result find no process.
+    /// Inspects the server while it runs. If the server has ended or runs on another node, the
+    /// methods of `Inspect` behave as if there were no such process.
     #[must_use]
     pub fn inspect(&self) -> Inspect<'_, S> {
         Inspect(self.process())
@@ -71,8 +71,8 @@ impl<S: GenServer> Inspect<'_, S> {
         node.process_info(pid)
     }
 
-    /// Returns the description of the state by [`GenServer::describe`], if there is one. Waits for
-    /// at most 5 s. The request is handled before the messages in the mailbox; see
+    /// Returns the text that [`GenServer::describe`] produces for the state, if any. Waits for at
+    /// most 5 s. The request is handled before the messages in the mailbox; see
     /// [`LocalNode::process_state`].
     ///
     /// # Errors

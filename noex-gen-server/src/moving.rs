@@ -1,4 +1,4 @@
-//! How a server stops and continues with its state in another process.
+//! Moving a server: it stops, and continues with the same state in another process.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ use crate::{Context, GenServer, Request};
 pub struct StateCodec<S> {
     encode: fn(&S) -> Result<Bytes, CallError>,
     decode: fn(&[u8]) -> Result<S, CallError>,
-    /// `None` unless the server is durable.
+    /// The format number of the stored state. `None` unless the server is durable.
     pub(crate) format: Option<u32>,
 }
 
@@ -62,13 +62,13 @@ pub(crate) fn encode_state<S: GenServer>(state: &S) -> Result<Bytes, CallError> 
         .encode)(state)
 }
 
-/// Where the first state of a server comes from.
+/// Where the initial state of a server comes from.
 #[derive(Debug)]
 #[expect(clippy::exhaustive_enums, reason = "complete by nature")]
 pub enum FirstState<S, Args> {
-    /// [`init`](GenServer::init) creates it.
+    /// [`init`](GenServer::init) creates the state from these arguments.
     New(Args),
-    /// Another process had it before.
+    /// The state has moved here from another process.
     Moved(Box<S>),
 }
 
@@ -76,14 +76,16 @@ pub enum FirstState<S, Args> {
 /// the channel is closed.
 pub type LastState = oneshot::Receiver<Bytes>;
 
-/// The request to stop that follows the last message in a sealed mailbox.
+/// A request to stop. It is queued after the last message of a sealed mailbox, which accepts no new
+/// messages.
 pub(crate) struct StopRequest {
     pub(crate) reason: ExitReason,
     pub(crate) state: oneshot::Sender<Bytes>,
 }
 
-/// Makes a server refuse new messages, handle those that it has, and stop. So no message is
-/// accepted and then dropped. If `reason` is [`ExitReason::Moved`], the server sends its state.
+/// Makes a server refuse new messages, handle those that are already queued, and stop. This way, no
+/// accepted message is dropped. If `reason` is [`ExitReason::Moved`], the server sends its state to
+/// the returned receiver.
 pub fn seal_and_stop<S: GenServer>(process: &Process<Request<S>>, reason: ExitReason) -> LastState {
     let (state, rx) = oneshot::channel();
     let request = Info::Other(Box::new(StopRequest { reason, state }));
@@ -94,8 +96,8 @@ pub fn seal_and_stop<S: GenServer>(process: &Process<Request<S>>, reason: ExitRe
     rx
 }
 
-/// Drops the state of a server after `terminate`. If the server moves and is not durable, sends the
-/// state.
+/// Drops the state of a server after `terminate`. If the server is moving and is not durable, also
+/// encodes the state and sends it to the caller of `seal_and_stop`.
 pub(crate) fn release_state<S: GenServer>(state: S, reason: &ExitReason, cx: &Context<S>) {
     let (Some(StateCodec { format: None, .. }), ExitReason::Moved) = (S::STATE_CODEC, reason)
     else {
@@ -109,7 +111,7 @@ pub(crate) fn release_state<S: GenServer>(state: S, reason: &ExitReason, cx: &Co
     // on the new node.
     drop(state);
     match encoded {
-        // Sending fails if the host has ended.
+        // Ignore the error: sending only fails if the host, which requested the move, has ended.
         Ok(bytes) => drop(tx.send(bytes)),
         Err(error) => report!(
             error, cx.node(), EventKind::StateLost, %error,

@@ -27,7 +27,7 @@ pub(crate) struct PendingWork<S: GenServer> {
     /// Whether there is work to do between two messages.
     pending: AtomicBool,
     state: Mutex<State<S>>,
-    /// Only set for durable servers.
+    /// The server's record in the store. Only set for durable servers.
     pub(crate) record: OnceLock<Arc<Record>>,
 }
 
@@ -36,7 +36,7 @@ struct State<S: GenServer> {
     continuations: VecDeque<Box<dyn Any + Send>>,
     idle: Option<Idle>,
     hibernate: bool,
-    /// Receives the state after `terminate`, if the server moves.
+    /// The channel on which a moving server sends its encoded state after `terminate`.
     state_sender: Option<oneshot::Sender<Bytes>>,
 }
 
@@ -59,12 +59,12 @@ struct Idle {
     after: Duration,
     /// The time at which the last message was handled.
     since: Instant,
-    /// Runs until `Info::Idle` is delivered, and starts again after the next message. Messages
-    /// don't restart a running timer. Instead, when it expires too early, it is restarted for the
-    /// rest of the idle time.
+    /// The idle timer. It runs until `Info::Idle` is delivered, and starts again after the next
+    /// message. Messages don't restart a running timer. Instead, when it expires too early, it is
+    /// restarted for the rest of the idle time.
     timer: Option<TimerRef>,
     /// Whether the current event is a message, which restarts the idle time-out. `Info::Idle` and
-    /// cancelled timers are not.
+    /// cancelled timers don't count as messages.
     is_message: bool,
 }
 
@@ -243,8 +243,8 @@ impl<S: GenServer> State<S> {
     }
 }
 
-/// Returns when an interval timer that was `due` expires next. Skips the times that have passed
-/// while the server was busy.
+/// Returns the next expiry of an interval timer that expired at `due`. Skips the ticks that were
+/// missed while the server was busy.
 fn next_due(due: Instant, period: Duration, now: Instant) -> Instant {
     let late = now.saturating_duration_since(due).as_nanos();
     let missed = late / period.as_nanos().max(1);

@@ -15,7 +15,8 @@ pub enum Request<S: GenServer> {
     Call(S::Call, CallGuard),
     /// A cast.
     Cast(S::Cast),
-    /// A call that belongs to a trace. Boxed, so that other requests don't grow.
+    /// A call that belongs to a trace. Boxed, so that this variant does not make every `Request`
+    /// larger.
     TracedCall(Box<(S::Call, CallGuard, TraceParent)>),
 }
 

@@ -45,7 +45,8 @@ pub(crate) fn serve<S: GenServer>(
     } = start_args;
     Accepted::<S>::register_all();
     let mut server = ServerLoop::new(receiver);
-    // Register outside of the future, which would otherwise need space for the error.
+    // Register the names outside of the future, which would otherwise need space for the
+    // registration error.
     let ready = register(names, &server.cx, ready);
     async move {
         let ready = ready.ok_or(ExitReason::Normal)?;
@@ -66,7 +67,7 @@ pub(crate) fn serve<S: GenServer>(
     }
 }
 
-/// Everything that the loop needs except the state.
+/// Everything that the message loop needs, except for the server's state.
 pub(crate) struct ServerLoop<S: GenServer> {
     pub(crate) cx: Context<S>,
     inbox: Inbox<Request<S>>,
@@ -79,7 +80,7 @@ impl<S: GenServer> ServerLoop<S> {
         Self { cx, inbox }
     }
 
-    /// Continues with a state that has moved here.
+    /// Calls `after_move` on a state that has moved here or was loaded from the store.
     pub(crate) fn resume(&mut self, mut state: S) -> S {
         state.after_move(&mut self.cx);
         state
@@ -105,7 +106,7 @@ impl<S: GenServer> ServerLoop<S> {
         }
         release_state(state, &reason, &self.cx);
         if const { is_durable::<S>() } {
-            // The destructor of the state can have sent casts.
+            // The state's destructor may have sent casts. Release them once the state is stored.
             self.cx.record().seal();
         }
         self.end(reason, hook)
@@ -129,7 +130,8 @@ impl<S: GenServer> ServerLoop<S> {
         self.cx.pending_work().has_continuation()
     }
 
-    /// Makes a durable server wait while too many of its effects are held.
+    /// Makes a durable server wait while too many of its effects (such as replies and casts) have
+    /// not been sent yet.
     #[expect(
         clippy::needless_pass_by_ref_mut,
         reason = "a shared reference would not be `Send`"
@@ -141,7 +143,7 @@ impl<S: GenServer> ServerLoop<S> {
         Poll::Ready(())
     }
 
-    // A method, so that the closure in `run_loop` captures one reference instead of two. The
+    // This is a method so that the closure in `run_loop` captures one reference instead of two. The
     // closure is stored for as long as the server waits.
     fn poll_next(
         &mut self,
@@ -247,7 +249,8 @@ pub(crate) fn register<S: GenServer>(
     for name in names {
         if let Err(error) = name.register(cx.node(), cx.pid()) {
             let error = StartError::of_name(&error, cx.pid());
-            // This runs in the starter, which can be a durable server.
+            // This code runs in the starting process. If that is a durable server, the reply must
+            // not be held until its state is stored.
             effects::immediately(|| ready.send(Err(NodeLocal(Box::new((error, Some(name)))))));
             return None;
         }
@@ -285,8 +288,8 @@ enum Action<S: GenServer> {
 #[inline(never)]
 fn into_action<S: GenServer>(incoming: Incoming<Request<S>>, cx: &mut Context<S>) -> Action<S> {
     match incoming {
-        // `run_loop` handles these two itself. Moving them into this function would take as long as
-        // the rest of their dispatch.
+        // `run_loop` dispatches plain calls and casts itself, because passing them to this function
+        // would double the cost of their dispatch.
         Incoming::Message(Request::Call(call, _)) => Action::Call(call),
         Incoming::Message(Request::Cast(cast)) => Action::Cast(cast),
         Incoming::Message(Request::TracedCall(traced)) => match *traced {
@@ -370,7 +373,8 @@ fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
     decoded.unwrap_or_else(|error| refuse(cx.pid(), from, &error))
 }
 
-/// Handles a message that has no protocol of the server. Returns a reason if the server must stop.
+/// Handles a message whose protocol is not one of the server's: answers a `Locate`, and rejects
+/// anything else. Returns a reason if the server must stop.
 #[cold]
 fn handle_other_protocol(inbound: Inbound, pid: Pid) -> Option<ExitReason> {
     if inbound.protocol() != protocol_of::<AnyEntity>() {
@@ -395,12 +399,12 @@ fn refuse<S: GenServer>(pid: Pid, from: Option<Pid>, error: &CallError) -> Actio
 }
 
 pin_project! {
-    /// The future of the current handler. One type for all kinds, so that they share the same
-    /// space.
+    /// The future of the current handler. It is one enum for all kinds of handlers, so that their
+    /// futures share the same memory.
     ///
     /// Panics are caught here, close to their source, for two reasons. Unwinding takes time for
-    /// each function that it passes through. And the state is dropped after the panic was caught,
-    /// so it can panic in its destructor; during unwinding that would abort the program.
+    /// each function that it passes through. Also, the state is then dropped after unwinding has
+    /// ended. A panic in its destructor during unwinding would abort the program.
     #[project = Running]
     pub(crate) enum HandlerFuture<C, T, I, V, D> {
         Call { #[pin] call: C },
@@ -418,8 +422,8 @@ impl<C, T, I, V, D> HandlerFuture<C, T, I, V, D> {
         Self::Call { call }
     }
 
-    // If any constructor is not inlined, all handlers are built on the stack and then copied. The
-    // copy takes as long as the rest of a cast.
+    // Always inlined: if any constructor is not, all handler futures are built on the stack and
+    // then copied, which doubles the cost of a cast.
     #[inline(always)]
     fn traced(call: C, trace: TraceParent) -> Self
     where

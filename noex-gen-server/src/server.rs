@@ -127,16 +127,17 @@ pub trait GenServer: Sized + Send + 'static {
             %pid, server = type_name::<Self>(), ?info,
             "message dropped: the server does not implement handle_info"
         );
-        // The future captures nothing, because every server reserves space for the largest future
-        // of its handlers.
+        // Keep this future free of captures, because every server reserves space for the largest
+        // future of its handlers.
         async { Flow::Continue }
     }
 
     /// Handles a value that `init` or a handler passed to [`Context::continue_with`]. Runs before
     /// the next message, for work that must be done immediately but should not delay the reply.
     ///
-    /// The value has no associated type, because Rust has no defaults for associated types: every
-    /// server would have to declare it. It is not a cast either, so it need not be serializable.
+    /// The value is a `Box<dyn Any>` instead of an associated type, which every server would have
+    /// to declare because Rust has no defaults for them. Unlike a cast, the value need not be
+    /// serializable.
     fn handle_continue(
         &mut self,
         value: Box<dyn Any + Send>,
@@ -194,8 +195,8 @@ pub trait GenServer: Sized + Send + 'static {
         type_name::<Self>()
     }
 
-    /// Returns the name of a call in the metrics. Called once for each variant of the enum.
-    /// The default is the name that `Serialize` gives to the variant or struct.
+    /// Returns the name under which a call appears in the metrics. Called once for each variant of
+    /// the enum. The default is the name that `Serialize` gives to the variant or struct.
     #[must_use]
     fn call_name(call: &Self::Call) -> &'static str {
         variant_name(call)
@@ -257,8 +258,9 @@ pub trait GenServer: Sized + Send + 'static {
     /// At most once, and after all messages that the same process has sent to the server before.
     /// `Ok` means that the message was queued, not that it was handled.
     ///
-    /// For a server on another node, `Ok` also means that there was room. The message is lost
-    /// if the server ends or the connection breaks; a monitor tells both.
+    /// For a server on another node, `Ok` also means that there was room in the queue to that node.
+    /// The message is lost if the server ends or the connection breaks; a monitor reports both
+    /// cases.
     ///
     /// # Errors
     /// [`CastError`] if the message was not queued. The error contains the message.
@@ -269,8 +271,8 @@ pub trait GenServer: Sized + Send + 'static {
     /// Like [`cast`](Self::cast), but waits while the mailbox of the server is full. This slows
     /// producers down to the speed of the server. It also works for servers on other nodes.
     ///
-    /// The wait ends after 5 s, unless [`CastWait::timeout`] changes that. Otherwise, two servers
-    /// could wait for each other forever. Casts of a server to itself don't wait.
+    /// The wait ends after 5 s, unless [`CastWait::timeout`] changes that. Without a limit, two
+    /// servers could wait for each other forever. Casts of a server to itself don't wait.
     ///
     /// # Delivery
     /// At most once. `Ok` means that the message was queued, not that it was handled. Messages that
@@ -281,7 +283,8 @@ pub trait GenServer: Sized + Send + 'static {
     /// message.
     ///
     /// # Cancel safety
-    /// Dropping the future withdraws the message. A message for another node can already be queued.
+    /// Dropping the future withdraws the message. A message for another node may already have been
+    /// queued, and is then still sent.
     ///
     /// # Examples
     /// ```

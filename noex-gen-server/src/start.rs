@@ -53,8 +53,8 @@ pub trait Name: fmt::Debug + Send + 'static {
     }
 
     /// Waits until `holder` no longer holds this name, and `node` can register it. If the holder is
-    /// about to end, this also waits for its end, but only for a limited time. Returns `None` if
-    /// only processes of one node can hold the name.
+    /// about to end, this also waits for its end, but only for a limited time. Returns `None` for
+    /// names that are local to one node.
     ///
     /// A supervisor uses this if the name of a child is taken: it starts the child when the name is
     /// free.
@@ -98,8 +98,8 @@ pub struct Start<S: GenServer> {
     refused_name: Option<(LocalNode, Box<dyn Name>)>,
 }
 
-/// Why a server did not start, with the name that was not registered, if that is the reason.
-/// Boxed, so that the reply of a successful start is small enough to need no allocation.
+/// Why a server did not start. If a name could not be registered, that name is included. Boxed, so
+/// that the reply of a successful start is small enough to need no allocation.
 pub(crate) type FailedStart = NodeLocal<Box<(StartError, Option<Box<dyn Name>>)>>;
 
 struct StartOptions<S: GenServer> {
@@ -187,8 +187,8 @@ impl<S: GenServer> Start<S> {
         self.with(|options| options.timeout = timeout)
     }
 
-    /// Returns the name that could not be registered, and the node that refused it, after the start
-    /// has failed for this reason.
+    /// If the start failed because a name could not be registered, returns that name and the node
+    /// that refused it.
     pub fn take_refused_name(&mut self) -> Option<(LocalNode, Box<dyn Name>)> {
         self.refused_name.take()
     }

@@ -15,7 +15,7 @@ use noex_core::{CallError, ExitReason, LocalNode, RouteError, Signal, Target, ef
 use crate::entity::locate;
 use crate::{Address, Dest, GenServer, Request};
 
-/// The time-out of stops that don't set one.
+/// The default time to wait for a server to stop.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
 /// Asks a server to stop once it has handled the messages that were sent to it before, and waits
@@ -142,8 +142,8 @@ async fn stop_remote(
     };
     let sent = match node.send(&target, signal) {
         Ok(()) => true,
-        // Continue: without a connection, `ended` completes immediately. Its reason shows whether
-        // the node has ended or is only unreachable.
+        // Don't fail yet: without a connection, `ended` completes immediately. Its reason shows
+        // whether the node has ended or is only unreachable.
         Err(RouteError::NoConnection) => false,
         Err(error) => return Err(error.into()),
     };

@@ -82,7 +82,7 @@ fn a_cast_allocates_nothing_once_the_queue_has_grown() {
     assert!(counted.count_total <= OTHERS, "{}", counted.count_total);
 }
 
-/// tokio aligns its tasks to 128 bytes, so 16 bytes more in a server can cost 128 bytes of memory.
+/// tokio aligns its tasks to 128 bytes, so making a server 16 bytes larger can cost 128 bytes.
 #[test]
 fn a_server_needs_three_allocations_with_472_bytes() {
     let (runtime, counter) = setting();

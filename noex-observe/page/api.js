@@ -1,6 +1,6 @@
-// Requests to the node that serves the page. `routes.rs` is the other side.
+// Requests to the node that serves the page. The server side is in `routes.rs`.
 
-// A stream that sends nothing for this long has lost its node.
+// A stream counts as disconnected after this many milliseconds without data.
 const SILENCE = 4000;
 const TIMEOUT = 12_000;
 

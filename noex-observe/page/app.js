@@ -19,8 +19,8 @@ import { Processes } from './views/processes.js';
 import { Store } from './views/store.js';
 import { Tree } from './views/tree.js';
 
-// The id is a part of the URL. It also tells the node which lists to send: see `View` in
-// `report.rs`.
+// The views. The `id` of a view is part of the URL, and also tells the node which lists to send:
+// see `View` in `report.rs`.
 const VIEWS = [
   { id: 'overview', title: 'Overview', View: Overview },
   { id: 'processes', title: 'Processes', View: Processes },
@@ -51,7 +51,8 @@ function App() {
 function Frame({ route, access, signIn, recheck }) {
   const { id, title, View } = VIEWS.find(({ id }) => id === route.view) ?? VIEWS[0];
   const selection = { view: id, node: route.node ?? route.only };
-  // While the past is shown, the stream only keeps the time bar moving.
+  // While a past time is shown, the live stream is only needed to advance the time bar, so it
+  // requests the minimal `status` view.
   const live = useLive(route.at ? { view: 'status' } : selection);
   const past = useQuery('moment', route.at && { ...selection, at: route.at });
   const { data: moment, parameters } = route.at ? past : live;

@@ -10,12 +10,13 @@ const RETRY_DELAY = 1000;
 //   moment   the cluster at the time that is shown, as in `moment.rs`
 //   now      the time of the newest data, by the clock of the node
 //   isLost   whether the node has stopped answering
-//   access   the right of this page, and whether the node has a token
+//   access   what this client may do, and whether the node has a token
 //   signIn   asks for the token
 export const Page = createContext();
 export const usePage = () => useContext(Page);
 
-// Returns `{ data, parameters, error }` for the present. A hidden tab has no stream.
+// Subscribes to live data, and returns the latest `{ data, parameters, error }`. The stream is
+// closed while the browser tab is hidden.
 export function useLive(parameters) {
   const [live, setLive] = useState({});
   const isVisible = useVisibility();
@@ -27,7 +28,8 @@ export function useLive(parameters) {
   return live;
 }
 
-// The node ends each stream after a few seconds, and expects a new one.
+// Reopens the live stream until `signal` aborts, because the node ends each stream after a few
+// seconds.
 async function follow(parameters, signal, setLive) {
   while (!signal.aborted) {
     const pause = new Promise((resolve) => setTimeout(resolve, RETRY_DELAY));
@@ -40,9 +42,9 @@ async function follow(parameters, signal, setLive) {
   }
 }
 
-// Returns `{ data, parameters, error }` for the last answer, which stays until the next one comes.
-// It asks again when `parameters` or `version` change, and not at all without parameters. Only one
-// request is open at a time, so dragging the slider or typing can't flood the node.
+// Fetches `route`, and returns `{ data, parameters, error }` for the latest response. Fetches again
+// when `parameters` or `version` change, and does nothing without `parameters`. Only one request is
+// in flight at a time, so dragging the slider or typing can't flood the node.
 export function useQuery(route, parameters, version) {
   const [answer, setAnswer] = useState({});
   const isOpen = useRef(false);
@@ -82,17 +84,18 @@ export const nodeLevel = ({ state, level }) =>
 export const processLevel = (process) =>
   process?.trouble && (process.trouble === 'full' ? 'failure' : 'warning');
 
-// The nodes that have sent their lists, or only the one that the route selects.
+// The nodes whose lists (processes, trees, connections) are available. If the route has an `only`
+// filter, just that node.
 export const listedNodes = ({ moment, route }) =>
   moment.nodes.filter(({ id, lists }) => lists && (!route.only || id === route.only));
 
-// The ids of the nodes that are connected to the one in the panel.
+// The ids of the nodes that are connected to the node shown in the panel.
 export function selectedPeers({ moment, route }) {
   const selected = moment.nodes.find(({ id }) => id === route.node);
   return new Set(selected?.lists?.connections.map(({ peer }) => peer));
 }
 
-// Whether one of the texts contains the filter of the route.
+// Whether any of `texts` contains the route's `filter`, ignoring case.
 export const matches = ({ filter = '' }, ...texts) =>
   texts.join('\n').toLowerCase().includes(filter.toLowerCase());
 

@@ -34,7 +34,7 @@ export function millis(value) {
   return value >= 1 ? unit(twoDigits(value), 'ms') : unit(count(value * 1000), 'µs');
 }
 
-// 45 s, 3 min, 6 h 27 min, 2 d 4 h.
+// Formats a duration, for example as "45 s", "3 min", "6 h 27 min" or "2 d 4 h".
 export function span(duration) {
   const part = (size, name, within = Infinity) =>
     unit(Math.floor((Math.max(0, duration) % within) / size), name);

@@ -1,5 +1,5 @@
-// Keyboard shortcuts. A control with `data-key` has that key. J and K move between the links with
-// `data-row`.
+// Keyboard shortcuts. Pressing a key activates the control whose `data-key` attribute names that
+// key. J and K move the focus between the links that have a `data-row` attribute.
 
 export const KEYS = [
   ['1 2 3', 'Views, in the order of their tabs'],

@@ -1,4 +1,4 @@
-// The URL holds what the page shows, so that a link shows a colleague the same thing:
+// The URL stores what the page shows, so that a shared link opens the same view:
 //
 //   #/processes?at=2026-12-17T03:14:20.000Z&filter=cart&sort=rate
 //
@@ -6,7 +6,7 @@
 
 import { useEffect, useState } from './render.js';
 
-// Browsers limit how often the URL may change.
+// The delay in milliseconds before the URL is updated. Browsers limit how often it may change.
 const REPLACE_DELAY = 200;
 
 let route = parse(location.hash);
@@ -39,7 +39,7 @@ export const toProcess = (pid) => ({ ...CLOSED, pid: pid.replace(/[<>]/g, '') })
 export const toNode = (node) => ({ ...CLOSED, node });
 export const toView = (view, rest) => ({ ...CLOSED, view, filter: null, sort: null, ...rest });
 
-// Changes some values, and adds a step to the history of the browser.
+// Updates the route, and adds an entry to the browser history.
 export function go(change) {
   const hash = href(change);
   if (hash !== location.hash) history.pushState(null, '', hash);
@@ -53,7 +53,8 @@ export function adjust(change) {
   clearTimeout(timer);
   const before = location.hash;
   timer = setTimeout(() => {
-    // A link changes the URL before `hashchange` cancels this timer, and must not be undone.
+    // Do nothing if the user has followed a link in the meantime. A link changes the URL before the
+    // `hashchange` event cancels this timer.
     if (location.hash === before) history.replaceState(null, '', href());
   }, REPLACE_DELAY);
 }

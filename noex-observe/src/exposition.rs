@@ -1,8 +1,8 @@
-//! Pure: `Exposition`, writes metrics in the text format of Prometheus.
+//! Pure: `Exposition`, which writes metrics in the Prometheus text format.
 
 use std::fmt::Display;
 
-/// The text of all metrics. Each sample belongs to the metric that was begun last.
+/// Builds the text of all metrics. Each sample is added to the most recently started metric.
 #[derive(Debug, Default)]
 pub(crate) struct Exposition {
     pub(crate) text: String,

@@ -28,20 +28,21 @@ use crate::state::State;
 /// `/livez` fails if the runtime of the node has not run a new task for this long.
 const BLOCKED_TIME: Duration = Duration::from_secs(10);
 
-/// Above this limit, the oldest connection is closed. Idle clients thus can neither use up the file
-/// descriptors of the node nor block health checks.
+/// The maximum number of open HTTP connections. At this limit, a new connection closes the oldest
+/// one, so that idle clients can neither use up the node's file descriptors nor block health
+/// checks.
 const CONNECTIONS_MAX: usize = 64;
 
-/// The time for one request and its response.
+/// The time-out of an HTTP connection, which carries one request and its response.
 pub(crate) const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The value is neither a port nor a socket address.
+/// The error of `parse_address`: the text is neither a port nor a socket address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("must be a port such as 9464, or an IP address with a port such as 0.0.0.0:9464")]
 #[non_exhaustive]
 pub struct AddressError;
 
-/// Parses the value of `NOEX_HTTP`. A port alone stands for this port on loopback.
+/// Parses the value of `NOEX_HTTP`. A port without an IP address means that port on `127.0.0.1`.
 ///
 /// # Errors
 /// [`AddressError`] if the text is neither a port nor an IP address with a port.
@@ -52,8 +53,9 @@ pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
     }
 }
 
-/// An axum middleware that runs each request within the [`TraceParent`] of its header, or within a
-/// new trace if it has no valid one. Add it with `.layer(middleware::from_fn(trace_request))`.
+/// An axum middleware that runs each request within the [`TraceParent`] from its `traceparent`
+/// header. If the header is missing or invalid, the request starts a new trace. Add the middleware
+/// with `.layer(middleware::from_fn(trace_request))`.
 pub async fn trace_request(request: Request, next: Next) -> Response {
     let header = request.headers().get("traceparent");
     let trace = header.and_then(|header| header.to_str().ok()?.parse().ok());

@@ -18,7 +18,8 @@ use crate::processes::unblock;
 use crate::state::{ServerTotals, Session, State};
 use crate::supervisors;
 
-/// The maximum number of peers, and of distributed supervisors, that get time series.
+/// The maximum number of peers that get their own time series. The same limit applies to
+/// distributed supervisors.
 const LABELS_MAX: usize = 64;
 
 pub(crate) async fn render(state: &State) -> String {
@@ -83,7 +84,7 @@ fn node(out: &mut Exposition, state: &State) {
     }
 }
 
-/// A node without a store has no samples.
+/// Writes the metrics of the store. If the node has no store, the metrics have no samples.
 fn store(out: &mut Exposition, node: &LocalNode) {
     let stats = Store::of(node).ok().map(|store| store.stats());
     let mut metric = |name, help, value: fn(StoreStats) -> f64| {
@@ -110,7 +111,7 @@ fn store(out: &mut Exposition, node: &LocalNode) {
     );
 }
 
-/// Returns `None` on systems other than Linux.
+/// Returns the resident memory of the program in bytes, or `None` on systems other than Linux.
 pub(crate) fn resident_memory() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let kibibytes = status.split_once("VmRSS:")?.1.split_whitespace().next()?;
@@ -222,7 +223,8 @@ fn processes(out: &mut Exposition, state: &State) {
 
 fn calls(out: &mut Exposition) {
     let mut all = call_stats::read();
-    // These calls fail if a neighbour has no observer, which is not a fault.
+    // Leave out the dashboard's own calls. They fail whenever a neighbour has no observer, which
+    // does not indicate a problem.
     all.retain(|(server, _), _| *server != type_name::<DashboardServer>());
     let calls = || {
         let called = all.iter().filter(|(_, stats)| stats.calls > 0);

@@ -24,7 +24,8 @@ use crate::{Page, ProcessDetail, ProcessRow, Session, SortBy, TreeRow, http, met
 
 const THREAD_NAME: &str = "noex-observer";
 
-/// Longer than the pause between two scans, so that each scan does not start a new thread.
+/// How long an idle thread of the observer's blocking pool is kept. This is longer than the pause
+/// between two scans of the processes, so that the scans reuse the thread.
 const THREAD_KEEP_ALIVE: Duration = Duration::from_mins(5);
 
 /// Watches a node, and answers questions about it. Cheap to clone.
@@ -136,8 +137,8 @@ impl Observer {
         metrics::render(&self.state).await
     }
 
-    /// Returns a router with `/livez`, `/readyz` and `/metrics`, which a web service can merge
-    /// with its own routes. They have no authentication.
+    /// Returns a router with `/livez`, `/readyz` and `/metrics`, which a web service can merge with
+    /// its own routes. These endpoints have no authentication.
     pub fn router<S>(&self) -> Router<S> {
         // The clone keeps the observer running for as long as the router exists.
         http::router(Arc::clone(&self.state))
@@ -157,8 +158,9 @@ impl Observer {
         self.serve(address, None)
     }
 
-    /// Like [`listen`](Self::listen). With `token`, a client of the dashboard can read on any
-    /// address, and can stop, restart, suspend and trace the processes of all nodes.
+    /// Like [`listen`](Self::listen), with an access token. A dashboard client that presents
+    /// `token` can read data even if `address` is not a loopback address, and can stop, restart,
+    /// suspend and trace the processes of all nodes.
     ///
     /// # Errors
     /// If the address can't be bound.
@@ -222,7 +224,8 @@ impl NodeView {
         }
     }
 
-    /// Returns the supervisors, each followed by its first 100 children. At most 5,000 rows.
+    /// Returns the supervision trees as at most 5,000 rows. Each supervisor is followed by its
+    /// first 100 children.
     pub async fn supervision_trees(&self) -> Result<Vec<TreeRow>, CallError> {
         match self.ask(Query::SupervisionTrees).await? {
             Answer::SupervisionTrees(answer) => Ok(answer),

@@ -20,7 +20,7 @@ const ROWS_MAX: usize = 1_000;
 /// The maximum size of the state in a [`ProcessDetail`], in bytes.
 pub(crate) const STATE_SIZE_MAX: usize = 64 << 10;
 
-/// For how long messages are counted to find their rate.
+/// How long handled messages are counted to measure the message rate of a process.
 const RATE_TIME: Duration = Duration::from_millis(500);
 
 /// How long the observer waits for the answer of a process.
@@ -76,7 +76,8 @@ pub struct ProcessDetail {
     pub monitors: Vec<Pid>,
     /// The processes that monitor it.
     pub monitored_by: Vec<Pid>,
-    /// The first 64 KiB of its state. `None` if it does not show its state, or is too busy.
+    /// The first 64 KiB of its state, as text. `None` if the process does not expose its state, or
+    /// is too busy to answer.
     pub state: Option<String>,
 }
 
@@ -91,7 +92,8 @@ pub(crate) async fn page(node: &LocalNode, sort: SortBy, rows: Range<usize>) -> 
         SortBy::Mailbox => process.mailbox.len as u64,
         SortBy::Rate => rate(process, &before),
         SortBy::Memory => process.memory as u64,
-        // Processes with equal values are sorted by pid, which is the order of their starts.
+        // Ties are sorted by pid, which is the start order. A constant value therefore sorts by
+        // age.
         SortBy::Age => 0,
     };
     unblock(node, move |node| {
@@ -113,7 +115,8 @@ pub(crate) async fn page(node: &LocalNode, sort: SortBy, rows: Range<usize>) -> 
     .await
 }
 
-/// Returns the messages per second since an earlier reading of the handled messages and uptimes.
+/// Returns the messages that `process` has handled per second since an earlier reading. `before`
+/// contains the pid, message count and uptime of each process at that reading.
 fn rate(process: &ProcessSummary, before: &[(Pid, u64, Duration)]) -> u64 {
     let (handled, time) = match before.binary_search_by_key(&process.pid, |(pid, ..)| *pid) {
         Ok(index) => (
@@ -167,13 +170,14 @@ pub(crate) fn global_names(node: &LocalNode) -> Vec<(Arc<str>, Pid)> {
     Registry::of(node).map(|it| it.names()).unwrap_or_default()
 }
 
-/// Returns all processes, sorted by pid. No lock is held between two of them.
+/// Returns all processes, sorted by pid. The iterator holds no lock between items.
 pub(crate) fn all(node: &LocalNode) -> impl Iterator<Item = ProcessSummary> {
     let pids = node.processes().into_iter();
     pids.filter_map(|pid| node.process_summary(pid))
 }
 
-/// Runs `work` on the blocking thread pool, because it takes long if there are many processes.
+/// Runs `work` on the blocking thread pool. Used for work that is slow on a node with many
+/// processes.
 pub(crate) async fn unblock<T: Send + 'static>(
     node: &LocalNode,
     work: impl FnOnce(&LocalNode) -> T + Send + 'static,
@@ -186,7 +190,7 @@ pub(crate) async fn unblock<T: Send + 'static>(
     match task::run_blocking_on(&Handle::current(), work).await {
         Ok(value) => value,
         Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
-        // The runtime is shutting down, and drops the calling task next.
+        // The runtime is shutting down and is about to drop the calling task.
         Err(_cancelled) => std::future::pending().await,
     }
 }

@@ -1,4 +1,4 @@
-//! `Query`: a question about a node, and the server that answers those of other nodes.
+//! `Query`: a request for information about a node, and the server that answers remote queries.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,7 +14,7 @@ use crate::processes::{self, Page, ProcessDetail, ProcessRow, SortBy};
 use crate::state::{Session, State};
 use crate::supervisors::{self, TreeRow};
 
-/// The local name of the server on each node that has an observer.
+/// The local name of the `QueryServer` on each node that has an observer.
 pub(crate) const NAME: &str = "noex.observer";
 
 #[derive(Debug, Serialize, Deserialize)]

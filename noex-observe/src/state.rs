@@ -20,7 +20,8 @@ pub(crate) struct State {
     pub(crate) cluster: Cluster,
     pub(crate) servers: Mutex<BTreeMap<ServerType, ServerTotals>>,
     pub(crate) census: watch::Sender<Arc<Census>>,
-    /// How long the latest probe task has waited, or is still waiting, to run.
+    /// The scheduling delay of the node's runtime: how long the latest probe task waited before it
+    /// ran, or how long it has been waiting so far.
     pub(crate) runtime_delay: Mutex<Duration>,
     pub(crate) round_trips: Mutex<BTreeMap<NodeId, Duration>>,
 }
@@ -28,7 +29,7 @@ pub(crate) struct State {
 /// The name of a server's type, or `none` for other processes.
 pub(crate) type ServerType = Cow<'static, str>;
 
-/// All processes of one type.
+/// Totals over all processes of one server type.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct ServerTotals {
     pub(crate) processes: u64,
@@ -37,7 +38,7 @@ pub(crate) struct ServerTotals {
     pub(crate) high_water: u64,
     pub(crate) full_mailboxes: u64,
     pub(crate) slow_handlers: u64,
-    /// Includes the dropped messages of processes that have ended.
+    /// The number of messages dropped from full mailboxes, including those of ended processes.
     pub(crate) dropped: u64,
 }
 
@@ -45,10 +46,10 @@ pub(crate) struct ServerTotals {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Session {
-    /// The other node and the traffic.
+    /// The id of the other node, and the traffic statistics of the session.
     pub stats: SessionStats,
-    /// The duration of a recent call to the other node. Only measured for neighbours, which
-    /// always have a session, so that other sessions can still close when they are idle.
+    /// The duration of a recent call to the other node. It is only measured for neighbours, whose
+    /// sessions are always open. Measuring other sessions would keep them from closing when idle.
     pub round_trip: Option<Duration>,
 }
 

@@ -17,12 +17,13 @@ use tokio::time::timeout;
 
 use crate::processes::{self, ANSWER_TIMEOUT, unblock};
 
-/// The maximum number of children that are listed for one supervisor, and of all rows.
+/// The maximum number of children listed per supervisor, and the maximum total number of rows.
 const CHILDREN_MAX: usize = 100;
 const ROWS_MAX: usize = 5_000;
 
-/// A supervisor with a longer mailbox is not called, so that regular calls can't fill the mailbox
-/// of one that is blocked. A fail-over of entities queues a few thousand messages.
+/// The mailbox length above which a supervisor is not called, so that the observer's periodic calls
+/// can't fill the mailbox of a blocked supervisor. The limit is high because a fail-over of
+/// entities queues a few thousand messages.
 const QUEUED_MAX: usize = 8_192;
 
 /// A running process in a supervision tree. The rows of its children follow it.
@@ -31,8 +32,8 @@ const QUEUED_MAX: usize = 8_192;
 pub struct TreeRow {
     /// The number of supervisors above the process.
     pub depth: usize,
-    /// The id of the child. `None` for a root, below a dynamic supervisor, and below a supervisor
-    /// that is too busy to answer.
+    /// The child id of the process. `None` for a root supervisor, for children of a dynamic
+    /// supervisor, and for children of a supervisor that is too busy to answer.
     pub id: Option<Arc<str>>,
     /// The process.
     pub process: ProcessSummary,
@@ -75,16 +76,18 @@ fn rows_without_ids(node: &LocalNode) -> Vec<TreeRow> {
     forest.rows(node, |_| CHILDREN_MAX).take(ROWS_MAX).collect()
 }
 
-/// Builds the trees from the parents of the processes, which also works for blocked supervisors.
+/// Builds the supervision trees from the parent pid of each process. This needs no calls, so it
+/// also works if a supervisor is blocked.
 #[derive(Debug, Default)]
 pub(crate) struct Forest {
     roots: Vec<Pid>,
-    /// The first children of each supervisor, and the number of all.
+    /// For each supervisor, its first `CHILDREN_MAX` children and its total number of children.
     children: BTreeMap<Pid, (Vec<Pid>, usize)>,
 }
 
 impl Forest {
-    /// Must be called in the order of the pids. A supervisor then comes before its children.
+    /// Adds a process. Processes must be added in pid order, so that a supervisor is added before
+    /// its children.
     pub(crate) fn add(&mut self, process: &ProcessSummary) {
         let is_supervisor = is_supervisor(process);
         match process.parent.and_then(|it| self.children.get_mut(&it)) {
@@ -100,7 +103,8 @@ impl Forest {
         }
     }
 
-    /// Returns the rows without ids. `listed` returns how many children of a supervisor to list.
+    /// Returns the rows of all trees, with `id` set to `None`. `listed` returns how many children
+    /// of a given supervisor to list.
     pub(crate) fn rows(
         &self,
         node: &LocalNode,
@@ -152,6 +156,7 @@ async fn ask<T>(
     if node.process_summary(supervisor)?.mailbox.len > QUEUED_MAX {
         return None;
     }
-    // The time-out of a call does not fire while the runtime of the node is blocked.
+    // Use a separate timer, because the call's own time-out does not fire while the node's runtime
+    // is blocked.
     timeout(ANSWER_TIMEOUT, call).await.ok()?.ok()
 }

@@ -1,45 +1,48 @@
-//! Pure: which processes are in trouble, and how often that is reported.
+//! Pure: detects slow handlers, long mailboxes and frequent time-outs, and limits how often they
+//! are reported.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use noex_core::EventKind;
 
-/// A handler is slow after this time, which is well before its caller times out by default.
+/// A handler counts as slow after this time, which is well below the default time-out of a call.
 const SLOW_HANDLER: Duration = Duration::from_secs(2);
 
-/// A shorter mailbox is not reported as growing.
+/// The minimum length at which a mailbox can be reported as growing.
 const GROWING_LEN: usize = 100;
 
 /// A mailbox is reported after it has grown in this many scans in a row.
 const GROWING_SCANS: u32 = 3;
 
-/// A mailbox counts as full at or above this share of its capacity, because a process that is too
-/// slow for its senders still makes room from time to time.
+/// A mailbox counts as full at or above this percentage of its capacity. It is below 100 because an
+/// overloaded process still takes a message from time to time.
 const FULL_PERCENT: u64 = 90;
 
-/// A mailbox must be full in this many scans in a row. A small one can be full by chance.
+/// A mailbox is reported after it has been full in this many scans in a row. A single scan could
+/// find a small mailbox full by chance.
 const FULL_SCANS: u32 = 2;
 
-/// Time-outs are reported if there are at least this many, in at least this share of the calls.
+/// Time-outs are reported if there are at least `TIMEOUTS_MIN` of them, and they make up at least
+/// `TIMEOUTS_PERCENT` percent of the calls.
 const TIMEOUTS_MIN: u64 = 3;
 const TIMEOUTS_PERCENT: u64 = 10;
 
-/// The minimum time between two reports about the same thing.
+/// The minimum time between two reports with the same event kind and subject.
 const QUIET_TIME: Duration = Duration::from_mins(1);
 
-/// What one scan has seen of a process.
+/// The measurements of one process in one scan.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Reading {
     pub(crate) len: usize,
     pub(crate) capacity: Option<usize>,
     pub(crate) dropped: u64,
-    /// Whether the process still handles the same message as in the previous scan.
+    /// Whether the process is still handling the same message as in the previous scan.
     pub(crate) is_same_handler: bool,
 }
 
-/// What the scans have seen of a process. It has the default value for almost all processes, so it
-/// only has to be stored for the others.
+/// The signs of overload that successive scans have found in one process. Most processes have none,
+/// so only values that differ from the default are stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct History {
     /// The length of the mailbox if it is at least [`GROWING_LEN`], otherwise 0.
@@ -66,7 +69,7 @@ impl History {
         Self {
             long_len,
             growing_scans: in_a_row(self.growing_scans, long_len > self.long_len),
-            // A mailbox that drops its oldest messages is meant to be full.
+            // A mailbox that drops its oldest messages is full by design, so it is not reported.
             full_scans: in_a_row(self.full_scans, is_full && dropped == 0),
             dropped,
             busy_for: if is_same_handler {
@@ -94,7 +97,7 @@ impl History {
     }
 }
 
-/// The numbers of calls with one message, and of their time-outs.
+/// The number of calls with one message type, and how many of them timed out.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct CallCounts {
     pub(crate) calls: u64,
@@ -102,8 +105,9 @@ pub(crate) struct CallCounts {
 }
 
 impl CallCounts {
-    /// Compares the current totals with these earlier ones, and returns the number of new
-    /// time-outs if there are too many. These totals are kept only while that is still undecided.
+    /// Returns the number of time-outs between the totals in `self` and `now`, if it is high enough
+    /// to report. Sets `self` to `now`, unless the share of time-outs is high but their number is
+    /// still too low to report. In that case they count towards the next check.
     pub(crate) fn check(&mut self, now: Self) -> Option<u64> {
         let (calls, timeouts) = (now.calls - self.calls, now.timeouts - self.timeouts);
         let is_frequent = timeouts * 100 >= calls * TIMEOUTS_PERCENT;
@@ -115,13 +119,14 @@ impl CallCounts {
     }
 }
 
-/// Allows one report a minute for each kind of event and subject. The subjects are types and
-/// messages of the program, so their number is limited.
+/// Allows one report per minute for each pair of event kind and subject. Subjects are names of
+/// server types and messages, so the map can't grow without limit.
 #[derive(Debug, Default)]
 pub(crate) struct ReportLimiter<Subject>(BTreeMap<(EventKind, Subject), Instant>);
 
 impl<Subject: Ord> ReportLimiter<Subject> {
-    /// Returns whether this may be reported now, and if so, counts it as reported.
+    /// Returns whether an event of `kind` about `subject` may be reported now. If so, records it as
+    /// reported.
     pub(crate) fn is_due(&mut self, kind: EventKind, subject: Subject, now: Instant) -> bool {
         let due = self.0.entry((kind, subject)).or_insert(now);
         let is_due = *due <= now;

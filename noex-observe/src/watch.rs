@@ -1,4 +1,4 @@
-//! The regular work of the observer: takes measurements, and reports trouble.
+//! The periodic work of the observer: takes measurements, and reports problems.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use crate::trouble::{CallCounts, History, Reading, ReportLimiter};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The pause between two scans is at least this time multiplied by the number of processes. Scans
-/// thus take about 1 % of one core.
+/// The pause between two scans is at least this time multiplied by the number of processes. This
+/// limits scanning to about 1 % of one core.
 const PAUSE_PER_PROCESS: Duration = Duration::from_micros(20);
 
 /// The runtime is overloaded if a new task has not run after this time.
@@ -46,7 +46,7 @@ async fn watch_processes(state: &State) {
     }
 }
 
-/// Returns the pause after reading this many processes, names or other items.
+/// Returns how long to pause after reading `items` processes or names, to limit the CPU load.
 pub(crate) fn pause_after(items: usize) -> Duration {
     PAUSE_PER_PROCESS.mul_f64(items as f64)
 }
@@ -60,7 +60,7 @@ struct Scanner {
 }
 
 impl Scanner {
-    /// Looks at each process, `elapsed` after the previous scan.
+    /// Scans all processes. `elapsed` is the time since the previous scan.
     fn scan(mut self, node: &LocalNode, elapsed: Duration) -> Self {
         for totals in self.totals.values_mut() {
             *totals = ServerTotals {
@@ -73,7 +73,8 @@ impl Scanner {
         let mut census = previous.next(node.uptime());
         for process in processes::all(node) {
             let ProcessSummary { pid, mailbox, .. } = process;
-            // Other processes, such as tasks, may run indefinitely without taking a message.
+            // Only servers are checked for slow handlers. Other processes, such as tasks, may run
+            // indefinitely without taking a message.
             let is_handling = process.server.is_some() && process.status == Status::Handling;
             let reading = Reading {
                 len: mailbox.len,

@@ -1,4 +1,4 @@
-//! `Driver`: performs the outputs of the replica.
+//! `Driver`: performs the outputs of the registry's state machine, the `Replica`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,8 +25,8 @@ use crate::{ItemHolder, ItemObserver};
 #[derive(Debug)]
 pub(crate) struct Driver {
     replica: Replica,
-    /// For each pending request for confirmations, by its number: notified when all nodes that were
-    /// asked have confirmed or are down.
+    /// The pending confirmation requests, by request number. Each `Notify` is notified when all
+    /// nodes that were asked have confirmed or are down.
     unconfirmed: BTreeMap<u64, Arc<Notify>>,
     next_request: u64,
     /// Notified when this node knows all names and groups of the cluster that it joins.
@@ -46,9 +46,9 @@ impl Driver {
         }
     }
 
-    /// Returns the inputs for a start or restart of the registry's process. They tell the machine
-    /// which nodes went down while the process did not run, which are up (`up`), and which of those
-    /// are neighbours.
+    /// Returns the inputs to handle when the registry's process starts or restarts. They tell the
+    /// machine which nodes went down while the process was not running, which nodes are up (`up`),
+    /// and which of those are neighbours.
     pub(crate) fn initial_inputs(&self, node: &LocalNode, up: &[Creation]) -> Vec<Input> {
         let gone = self.replica.nodes().filter(|node| !up.contains(node));
         let gone = gone.map(|node| Input::NodeDown { node });
@@ -80,16 +80,17 @@ impl Driver {
         self.renew_lease(node, uptime);
     }
 
-    /// Renews the lease of the servers of items. `uptime` must be read before the replica checks
-    /// for a pause, because the node can be paused between that check and this call.
+    /// Renews the node's lease, without which the servers of items (names that a distributed
+    /// supervisor holds) handle no messages. `uptime` must be read before the replica checks for a
+    /// pause, because the node can be paused between that check and this call.
     fn renew_lease(&self, node: &LocalNode, uptime: Duration) {
         if let Some(lease) = self.replica.lease() {
             node.renew_lease(uptime + lease);
         }
     }
 
-    /// Records that another node is up or down, because the rank of this node depends on that. Must
-    /// be called before [`handle_input`](Self::handle_input) gets the same event.
+    /// Records that another node is up or down, which affects the rank of this node in name
+    /// conflicts. Must be called before [`handle_input`](Self::handle_input) gets the same event.
     pub(crate) fn handle_peer(&mut self, node: &LocalNode, event: &PeerEvent) {
         self.log_pause(node);
         self.replica.handle_peer(event, now(node));
@@ -111,9 +112,9 @@ impl Driver {
         }
     }
 
-    /// Returns the number of a new request, which asks other nodes to confirm that they know the
-    /// latest entries of this node. The [`Notify`] is notified when all of them have confirmed or
-    /// are down.
+    /// Creates a request for other nodes to confirm that they know the latest entries of this node.
+    /// Returns the number of the request, and a [`Notify`] that is notified when all of these nodes
+    /// have confirmed or are down.
     pub(crate) fn request_confirmation(&mut self) -> (u64, Arc<Notify>) {
         let request = self.next_request;
         self.next_request += 1;
@@ -128,7 +129,7 @@ impl Driver {
         Arc::clone(&self.synced)
     }
 
-    /// Returns `true` if this node is stopping, and hands over its names.
+    /// Returns `true` if this node is stopping and is handing over its names.
     pub(crate) const fn is_draining(&self) -> bool {
         self.replica.is_draining()
     }
@@ -194,8 +195,8 @@ impl Driver {
                 Output::Refused { holder } => refused_by = Some(holder),
                 Output::Watch { pid } => {
                     published.watch(pid);
-                    // The process may have ended before it was watched. The exit hook has then
-                    // ignored its end, so report it here.
+                    // If the process ended before it was watched, the exit hook ignored its exit.
+                    // Report the exit here instead.
                     if !node.is_alive(pid) {
                         self.replica
                             .handle_input(Input::ProcessEnded { pid }, now(node));
@@ -222,7 +223,8 @@ pub(crate) fn neighbours_of(node: &LocalNode) -> Input {
     }
 }
 
-/// Returns the id of a peer as the value of a log field. The field is left out if the peer is down.
+/// Returns the id of a peer as the value of a log field, or `None` (which omits the field) if the
+/// peer is down.
 pub(crate) fn node_id(node: &LocalNode, peer: Creation) -> Option<impl Value> {
     node.node_of(peer).map(tracing::field::display)
 }
@@ -263,12 +265,13 @@ fn send(node: &LocalNode, to: Creation, message: Message) {
     };
     let remote = RemoteRegistry { node, to, order };
     let from = node.creation();
-    // This can run within a handler of a durable server.
+    // Send at once. This code can run within a handler of a durable server, where a cast would
+    // otherwise be held back until the server's state is stored.
     #[expect(clippy::result_large_err, reason = "the error contains the message")]
     let cast = || RegistryServer::cast(remote, Envelope { from, message });
     match noex_core::effects::immediately(cast) {
         Ok(()) => {}
-        // Sending it again later does not help, because the message would be too large again.
+        // A retry would not help, because the message would still be too large.
         Err(CastError::Other(_, error @ CallError::TooLarge { .. })) => tracing::warn!(
             node = node_id(node, to), %error,
             "registry message too large to send: the other node can miss names and groups; raise \

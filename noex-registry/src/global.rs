@@ -18,7 +18,7 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 /// A cluster-wide name, to call its holder or to start a server under it.
 ///
 /// If the holder's node refuses a call because it is stopping, the call waits for the next holder.
-/// It fails with [`CallError::Draining`] if there is none before the call's deadline.
+/// The call fails with [`CallError::Draining`] if no new holder appears before the call's deadline.
 ///
 /// # Examples
 /// ```
@@ -110,7 +110,8 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
         let registry = registry_of(&LocalNode::current()?)?;
         let name = self.0.as_ref().to_owned();
         // Wait for another holder only if one is expected: either the last holder's node is
-        // stopping, or the name belongs to an item, and the item's server will be restarted.
+        // stopping, or the name belongs to a child of a distributed supervisor (an item), which
+        // will be restarted.
         let found = registry.find(&name);
         if *error != CallError::Draining && !found.is_item && !found.is_awaited {
             return None;
@@ -122,8 +123,8 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
         Some(Box::pin(async move {
             let next = registry.holder_change(&name, refused_by);
             if can_reconnect {
-                // If only the connection was lost, the holder stays the same. Then call it again
-                // after the delay.
+                // If only the connection was lost, the holder may not change. In that case, call
+                // the same holder again after the delay.
                 let _same_holder = timeout(RECONNECT_DELAY, next).await;
             } else {
                 next.await;
@@ -178,8 +179,8 @@ fn released(node: &LocalNode, name: &str, holder: Pid) -> Option<HolderChange> {
     }))
 }
 
-/// Returns the registry of `node`. If there is none, logs a warning once, because callers only see
-/// that no process has the name.
+/// Returns the registry of `node`. If the node has none, logs a warning once, because callers would
+/// otherwise only see that no process has the name.
 pub(crate) fn registry_of(node: &LocalNode) -> Option<Arc<Registry>> {
     static WARNED: AtomicBool = AtomicBool::new(false);
     let registry = Registry::of(node);

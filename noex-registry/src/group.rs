@@ -13,8 +13,9 @@ use crate::global::{current_registry, registry_of};
 /// when it or its node ends. Every node knows all members, so reads are local. Other nodes learn of
 /// a change after a short delay.
 ///
-/// A process that joins a group several times has to leave it as many times. It still counts as one
-/// member, and gets each message to the group once. (In `pg` it counts once for each join.)
+/// A process that joins a group several times has to leave it the same number of times. It still
+/// counts as one member, and gets each message to the group once. (In `pg` it counts once for each
+/// join.)
 ///
 /// A group implements [`IntoIterator`], which yields the pids of its current members. Therefore
 /// [`call_many`](noex_gen_server::GenServer::call_many) and
@@ -65,8 +66,8 @@ impl<N: AsRef<str>> Group<N> {
     ///
     /// # Errors
     /// [`NameError::NoProcess`] if the process does not run on the current node, outside of a node,
-    /// or if the node has no registry; [`NameError::Invalid`] if the group's name does not have
-    /// 1 to 255 bytes. After an error, nothing has changed.
+    /// or if the node has no registry; [`NameError::Invalid`] if the group's name is not 1 to 255
+    /// bytes long. After an error, nothing has changed.
     pub fn join(&self, member: impl Into<Pid>) -> Result<(), NameError> {
         let node = LocalNode::current().ok_or(NameError::NoProcess)?;
         join(&node, self.0.as_ref(), member.into())
@@ -80,8 +81,9 @@ impl<N: AsRef<str>> Group<N> {
         registry.is_some_and(|registry| registry.leave(self.0.as_ref(), member.into()))
     }
 
-    /// Returns the current members, and posts each later change to `watcher`, a process of the
-    /// current node, as a [`GroupEvent`](crate::GroupEvent) until the watcher ends.
+    /// Returns the current members, and subscribes `watcher`, a process of the current node, to the
+    /// group's changes. Each later change is posted to the watcher as a
+    /// [`GroupEvent`](crate::GroupEvent), until the watcher ends.
     ///
     /// # Errors
     /// Same as [`join`](Self::join).
@@ -98,7 +100,7 @@ impl<N: AsRef<str>> Group<N> {
         }
     }
 
-    /// Waits until the current node knows at least `count` members, and returns all that it knows.
+    /// Waits until the current node knows at least `count` members, and returns all known members.
     /// Use [`tokio::time::timeout`] to limit the wait.
     ///
     /// # Errors
@@ -158,14 +160,14 @@ impl<N: AsRef<str>> IntoIterator for Group<N> {
     }
 }
 
-/// Lets a server start as a member of the group. It joins before its `init` runs.
+/// Lets a server start as a member of the group. The server joins before its `init` runs.
 impl Name for Group<String> {
     fn register(&self, node: &LocalNode, pid: Pid) -> Result<(), NameError> {
         join(node, &self.0, pid)
     }
 }
 
-/// Lets a server start as a member of the group. It joins before its `init` runs.
+/// Lets a server start as a member of the group. The server joins before its `init` runs.
 impl Name for Group<&'static str> {
     fn register(&self, node: &LocalNode, pid: Pid) -> Result<(), NameError> {
         join(node, self.0, pid)

@@ -1,4 +1,4 @@
-//! `ItemObserver`: follows the holders of items.
+//! `ItemObserver`: a callback for changes of the holders of items.
 
 use std::fmt::Debug;
 
@@ -6,10 +6,11 @@ use noex_core::{LocalNode, Pid};
 
 use crate::proto::ItemHolder;
 
-/// Is told about the holders of items; see
-/// [`Registry::observe_items`](crate::Registry::observe_items).
+/// Receives notifications when the holder of an item (a name that a distributed supervisor holds
+/// for a server) changes. See [`Registry::observe_items`](crate::Registry::observe_items).
 pub trait ItemObserver: Debug + Send + Sync {
-    /// Called when the holder of `item` may have changed. The pid is the process that has the
-    /// item's name. The registry is locked, so this must neither block nor use the registry.
+    /// Called when the holder of `item` may have changed. The pid in `holder` is the process that
+    /// has the item's name. The registry is locked during the call, so this method must neither
+    /// block nor use the registry.
     fn holder_changed(&self, node: &LocalNode, item: &str, holder: Option<(ItemHolder, Pid)>);
 }

@@ -1,4 +1,5 @@
-//! Items: cluster-wide names that a host holds for the servers that it runs.
+//! Items: cluster-wide names that a distributed supervisor (a host) holds for the servers that it
+//! runs.
 
 use std::sync::Arc;
 
@@ -15,16 +16,17 @@ use crate::{ClaimHistory, ItemHolder, Registry};
 /// calls. The host keeps the name while it restarts the server. When the host's node stops, the
 /// host hands the name over to another node. Meanwhile, calls by this name wait.
 impl Registry {
-    /// Starts to post the changes of all items to `host`, a process of this node, as
-    /// [`ItemEvent`](crate::ItemEvent). Returns all items that have a holder.
+    /// Subscribes `host`, a process of this node, to the changes of all items. Each change is
+    /// posted as an [`ItemEvent`](crate::ItemEvent). Returns all items that currently have a
+    /// holder.
     pub fn watch_items(&self, host: Pid) -> Vec<(Arc<str>, ItemHolder)> {
         self.handle_now(Input::WatchItems { host });
         self.item_holders()
     }
 
-    /// Claims items for `host`, a process of this node. Returns for each item whether this node
-    /// holds it now. The claim of an item fails if another node holds it, or if this node does not
-    /// know all names of the cluster at the moment. Other nodes learn of all these claims together.
+    /// Claims items for `host`, a process of this node. Returns, for each item, whether this node
+    /// now holds it. A claim fails if another node holds the item, or if this node's view of the
+    /// cluster's names is currently incomplete. The claims are announced to other nodes together.
     pub fn claim_items(&self, items: &[Arc<str>], host: Pid) -> Vec<bool> {
         let claimed = items.to_vec();
         self.handle_now(Input::ClaimItems {
@@ -59,8 +61,8 @@ impl Registry {
     }
 
     /// Makes calls to these items wait, because their servers are about to move to other nodes.
-    /// Waits until all nodes with a session to this one have confirmed that they know about this.
-    /// Use it with a time-out.
+    /// Completes when all nodes that have a session with this node have confirmed the announcement.
+    /// The caller should apply a time-out.
     pub async fn announce_handover(&self, items: Vec<Arc<str>>) {
         self.confirmed(|asked, request| Input::AnnounceHandover {
             items,
@@ -70,25 +72,25 @@ impl Registry {
         .await;
     }
 
-    /// Waits until all nodes with a session to this one know its current names and groups. Use it
-    /// with a time-out.
+    /// Waits until all nodes that have a session with this node know its current names and groups.
+    /// The caller should apply a time-out.
     pub async fn announce_entries(&self) {
         self.announce_handover(Vec::new()).await;
     }
 
-    /// Records that the server of an item of this node has ended, and is not restarted.
+    /// Records that the server of an item held by this node has ended and will not be restarted.
     pub fn finish_item(&self, item: Arc<str>) {
         self.handle_now(Input::FinishItem { item });
     }
 
-    /// Releases an item of this node.
+    /// Releases an item that this node holds.
     pub fn release_item(&self, item: Arc<str>) {
         self.handle_now(Input::ReleaseItem { item });
     }
 }
 
-/// The name under which a host starts the server of an item that it holds. It must be the first
-/// name of the server, because the server's other names share the claim of the item.
+/// The name under which a distributed supervisor starts the server of an item that it holds.
+/// Register it before any other name of the server, because those names share the item's claim.
 #[derive(Debug, Clone)]
 #[expect(clippy::exhaustive_structs, reason = "a transparent wrapper")]
 pub struct Item(pub Arc<str>);

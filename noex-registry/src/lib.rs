@@ -16,8 +16,8 @@
 //! group, which any number of processes can have.
 //!
 //! Two processes can claim the same name at the same moment, or on two sides of a network
-//! partition. All nodes then choose the claim from the larger side, or the oldest one, and the nodes
-//! of the other claimants end those processes with
+//! partition. All nodes then choose the claim from the larger side, or the oldest one, and the
+//! nodes of the other claimants end those processes with
 //! [`ExitReason::NameConflict`](noex_core::ExitReason::NameConflict). A name is therefore not a
 //! lock: during a partition, each side can have a holder.
 

@@ -15,8 +15,8 @@ use crate::waiters::Waiters;
 pub(crate) struct Published {
     names: Table<PublishedName>,
     groups: Table<BTreeSet<Pid>>,
-    /// The processes of this node that have an entry or watch a group. Their end must be reported
-    /// to the machine.
+    /// The local processes that have an entry or watch a group. When one of them ends, the machine
+    /// must be told.
     watched: DashSet<Pid, foldhash::fast::RandomState>,
     /// The tasks that wait for another holder of a name.
     name_waiters: Waiters,
@@ -24,35 +24,38 @@ pub(crate) struct Published {
     group_waiters: Waiters,
 }
 
-/// What the registry publishes about a name, for callers.
+/// The published information about a name, which callers use to find its holder.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct PublishedName {
     pub(crate) holder: Option<Pid>,
-    /// Whether the name belongs to an item. Its server is restarted when it ends.
+    /// Whether the name belongs to an item, which means that a distributed supervisor holds it and
+    /// can restart its server.
     pub(crate) is_item: bool,
-    /// Whether the name may get a holder soon, because the node of the last one is stopping.
+    /// Whether a new holder is expected soon, for example because the last holder's node is
+    /// stopping.
     pub(crate) is_awaited: bool,
 }
 
 impl PublishedName {
-    /// Returns `true` if the name belongs to an item that has no server, and gets none.
+    /// Returns `true` if the name belongs to an item whose server has ended and will not be
+    /// restarted.
     pub(crate) const fn is_finished(&self) -> bool {
         self.is_item && self.holder.is_none() && !self.is_awaited
     }
 }
 
-/// Users choose the names, so the hash must be of high quality.
+/// A concurrent map by name. It uses a high-quality hash function, because users choose the names.
 type Table<V> = DashMap<Arc<str>, V, foldhash::quality::RandomState>;
 
 /// The number of names and groups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
-    /// Names that have a holder, on any node.
+    /// The number of names that have a holder, on any node.
     pub registrations: usize,
-    /// Names that are held by processes of this node.
+    /// The number of names that are held by processes of this node.
     pub local_registrations: usize,
-    /// Groups that have members, on any node.
+    /// The number of groups that have members, on any node.
     pub groups: usize,
 }
 
@@ -93,7 +96,7 @@ impl Published {
         self.watched.contains(&pid)
     }
 
-    /// Waits until `find` returns a value for the current holder of a name.
+    /// Calls `find` with the holder of a name, now and after each change, until it returns `Some`.
     pub(crate) async fn wait_for_holder<T>(
         &self,
         name: &str,
@@ -103,7 +106,7 @@ impl Published {
         self.name_waiters.wait_for(name, find).await
     }
 
-    /// Waits until the name belongs to an item that is not restarted.
+    /// Waits until the name belongs to an item whose server has ended and will not be restarted.
     pub(crate) async fn finished(&self, name: &str) {
         let find = || self.find(name).is_finished().then_some(());
         self.name_waiters.wait_for(name, find).await;

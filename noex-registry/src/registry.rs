@@ -19,9 +19,9 @@ use crate::published::{Published, PublishedName, Stats};
 use crate::server::{Connected, NAME, RegistryServer};
 use crate::{ClaimHistory, ItemHolder, ItemObserver};
 
-/// How long a process that takes over a name waits for the end of the previous holder. It is less
-/// than the default time-out of a call (5 s), because calls by this name wait too, and the new
-/// holder still has to start and answer them.
+/// How long a process that takes over a name waits for the previous holder to end. This is less
+/// than the default time-out of a call (5 s), because calls to the name are waiting too, and the
+/// new holder needs time to start and answer them.
 const END_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The cluster-wide names and groups, as seen by one node.
@@ -61,8 +61,8 @@ pub struct Registry {
 impl Registry {
     /// Starts the registry of `node`, a server with the local name `noex.registry`.
     ///
-    /// If the registry was started before and its process has ended, it continues with the same
-    /// names and groups.
+    /// If the registry was started before and its process has ended, the new process continues with
+    /// the same names and groups.
     ///
     /// # Errors
     /// [`StartError::AlreadyStarted`] if the registry is running.
@@ -84,8 +84,8 @@ impl Registry {
     /// Waits until this node knows all names and groups of the cluster that it joins.
     ///
     /// Call this before the node is connected, and poll the future once the node has found its
-    /// cluster. The node counts as starting until the future completes or is dropped. While it
-    /// counts as starting, other starting nodes do not rely on what it knows.
+    /// cluster. The node counts as starting until the future completes or is dropped. Until then,
+    /// other starting nodes do not assume that this node knows all names and groups.
     pub fn initial_sync(self: Arc<Self>) -> impl Future<Output = ()> + Send + 'static {
         self.handle_now(Input::BeginInitialSync);
         let starting = InitialSyncGuard(self);
@@ -102,24 +102,25 @@ impl Registry {
     }
 
     /// Registers a cluster-wide name for a process of this node. The name is released when the
-    /// process or the node ends: on this node before the end of the process is reported, and on
-    /// other nodes when they learn of it.
+    /// process or the node ends. This node releases it before reporting the end of the process;
+    /// other nodes release it when the update reaches them.
     ///
     /// The current holder is replaced if its node is known to be down.
     ///
     /// # Errors
     /// [`NameError::Taken`] if another process holds the name, [`NameError::NoProcess`] if `pid`
-    /// does not run on this node, [`NameError::Invalid`] if the name does not have 1 to 255 bytes.
+    /// does not run on this node, [`NameError::Invalid`] if the name is not 1 to 255 bytes long.
     /// After an error, nothing has changed.
     ///
     /// # Delivery
-    /// Returns after the check on this node. If another node registers the same name at the same
-    /// moment, one of the claims wins on all nodes, and the process that loses ends with
-    /// [`ExitReason::NameConflict`](noex_core::ExitReason::NameConflict).
+    /// Returns as soon as this node has checked that the name is free. If another node registers
+    /// the same name at the same moment, one of the claims wins on all nodes, and the process that
+    /// loses ends with [`ExitReason::NameConflict`](noex_core::ExitReason::NameConflict).
     pub fn register(&self, name: &str, pid: Pid) -> Result<(), NameError> {
         let node = self.node_of(name, pid)?;
         let mut driver = self.driver.lock();
-        // The registry's process may not have handled the loss of the holder's node yet.
+        // Remove the holder's entries if its node is down. The registry's process may not have
+        // handled that event yet.
         while let Some(owner) = driver.holder(name).map(|holder| holder.creation())
             && node.node_of(owner).is_none()
         {
@@ -132,10 +133,10 @@ impl Registry {
         }
     }
 
-    /// Releases a name, on whichever node its holder is, and returns the holder. The holder keeps
-    /// running.
+    /// Releases a name and returns its holder, which can be on any node. The holder keeps running.
     ///
-    /// The name `supervisor/child` of a distributed supervisor's child can't be released in this way.
+    /// The name `supervisor/child` of a distributed supervisor's child can't be released in this
+    /// way.
     ///
     /// # Delivery
     /// At most once. A holder on another node loses the name when its node receives the request.
@@ -150,12 +151,12 @@ impl Registry {
 
     /// Begins to hand over the names of this node's processes, before the node stops.
     ///
-    /// Processes of other nodes can then take these names. Until one does, calls by such a name
-    /// wait on the other nodes, up to their deadlines. Processes of this node still find each
-    /// other. They are removed from all groups and can't join any.
+    /// Processes of other nodes can then take these names. Until a name is taken, calls to it from
+    /// other nodes wait, at most until their deadlines. Processes of this node can still find each
+    /// other by name. They are removed from all groups and can't join any.
     ///
-    /// Waits until all nodes with a session to this one have confirmed that they know about this,
-    /// and no longer send calls by these names. Use it with a time-out.
+    /// Completes when all nodes that have a session with this node have confirmed the handover, and
+    /// no longer send it calls by these names. The caller should apply a time-out.
     ///
     /// # Cancel safety
     /// If the future is dropped, the names are still handed over.
@@ -171,11 +172,11 @@ impl Registry {
     }
 
     /// Adds a process of this node to a group, until it leaves or ends. A process that joins
-    /// several times is a single member, and has to leave as many times.
+    /// several times is a single member, and has to leave the same number of times.
     ///
     /// # Errors
     /// [`NameError::NoProcess`] if `pid` does not run on this node, [`NameError::Invalid`] if the
-    /// group's name does not have 1 to 255 bytes. After an error, nothing has changed.
+    /// group's name is not 1 to 255 bytes long. After an error, nothing has changed.
     ///
     /// # Delivery
     /// The process is a member on this node at once, and on other nodes when they learn of it.
@@ -202,15 +203,16 @@ impl Registry {
         was_member
     }
 
-    /// Returns the current members of a group, and posts each later change to `watcher`, a process
-    /// of this node, as a [`GroupEvent`](crate::GroupEvent) until the watcher ends.
+    /// Returns the current members of a group, and subscribes `watcher`, a process of this node, to
+    /// the group's changes. Each later change is posted to the watcher as a
+    /// [`GroupEvent`](crate::GroupEvent), until the watcher ends.
     ///
     /// A second call for the same watcher returns the members again. Each change is still posted
     /// once.
     ///
     /// # Errors
     /// [`NameError::NoProcess`] if `watcher` does not run on this node, [`NameError::Invalid`] if
-    /// the group's name does not have 1 to 255 bytes. After an error, nothing has changed.
+    /// the group's name is not 1 to 255 bytes long. After an error, nothing has changed.
     pub fn monitor_group(&self, group: &str, watcher: Pid) -> Result<Vec<Pid>, NameError> {
         let node = self.node_of(group, watcher)?;
         let mut driver = self.driver.lock();
@@ -229,11 +231,11 @@ impl Registry {
         self.handle_now(Input::UnwatchGroup { group, watcher });
     }
 
-    /// Tells `observer` the holders of the items with names that start with `prefix`, now and after
-    /// each change. The observer gets the names without the prefix.
+    /// Registers `observer` for the items whose names start with `prefix`. The observer is called
+    /// with the current holders and after each change, and gets the names without the prefix.
     ///
-    /// The observer learns of a change before this node confirms it to other nodes, and before the
-    /// lease of this node is renewed.
+    /// The observer is called before this node confirms a change to other nodes, and before this
+    /// node renews the lease that lets the servers of its items handle messages.
     pub fn observe_items(&self, prefix: String, observer: Arc<dyn ItemObserver>) {
         if let Some(node) = self.node.upgrade() {
             self.driver.lock().observe_items(&node, prefix, observer);
@@ -256,7 +258,8 @@ impl Registry {
         self.published.wait_for_holder(name, find).await
     }
 
-    /// Waits until a process other than `except` holds the name, or it is certain that none will.
+    /// Waits until a process other than `except` holds the name, or until the name belongs to an
+    /// item whose server will not be restarted.
     pub(crate) async fn holder_change(&self, name: &str, except: Option<Pid>) {
         tokio::select! {
             biased;
@@ -270,13 +273,14 @@ impl Registry {
         self.published.wait_for_members(group, count).await
     }
 
-    /// Waits until `holder` no longer holds the name. Then waits until it has ended, for at most
-    /// [`END_TIMEOUT`]. Never completes if this node is draining, because it then takes over no
-    /// names.
+    /// Waits until `holder` no longer holds the name, and then until `holder` has ended. The second
+    /// wait takes at most [`END_TIMEOUT`]. Never completes if this node is draining, because a
+    /// draining node takes over no names.
     pub(crate) async fn released(&self, name: &str, holder: Pid) {
         let released = |now: Option<Pid>| (now != Some(holder)).then_some(());
         self.published.wait_for_holder(name, released).await;
-        // A stopping node releases its names first, and stops its processes later.
+        // The previous holder may still be running, because a stopping node releases its names
+        // before it stops its processes.
         if let Some(ended) = self.node.upgrade().map(|node| node.ended(holder))
             && timeout(END_TIMEOUT, ended).await.is_err()
         {
@@ -337,7 +341,7 @@ impl Registry {
         }
     }
 
-    /// Returns the registry's node, if the name is valid and the process runs on this node.
+    /// Checks that the name is valid and that the process runs on this node, and returns the node.
     fn node_of(&self, name: &str, pid: Pid) -> Result<LocalNode, NameError> {
         if !is_valid_name(name) {
             return Err(NameError::Invalid);
@@ -349,7 +353,7 @@ impl Registry {
         Ok(node)
     }
 
-    /// Called when the registry's process starts, with its pid.
+    /// Called when the registry's process, `server`, starts.
     pub(crate) fn server_started(self: &Arc<Self>, node: &LocalNode, server: Pid) {
         let registry = Arc::clone(self);
         node.set_exit_hook(move |node, pid| registry.process_ended(node, pid));
@@ -382,8 +386,9 @@ impl Registry {
         self.handle_locked(&mut self.driver.lock(), node, input);
     }
 
-    /// Handles an input that other nodes have to confirm. Waits until all nodes with a session to
-    /// this one have confirmed it.
+    /// Handles an input that other nodes have to confirm, and waits until all nodes that have a
+    /// session with this node have confirmed it. `input` builds the input from these nodes and a
+    /// request number.
     pub(crate) async fn confirmed(&self, input: impl FnOnce(BTreeSet<Creation>, u64) -> Input) {
         let Some(node) = self.node.upgrade() else {
             return;
@@ -413,7 +418,8 @@ impl Registry {
         self.driver.lock().local_claim(name)
     }
 
-    /// Records that another node is up or down, because the rank of this node depends on that.
+    /// Records that another node is up or down, which affects the rank of this node in name
+    /// conflicts.
     pub(crate) fn handle_peer(&self, node: &LocalNode, event: &PeerEvent) {
         self.driver.lock().handle_peer(node, event);
     }
@@ -444,7 +450,7 @@ impl Registry {
     }
 }
 
-/// While this exists, the node counts as starting. When it is dropped, the node counts as running.
+/// A guard that keeps the node marked as starting. Dropping it marks the node as running.
 struct InitialSyncGuard(Arc<Registry>);
 
 impl Drop for InitialSyncGuard {

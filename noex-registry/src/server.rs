@@ -1,4 +1,4 @@
-//! `RegistryServer`: receives node changes and messages of other registries.
+//! `RegistryServer`: the process that receives node events and messages from other registries.
 
 use std::sync::Arc;
 
@@ -24,14 +24,16 @@ pub(crate) struct RegistryServer {
     timer: AbortHandle,
 }
 
-/// The server has no calls: reads on the same node use [`Registry`] directly.
+/// The call type of a server that accepts no calls. Code on the same node reads from [`Registry`]
+/// directly.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Never {}
 
 /// Sent when a time-out of the machine is due.
 struct TimeoutDue;
 
-/// Sent when this node has found its cluster, after the events for the nodes that it has found.
+/// Posted to the registry's process when this node has found its cluster. It arrives after the
+/// events for the nodes that were found.
 pub(crate) struct Connected;
 
 impl GenServer for RegistryServer {
@@ -41,7 +43,8 @@ impl GenServer for RegistryServer {
 
     async fn init(registry: Arc<Registry>, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         registry.server_started(cx.node(), cx.pid());
-        // The server has its local name by now, so only one process at a time can do this.
+        // Attach the registry to the node. This can't race with another registry process, because
+        // this server already holds the unique local name.
         cx.node().extend(Arc::clone(&registry));
         let timer = run_timer(Arc::clone(&registry), cx.node().downgrade(), cx.pid());
         let timer = task::spawn_on(&Handle::current(), timer).abort_handle();

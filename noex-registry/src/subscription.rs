@@ -14,10 +14,11 @@ use tokio::time::timeout;
 use crate::server::Never;
 use crate::{Group, Registry};
 
-/// How long a new subscription waits until the other nodes know of it.
+/// How long `subscribe` waits at most for the other nodes to learn of a new subscription.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A subscription ends if this many values are unread, and none is read for [`READ_TIMEOUT`].
+/// The maximum number of unread values. If this limit is reached and no value is read for
+/// [`READ_TIMEOUT`], the subscription ends.
 const UNREAD_MAX: usize = 256;
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -28,7 +29,7 @@ impl<N: AsRef<str>> Group<N> {
     /// Waits until the connected nodes know of the subscription, but at most 0.5 s.
     ///
     /// # Errors
-    /// [`StartError::InvalidName`] if the group's name does not have 1 to 255 bytes,
+    /// [`StartError::InvalidName`] if the group's name is not 1 to 255 bytes long,
     /// [`StartError::NoNode`] outside of a node.
     pub async fn subscribe<T: Wire>(&self) -> Result<Subscription<T>, StartError> {
         let node = LocalNode::current().ok_or(StartError::NoNode)?;
@@ -43,10 +44,10 @@ impl<N: AsRef<str>> Group<N> {
     }
 
     /// Sends `value` to all [subscriptions](Self::subscribe) of this group, on all nodes. Returns
-    /// the members for which it was not queued.
+    /// the members for which the value could not be queued, each with the error.
     ///
     /// # Delivery
-    /// As with [`GenServer::cast`], to each subscription.
+    /// Each subscription gets the value with the same guarantees as [`GenServer::cast`].
     pub fn publish<T: Wire + Clone>(&self, value: &T) -> Vec<(Pid, CastError<T>)> {
         Subscriber::cast_many(self.members(), || value.clone())
     }
@@ -55,7 +56,8 @@ impl<N: AsRef<str>> Group<N> {
 /// A [`Stream`] of the values that are published to a group. Created by [`Group::subscribe`].
 /// Dropping it leaves the group.
 ///
-/// The stream ends when its node stops, or if 256 values wait and none is read for a second.
+/// The stream ends when its node stops, or if 256 values are unread and none of them is read for
+/// one second.
 #[derive(Debug)]
 pub struct Subscription<T> {
     node: LocalNode,
@@ -87,7 +89,8 @@ impl<T> Drop for Subscription<T> {
     }
 }
 
-/// The member of the group. Passes its casts to the subscription.
+/// The server that joins the group on behalf of a subscription, and forwards the casts that it
+/// receives to that subscription.
 struct Subscriber<T>(mpsc::Sender<T>);
 
 impl<T: Wire> GenServer for Subscriber<T> {

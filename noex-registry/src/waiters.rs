@@ -5,8 +5,8 @@ use std::sync::Arc;
 use dashmap::DashMap;
 use tokio::sync::Notify;
 
-/// The tasks that wait for a change of a name. A change wakes only the tasks that wait for this
-/// name. Groups have a table of their own.
+/// The tasks that wait for a change of a name, by name. A change wakes only the tasks that wait for
+/// the affected name. Groups use a separate instance of this type.
 #[derive(Default)]
 pub(crate) struct Waiters(DashMap<Arc<str>, WaitedName, foldhash::quality::RandomState>);
 
@@ -17,8 +17,8 @@ struct WaitedName {
     tasks: usize,
 }
 
-/// A waiting task. When the last task that waits for a name is dropped, the entry of the name is
-/// removed.
+/// A guard for one waiting task. Dropping the last guard for a name removes the name from the
+/// table.
 struct Waiter<'a> {
     waiters: &'a Waiters,
     name: &'a str,
@@ -28,18 +28,19 @@ struct Waiter<'a> {
 impl Waiters {
     /// Wakes the tasks that wait for `name`. Must be called after each change.
     pub(crate) fn notify(&self, name: &str) {
-        // The lock of the table is released before any task is woken.
+        // Clone the `Notify`, so that the table's lock is released before any task is woken.
         let changed = self.0.get(name).map(|waited| Arc::clone(&waited.changed));
         if let Some(changed) = changed {
             changed.notify_waiters();
         }
     }
 
-    /// Calls `find` now and after each change of `name`, until it finds something.
+    /// Calls `find` now and after each change of `name`, until it returns `Some`.
     pub(crate) async fn wait_for<T>(&self, name: &str, find: impl Fn() -> Option<T>) -> T {
         let waiter = self.add(name);
         loop {
-            // Created before the search, so that a change after the search is not missed.
+            // Create the future before calling `find`, so that a change right after that call is
+            // not missed.
             let changed = waiter.changed.notified();
             if let Some(found) = find() {
                 return found;

@@ -17,20 +17,20 @@ pub(crate) struct Connection {
 pub(crate) struct End {
     /// The host of this end.
     pub host: usize,
-    /// The instance of the node at this end.
+    /// The instance (one run of a node) at this end.
     pub instance: InstanceIndex,
     /// Whether this end is open.
     pub is_open: bool,
     /// When the last packet on its way to this end arrives. Later packets don't overtake it.
     pub last_at: At,
-    /// The sender retransmits a packet until this time. Packets that it sends in the meantime wait,
-    /// and then leave together.
+    /// The time until which the sender is retransmitting a lost packet. Packets that it sends in
+    /// the meantime wait, and then leave together.
     pub resent_until: At,
     /// The packets that wait until a retransmission is over, if there are any.
     pub batch: Option<Batch>,
     /// Packets that wait until the path to this end is open again.
     pub held: Vec<Packet>,
-    /// Since when packets for this end are held.
+    /// The time since which packets for this end have been held because the path is blocked.
     pub held_since: Option<At>,
 }
 

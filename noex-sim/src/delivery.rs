@@ -168,8 +168,8 @@ impl World {
         let (host, instance) = (target.host, target.instance);
         let node = &self.nodes[host];
         if node.instance != instance || node.condition == Condition::Ended {
-            // The process has ended, so its host closes the connection. A host without power can't
-            // do that.
+            // The receiving process has ended, so its host closes the connection. If the host has
+            // no power, its path is blocked and the close does not arrive.
             if !matches!(packet, Packet::Close)
                 && self.connections[end.connection()].ends[end.other().end()].is_open
             {

@@ -179,7 +179,7 @@ impl World {
         let key = key_of(peer.creation);
         let via = Via::Accept;
         if let Some(delay) = self.delay(to, from, 1) {
-            // Packets that the target sends later must not arrive before this message.
+            // Packets that the target sends later must not overtake the `Attached` step.
             let at = self.now + delay;
             self.connections[end.connection()].ends[end.other().end()].last_at = at;
             let step = Step::Attached {

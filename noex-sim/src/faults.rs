@@ -95,14 +95,14 @@ impl World {
         self.silence(&all);
     }
 
-    /// Loses this share of all packets.
+    /// Makes the network drop this fraction of all packets.
     pub fn lose(&mut self, share: f64) {
         self.paths.loss = share;
         let all: Vec<usize> = (0..self.nodes.len()).collect();
         self.silence(&all);
     }
 
-    /// Loses this share of all packets to a host.
+    /// Makes the network drop this fraction of the packets to a host.
     pub fn lose_ingress(&mut self, host: usize, share: f64) {
         self.paths.ingress.insert(host, share);
         let all: Vec<usize> = (0..self.nodes.len()).collect();
@@ -137,7 +137,7 @@ impl World {
         }
     }
 
-    /// Records that the nodes on these hosts can't reach all others from now on.
+    /// Records that, from now on, the nodes on these hosts may be unable to reach some other nodes.
     fn silence(&mut self, hosts: &[usize]) {
         for host in hosts {
             let instance = self.nodes[*host].instance;

@@ -1,4 +1,5 @@
-//! The goals, and whether the measured values meet them.
+//! The performance goals of the membership protocol, and checks of the measured values against
+//! them.
 
 use std::collections::BTreeMap;
 

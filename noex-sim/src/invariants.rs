@@ -22,7 +22,7 @@ pub trait Invariant: fmt::Debug {
         Ok(())
     }
 
-    /// Checks the load of a node at this moment.
+    /// Checks the current number of sessions and dials of a node.
     ///
     /// # Errors
     /// A description of the violation.
@@ -140,7 +140,7 @@ impl Invariant for NoFalseDowns {
     }
 }
 
-/// Allows for differences between clocks, and for the latency of a message.
+/// The tolerance for differences between clocks, and for the latency of a message.
 const SLACK: Duration = Duration::from_millis(1);
 
 /// A silent node is not reported down too early. It must have been silent for at least the
@@ -162,8 +162,8 @@ impl Invariant for NeverEarly {
             let is_silent = instance.is_silent(entry.at, truth.silence_min);
             instance.silent_since.filter(|_| is_silent)
         };
-        // If the node that reports the other one can't send, it can't reach the other one either.
-        // So its own silence is also a valid reason.
+        // A node that can't send also gets no answers from the other node. So the silence of the
+        // reporting node (`to`) is a valid reason too.
         let reasons = [silent(about), about.ended_at, silent(to)];
         let Some(since) = reasons.into_iter().flatten().min() else {
             return Err(format!(
@@ -172,7 +172,7 @@ impl Invariant for NeverEarly {
             ));
         };
         let after = entry.at - since;
-        // The clocks of the nodes can run at different rates.
+        // Allow 2 % less, because the clocks of the nodes can run at different rates.
         let earliest = truth.silence_min.mul_f64(0.98).saturating_sub(SLACK);
         if after >= earliest {
             return Ok(());
@@ -212,8 +212,8 @@ impl Invariant for DeadNodesStayDown {
     }
 }
 
-/// A session opens only with a node that is up, and ends once. Otherwise, users would consider
-/// messages delivered or lost when they are not.
+/// A session opens only with a node that is up, and its end is reported exactly once. Otherwise,
+/// users would draw wrong conclusions about which messages were delivered.
 #[derive(Debug, Default)]
 struct SessionsWithUpNodes {
     open: BTreeSet<(InstanceIndex, InstanceIndex)>,
@@ -295,9 +295,9 @@ impl Invariant for Reasons {
     }
 }
 
-/// The maximum number of sessions of a node. It is enough for the eight nodes that observe the node
-/// and the eight that it observes, for those from before the last change of the rings, and for
-/// nodes that were dialled for a join or a partition check.
+/// The maximum number of sessions of a node. It allows for the node's eight observers, the eight
+/// nodes that it observes, its neighbours from before the last change of the rings, and nodes that
+/// it dialled for a join or a partition check.
 const SESSIONS_MAX: usize = 400;
 
 /// A node only has sessions with its neighbours and a few others. A seed node also keeps sessions

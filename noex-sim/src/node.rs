@@ -1,4 +1,4 @@
-//! `Node`: a host with at most one process.
+//! `Node`: a simulated host, which runs at most one node process at a time.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -13,7 +13,7 @@ use crate::tally::Sent;
 use crate::time::At;
 use crate::truth::InstanceIndex;
 
-/// A host with at most one process.
+/// A simulated host, which runs at most one node process at a time.
 #[derive(Debug)]
 pub(crate) struct Node {
     pub peer: Peer,
@@ -26,7 +26,7 @@ pub(crate) struct Node {
     pub timer_at: Option<At>,
     /// Inputs that have arrived while the process is paused.
     pub inbox: Vec<Input>,
-    /// The rate of the node's clock. With 1.0, it is exact.
+    /// The speed of the node's clock relative to virtual time. 1.0 is an exact clock.
     pub rate: f64,
     pub ends: BTreeSet<EndIndex>,
     /// The instances that the node considers up, with one bit for each instance.
@@ -46,15 +46,16 @@ pub(crate) enum Condition {
 }
 
 impl Node {
-    /// Returns the time on the node's clock at this moment.
+    /// Converts the virtual time `at` to the time on the node's clock.
     pub(crate) fn local(&self, base: Instant, at: At) -> Instant {
         base + scaled(at.elapsed(), self.rate)
     }
 
-    /// Returns the moment at which the node's clock shows `local`.
+    /// Returns the virtual time at which the node's clock shows `local`.
     pub(crate) fn global(&self, base: Instant, local: Instant) -> At {
         let elapsed = local.saturating_duration_since(base);
-        // If this was a nanosecond too early, the machine would ask for the same time-out again.
+        // Round up. If the result were even a nanosecond too early, the time-out would not be due
+        // yet, and the machine would ask for it again.
         let mut at = At::START + scaled(elapsed, 1.0 / self.rate);
         while self.local(base, at) < local {
             at = at + Duration::from_nanos(1);
@@ -62,7 +63,7 @@ impl Node {
         at
     }
 
-    /// The record of the node after its start, as other nodes know it.
+    /// Returns the membership record that other nodes have of this node right after its start.
     pub(crate) fn record(&self) -> Record {
         Record {
             identity: Arc::new(MemberIdentity {

@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 /// The delay before the first retransmission. It doubles with each further one.
 pub(crate) const RETRANSMISSION: Duration = Duration::from_millis(200);
 
-/// The latency of a message in nanoseconds. It is half a millisecond on average.
+/// The range of a message's latency, in nanoseconds. The average is half a millisecond.
 const DELAY: (u64, u64) = (300_000, 700_000);
 
 /// The paths between hosts.

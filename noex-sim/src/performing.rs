@@ -7,8 +7,8 @@ use crate::truth::{EventKind, Load, LogEntry};
 use crate::world::World;
 use noex_core::Creation;
 
-/// The overhead of a message on the wire, in bytes: the length of its frame, its kind, and the
-/// length and authentication tag of its record.
+/// The overhead of a message on the wire, in bytes: the length and kind fields of its frame, and
+/// the length field and authentication tag of its encrypted record.
 const OVERHEAD: usize = 4 + 1 + 2 + 16;
 
 impl World {

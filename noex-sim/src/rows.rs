@@ -1,4 +1,4 @@
-//! `Row`: a row of the table, with a scenario, a measurement and a goal.
+//! `Row`: a row of the result table, with a scenario, a measurement and a goal.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use crate::goals::{
 };
 use crate::scenarios::Scenario;
 
-/// Which runs the table uses.
+/// How many runs are executed for the result table, and how long they are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Plan {
-    /// All seeds, for as long as the goals require.
+    /// All seeds, and runs of the full length that the goals require.
     Full,
     /// The same rows with fewer seeds and shorter runs. Takes less than two minutes on two cores.
     Quick,
@@ -30,7 +30,7 @@ pub(crate) struct Row {
     /// The length of a run in seconds, in the full and in the quick plan. Scenarios with a fixed
     /// length ignore it.
     pub lengths: (u64, u64),
-    /// A factor for the usual number of seeds.
+    /// The factor by which this row multiplies the default number of seeds.
     pub times: u64,
     pub measure: fn(&Figures) -> Measured,
 }
@@ -113,9 +113,9 @@ impl Row {
     }
 }
 
-/// The length in seconds of a run with 100 nodes, and of a run with 1,000 nodes. These are 1,000
-/// and 200 node-hours. Ten seeds, each with 1 % and with 5 % packet loss, give 24,000 node-hours
-/// for each of the two heartbeat settings.
+/// The run lengths in seconds for 100 nodes (`LONG`) and for 1,000 nodes (`LONG_OF_MANY`), which
+/// equal 1,000 and 200 node-hours. With ten seeds and two loss rates (1 % and 5 %), each of the two
+/// heartbeat settings is tested for 24,000 node-hours.
 const LONG: u64 = 10 * 3_600;
 const LONG_OF_MANY: u64 = 12 * 60;
 

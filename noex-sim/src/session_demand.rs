@@ -9,8 +9,8 @@ use crate::truth::EventKind;
 use crate::world::World;
 
 impl World {
-    /// Requests sessions from a host to a few random nodes, if it considers them up. Some of those
-    /// nodes request a session with this host at the same time.
+    /// Makes `host` request sessions with a few random nodes that it considers up. Some of those
+    /// nodes request a session with `host` at the same time.
     pub fn use_sessions(&mut self, host: usize) {
         for _ in 0..3 {
             let other = self.rng.random_range(0..self.nodes.len());
@@ -21,7 +21,7 @@ impl World {
         }
     }
 
-    /// Requests a session from a host to another node, if it considers that one up.
+    /// Makes `host` request a session with `other`, if it considers `other` up.
     pub fn request_session(&mut self, host: usize, other: usize) {
         let (node, peer) = (&self.nodes[host], &self.nodes[other]);
         if node.condition == Condition::Running && node.considers_up(peer.instance) {
@@ -46,7 +46,7 @@ impl World {
         }
     }
 
-    /// Returns the sessions of a host that its membership does not need.
+    /// Returns the sessions of a host that the membership protocol does not need.
     #[must_use]
     pub fn unneeded_sessions(&self, host: usize) -> Vec<SessionId> {
         let node = &self.nodes[host];

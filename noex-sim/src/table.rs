@@ -12,7 +12,7 @@ use crate::scenarios::{Outcome, Run};
 
 pub use crate::rows::Plan;
 
-/// A row for one cluster size.
+/// One printed line of the table: a `Row` at one cluster size.
 #[derive(Debug)]
 struct Line {
     row: &'static Row,

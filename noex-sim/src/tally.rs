@@ -2,7 +2,7 @@
 
 use noex_cluster::sim::{Message, Update};
 
-/// The kinds of messages, followed by the kinds of updates.
+/// The names of the counters: the kinds of messages, then the kinds of gossip updates.
 const KINDS: [&str; 17] = [
     "Heartbeat",
     "Ping",

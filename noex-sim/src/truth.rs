@@ -1,4 +1,4 @@
-//! What really happened: all instances, and the events that each node received.
+//! The ground truth of a run: all node instances, and the events that each node received.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::time::At;
 #[non_exhaustive]
 pub struct InstanceIndex(pub u32);
 
-/// An instance of a node: the time from the start to the end of its process.
+/// An instance of a node: one run of its process, from start to end.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Instance {
@@ -22,15 +22,16 @@ pub struct Instance {
     pub ended_at: Option<At>,
     /// When the node began to leave the cluster.
     pub left_at: Option<At>,
-    /// Since when the node can't reach some of the others.
+    /// The time since which the node has been unable to reach some of the others.
     pub silent_since: Option<At>,
     /// When the node could reach the others again.
     pub repaired_at: Option<At>,
 }
 
 impl Instance {
-    /// Returns `true` if some other nodes could not receive its messages at this moment or shortly
-    /// before. Retransmitted packets arrive some time after a path is repaired.
+    /// Returns `true` if some other nodes could not receive this instance's messages at `at` or
+    /// shortly before. The margin is needed because retransmitted packets arrive some time after a
+    /// path is repaired.
     #[must_use]
     pub fn is_silent(&self, at: At, silence_min: Duration) -> bool {
         let is_repaired = self
@@ -92,7 +93,7 @@ pub struct Load {
     pub dials: usize,
 }
 
-/// What really happened, for the invariants.
+/// The ground truth of a run, against which the invariants check what the nodes report.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Truth {
@@ -107,7 +108,8 @@ pub struct Truth {
     pub forbids_false_downs: bool,
     /// Hosts of seed nodes.
     pub seeds: BTreeSet<usize>,
-    /// Pairs of hosts, in both orders, of which one has disconnected from the other.
+    /// The pairs of hosts in which one has disconnected the other. Each pair is stored in both
+    /// orders.
     pub disconnected: BTreeSet<[usize; 2]>,
 }
 

@@ -19,7 +19,7 @@ use crate::tally::{Sent, Tally};
 use crate::time::At;
 use crate::truth::{Instance, InstanceIndex, Load, LogEntry, Truth};
 
-/// The largest error of a clock when a node starts.
+/// The maximum time by which a node's wall clock can be slow when the node starts.
 const CLOCK_ERROR: Duration = Duration::from_secs(30);
 
 /// The maximum number of violations that a run reports.
@@ -30,19 +30,20 @@ const VIOLATIONS_MAX: usize = 20;
 pub struct World {
     /// The current virtual time.
     pub now: At,
-    /// What really happened.
+    /// The ground truth of the run, for the invariants.
     pub truth: Truth,
     /// The events that nodes received since the log was last cleared.
     pub log: Vec<LogEntry>,
-    /// The notices of all nodes to their operators, each with the host of the node.
+    /// The notices that nodes would log for their operators, each with the host of the node.
     pub notices: Vec<(usize, Notice)>,
     /// The violations so far.
     pub violations: Vec<Violation>,
-    /// The number of handled events, which shows the speed of a run.
+    /// The number of handled events, for measuring the simulator's speed.
     pub events: u64,
     /// The messages that all nodes have sent.
     pub tally: Tally,
-    /// When a node starts, its clock is slow by a random time, up to this share of 30 s.
+    /// Scales the clock error, from 0 to 1. A node starts with a clock that is slow by a random
+    /// time of up to `clock_error` × 30 s.
     pub clock_error: f64,
     pub(crate) rules: Rules,
     pub(crate) base: Instant,
@@ -68,15 +69,16 @@ pub(crate) enum Event {
         host: usize,
         instance: InstanceIndex,
     },
-    /// A packet arrives at an end.
+    /// A packet arrives at one end of a connection.
     Packet { end: EndIndex, packet: Packet },
-    /// The packets held for an end are sent again.
+    /// The packets that are held for one end of a connection are retransmitted.
     Retransmit { end: EndIndex },
-    /// Closes the connection of an end if packets for it have been held since this time.
+    /// The TCP time-out expires: the connection is closed if packets for `end` have been held
+    /// without interruption since `since`.
     GiveUp { end: EndIndex, since: At },
     /// A step of a dial.
     Dial(Step),
-    /// An input for an instance.
+    /// An input for the membership machine of a node. It is dropped if the node has restarted.
     Input {
         host: usize,
         instance: InstanceIndex,
@@ -156,8 +158,8 @@ impl World {
     pub fn start_as(&mut self, id: NodeId, host: usize, seeds: &[usize]) -> InstanceIndex {
         let creation = Creation::from_bits(self.rng.random());
         let peer = Peer::new(id, creation);
-        // The start time on the node's clock, which can be slow by up to `CLOCK_ERROR`. This
-        // constant is added first, so that the result is never negative.
+        // The incarnation is the start time on the node's clock, which can be slow by up to
+        // `CLOCK_ERROR`. Add that constant first, so that the result is never negative.
         let started = (self.now + CLOCK_ERROR).elapsed();
         let error = CLOCK_ERROR.mul_f64(self.rng.random_range(0.0..=self.clock_error));
         let incarnation = started.saturating_sub(error).as_millis();

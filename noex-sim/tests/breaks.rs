@@ -1,5 +1,5 @@
-//! Checks that the simulator detects a broken machine. Each injected fault violates an invariant,
-//! in runs that succeed without the fault.
+//! Checks that the simulator detects a broken membership machine. Each injected fault must violate
+//! an invariant in runs that pass without the fault.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -74,7 +74,8 @@ fn a_node_that_takes_its_own_pause_for_silence_is_caught() {
 
 #[test]
 fn votes_that_are_not_passed_on_are_caught() {
-    // In a small cluster, most nodes receive the votes from the voters themselves.
+    // This needs a large cluster: in a small one, most nodes receive the votes directly from the
+    // voters.
     assert_caught(Scenario::Deaf, 100, InjectedFault::RelayNothing, LIVES);
 }
 

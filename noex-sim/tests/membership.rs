@@ -25,8 +25,9 @@ const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
-/// Starts a node for each list of seeds and runs a test, with many random seeds. At the end, all
-/// faults are repaired. Then all nodes must have the same view, and no invariant may be violated.
+/// Runs `test` with `runs` different random seeds. Each run starts one node for each list of seed
+/// nodes in `seeds`. At the end, all faults are repaired. Then all nodes must have the same view,
+/// and no invariant may be violated.
 fn run(runs: u64, seeds: &[&[usize]], test: impl Fn(&mut World)) {
     let backoff = BackoffPolicy {
         jitter: false,
@@ -71,7 +72,8 @@ fn with_spare_sessions(test: impl Fn(&mut World)) {
     });
 }
 
-/// The events that a node received since the cluster has formed, each with the host that it is about.
+/// Returns the events that a node received since the cluster formed, each with the host that it is
+/// about.
 fn events(world: &World, host: usize) -> Vec<(usize, EventKind)> {
     let host_of = |instance| world.truth.instance(instance).node;
     let entries = world.log.iter().filter(|entry| host_of(entry.to) == host);
@@ -109,8 +111,8 @@ fn changes(world: &World) -> usize {
     world.traffic().iter().map(|sent| sent.changes).sum()
 }
 
-/// Returns the nodes that were notified that another node has their identity, and whether they are
-/// members.
+/// Returns the hosts that were notified that another node uses their identity, each with whether it
+/// was a member of the cluster at that time.
 fn duplicates(world: &World) -> Vec<(usize, bool)> {
     let notices = world.notices.iter();
     let found = notices.filter_map(|(host, notice)| match notice {
@@ -277,7 +279,8 @@ fn a_node_that_restarts_at_another_address_is_up_and_is_not_taken_for_a_duplicat
 fn a_broken_session_is_replaced_and_no_node_is_down() {
     in_clusters(RUNS, 2, |world| {
         let (session, stream) = (world.sessions(0)[0], Stream::Control);
-        // If a packet is lost, the other node still has the old session when the new one opens.
+        // Drop packets, so that in some runs the close is delayed, and the other node still has the
+        // old session when the new one opens.
         world.lose(0.5);
         world.input(0, Input::Closed { session, stream });
         world.heal();
@@ -398,7 +401,7 @@ fn a_node_that_leaves_while_its_idle_sessions_close_is_down_once() {
 fn contract_c30_a_killed_node_is_dialled_after_each_of_the_promised_delays() {
     in_clusters(RUNS, 2, |world| {
         world.kill(1);
-        // The first dial shows that the node is down. The delays begin then.
+        // The first dial finds that the node is down. The back-off delays start after that dial.
         let (mut due, mut count) = (world.now, dials(world) + 1);
         for delay in [1, 2, 4, 8, 16, 30, 30] {
             due = due + seconds(delay);
@@ -529,7 +532,7 @@ fn contract_c02_nodes_with_one_identity_that_join_through_different_seeds_are_bo
         entries.sort_unstable();
         assert_eq!(entries, [(2, true), (3, true)]);
         assert_eq!([0, 1].map(|host| world.view(host)), [[1, 2], [0, 3]]);
-        // Only the nodes 2 and 3 can be reported down, and only by the other two.
+        // Only nodes 2 and 3 may be reported down, and only by nodes 0 and 1.
         let downs = world
             .log
             .iter()
@@ -644,7 +647,8 @@ fn a_member_can_not_use_up_the_incarnations_of_others() {
             world.input(0, Input::Message { session, message });
         }
         world.run_for(seconds(10));
-        // A member that is silent for a while can still refute that it is down.
+        // Despite these forged updates, a member that is paused for a while can still refute that
+        // it is down.
         for host in 0..3 {
             world.pause(host);
             world.run_for(seconds(8));

@@ -70,7 +70,8 @@ fn a_host_that_ignores_the_end_of_its_servers_is_caught() {
     );
 }
 
-/// In these runs, a node that was frozen asked an unreachable or dead node for claims.
+/// Regression test: with these seeds, a node that had been frozen asked an unreachable or dead node
+/// for its claims.
 #[test]
 fn claims_are_fetched_from_another_node_if_the_first_one_does_not_answer() {
     for seed in [29, 311] {

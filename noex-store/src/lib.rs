@@ -1,8 +1,8 @@
-//! The backends of `noex::store`: a file, and PostgreSQL with the feature `postgres`.
+//! The backends of `noex::store`: a local file, and PostgreSQL (with the `postgres` feature).
 //!
 //! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
 //!
-//! A backend only executes requests. Batches, retries, leases and claims are in
+//! A backend only executes requests. The logic for batches, retries, leases and claims is in
 //! `noex-gen-server/src/store/`.
 
 mod open;

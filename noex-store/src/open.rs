@@ -10,8 +10,8 @@ use crate::file::FileStore;
 /// Opens the store at `file:path` or `postgres://…`, and creates its file or tables if necessary.
 ///
 /// # Errors
-/// [`StoreError::Invalid`], [`StoreError::Unavailable`] or [`StoreError::Damaged`]. No error
-/// repeats the URL, because it can contain a password.
+/// [`StoreError::Invalid`], [`StoreError::Unavailable`] or [`StoreError::Damaged`]. Error messages
+/// never include the full URL, because it can contain a password.
 pub async fn open(url: &str) -> Result<Arc<dyn Backend>, StoreError> {
     let (scheme, rest) = url.split_once(':').unwrap_or_default();
     match (scheme, rest.strip_prefix("//")) {

@@ -31,8 +31,8 @@ impl MachineTimer {
         }
     }
 
-    /// Sets the deadline. The [`Tick`] is queued after earlier messages, so that the process
-    /// handles its other messages too, even if time-outs are always due.
+    /// Sets the deadline. The [`Tick`] goes through the mailbox like any other message, so
+    /// time-outs can't starve other messages, even if one is always due.
     pub(crate) fn set(&mut self, at: Option<Instant>) {
         if self.set_to == at {
             return;

@@ -31,12 +31,12 @@ pub enum Strategy {
     reason = "unchanged since the first release of Erlang/OTP"
 )]
 pub enum Restart {
-    /// Always.
+    /// The child is always restarted.
     #[default]
     Permanent,
-    /// Unless it ended as planned; see [`ExitReason::is_orderly`].
+    /// The child is restarted unless it ended as planned; see [`ExitReason::is_orderly`].
     Transient,
-    /// Never. The supervisor removes the child when it has ended.
+    /// The child is never restarted. The supervisor removes it when it has ended.
     Temporary,
 }
 
@@ -82,15 +82,15 @@ pub enum AutoShutdown {
     /// The supervisor keeps running.
     #[default]
     Never,
-    /// The supervisor ends when one of these children has ended.
+    /// The supervisor ends when any significant child has ended.
     AnySignificant,
-    /// The supervisor ends when all of these children have ended.
+    /// The supervisor ends when all significant children have ended.
     AllSignificant,
 }
 
 impl AutoShutdown {
-    /// Returns `true` if the supervisor ends after one of its significant children has ended and
-    /// `left` of them remain.
+    /// Called after a significant child has ended, with the number of significant children that are
+    /// `left`. Returns `true` if the supervisor has to end.
     pub(crate) const fn is_due(self, left: usize) -> bool {
         match self {
             Self::Never => false,
@@ -103,7 +103,7 @@ impl AutoShutdown {
 /// The delay before a child is restarted. It doubles with each restart, so that a child that can't
 /// run at the moment does not use up the restart limit of its supervisor at once.
 ///
-/// After a child has run for at least `max`, the delay begins with `first` again.
+/// After a child has run for at least `max`, the delay is reset to `first`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[expect(clippy::exhaustive_structs, reason = "complete by nature")]
 pub struct RestartDelay {

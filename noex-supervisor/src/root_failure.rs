@@ -7,8 +7,8 @@ use tokio::sync::SetOnce;
 /// them, and ended. A root supervisor is one that was started without a link, so no other
 /// supervisor restarts it.
 ///
-/// [Attach](LocalNode::extend) this to the node whose root supervisors it watches. `#[noex::main]`
-/// does so, and ends the program when one of them gives up.
+/// [Attach](LocalNode::extend) a `RootFailure` to a node to watch that node's root supervisors.
+/// `#[noex::main]` does so, and ends the program when one of them gives up.
 #[derive(Debug, Default)]
 pub struct RootFailure(SetOnce<()>);
 
@@ -35,7 +35,8 @@ pub(crate) fn gave_up(node: &LocalNode, supervisor: Pid, reason: &ExitReason) {
             error, node, EventKind::SupervisorGaveUp, %supervisor, %reason,
             "root supervisor gave up: ending the program"
         );
-        // `set` fails if another root supervisor gave up earlier. This was already reported then.
+        // `set` fails only if another root supervisor has already given up, so the error can be
+        // ignored.
         let _is_first = failure.0.set(());
     } else {
         report!(

@@ -7,7 +7,7 @@ use std::time::Instant;
 use crate::supervisor::ChildId;
 
 /// The children that need an action at a later time, such as a restart. Each child has at most one
-/// such time.
+/// scheduled time.
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
     by_time: BTreeSet<(Instant, ChildId)>,
@@ -15,7 +15,7 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// Sets the time of a child, and replaces its earlier time if there is one.
+    /// Schedules a child for the time `at`, replacing any time that was set before.
     pub(crate) fn set(&mut self, id: ChildId, at: Instant) {
         self.remove(&id);
         self.by_time.insert((at, Arc::clone(&id)));
@@ -43,7 +43,7 @@ impl Schedule {
         Some(id)
     }
 
-    /// Returns the time of the child.
+    /// Returns the time for which the child is scheduled.
     pub(crate) fn get(&self, id: &str) -> Option<Instant> {
         self.times.get(id).copied()
     }

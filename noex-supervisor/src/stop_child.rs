@@ -1,4 +1,5 @@
-//! How a supervisor stops its children: it asks them to end, waits, and kills them.
+//! How a supervisor stops its children: it asks them to end, waits, and kills those that don't end
+//! in time.
 
 use std::time::Duration;
 
@@ -9,8 +10,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::Shutdown;
 
-/// How long to wait until a killed child has ended. It takes longer only if the child's code never
-/// yields to the runtime.
+/// How long to wait for a killed child to end. A child only takes longer if its code never yields
+/// to the runtime.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Stops `child`, on this or another node, and waits until it has ended.
@@ -57,7 +58,7 @@ pub(crate) async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(
     let mut waiting: Vec<(Option<Instant>, Pid, Ended)> = Vec::with_capacity(children.len());
     let mut killed: Vec<(Pid, Ended)> = Vec::new();
     for (child, shutdown) in children {
-        // With many children, this loop would otherwise block the runtime's thread for too long.
+        // Yield regularly, so that stopping many children does not block the runtime's thread.
         consume_budget().await;
         let ended = node.ended(child);
         let limit = match shutdown {
@@ -100,8 +101,9 @@ fn send_exit(node: &LocalNode, parent: Pid, child: Pid, reason: ExitReason) {
 
 fn log_unsent(child: Pid, sent: Result<(), RouteError>) {
     if let Err(error) = sent {
-        // The connection to the child's node is lost. The monitor then reports the child as ended,
-        // and the child's node ends it, because it is linked to its supervisor.
+        // The connection to the child's node is lost. No retry is needed: the monitor reports the
+        // child as ended, and the child's node stops the child because its link to the supervisor
+        // is broken.
         tracing::debug!(%child, %error, "could not ask the child to end");
     }
 }

@@ -6,10 +6,10 @@ use noex_core::task::spawn_on;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
-/// Finished tasks are only removed if there are at least this many tasks.
+/// The minimum number of tasks before finished tasks are removed from the list.
 const SWEEP_MIN: usize = 16;
 
-/// Tasks that are aborted when this is dropped.
+/// A set of tasks that are aborted when the set is dropped.
 #[derive(Debug, Default)]
 pub(crate) struct Tasks {
     tasks: Vec<AbortHandle>,

@@ -24,8 +24,8 @@ const COUNT: usize = if cfg!(debug_assertions) {
     100_000
 };
 
-/// The maximum factor by which the time may grow with ten times as many children. If each step
-/// looked at all other children, the factor would be about a hundred.
+/// The maximum factor by which the run time may grow with ten times as many children. If the run
+/// time were quadratic, the factor would be about 100.
 const GROWTH_MAX: u32 = 20;
 
 /// The time limit for a supervisor's shutdown, which is far more than it needs.
@@ -79,7 +79,7 @@ async fn timed<F: Future<Output = ()>>(
 }
 
 /// Fails if ten times as many children take much more than ten times as long. Other programs can
-/// slow a run down, so one good run of three is enough.
+/// slow down a run, so the test passes if any of three runs is fast enough.
 fn grows_linearly<F: Future<Output = ()>>(work: impl Fn(LocalNode, usize) -> F) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()

@@ -219,8 +219,8 @@ impl ClusterConfig {
         self
     }
 
-    /// Sets after how many intervals without a heartbeat a node is down. It must be the same on all
-    /// nodes. Default: 3.
+    /// Sets the number of intervals without a heartbeat after which a node is declared down. It
+    /// must be the same on all nodes. Default: 3.
     #[must_use]
     pub fn miss_threshold(mut self, threshold: u32) -> Self {
         self.miss_threshold = threshold;
@@ -245,16 +245,17 @@ impl ClusterConfig {
         self
     }
 
-    /// Sets how long the node tries to join its cluster. After that it runs alone, or without some
-    /// of the names that are registered on other nodes. Default: 10 s.
+    /// Sets how long the node tries to join its cluster. After this time the node starts running
+    /// anyway: alone if it found no other node, or else before it has learned all names that are
+    /// registered on other nodes. Default: 10 s.
     #[must_use]
     pub fn join_timeout(mut self, timeout: Duration) -> Self {
         self.join_timeout = timeout;
         self
     }
 
-    /// Sets after how long an unused session, which is the connection between two nodes, is closed.
-    /// Default: 5 min.
+    /// Sets how long a session (the connection between two nodes) may be unused before it is
+    /// closed. Default: 5 min.
     ///
     /// A session stays open while a link, monitor or call needs it, or if it carries heartbeats.
     /// Both nodes stay up when a session is closed, and the next message opens another one.
@@ -286,8 +287,8 @@ impl ClusterConfig {
         self
     }
 
-    /// Sets the maximum size of a message, in bytes. Default: 16 MiB of data, and 8 KiB for the
-    /// fields around it.
+    /// Sets the maximum size of a message, in bytes. Default: 16 MiB for the data, plus 8 KiB for
+    /// the fields around it.
     #[must_use]
     pub fn message_size_max(mut self, bytes: usize) -> Self {
         self.message_size_max = bytes;

@@ -14,7 +14,7 @@ const PREFIX: &str = "NOEX_";
 /// The variable with the path of the configuration file.
 const FILE: &str = "NOEX_CONFIG";
 
-/// The variable with the node's name, if no other source sets it.
+/// The variable that provides the node's name if no other source sets a name.
 const HOST: &str = "HOSTNAME";
 
 impl ClusterConfig {
@@ -35,7 +35,7 @@ impl ClusterConfig {
     /// that is probably a typo. [`validate`](Self::validate) checks everything else.
     pub fn from_env() -> Result<Self, ConfigError> {
         for (variable, _) in env::vars_os() {
-            // A name that is not valid UTF-8 is not similar to any field.
+            // Skip names that are not valid UTF-8: they can't be a typo of a known variable.
             if let Some(variable) = variable.to_str() {
                 check_name(variable)?;
             }

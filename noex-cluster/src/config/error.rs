@@ -95,7 +95,7 @@ pub enum ConfigError {
     /// A secret is too short for an address that other machines can reach.
     #[error("{field}: has fewer than 16 bytes, too few to listen on `{listen}`")]
     ShortSecret {
-        /// The field of the secret.
+        /// The name of the field that contains the secret.
         field: &'static str,
         /// The host to listen on.
         listen: String,
@@ -118,9 +118,10 @@ pub enum ConfigError {
          the file"
     )]
     SecretTwice {
-        /// The place that sets the secret file: a variable, a field, or file, line and field.
+        /// Where the secret file is set: an environment variable, a field name, or a field name
+        /// with its file and line.
         first: String,
-        /// The place that sets a secret by value.
+        /// Where a secret is set by value.
         second: String,
     },
     /// A secret could not be read.
@@ -129,7 +130,7 @@ pub enum ConfigError {
     /// The value of a variable or of a field in the file has the wrong form.
     #[error("{place} `{value}`: {rule}")]
     Form {
-        /// The variable, or the file, line and field.
+        /// Where the value is set: an environment variable, or a field with its file and line.
         place: String,
         /// The value, unless it is a secret.
         value: String,
@@ -139,7 +140,8 @@ pub enum ConfigError {
     /// A field is not known, or a variable has almost the name of a known one.
     #[error("{place}: there is no such field; the nearest is {nearest}")]
     Unknown {
-        /// The variable, or the file, line and field.
+        /// Where the unknown name is used: an environment variable, or a field with its file and
+        /// line.
         place: String,
         /// The known name that is most similar.
         nearest: String,

@@ -8,7 +8,7 @@ use crate::secret::{Secret, SecretFile};
 pub(super) struct Field {
     /// The name in a file. The name of the variable is `NOEX_` and this name in capitals.
     pub(super) name: &'static str,
-    /// The form that the value must have, for errors.
+    /// Describes the form that the value must have. Shown in error messages.
     pub(super) rule: &'static str,
     /// Whether the value must not be shown in errors.
     pub(super) is_secret: bool,
@@ -26,9 +26,9 @@ pub(super) enum Value<'a> {
     List(Vec<&'a str>),
 }
 
-/// The value of a field, and its place in the source.
+/// The value of a field, and where in the file or the environment it was set.
 pub(super) struct FieldValue<'a> {
-    /// The place of the value, for errors.
+    /// The name of the variable, or the file, line and field. Shown in error messages.
     pub(super) place: String,
     /// The value as it is shown in errors.
     pub(super) shown: &'a str,
@@ -40,7 +40,8 @@ pub(super) struct FieldValue<'a> {
 enum FieldError {
     /// The value does not have the form that the field requires.
     Form,
-    /// The form is correct, but using the value failed, such as reading the secret file.
+    /// The form is correct, but using the value failed, for example because the secret file can't
+    /// be read.
     Other(ConfigError),
 }
 

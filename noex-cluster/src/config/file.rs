@@ -24,7 +24,7 @@ impl ClusterConfig {
     /// | `name` | string | [name](Self::name) of the node | `noex` |
     /// | `listen` | string | [host](Self::listen) | `127.0.0.1`; `0.0.0.0` with a secret |
     /// | `port` | number | [port](Self::port) to listen on | 4369 |
-    /// | `advertise` | string | [address](Self::advertise) for other nodes | determined at the start |
+    /// | `advertise` | string | [address](Self::advertise) for other nodes | found at start-up |
     /// | `seeds` | list | [seeds](Self::seed) of the cluster | none |
     /// | `discovery_interval` | duration | lookup [interval](Self::discovery_interval) | `"10s"` |
     /// | `secret` | string | [secret](Self::secret) of the cluster | none |
@@ -97,7 +97,8 @@ impl ClusterConfig {
         self.read_toml(&text, &|line| format!("{}:{line}", path.display()))
     }
 
-    /// Applies the fields that the text sets. `place_of` formats the place of a line for errors.
+    /// Applies the fields that the text sets. `place_of` turns a line number into the location that
+    /// error messages show.
     fn read_toml(
         &mut self,
         text: &str,
@@ -137,7 +138,7 @@ impl ClusterConfig {
     }
 }
 
-/// The line in which this part of the text begins, counted from 1.
+/// Returns the number of the line in which the byte range `part` begins, counted from 1.
 fn line(text: &str, part: Range<usize>) -> usize {
     let bytes = text.bytes().take(part.start);
     1 + bytes.filter(|byte| *byte == b'\n').count()
@@ -147,7 +148,8 @@ fn line(text: &str, part: Range<usize>) -> usize {
 fn read(path: &Path) -> io::Result<Zeroizing<String>> {
     let file = File::open(path)?;
     let size_max = u64::from(FILE_SIZE_MAX);
-    // The whole size is reserved first: a buffer that grows leaves copies of the secret in memory.
+    // Allocate the full size up front, because reallocating would leave copies of the secret in
+    // memory.
     let size = file.metadata()?.len().min(size_max);
     let reserved = usize::try_from(size).unwrap_or(0) + 1;
     let mut text = Zeroizing::new(String::with_capacity(reserved));

@@ -29,7 +29,7 @@ impl Preset {
         }
     }
 
-    /// After how many intervals without a heartbeat a node is down.
+    /// The number of intervals without a heartbeat after which a node is declared down.
     #[must_use]
     pub const fn miss_threshold(self) -> u32 {
         match self {
@@ -55,8 +55,8 @@ impl Preset {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Jitter {
-    /// Each delay is a random part of the full one, so that nodes that have lost the same peer
-    /// don't all reconnect at the same time.
+    /// Each delay is a random fraction of its full length, so that nodes that have lost the same
+    /// peer don't all reconnect at the same time.
     Full,
     /// Each delay has its full length: 1 s, 2 s, 4 s…
     Off,

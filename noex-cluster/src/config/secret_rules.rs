@@ -13,11 +13,11 @@ const PREVIOUS_MAX: usize = 7;
 /// The rules for a node's secrets, which apply at its start and whenever the secrets are replaced.
 #[derive(Debug, Clone)]
 pub(crate) struct SecretRules {
-    /// The host to listen on, if other machines can reach it.
+    /// The listen address if other machines can reach it, or `None` if it is a loopback address.
     pub(super) routable: Option<String>,
     /// Whether other machines may reach the node without a secret.
     pub(super) insecure: bool,
-    /// The cluster's name. The keys depend on it.
+    /// The cluster's name, which is an input to the key derivation.
     pub(super) cluster_name: String,
 }
 

@@ -238,7 +238,7 @@ fn an_advertised_address_has_a_host_that_can_be_dialled_and_an_optional_port() {
     }
 }
 
-/// Checks that each configuration is refused with a message that starts with this text.
+/// Checks that each configuration is refused with an error that starts with the text next to it.
 fn are_refused<const N: usize>(cases: [(ClusterConfig, &str); N]) {
     for (config, start) in cases {
         let message = error(config);
@@ -378,8 +378,7 @@ fn contract_c01_a_file_sets_every_field() {
     assert_every_field(ClusterConfig::from_toml(text).unwrap());
 }
 
-/// Checks the value of each field. The tests of the file and of the environment set the same
-/// values.
+/// Asserts that each field has the value that both the file test and the environment test set.
 pub(super) fn assert_every_field(config: ClusterConfig) {
     assert!(config.insecure);
     assert_eq!(config.previous_secrets.len(), 2);
@@ -410,7 +409,7 @@ pub(super) fn assert_every_field(config: ClusterConfig) {
     assert!(config.keys.secure);
 }
 
-/// Fields with a value of the wrong form, and the start of the error.
+/// TOML lines with a value of the wrong form, each with the start of the expected error message.
 const WRONG_LINES: &[(&str, &str)] = &[
     ("name = 5", "name `5`: must be a string"),
     ("listen = [\"a\"]", "listen `[\"a\"]`: must be a string"),

@@ -35,7 +35,7 @@ pub struct ValidConfig {
     pub discovery_interval: Duration,
     /// The keys that prove membership.
     pub(crate) keys: Keyring,
-    /// The rules for secrets that are set later.
+    /// The rules for validating secrets that are replaced while the node runs.
     pub(crate) secret_rules: SecretRules,
     /// The path of the secret file, if there is one.
     pub(crate) secret_file: Option<PathBuf>,
@@ -45,21 +45,21 @@ pub struct ValidConfig {
     pub cluster_name: String,
     /// The interval between heartbeats.
     pub heartbeat_interval: Duration,
-    /// After how many intervals without a heartbeat a node is down.
+    /// The number of intervals without a heartbeat after which a node is declared down.
     pub miss_threshold: u32,
     /// How many other nodes receive the heartbeats of each node.
     pub observers: usize,
     /// How long the node tries to join its cluster before it runs anyway.
     pub join_timeout: Duration,
-    /// After how long an unused session is closed.
+    /// How long a session may be unused before it is closed.
     pub session_idle_timeout: Duration,
     /// The delays between attempts to reconnect.
     pub reconnect: BackoffSettings,
     /// The maximum size of a message, in bytes.
     pub message_size_max: usize,
-    /// The maximum number of bytes that may wait to be sent to one node.
+    /// The limit for replies and other signals that wait to be sent to one node, in bytes.
     pub send_queue_size_max: usize,
-    /// The memory for messages from other nodes, in bytes.
+    /// How much memory the messages from other nodes may take in mailboxes, in bytes.
     pub memory_budget: usize,
 }
 
@@ -162,7 +162,8 @@ fn check_numbers(config: &ClusterConfig) -> Result<(), ConfigError> {
     if !((64 << 10)..=(1 << 30)).contains(&message) {
         return Err(ConfigError::MessageSizeMax(message));
     }
-    // A queue of 16 MiB is enough for the default, which adds a few KiB to messages of this size.
+    // The queue may be about 0.1 % smaller than the largest message, so that a queue of 16 MiB is
+    // valid with the default message limit of 16 MiB plus 8 KiB.
     if queue < message - message / 1_024 {
         return Err(ConfigError::SendQueueSizeMax { queue, message });
     }
@@ -214,8 +215,8 @@ fn parse_seed(seed: String) -> Result<Seed, ConfigError> {
         .map_err(|source| ConfigError::Seed { seed, source })
 }
 
-/// Whether only this machine can reach the host. A name other than `localhost` can have any
-/// address.
+/// Whether only this machine can reach the host. Host names other than `localhost` don't count,
+/// because they can resolve to any address.
 fn is_loopback(host: &str) -> bool {
     match host.parse::<IpAddr>() {
         Ok(addr) => addr.to_canonical().is_loopback(),

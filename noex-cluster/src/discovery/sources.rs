@@ -30,7 +30,7 @@ pub(crate) struct Sources {
 struct Source {
     /// The name of the source in the log.
     label: String,
-    /// The name that the node at its address should have.
+    /// The expected name of the node at this address, if the source is a seed with a node name.
     name: Option<String>,
     discovery: Arc<dyn DynDiscovery>,
     /// Whether the last query failed. Only the first of several failures is logged as a warning.
@@ -66,7 +66,7 @@ impl Sources {
         }
     }
 
-    /// The names that the nodes at the sources' addresses should have, in the order of the sources.
+    /// Returns the expected node name of each source, if it has one, in the order of the sources.
     pub(crate) fn names(&self) -> Vec<Option<String>> {
         let names = self.sources.iter().map(|source| source.name.clone());
         names.collect()

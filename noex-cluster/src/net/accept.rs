@@ -34,9 +34,9 @@ pub(super) struct Acceptor {
     pub(super) identity: Arc<Identity>,
     pub(super) events: mpsc::Sender<DriverEvent>,
     pub(super) handshake_limiter: HandshakeLimiter,
-    /// Limits warnings about failed handshakes.
+    /// Rate-limits warnings about failed handshakes.
     pub(super) unauthenticated: RateLimiter<Network>,
-    /// Limits warnings about sessions that broke. Shared with the dialer.
+    /// Rate-limits warnings about sessions that broke. Shared with the dialer.
     pub(super) broken: Arc<RateLimiter<NodeId>>,
     /// The time-out of a handshake.
     pub(super) handshake_timeout: Duration,
@@ -113,7 +113,8 @@ impl Acceptor {
         Ok((stream, accepting.read_third(&third)?))
     }
 
-    /// Asks the driver for a verdict, sends it to the peer, and passes the stream to the driver.
+    /// Asks the driver whether to accept the connection, and sends this verdict to the peer. If the
+    /// connection is accepted, passes its stream to the driver.
     async fn admit(
         &self,
         stream: PlainStream,
@@ -168,9 +169,9 @@ impl Acceptor {
         })
         .await;
         let verdict = answer.await.unwrap_or(Verdict::Refused(Refusal::Stopping));
-        // Reserve a place in the driver's queue first, so that a full queue can't delay the stream.
-        // The peer may react to the verdict at once, and the driver needs the stream to handle
-        // that.
+        // Reserve a slot in the driver's queue before the verdict is sent. The peer may react to
+        // the verdict at once, and the driver needs the stream by then, so handing it over must not
+        // wait for a full queue.
         let Ok(room) = self.events.reserve().await else {
             return Ok(());
         };
@@ -213,7 +214,7 @@ impl Acceptor {
         drop(self.events.send(event).await);
     }
 
-    /// Logs a failed handshake, unless the dialler proves soon after that it is a member.
+    /// Logs a failed handshake, unless a retry from the same address succeeds soon afterwards.
     async fn warn(&self, address: SocketAddr, error: &HandshakeError) {
         let network = Network::from(address.ip());
         if !self.unauthenticated.is_due(network) {

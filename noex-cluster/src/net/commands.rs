@@ -23,7 +23,8 @@ pub(crate) enum Command {
 #[derive(Debug)]
 pub(crate) struct CommandSender {
     waiting: Arc<Mutex<Waiting>>,
-    /// Wakes the receiver. The channel holds one message, which stands for any number of commands.
+    /// Wakes the receiver. The channel has a capacity of one, because a single wake-up is enough
+    /// for any number of commands.
     wake: mpsc::Sender<()>,
 }
 
@@ -40,8 +41,8 @@ struct Waiting {
     leave: bool,
 }
 
-/// The merged commands for one node. The last command counts. An earlier `Disconnect` is kept
-/// before a `Reconnect`, because it ends an open session.
+/// The result of merging all queued commands for one node. The last command wins, except that a
+/// `Disconnect` before a `Reconnect` is kept, because it has to end the open session first.
 #[derive(Debug, Clone, Copy)]
 enum MergedCommand {
     Disconnect,

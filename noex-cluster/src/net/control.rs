@@ -17,15 +17,15 @@ use crate::proto::wire::{Frame, SessionEnds, encode_frame};
 /// The maximum size of a control frame, in bytes. This is more than any membership message needs.
 pub(super) const CONTROL_FRAME_SIZE_MAX: usize = 256 * 1024;
 
-/// The maximum number of frames that wait to be written; others are dropped. A peer that reads this
-/// slowly will probably be declared down soon. If it recovers, later heartbeats and gossip replace
-/// the dropped frames.
+/// The maximum number of frames that wait to be written. Further frames are dropped. A peer that
+/// lets the queue fill up will probably be declared down soon. If it recovers, later heartbeats and
+/// gossip replace the dropped frames.
 const QUEUE_LENGTH: usize = 1_024;
 
 /// A control connection. Dropping it closes the socket.
 #[derive(Debug)]
 pub(super) struct Control {
-    /// `None` after [`end`](Self::end).
+    /// The queue of frames to write. `None` after [`end`](Self::end).
     frames: Option<mpsc::Sender<Frame>>,
     ending: Ending,
     reader: JoinHandle<()>,
@@ -41,7 +41,7 @@ pub(super) struct GoodbyeSender(Option<mpsc::Sender<Frame>>);
 pub(super) struct ControlContext {
     /// The session.
     pub(super) session: SessionId,
-    /// The creations at both ends.
+    /// The creations (run identifiers) of this node and the peer.
     pub(super) ends: SessionEnds,
     /// Where to report received messages.
     pub(super) events: mpsc::Sender<DriverEvent>,
@@ -75,8 +75,9 @@ impl Control {
         }
     }
 
-    /// Prepares a goodbye that is sent later. The peer may close the connection before that, if it
-    /// learns from other nodes that this one leaves.
+    /// Returns a handle for sending the goodbye later, and marks the end of the connection as
+    /// expected now: the peer may close it earlier, if other nodes tell it that this node is
+    /// leaving.
     pub(super) fn goodbye(&self) -> GoodbyeSender {
         self.ending.mark_expected();
         GoodbyeSender(self.frames.clone())
@@ -180,7 +181,8 @@ async fn read_all(
             if let DriverEvent::Message { message, .. } = &event
                 && *message == Message::IdleCloseAck
             {
-                // The session is closed after this message.
+                // The peer closes the session after this message, so don't log that as a lost
+                // connection.
                 reader.ending().mark_expected();
             }
             if events.send(event).await.is_err() {

@@ -33,10 +33,10 @@ const ADDRESSES_MAX: usize = 16;
 pub(super) struct Dialer {
     pub(super) identity: Arc<Identity>,
     pub(super) events: mpsc::Sender<DriverEvent>,
-    /// Limits warnings about failed dials.
+    /// Rate-limits warnings about failed dials.
     pub(super) warnings: RateLimiter<SocketAddr>,
     pub(super) unreachable: RateLimiter<Endpoint>,
-    /// Limits warnings about sessions that broke. Shared with the acceptor.
+    /// Rate-limits warnings about sessions that broke. Shared with the acceptor.
     pub(super) broken: Arc<RateLimiter<NodeId>>,
     pub(super) key_memory: KeyMemory,
     /// The time-out for the answer to the first handshake message.
@@ -56,7 +56,8 @@ struct Answered {
 }
 
 impl Dialer {
-    /// Dials, and reports the identity of the peer and then the outcome.
+    /// Dials `to`. Reports the peer's identity to the driver as soon as it is known, and then the
+    /// outcome of the dial.
     pub(super) async fn dial(self: Arc<Self>, dial: DialId, to: Endpoint) {
         match self.try_dial(dial, &to).await {
             Ok(Some(event)) => self.report(event).await,
@@ -72,8 +73,8 @@ impl Dialer {
         }
     }
 
-    /// Reports a node that is up, because others reach it, but does not answer this one. A refused
-    /// connection is not reported: it is how a crash is detected.
+    /// Logs a member that is up, because other nodes reach it, but does not answer this node. A
+    /// refused connection is not logged here, because it is the normal sign of a crashed node.
     fn log_unreachable_member(&self, node: &NodeId, how: &DialFailure) {
         let own = &self.identity.local;
         let is_up = || own.peers().iter().any(|peer| peer.id == *node);
@@ -89,7 +90,7 @@ impl Dialer {
         }
     }
 
-    /// Reports a seed that does not answer. Other failures of a dial have log lines of their own.
+    /// Logs a seed that does not answer. Other dial failures are logged elsewhere.
     fn log_unreachable_seed(&self, address: SocketAddr, how: &DialFailure) {
         let cause = match how {
             DialFailure::Refused => "connection refused: no node listens on this port",
@@ -170,8 +171,8 @@ impl Dialer {
         }
     }
 
-    /// Returns the first address that answers. If none does, returns `NoAnswer` if that is one of
-    /// the failures, because it is the most likely to be temporary.
+    /// Dials the addresses, and returns the first connection that answers. If all fail, `NoAnswer`
+    /// is preferred over other failures, because it is the most likely to be temporary.
     async fn first_answer(&self, addresses: &[SocketAddr]) -> Result<Answered, DialFailure> {
         let addresses = addresses.iter().copied().take(ADDRESSES_MAX);
         let answers = addresses.map(|address| self.answer(address, Purpose::Session));
@@ -182,7 +183,8 @@ impl Dialer {
         })
     }
 
-    /// Connects and tries the keys, the one that worked last time first.
+    /// Connects to `address` and tries each key in turn, starting with the one that worked last
+    /// time.
     async fn answer(&self, address: SocketAddr, purpose: Purpose) -> Result<Answered, DialFailure> {
         let keys = self.identity.keys();
         let mut is_refused = false;
@@ -276,7 +278,8 @@ impl Dialer {
         })
     }
 
-    /// Sends the identity of this node, and waits for the verdict.
+    /// Sends the last handshake message, which identifies this node, and waits for the peer to
+    /// accept or refuse the connection.
     async fn ask(
         &self,
         answered: Answered,

@@ -48,7 +48,7 @@ pub(super) struct Driver {
     pub(super) dialer: Arc<Dialer>,
     pub(super) events: mpsc::Receiver<DriverEvent>,
     pub(super) commands: Commands,
-    /// When a requested leave starts at the latest, even if signals still wait for a session.
+    /// The deadline at which a requested leave starts, even if signals still wait for a session.
     pub(super) leave_at: Option<Instant>,
     /// `false` once the user has asked to leave.
     pub(super) is_staying: bool,
@@ -101,7 +101,8 @@ impl Driver {
                     self.handle_command(command);
                 }
                 () = settled(&self.view.router, self.leave_at) => self.leave(),
-                // A leave continues even if the runtime is blocked.
+                // Ignore the watchdog while leaving: a leave must finish even if the runtime is
+                // blocked.
                 stall = self.watchdog.wait_until_blocked(), if self.is_staying => {
                     if !self.wait_while_blocked(stall).await {
                         return;
@@ -126,8 +127,8 @@ impl Driver {
         }
     }
 
-    /// Handles a runtime that runs no tasks. Until it runs again or the user asks to leave, this
-    /// node reads no events and sends no heartbeats, as if its process were suspended.
+    /// Waits while the application's runtime is blocked. Until it runs again or the user asks to
+    /// leave, this node reads no events and sends no heartbeats, as if its process were suspended.
     ///
     /// Returns `false` if the driver has to end.
     async fn wait_while_blocked(&mut self, stall: RuntimeStall) -> bool {
@@ -428,7 +429,8 @@ impl Driver {
                 Verdict::Refused(refusal)
             }
         };
-        // This fails if the peer has disconnected. If it was accepted, its lane will time out.
+        // This fails if the peer has disconnected. An accepted session is then closed when the
+        // time-out for its lane expires.
         let _gone = verdict.send(answer);
     }
 
@@ -446,8 +448,8 @@ impl Driver {
         }
     }
 
-    /// Accepts a lane if its session waits for one, and if the same node with the same key opened
-    /// the session.
+    /// Answers a request for a lane. It is accepted only if the session is waiting for its lane,
+    /// and was opened by the same node with the same key.
     pub(super) fn lane_asked(
         &self,
         session: SessionId,
@@ -465,7 +467,8 @@ impl Driver {
         drop(verdict.send(answer));
     }
 
-    /// Opens the session. A second lane is dropped: the peer can have asked for two at once.
+    /// Attaches the lane to its session, and reports the session as open. If the peer has opened
+    /// two lanes at once, the second one is dropped.
     pub(super) fn lane_accepted(&mut self, session: SessionId, lane: Box<SecureStream>) {
         let waiting = self.sessions.get_mut(&session);
         if let Some(streams) = waiting.filter(|streams| streams.awaits_lane()) {
@@ -490,12 +493,13 @@ impl Driver {
             Output::SessionLost { peer } => self.session_lost(&peer),
             Output::IdleSessionClosed { peer } => self.idle_closed(peer.creation),
             Output::PeerDown { peer, reason } => {
-                // When this node leaves, all members are reported as down, but they are still
-                // running.
+                // When this node leaves, the machine reports all members as down. Don't log that,
+                // because they are still running.
                 if !(self.machine.is_leaving() && reason == NodeDownReason::GracefulShutdown) {
                     operator_log::log_down(&self.node, &peer, reason);
                 }
-                // After a goodbye, the lane may still be writing.
+                // After a graceful shutdown, the lane may still write the queued calls, so they are
+                // not failed here.
                 if reason != NodeDownReason::GracefulShutdown {
                     self.fail_unsent_calls(&peer);
                 }
@@ -584,7 +588,7 @@ impl Driver {
         streams.lane = Some((lane, queue));
     }
 
-    /// The statistics that this creation of a node sent when its session was opened.
+    /// Returns the statistics that `peer` sent in the handshake of its session.
     fn claimed_stats(&self, peer: Creation) -> NodeStats {
         let mut claims = self.sessions.values().map(|streams| &streams.claim);
         claims
@@ -628,9 +632,9 @@ impl Driver {
         }
     }
 
-    /// Finishes the close of an idle session. If a process has begun to depend on the peer in the
-    /// meantime, opens another session. Without one, this node would not notice a lost connection,
-    /// which has to end calls, links and monitors.
+    /// Finishes closing an idle session. If a process has started to depend on the peer in the
+    /// meantime, opens a new session: without a session, this node could not detect a lost
+    /// connection and end the affected calls, links and monitors.
     pub(super) fn idle_closed(&self, peer: Creation) {
         self.view.router.idle_closed(peer);
         let (node, router) = (self.node.clone(), Arc::clone(&self.view.router));
@@ -648,8 +652,8 @@ impl Driver {
 /// How long a leave waits for sessions that are being opened.
 pub(super) const SESSION_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Waits until no signal waits for a session, or until `deadline`. Never returns without a
-/// deadline.
+/// Waits until no signal is waiting for a session to open, or until `deadline`. Never completes if
+/// `deadline` is `None`.
 ///
 /// # Cancel safety
 /// The future changes nothing, so it can be dropped at any time.

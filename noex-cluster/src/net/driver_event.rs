@@ -17,7 +17,8 @@ pub(super) enum DriverEvent {
         seed: usize,
         addresses: Vec<SocketAddr>,
     },
-    /// The peer of a dial has proved its identity. The dial waits for `proceed`.
+    /// The peer of a dial has proved its identity. The dial continues when the driver sends on
+    /// `proceed`.
     Identified {
         dial: DialId,
         claim: Claim,
@@ -55,7 +56,7 @@ pub(super) enum DriverEvent {
     },
     /// The peer did not open the lane of an accepted session in time.
     LaneOverdue { session: SessionId },
-    /// A session has been unused for long, and no process on this node depends on the peer.
+    /// A session has been unused for the idle time-out, and no local process depends on the peer.
     Idle { session: SessionId },
     /// Authenticated bytes arrived on a control connection.
     Heard { session: SessionId },
@@ -64,7 +65,7 @@ pub(super) enum DriverEvent {
         session: SessionId,
         message: Message,
     },
-    /// A peer said goodbye.
+    /// A peer announced that it ends the session on purpose.
     Goodbye { session: SessionId },
     /// A peer ended its lane, and everything on it was delivered.
     LaneEnded { session: SessionId },
@@ -75,7 +76,7 @@ pub(super) enum DriverEvent {
 /// The identity that a peer has proved in the handshake, and its statistics.
 #[derive(Debug, Clone)]
 pub(super) struct Claim {
-    /// The node and its creation.
+    /// The peer's node id and creation (run identifier).
     pub(super) peer: Peer,
     /// The peer's static public key, which the handshake has verified.
     pub(super) key: [u8; 32],

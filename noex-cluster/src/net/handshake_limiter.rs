@@ -19,13 +19,14 @@ pub(super) struct HandshakeLimiter(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     pending: PendingHandshakes,
-    /// Dropping a sender revokes the permit of its handshake.
+    /// One sender for each pending handshake. Dropping it revokes the permit of that handshake.
     revocations: BTreeMap<HandshakeId, oneshot::Sender<()>>,
     failures: Failures,
     first_messages: FirstMessages,
 }
 
-/// Permits one connection that has not authenticated yet. Dropping it makes room for another.
+/// A permit for one connection that has not authenticated yet. Dropping it frees the slot for
+/// another connection.
 #[derive(Debug)]
 pub(super) struct HandshakePermit {
     handshake_limiter: HandshakeLimiter,
@@ -77,7 +78,8 @@ impl HandshakeLimiter {
         self.0.lock().first_messages.has(message)
     }
 
-    /// Remembers a first handshake message, to detect replays. It must be made with the secret.
+    /// Remembers a first handshake message, to detect replays. Call this only for messages that
+    /// were verified with the secret.
     pub(super) fn remember(&self, message: &[u8]) {
         self.0.lock().first_messages.remember(message);
     }
@@ -91,7 +93,7 @@ impl HandshakePermit {
 
     /// Waits until the permit is revoked to make room for another connection.
     pub(super) async fn displaced(&mut self) {
-        // Nothing is ever sent: the other end is dropped.
+        // No value is ever sent. The permit is revoked by dropping the sender.
         let _dropped = (&mut self.revoked).await;
     }
 }

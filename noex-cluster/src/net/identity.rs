@@ -15,15 +15,15 @@ use crate::secret::{Keyring, StaticKey};
 /// What a node tells its peers about itself in a handshake, and the keys that prove its membership.
 #[derive(Debug)]
 pub(crate) struct Identity {
-    /// Provides the node's statistics.
+    /// The local node, from which the statistics in the handshake are read.
     pub(crate) local: LocalNode,
     /// The node's id.
     pub(crate) node: NodeId,
-    /// The node's creation, which changes with each restart.
+    /// The random identifier of this run of the node. It changes with each restart.
     pub(crate) creation: Creation,
-    /// The first incarnation of this creation: its start in milliseconds of Unix time.
+    /// The incarnation number with which this run started: its start time in Unix milliseconds.
     pub(crate) incarnation: u64,
-    /// The key pair of this creation.
+    /// The key pair of this run of the node.
     pub(crate) static_key: StaticKey,
     /// The keys that prove membership. They can be replaced while the node runs.
     pub(crate) keys: RwLock<Arc<Keyring>>,
@@ -86,7 +86,8 @@ impl Identity {
         stats_of(&self.local)
     }
 
-    /// The creations at both ends of a session, in the form that the wire format needs.
+    /// Returns the creations of this node and `remote`, which are needed to encode and decode
+    /// frames.
     pub(crate) const fn ends(&self, remote: Creation) -> SessionEnds {
         SessionEnds {
             local: self.creation,
@@ -94,7 +95,7 @@ impl Identity {
         }
     }
 
-    /// The node with its creation.
+    /// Returns the id and the creation of this node as a `Peer`.
     pub(crate) fn peer(&self) -> Peer {
         Peer::new(self.node.clone(), self.creation)
     }

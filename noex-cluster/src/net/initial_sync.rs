@@ -4,8 +4,9 @@ use std::fmt;
 use std::future::{Future, pending};
 use std::pin::Pin;
 
-/// A future that completes when the node knows enough to be running. It is first polled when the
-/// node has found its cluster, and dropped when the node is running.
+/// A future that completes when a starting node has fetched the state that it needs from its
+/// cluster. It is first polled when the node has found its cluster, and dropped when the node's
+/// status becomes `Running`.
 pub(crate) struct InitialSync(Option<Pin<Box<dyn Future<Output = ()> + Send>>>);
 
 impl InitialSync {

@@ -7,7 +7,8 @@ use parking_lot::Mutex;
 
 use crate::secret::{KeyMark, Keyring, LinkKey};
 
-/// The maximum number of addresses that are remembered. For others, the usual order is tried.
+/// The maximum number of addresses that are remembered. For further addresses, keys and versions
+/// are tried in the default order.
 const ADDRESSES_MAX: usize = 4_096;
 
 /// Remembers which key and which version of the handshake worked for each address. Nodes can differ
@@ -40,15 +41,16 @@ impl KeyMemory {
             .clamp(supported.0, supported.1)
     }
 
-    /// Records that the key worked. Only a key that is not the current one is remembered.
+    /// Records that `key` worked for this address. The current key is not stored, because it is
+    /// tried first by default.
     pub(super) fn key_worked(&self, address: SocketAddr, key: &LinkKey, keys: &Keyring) {
         let mark = key.mark();
         let is_usual = mark == keys.current.mark();
         remember(&mut self.keys.lock(), address, (!is_usual).then_some(mark));
     }
 
-    /// Records that the version of the handshake worked. Only one that is not the highest is
-    /// remembered.
+    /// Records that this handshake version worked for this address. The highest version is not
+    /// stored, because it is tried first by default.
     pub(super) fn handshake_worked(&self, address: SocketAddr, version: u8, supported: (u8, u8)) {
         let is_usual = version == supported.1;
         remember(

@@ -13,7 +13,8 @@ use crate::proto::membership::{Notice, Status};
 pub(super) struct OperatorLog {
     duplicates: RateLimiter<NodeId>,
     wrong_keys: RateLimiter<NodeId>,
-    /// Shared by all nodes, because many can exceed the member limit at once.
+    /// Rate-limits the warning about the member limit. It has one key for all nodes, because many
+    /// of them can be over the limit at once.
     over_limit: RateLimiter<()>,
 }
 
@@ -30,8 +31,8 @@ impl OperatorLog {
             Notice::DuplicatePeer { peer } => self.duplicates.is_due(peer.id.clone()),
             Notice::KeyMismatch { peer } => self.wrong_keys.is_due(peer.id.clone()),
             Notice::MemberLimitReached { .. } => self.over_limit.is_due(()),
-            // These need no limit: each is reported once for the same cause, or is logged at debug
-            // level.
+            // These notices need no rate limit: each is reported only once for the same cause, or
+            // is logged at debug level.
             Notice::SeedNameMismatch { .. }
             | Notice::IdentityInUse { .. }
             | Notice::Paused
@@ -119,8 +120,8 @@ fn log_notice(own: &LocalNode, notice: &Notice) {
     }
 }
 
-/// Logs that another live node has the id of this one. `is_member`: this node has a session with at
-/// least one other node.
+/// Logs that another live node has the same id as this node. `is_member` is `true` if this node has
+/// a session with at least one other node.
 fn log_name_taken(own: &LocalNode, is_member: bool) {
     let node = own.id();
     if is_member {
@@ -185,8 +186,8 @@ pub(crate) fn log_status(own: &NodeId, status: Status) {
     tracing::info!(node = %own, %status, "cluster status changed");
 }
 
-/// Logs that the node is running because `join_timeout` has passed. `sessions` is the number of its
-/// open sessions.
+/// Logs that `join_timeout` has expired, and that the node starts running without having finished
+/// its join. `sessions` is the number of its open sessions.
 pub(super) fn log_join_timeout(own: &NodeId, sessions: usize) {
     if sessions > 0 {
         tracing::warn!(

@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// The number of probe tasks that are spawned within `timeout`.
+/// The number of probe tasks that are spawned per `timeout` period.
 const PROBES: u32 = 4;
 
 /// Spawns probe tasks on the application's runtime, and measures how long they wait.

@@ -21,14 +21,15 @@ pub(crate) struct SecretWatch {
     path: PathBuf,
     rules: SecretRules,
     identity: Weak<Identity>,
-    /// Identifies the keys that were last made from the file.
+    /// The fingerprints of the keys that were last derived from the file, to detect changes.
     known: Vec<KeyMark>,
     /// The last error, if the file can't be used now. Each error is logged once.
     last_error: Option<String>,
 }
 
 impl SecretWatch {
-    /// Watches the file that `keys` were made from.
+    /// Creates a watcher for the file at `path`. `keys` are the keys derived from its current
+    /// content.
     pub(crate) fn new(
         path: PathBuf,
         rules: SecretRules,
@@ -49,7 +50,7 @@ impl SecretWatch {
         loop {
             sleep(INTERVAL).await;
             let (path, rules) = (self.path.clone(), self.rules.clone());
-            // Reading a file can block, which must not block the runtime.
+            // Reading a file can block, so do it on a blocking thread.
             let read = run_blocking_on(&Handle::current(), move || read(&path, &rules)).await;
             let Some(identity) = self.identity.upgrade() else {
                 return;

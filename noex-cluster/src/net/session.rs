@@ -27,7 +27,8 @@ pub(super) struct Session {
     pub(super) lane_stream: Option<Box<SecureStream>>,
     /// The lane and its queue, after it was started.
     pub(super) lane: Option<(Lane, Arc<LaneQueue>)>,
-    /// The task that waits for the lane of an accepted session, or that says goodbye.
+    /// A background task: either the timer for the lane of an accepted session, or the task that
+    /// sends the goodbye.
     pub(super) task: Option<AbortOnDrop>,
     is_leaving: bool,
     is_closing_idle: bool,

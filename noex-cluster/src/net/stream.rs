@@ -25,10 +25,12 @@ use crate::proto::handshake::{
 };
 use crate::proto::wire::{Batch, Frame, FrameReader, WireError};
 
-/// The buffer space that is reserved for each read. It is doubled while the peer sends much.
+/// The buffer space that is reserved for each read. Twice as much is reserved if the previous read
+/// left an incomplete record, which is a sign of heavy traffic.
 const READ_SIZE: usize = 64 << 10;
 
-/// A larger batch is encrypted and written in several steps.
+/// The approximate size of one socket write. A larger batch is encrypted and written in several
+/// steps.
 const WRITE_SIZE: usize = 256 << 10;
 
 /// The maximum number of bytes to read and discard from a peer that was refused.
@@ -62,7 +64,7 @@ pub(super) struct SecureReader {
     ending: Ending,
 }
 
-/// The peer of a stream, for the log.
+/// Information about the peer of a stream, mostly for log messages.
 #[derive(Debug)]
 pub(super) struct Origin {
     /// The peer's node id.
@@ -73,7 +75,7 @@ pub(super) struct Origin {
     pub(super) versions: (u16, u16),
     /// The capabilities that both nodes have.
     pub(super) capabilities: u64,
-    /// Limits warnings about sessions that broke.
+    /// Rate-limits warnings about sessions that broke.
     pub(super) warnings: Arc<RateLimiter<NodeId>>,
 }
 
@@ -86,8 +88,8 @@ pub(super) struct SecureWriter {
     ending: Ending,
 }
 
-/// Whether the end of a connection is expected, because the peer or this node has announced it. If
-/// this node has, the peer may close the connection without a goodbye.
+/// Whether the end of a connection is expected, because either side has announced it. Once this
+/// node has announced the end, the peer may close the connection without a goodbye of its own.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Ending(Arc<AtomicBool>);
 
@@ -159,9 +161,9 @@ impl PlainStream {
         self.read(take_third).await
     }
 
-    /// Writes a last message, discards what the peer still sends, and closes the connection. A
-    /// socket that is closed with unread bytes resets the connection, and the peer could lose the
-    /// message.
+    /// Writes a last message, discards what the peer still sends, and closes the connection.
+    /// Discarding is necessary because closing a socket with unread bytes resets the connection,
+    /// and the peer could then lose the message.
     pub(super) async fn refuse(mut self, last: &[u8]) -> io::Result<()> {
         self.stream.write_all(last).await?;
         self.stream.shutdown().await?;
@@ -249,10 +251,12 @@ impl SecureStream {
 }
 
 impl SecureReader {
-    /// Reads once. Returns `false` at the end of the stream, and logs an end that was not expected.
+    /// Reads once from the socket. Returns `false` at the end of the stream, and logs the end if it
+    /// was unexpected.
     pub(super) async fn fill(&mut self) -> Result<bool, StreamError> {
         if self.plain.is_empty() {
-            // It shares the buffer of `wire`, which could not be used again otherwise.
+            // `plain` shares its allocation with `wire`. Release it, so that `wire` can reuse the
+            // memory.
             self.plain = BytesMut::new();
         }
         let is_busy = !self.wire.is_empty();
@@ -292,7 +296,7 @@ impl SecureReader {
         self.origin.capabilities & FLOW_CONTROL != 0
     }
 
-    /// Lets other code mark the end of the connection as expected.
+    /// Returns a handle with which other code can mark the end of the connection as expected.
     pub(super) fn ending(&self) -> Ending {
         self.ending.clone()
     }
@@ -348,7 +352,8 @@ impl Origin {
 }
 
 impl SecureWriter {
-    /// Keeps few unsent bytes in the kernel, where a small signal can't overtake them.
+    /// Limits the unsent bytes in the kernel's socket buffer, because a small signal can't overtake
+    /// data that is already there.
     pub(super) fn limit_unsent(&self) {
         #[cfg(any(target_os = "linux", target_os = "android"))]
         if let Err(error) = SockRef::from(self.half.as_ref()).set_tcp_notsent_lowat(128 << 10) {

@@ -17,11 +17,12 @@ const PROBE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// The longest interval between keep-alive probes that Linux accepts.
 const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(32_767);
 
-/// The longest that Linux waits for an acknowledgement: it counts milliseconds in 31 bits.
+/// The largest `TCP_USER_TIMEOUT` that Linux accepts: it stores the milliseconds in an `i32`.
 #[cfg(any(target_os = "linux", target_os = "android", target_os = "fuchsia"))]
 const TIMEOUT_MAX: Duration = Duration::from_millis(i32::MAX as u64);
 
-/// How many keep-alive probes fit into the time-out, so that one lost probe closes no connection.
+/// The number of keep-alive probes within the time-out. There are several, so that a single lost
+/// probe does not close the connection.
 const PROBES: u32 = 3;
 
 /// Lets the operating system close the connection if the peer's host has acknowledged neither data

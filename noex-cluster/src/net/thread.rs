@@ -36,8 +36,8 @@ use crate::view::View;
 /// them have to wait.
 const EVENTS_MAX: usize = 1_024;
 
-/// The minimum time-out for the answer to a dial. The time-out is half the detection time if that
-/// is longer.
+/// The minimum time-out for the answer to a dial. Otherwise the time-out is half the failure
+/// detection time, up to the handshake time-out.
 const ANSWER_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 /// The cluster's own thread.
@@ -104,7 +104,7 @@ impl Thread {
 
 /// The main function of the thread. All its tasks end with its runtime.
 fn run(parts: ThreadParts, commands: Commands) {
-    // The log lines of this thread belong to the node.
+    // Make the node current, so that the log lines of this thread are attributed to it.
     let _inside = parts.node.enter();
     let _detach_on_drop = DetachOnDrop {
         node: parts.node.clone(),

@@ -16,7 +16,7 @@ pub(crate) struct Idleness<Session> {
 }
 
 impl<Session: Copy + Ord> Idleness<Session> {
-    /// A session is idle after `timeout` without use.
+    /// Creates a tracker that considers a session idle after `timeout` without use.
     pub(crate) fn new(timeout: Duration, now: Instant) -> Self {
         Self {
             timeout,
@@ -84,7 +84,7 @@ mod tests {
             // Each session has its own time-out, and is returned again while it stays idle.
             (&[(0, &[(1, 7), (2, 0)]), (300, &[(1, 7), (2, 1)])], &[1]),
             (&[(0, &[(1, 7)]), (300, &[(1, 7)]), (301, &[(1, 7)])], &[1]),
-            // A session that was missing from a check starts again.
+            // The time-out restarts for a session that was missing from a check.
             (&[(0, &[(1, 7)]), (200, &[]), (300, &[(1, 7)])], &[]),
         ];
         for (looks, idle) in table {

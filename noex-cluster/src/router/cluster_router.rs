@@ -57,17 +57,17 @@ enum Route {
     /// The idle session is being closed. New signals wait in this queue for the next session; the
     /// first one creates the queue.
     ClosingIdle(Option<Arc<LaneQueue>>),
-    /// The session was lost. Signals are refused until the node has handled the loss, so that none
-    /// goes over the next session before that.
+    /// The session was lost. Signals are refused until the node has handled the loss, so that no
+    /// signal is sent over the next session too early.
     Lost,
 }
 
 /// How a session was lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loss {
-    /// It could not be opened, so nothing was sent.
+    /// The session could not be opened, so nothing was sent.
     NeverConnected,
-    /// It was open, so signals may have been sent or lost.
+    /// The session was open, so signals may have been delivered or lost.
     SessionClosed,
 }
 
@@ -130,8 +130,8 @@ impl ClusterRouter {
         }
     }
 
-    /// Starts to close the idle session with this member. It still sends the signals that are
-    /// queued. New ones wait for the next session, and so do those that wait for credit.
+    /// Starts to close the idle session with this member. Signals that are already queued are still
+    /// sent. New signals, and messages that are waiting for credit, go to the next session.
     pub(crate) fn close_idle(&self, peer: Creation) {
         if let Some(mut route) = self.routes.get_mut(&peer)
             && let Route::Queue(queue) = &*route
@@ -197,8 +197,8 @@ impl ClusterRouter {
         *self.neighbours.lock() = nodes.into();
     }
 
-    /// Waits until signals need a session with a member that has none, and returns that member,
-    /// once for each queue. Only one task may wait at a time.
+    /// Waits until signals are queued for a member without a session, and returns that member. A
+    /// member is returned once for each new queue. Only one task may wait at a time.
     ///
     /// # Cancel safety
     /// No member is lost when the future is dropped.
@@ -229,7 +229,7 @@ impl ClusterRouter {
     }
 
     fn push(&self, to: &Target, signal: &Signal) -> Result<Option<Waiting>, RouteError> {
-        // While the route is locked, its idle session can't be closed.
+        // Push while the route is locked, so that the session can't be closed as idle in between.
         if let Some(Route::Queue(queue)) = self.routes.get(&to.creation()).as_deref() {
             return queue.push(to, signal);
         }

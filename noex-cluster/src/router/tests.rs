@@ -148,7 +148,8 @@ async fn the_first_signal_after_an_idle_close_opens_a_session() {
 fn a_sender_with_the_queue_of_an_idle_closed_session_uses_the_next_one() {
     let (router, peer, to) = router();
     router.up(peer);
-    // The queue is closed after `queue_of` has returned it and before the signal is pushed.
+    // End the queue while it is still in the route. Signals are refused until `close_idle` replaces
+    // it.
     router.open(peer).unwrap().end();
     assert_eq!(router.route(&to, stop()), Err(RouteError::NoConnection));
     router.close_idle(peer);

@@ -7,15 +7,15 @@ use zeroize::{Zeroize, Zeroizing};
 
 use super::Secret;
 
-/// The context for key derivation. It is part of the protocol: another text gives other keys.
+/// The context string for key derivation. It is part of the protocol: changing it changes all keys.
 const LINK_CONTEXT: &str = "noex 2026-11-22 v1 link psk";
-/// The context for clusters without a secret. It differs from [`LINK_CONTEXT`], so that no secret
-/// results in the public key.
+/// The context string for clusters without a secret. It differs from [`LINK_CONTEXT`], so that a
+/// key derived from a secret never equals the publicly known key of such a cluster.
 const PUBLIC_CONTEXT: &str = "noex 2026-11-22 v1 public link psk";
-/// The text that is hashed with a key to get its mark.
+/// The text that is hashed with a key to compute its fingerprint, the `KeyMark`.
 const MARKED: &[u8] = b"mark";
 
-/// The pre-shared key that both ends of a connection prove to know.
+/// The pre-shared key of a cluster. Both ends of a connection prove that they know it.
 #[derive(Clone)]
 pub(crate) struct LinkKey(Zeroizing<[u8; 32]>);
 
@@ -28,12 +28,12 @@ impl LinkKey {
         )
     }
 
-    /// The key of a cluster without a secret. It is not secret: it depends only on the name.
+    /// The key of a cluster without a secret. Any program can compute it from the cluster's name.
     pub(crate) fn public(cluster_name: &str) -> Self {
         Self::derive(PUBLIC_CONTEXT, &[cluster_name.as_bytes()])
     }
 
-    /// Identifies the key without revealing anything about it.
+    /// Returns a fingerprint that identifies the key without revealing it.
     pub(crate) fn mark(&self) -> KeyMark {
         KeyMark(*blake3::keyed_hash(&self.0, MARKED).as_bytes())
     }
@@ -42,7 +42,8 @@ impl LinkKey {
         &self.0
     }
 
-    /// Each part is hashed with its length, so that different lists of parts give different keys.
+    /// Derives a key from `parts`. Each part is hashed with its length, so that different lists of
+    /// parts give different keys.
     fn derive(context: &str, parts: &[&[u8]]) -> Self {
         let mut hasher = blake3::Hasher::new_derive_key(context);
         for part in parts {
@@ -63,7 +64,7 @@ impl fmt::Debug for LinkKey {
     }
 }
 
-/// Identifies a key. The key can't be derived from it.
+/// The fingerprint of a key. The key can't be derived from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct KeyMark([u8; 32]);
 
@@ -79,7 +80,8 @@ pub(crate) struct Keyring {
 }
 
 impl Keyring {
-    /// The keys of this cluster's secrets, or the public one if there is no secret.
+    /// Derives the keys from the cluster's secrets. Without a secret, the publicly known key is
+    /// used.
     pub(crate) fn new(cluster_name: &str, secret: Option<&Secret>, previous: &[Secret]) -> Self {
         Self {
             current: secret.map_or_else(
@@ -99,7 +101,7 @@ impl Keyring {
         if self.secure { self.iter().count() } else { 0 }
     }
 
-    /// The marks of all keys.
+    /// The fingerprints of all keys.
     pub(crate) fn marks(&self) -> Vec<KeyMark> {
         self.iter().map(LinkKey::mark).collect()
     }

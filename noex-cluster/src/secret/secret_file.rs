@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 use super::{Secret, SecretError};
 
-/// The maximum size of a secret file, in bytes. A longer file is probably not one.
+/// The maximum size of a secret file, in bytes. A longer file is probably the wrong file.
 const FILE_SIZE_MAX: u16 = 4096;
 
 /// The secrets in a file: one on each line, the current one first, then older ones. Blank lines are
@@ -68,11 +68,12 @@ fn read_bytes(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretError> {
         path: path.to_owned(),
         source,
     };
-    // Reading a pipe can block, and works only once.
+    // Accept only regular files: reading a pipe can block, and a pipe can't be read again later.
     if !std::fs::metadata(path).map_err(failed)?.is_file() {
         return Err(failed(io::Error::other("not a regular file")));
     }
-    // The whole size is reserved first: a buffer that grows leaves copies of the secret in memory.
+    // Allocate the full size up front, because reallocating would leave copies of the secret in
+    // memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(2 * usize::from(FILE_SIZE_MAX)));
     let file = File::open(path).map_err(failed)?;
     file.take(u64::from(FILE_SIZE_MAX) + 1)

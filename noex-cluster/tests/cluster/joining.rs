@@ -110,7 +110,7 @@ async fn a_node_that_returns_with_the_next_version_is_dialled_with_that_version(
     let next = |config: noex_cluster::ClusterConfig| config.behave_as(NextVersion::Compatible);
     let mut old = start(config("b", &[]));
     let port = old.id().port();
-    // Only this node dials, and it remembers the version that the other one supported.
+    // `b` has no seeds, so only `a` dials. `a` remembers the handshake version of the old `b`.
     let mut a = start(next(config("a", &[old.id()])));
     a.sees(&[old.id()]).await;
     old.stop().await;

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 
 use super::harness::{TestNode, config, start, within};
 
-/// How many messages a test sends at once. They fit into the first window of a session.
+/// How many messages a test sends at once. They fit into the initial flow control window.
 const MESSAGES: u64 = 15_000;
 
 /// Starts a process that forwards everything in its mailbox to a channel.

@@ -13,13 +13,13 @@ use crate::node::LocalNode;
 pub struct Awaited {
     /// The processes of the same node that were called.
     pub processes: Vec<Pid>,
-    /// The other nodes that have to reply.
+    /// The other nodes from which a reply is expected.
     pub nodes: Vec<NodeId>,
 }
 
 impl LocalNode {
-    /// Returns the targets of the open calls of `pid`, a process of this node. This reads all open
-    /// calls, and may read all processes.
+    /// Returns the targets of the open calls of `pid`, a process of this node. This is slow: it
+    /// scans all open calls, and may scan all processes.
     #[must_use]
     pub fn awaited_by(&self, pid: Pid) -> Awaited {
         let address = |pid| Some(Arc::as_ptr(&self.process(pid)?).cast::<()>().addr());

@@ -22,8 +22,8 @@ pub struct CallEdge {
     callee: usize,
 }
 
-/// A flag in `CallEdge::callee`: a deadlock fails the call. The lowest bit is free for this,
-/// because processes have even addresses.
+/// A flag in `CallEdge::callee`: if it is set, the call fails when it is part of a deadlock. The
+/// lowest bit is unused, because processes have even addresses.
 const FAIL_ON_DEADLOCK: usize = 1;
 
 /// The value of `CallEdge::callee` after the call was found to be part of a deadlock.
@@ -53,7 +53,8 @@ impl CallEdge {
         }
     }
 
-    /// A call of the current process to another node. Deadlock detection ignores it.
+    /// Returns the `CallEdge` of a call from the current process to another node. Deadlock
+    /// detection ignores such calls.
     #[must_use]
     #[inline]
     pub fn remote() -> Self {
@@ -63,7 +64,7 @@ impl CallEdge {
         }
     }
 
-    /// Sets whether a deadlock fails the call.
+    /// Sets whether the call should fail if it is part of a deadlock.
     #[must_use]
     pub const fn fail_on_deadlock(mut self, fail: bool) -> Self {
         if fail {
@@ -115,14 +116,16 @@ impl AtomicCallEdge {
         }
     }
 
-    /// Marks the call of `edge` as deadlocked. Returns `false` if the cell has another call by now.
+    /// Marks the call of `edge` as deadlocked. Returns `false` if the reply cell has been reused
+    /// for another call.
     pub(super) fn mark_deadlocked(&self, edge: CallEdge) -> bool {
         self.exchange(edge.callee, DEADLOCK)
     }
 
     /// Removes the mark that [`mark_deadlocked`](Self::mark_deadlocked) has set.
     pub(super) fn clear_deadlocked(&self, edge: CallEdge) {
-        // This fails if the cell has another call by now, which has no mark.
+        // The exchange fails if the cell has been reused. That is harmless, because the new call is
+        // not marked.
         self.exchange(DEADLOCK, edge.callee);
     }
 

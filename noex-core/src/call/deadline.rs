@@ -6,15 +6,17 @@
 //! and wakes the callers of those that have timed out.
 //!
 //! The time-out of a call begins when the sweep first sees the call. The sweep reads the clock
-//! after the cell, so a call never times out too early, and at most one tick too late. A tick
-//! matters for short time-outs. Up to [`EXACT_UP_TO`], the caller therefore reads the clock itself.
+//! after the cell, so a call never times out too early, and at most one tick too late. That would
+//! be too imprecise for short time-outs, so for those up to [`EXACT_UP_TO`] the caller reads the
+//! clock itself.
 //!
 //! Cells are allocated in groups, called chunks. A new call first writes its cell, then marks the
 //! chunk of the cell as touched, and wakes the sweep if it is asleep. There is no memory fence
 //! between these steps, so the sweep can see their effects late or out of order, but within a tick.
-//! It still misses no call, because it keeps checking a chunk until a tick has passed since it was
-//! touched, and stops ticking only a tick after it has asked new calls to wake it. The last call of
-//! a node begins before the node is dropped, so the sweep finds it as well.
+//! The sweep still misses no call, for two reasons: it keeps checking a chunk for a full tick after
+//! the chunk was touched, and before it sleeps, it runs one more tick after asking new calls to
+//! wake it. The last call of a node begins before the node is dropped, so the sweep finds it as
+//! well.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::task::Waker;
@@ -30,7 +32,8 @@ use super::{CallEdge, CallGuard, pool};
 use crate::node::WeakNode;
 use crate::process::catch;
 
-/// The interval of the sweep while calls are made, and the longest delay of a time-out.
+/// How often the sweep checks for timed-out calls while calls are being made. A time-out can be
+/// late by this much.
 const TICK: Duration = Duration::from_millis(10);
 
 /// After this many ticks without a new call, the sweep sleeps until a call wakes it.
@@ -40,30 +43,30 @@ const QUIET_TICKS: u32 = 10;
 /// sees the call.
 const EXACT_UP_TO: Duration = Duration::from_secs(1);
 
-/// The longest delay of a time-out that begins when the call is made. It lets one sweep end several
-/// such calls.
+/// How long after the earliest deadline the sweep wakes up, so that one pass can end several calls
+/// with similar deadlines.
 const SLACK: Duration = Duration::from_millis(1);
 
 /// The longest time-out. Longer ones are shortened, so that every clock can represent the deadline.
 const WAIT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Stands for the earliest deadline if no call has one.
+/// The value of the earliest deadline if no call has a deadline.
 const NEVER: u64 = Expiry::MAX;
 
-/// The bit that several sweeps share if all other bits are in use.
+/// The fallback bit in `Chunk::touched`, shared by all sweeps that find the other 63 bits in use.
 const SHARED_BIT: u64 = 1 << 63;
 
-/// The bits that are assigned to sweeps. Each chunk has a set of these bits, which tell the sweeps
-/// that a call began in it.
+/// The bits of `Chunk::touched` that are currently assigned. The sweep of each node gets one bit,
+/// which tells it that a call has begun in a chunk.
 static BITS: Mutex<u64> = Mutex::new(0);
 
 /// How long a caller waits for a reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(clippy::exhaustive_enums, reason = "a wait has a length or an end")]
 pub enum Wait {
-    /// For this time. If it is longer than a second, the time-out can be up to 10 ms late.
+    /// Waits for this long. A time-out of more than a second can be up to 10 ms late.
     For(Duration),
-    /// Until this moment, however far away it is.
+    /// Waits until this instant, however far away it is.
     Until(Instant),
 }
 
@@ -75,7 +78,7 @@ pub fn deadline_after(now: Instant, timeout: Duration) -> Instant {
 
 #[derive(Debug)]
 pub(crate) struct Deadlines {
-    /// Marks the cells that contain calls of this node.
+    /// A unique id, stored in each reply cell that holds a call of this node.
     id: u32,
     /// The bit in each chunk that tells this sweep about new calls.
     bit: u64,
@@ -85,18 +88,20 @@ pub(crate) struct Deadlines {
     armed: AtomicU64,
     /// Whether new calls must wake the sweep.
     asleep: AtomicBool,
-    /// Whether the node is gone. The sweep ends when the last call of the node is over.
+    /// Whether the node has been dropped. The sweep then ends once the last call of the node is
+    /// over.
     closing: AtomicBool,
     rearm: Notify,
 }
 
-/// What the sweep knows about a chunk.
+/// What the sweep remembers about a chunk of reply cells between its passes.
 #[derive(Debug, Clone, Copy)]
 struct ChunkState {
-    /// No call in the chunk has an earlier deadline.
+    /// A lower bound for the deadlines of the calls in the chunk.
     earliest: u64,
-    /// When the chunk was found to be touched. Cleared by a check that is at least a tick later,
-    /// because a call may have begun at the same moment.
+    /// When the sweep last saw that a call had begun in the chunk. The sweep keeps checking the
+    /// chunk for a full tick after this, because a call that began at the same moment may not have
+    /// been visible yet.
     touched: Option<u64>,
 }
 
@@ -117,8 +122,8 @@ impl Deadlines {
         }
     }
 
-    /// Begins a call that waits for `wait`. `edge` contains the caller and the callee. The waker
-    /// `caller` is called when the wait is over.
+    /// Begins a call that waits for `wait`. `edge` contains the caller and the callee. `caller` is
+    /// woken when the wait is over.
     #[inline(always)]
     pub(super) fn open<R: Send + 'static>(
         &self,
@@ -126,7 +131,7 @@ impl Deadlines {
         edge: CallEdge,
         caller: &Waker,
     ) -> (ReplyReceiver<R>, Handle<R>, CallGuard) {
-        // Clone the waker first, because this can run arbitrary code, which may panic.
+        // Clone the waker first, because cloning can run arbitrary code, which may panic.
         let caller = caller.clone();
         let (at, timeout) = match wait {
             Wait::For(timeout) if timeout > EXACT_UP_TO => (None, timeout.min(WAIT_MAX)),
@@ -145,8 +150,8 @@ impl Deadlines {
         (waiting, handle, CallGuard::new(cell, generation))
     }
 
-    /// Wakes the sweep. Only the sweep itself clears `asleep`, because a store from here could
-    /// arrive late, when the sweep sleeps again.
+    /// Wakes the sweep. This does not clear `asleep`, because the store could take effect after the
+    /// sweep has gone back to sleep. The sweep clears the flag itself.
     #[cold]
     fn wake(&self) {
         self.rearm.notify_one();
@@ -160,7 +165,7 @@ impl Deadlines {
             Expiry::NotStarted(_) => false,
             Expiry::At(nanos) => Instant::now() >= self.instant_of(nanos),
         };
-        // If the cell has another call by now, the checked call is over and `expire` does nothing.
+        // If the cell has been reused, the checked call is already over and `expire` does nothing.
         if is_over {
             cell.expire(generation);
         }
@@ -189,8 +194,8 @@ impl Deadlines {
         let mut watcher = DeadlockWatcher::new(node);
         let mut quiet = 0;
         loop {
-            // During the sweep, each new call that already has a deadline must wake it, because the
-            // sweep may have passed the cell of this call.
+            // During a pass, every new call with a deadline must wake the sweep again, because the
+            // pass may already have checked the cell of that call.
             self.armed.store(NEVER, Ordering::SeqCst);
             let now = Instant::now();
             // Read the flag before the cells, so that the sweep sees the last call of the node.
@@ -210,7 +215,8 @@ impl Deadlines {
             if let Some(check) = watcher.check(self.id, began) {
                 next = Some(next.map_or(check, |next| next.min(check)));
             }
-            // Ask calls to wake the sweep one tick before it relies on that.
+            // Set `asleep` one tick before the sweep stops ticking, so that all new calls see the
+            // flag by then and wake the sweep.
             let asleep = quiet >= QUIET_TICKS;
             self.asleep.store(asleep, Ordering::SeqCst);
             let armed = next.map_or(NEVER, |next| self.nanos(next));
@@ -280,8 +286,8 @@ impl Deadlines {
         earliest
     }
 
-    /// Returns the call of this node that waits in `cell`, and its deadline, which is set if
-    /// necessary.
+    /// If a call of this node is waiting in `cell`, returns its generation and its deadline. Sets
+    /// the deadline if the call has none yet.
     fn waiting_call(&self, cell: &'static ReplyCell) -> Option<(Generation, u64)> {
         let generation = cell.waiting()?;
         let timeout_info = cell.timeout_info();
@@ -296,8 +302,8 @@ impl Deadlines {
         }
         match expiry {
             Expiry::At(at) => Some((generation, at)),
-            // The cell has another call by now, which has touched the chunk. The next sweep handles
-            // that call.
+            // The cell has been reused. The new call has marked the chunk as touched, so the next
+            // pass handles it.
             Expiry::NotStarted(_) => None,
         }
     }

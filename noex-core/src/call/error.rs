@@ -29,13 +29,13 @@ pub enum CallError {
     /// No reply arrived in time. The server may have handled the call, or may still do so.
     #[error("no reply in time")]
     Timeout,
-    /// The call used the deadline of the earlier call that its caller was handling. This deadline
-    /// has passed.
+    /// The caller made this call while it was handling another call, and inherited that call's
+    /// deadline. The deadline has passed.
     #[error("the deadline inherited from an earlier call has passed")]
     DeadlineInherited,
-    /// The server waits for its caller, directly or through other calls, so none of them can be
-    /// answered. Only reported if the call or its [node](crate::LocalNode::fail_on_deadlock) asked
-    /// for it.
+    /// The server waits for its caller, directly or through other calls, so none of these calls can
+    /// be answered. Only returned if `fail_on_deadlock` is set for the call or its
+    /// [node](crate::LocalNode::fail_on_deadlock).
     #[error("deadlock: the server waits for its caller")]
     Deadlock,
     /// There is no such process, or no process holds the name.
@@ -91,14 +91,14 @@ pub enum CallError {
          several nodes; call node.enter() first, or use a task that was started with noex::spawn"
     )]
     NoNode,
-    /// The call waited until its deadline for a node that runs the entity.
+    /// No node was ready to run the entity before the deadline of the call.
     #[error("no node was ready to run the entity in time; check that a node hosts its type")]
     NoHost,
     /// The entity was not started, because its node has reached its limit of entities.
     #[error("the entity's node has reached its limit of entities")]
     TooManyEntities,
-    /// The server has handled the call, and has passed its work or its reply handle on. That failed
-    /// with this error.
+    /// The server handled the call by passing the work or the reply handle on, and that step failed
+    /// with the contained error.
     #[error("the server passed the call on, which failed: {0}")]
     Forwarded(Box<Self>),
 }
@@ -130,7 +130,8 @@ impl CallError {
         }
     }
 
-    /// Returns the error for a call that a server may already have handled.
+    /// Adapts the error to a call that a server may already have handled: an error that means "not
+    /// executed" is wrapped in `Forwarded`.
     #[must_use]
     pub(crate) fn forwarded(self) -> Self {
         if self.is_not_executed() {

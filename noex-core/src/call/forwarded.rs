@@ -5,18 +5,20 @@ use std::collections::BTreeMap;
 use super::ReplyAddress;
 use crate::id::Creation;
 
-/// Nodes of older versions never report the end of their calls.
+/// The maximum number of tracked handles. A limit is needed because nodes with an older version
+/// never report that their calls have ended.
 const HANDLES_MAX: usize = 1 << 18;
 
-/// The node to which each handle was sent, until its call is over. Only this node notices if the
-/// handle is lost on its way there.
+/// Maps each reply handle that this node has forwarded to the node that it was sent to, until its
+/// call is over. Only the forwarding node can notice that a handle was lost in transit.
 #[derive(Debug, Default)]
 pub(crate) struct ForwardedHandles(BTreeMap<ReplyAddress, Creation>);
 
 impl ForwardedHandles {
     pub(crate) fn insert(&mut self, call: ReplyAddress, to: Creation) {
         if self.0.len() >= HANDLES_MAX {
-            // If this handle is lost, its call times out.
+            // Stop tracking one handle. If that handle is then lost, its call times out instead of
+            // failing at once.
             self.0.pop_first();
         }
         self.0.insert(call, to);

@@ -28,7 +28,8 @@ pub struct Inbound {
     protocol: u64,
     payload: Payload,
     flow: MessageFlow,
-    /// `None` for a cast without reply handles. Allocators are faster with small values.
+    /// The parts that only calls need. `None` for a cast without reply handles. Boxed to keep
+    /// `Inbound` small, which makes it faster to allocate.
     call: Option<Box<InboundCall>>,
 }
 
@@ -172,12 +173,12 @@ impl Inbound {
     }
 }
 
-/// Answers one call of another node. Must be consumed by a reply, an error or
+/// Answers one call from another node. Must be consumed by a reply, an error or
 /// [`pass_on`](Self::pass_on).
 pub(crate) struct RemoteReplier {
     node: LocalNode,
     address: ReplyAddress,
-    /// The number of cancellations on this node before the call arrived.
+    /// The value of `InboundCalls::cancellations` when the call arrived.
     cancellations: u64,
 }
 
@@ -242,8 +243,8 @@ impl RemoteReplier {
         }
     }
 
-    /// Returns the address of the call, because the handle is sent on to the node `to`. Tells the
-    /// node of the caller about this, so that the call fails if `to` is lost.
+    /// Gives up the handle because it is being forwarded to the node `to`, and returns the address
+    /// of the call. Notifies the caller's node, so that the call fails if `to` is lost.
     pub(crate) fn pass_on(self, to: Creation) -> ReplyAddress {
         self.node.inbound_calls().close(self.address);
         self.node.watch_handle(self.address, to);
@@ -273,10 +274,12 @@ impl fmt::Debug for RemoteReplier {
 #[derive(Debug, Default)]
 pub(crate) struct InboundCalls {
     open: DashSet<ReplyAddress, foldhash::fast::RandomState>,
-    /// While this does not change, a call is known to be open without a look-up.
+    /// Counts cancellations. If the count has not changed since a call arrived, the call is still
+    /// open, which saves a lookup in `open`.
     cancellations: AtomicU64,
     closed: Notify,
-    /// Whether `closed` was ever awaited. Notifying it takes a lock.
+    /// Whether `closed` was ever awaited. If not, `close` skips the notification, which would take
+    /// a lock.
     is_awaited: AtomicBool,
 }
 
@@ -290,7 +293,8 @@ impl InboundCalls {
 
     fn close(&self, address: ReplyAddress) {
         self.open.remove(&address);
-        // The locks of `open` order this after the store, if `drained` has seen the call.
+        // `Relaxed` is enough: if `drained` has seen this call in `open`, the locks of that set
+        // make its earlier store to `is_awaited` visible here.
         if self.is_awaited.load(Ordering::Relaxed) {
             self.closed.notify_waiters();
         }

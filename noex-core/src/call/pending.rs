@@ -9,7 +9,7 @@ use crate::id::{CallRef, Creation};
 use crate::node::LocalNode;
 use crate::sync::Mutex;
 
-/// The calls of this node that have their reply handle on another node.
+/// The calls from this node whose reply handle is on another node.
 #[derive(Debug, Default)]
 pub(crate) struct PendingCalls(Mutex<Table>);
 
@@ -40,7 +40,7 @@ pub(crate) enum StepOutcome {
 }
 
 impl PendingCalls {
-    /// Adds a call of `node`, because its reply handle is sent to another node.
+    /// Registers a call made on `node`, because its reply handle is being sent to another node.
     pub(crate) fn open(
         &self,
         node: &LocalNode,
@@ -77,8 +77,8 @@ impl PendingCalls {
         self.0.lock().find(call).is_some()
     }
 
-    /// Records that the reply handle of a call is sent to the node `to` instead of `planned`.
-    /// Returns `false` if the call is over, or if `planned` does not have the handle.
+    /// Records that the reply handle of a call is being sent to the node `to` instead of the node
+    /// `planned`. Returns `false` if the call is over, or if `planned` does not have the handle.
     pub(crate) fn redirect(&self, call: CallRef, planned: Creation, to: Creation) -> bool {
         let mut table = self.0.lock();
         let entry = table.find(call);
@@ -100,7 +100,7 @@ impl PendingCalls {
         }
     }
 
-    /// Returns the calls that may have lost their reply handle with the node `lost`.
+    /// Returns the calls whose reply handle may have been lost together with the node `lost`.
     pub(crate) fn depending_on(&self, lost: Creation) -> Vec<CallRef> {
         let table = self.0.lock();
         let entries = table.entries.iter();
@@ -110,7 +110,8 @@ impl PendingCalls {
             .collect()
     }
 
-    /// Records that `node` has left the cluster, after it has sent everything.
+    /// Records that `node` has left the cluster gracefully, so the handles that it forwarded were
+    /// not lost.
     pub(crate) fn left(&self, node: Creation) {
         for (_, entry) in &mut self.0.lock().entries {
             entry.handle_owner.left(node);
@@ -126,7 +127,8 @@ impl PendingCalls {
             .collect()
     }
 
-    /// Returns the nodes that have the reply handles of the process at the address `caller`.
+    /// Returns the nodes that hold the reply handles for the calls of the process at the address
+    /// `caller`.
     pub(super) fn holders_for(&self, caller: usize) -> BTreeSet<Creation> {
         let table = self.0.lock();
         let entries = table

@@ -28,8 +28,9 @@ pub(super) struct Chunk {
     edge: EdgeTable,
 }
 
-/// The caller and the callee of the call in each cell. The cells have no room for them. The table
-/// has its own cache lines, because many threads read `touched` and few write to it.
+/// The caller and the callee of the call in each cell of a chunk. Stored here because the cells
+/// have no room for them. The alignment keeps writes to this table out of the cache line of
+/// `touched`, which many threads read.
 #[repr(align(128))]
 struct EdgeTable([AtomicCallEdge; CHUNK]);
 
@@ -40,9 +41,10 @@ static CHUNKS: RwLock<Vec<(&'static Chunk, &'static [ReplyCell])>> = RwLock::new
 static FREE: Mutex<Vec<&'static ReplyCell>> = Mutex::new(Vec::new());
 
 thread_local! {
-    /// The cell that this thread returned last. Most calls take it.
+    /// The cell that this thread released most recently. Most calls reuse it.
     static HOT_SLOT: Cell<Option<&'static ReplyCell>> = const { Cell::new(None) };
-    /// Whether the thread returns its cached cells when it exits.
+    /// Whether the destructor of `LOCAL_CACHE` is registered, which returns the cached cells to the
+    /// pool when the thread exits.
     static REGISTERED: Cell<bool> = const { Cell::new(false) };
     static LOCAL_CACHE: RefCell<LocalCache> = const { RefCell::new(LocalCache(Vec::new())) };
 }
@@ -67,7 +69,7 @@ pub(super) fn take() -> &'static ReplyCell {
 
 #[cold]
 fn take_other() -> &'static ReplyCell {
-    // A thread that exits has no cache any more.
+    // Access fails while the thread exits, because its cache has already been destroyed.
     let taken = LOCAL_CACHE.try_with(|cache| {
         REGISTERED.set(true);
         let LocalCache(cells) = &mut *cache.borrow_mut();
@@ -81,7 +83,8 @@ fn take_other() -> &'static ReplyCell {
     })
 }
 
-/// Moves free cells to `cells` and returns another one. Allocates a chunk if there are none.
+/// Takes a batch of free cells from the pool, returns one of them, and adds the rest to `cells`.
+/// Allocates a new chunk if the pool is empty.
 #[cold]
 fn fetch(cells: &mut Vec<&'static ReplyCell>) -> &'static ReplyCell {
     let mut free = FREE.lock();
@@ -120,8 +123,8 @@ pub(super) fn release(cell: &'static ReplyCell) {
     }
 }
 
-/// The slow path of `release`: the thread has a cell in its slot, has not registered its cache, or
-/// exits.
+/// The slow path of `release`, used if `HOT_SLOT` was occupied, if the thread has not registered
+/// its cache yet, or if the thread is exiting.
 #[cold]
 fn release_other(other: Option<&'static ReplyCell>) {
     let released = LOCAL_CACHE.try_with(|cache| {
@@ -162,8 +165,8 @@ impl Chunk {
     /// Tells the sweeps that a call began in one of the cells.
     #[inline]
     pub(super) fn touch(&self) {
-        // Most calls find all bits set. They don't write, so the cache line stays shared by all
-        // threads.
+        // Most calls find all bits already set and skip the write, so the cache line stays shared
+        // by all threads.
         if self.touched.load(Ordering::Relaxed) != u64::MAX {
             self.touched.store(u64::MAX, Ordering::Release);
         }

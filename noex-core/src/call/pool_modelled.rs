@@ -5,11 +5,11 @@ use std::cell::RefCell;
 use super::call_edge::AtomicCallEdge;
 use super::cell::ReplyCell;
 
-/// Replaces the chunks of the real pool.
+/// A stub for the `Chunk` of the real pool.
 pub(super) struct Chunk;
 
 thread_local! {
-    /// Shared by all threads of a model, which loom runs on one thread of the system.
+    /// The free cells. All threads of a model share them, because loom runs these on one OS thread.
     static FREE: RefCell<Vec<&'static ReplyCell>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -37,7 +37,7 @@ pub(super) fn forget_all() -> usize {
 pub(super) fn for_each(_: impl FnMut(&'static Chunk, &'static [ReplyCell])) {}
 
 impl ReplyCell {
-    /// The caller and the callee of a call. All cells of a model share them.
+    /// Returns the caller and the callee of the call. In a model, all cells share one such value.
     pub(super) fn edge(&self) -> &'static AtomicCallEdge {
         thread_local! {
             static EDGE: &'static AtomicCallEdge = Box::leak(Box::new(AtomicCallEdge::new()));

@@ -67,7 +67,7 @@ impl<R> fmt::Debug for ReplyFuture<R> {
     }
 }
 
-/// Part of a queued call. Tells the server whether the caller still waits.
+/// Stored with a queued call, so that the server can check whether the caller is still waiting.
 #[derive(Clone, Copy)]
 pub struct CallGuard {
     cell: &'static ReplyCell,
@@ -96,7 +96,8 @@ impl CallGuard {
     #[must_use]
     pub fn deadline(&self, node: &LocalNode) -> Option<Instant> {
         let (expiry, wait) = (self.cell.expiry(), self.cell.timeout_info().wait());
-        // Both values belong to this call only if it is not over yet.
+        // Check the status last: if the call has ended, the values read above may belong to a later
+        // call.
         let waiting = self.cell.status(self.generation) == CallStatus::Waiting;
         waiting.then(|| match expiry {
             Expiry::NotStarted(_) => Instant::now() + wait,

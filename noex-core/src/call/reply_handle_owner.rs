@@ -1,4 +1,4 @@
-//! Pure: `ReplyHandleOwner`, tracks which node has the reply handle of a call.
+//! Pure: `ReplyHandleOwner` tracks which node has the reply handle of a call.
 //!
 //! A handle can be sent from node to node. Each node that passes it on reports this to the node of
 //! the caller. Reports from different nodes can arrive in any order. A report from a node that is
@@ -12,14 +12,14 @@ use super::CallError;
 use crate::codec::Payload;
 use crate::id::Creation;
 
-/// The maximum number of early reports that are kept for a call. Even a handle that moves quickly
-/// causes only a few.
+/// The maximum number of early reports kept for a call. A report is early if its node is not yet
+/// known to have had the handle. Even a handle that moves quickly causes only a few.
 const EARLY_MAX: usize = 32;
 
 /// A report from a node about the reply handle of a call.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// The node passed the handle on to another one, which is contained here.
+    /// The node forwarded the handle to the given node.
     Moved(Creation),
     /// The node answered the call.
     Answered(Answer),
@@ -38,7 +38,8 @@ pub(crate) struct ReplyHandleOwner {
     /// The node of the caller, which had the handle first.
     origin: Creation,
     holder: Creation,
-    /// The node that has passed the handle on, until the holder confirms that it has arrived.
+    /// The node that forwarded the handle to `holder`. Cleared when `holder` confirms that the
+    /// handle has arrived.
     sender: Option<Creation>,
     former: Vec<Creation>,
     early: Vec<(Creation, Step)>,
@@ -68,7 +69,8 @@ impl ReplyHandleOwner {
 
     #[cold]
     fn take_in_order(&mut self, from: Creation, step: Step) -> Option<Answer> {
-        // A lost session of a former holder must not count later, if the handle returns there.
+        // A former holder may report a lost session that no longer matters. Don't keep such a
+        // report, because it would fail the call if the handle later returned to that node.
         let is_obsolete = matches!(step, Step::Answered(_))
             && self.former.contains(&from)
             && self.early.iter().all(|(node, _)| *node != from);
@@ -85,7 +87,7 @@ impl ReplyHandleOwner {
         }
     }
 
-    /// Replaces the node `planned` with `to`. Returns `false` if `planned` does not have the
+    /// Changes the holder from `planned` to `to`. Returns `false` if `planned` does not have the
     /// handle.
     pub(crate) fn redirect(&mut self, planned: Creation, to: Creation) -> bool {
         let has_handle = self.holder == planned;
@@ -95,7 +97,8 @@ impl ReplyHandleOwner {
         has_handle
     }
 
-    /// Records that `node` has left the cluster, after it has sent everything.
+    /// Records that `node` has left the cluster gracefully, so a handle that it forwarded was not
+    /// lost.
     pub(crate) fn left(&mut self, node: Creation) {
         self.sender.take_if(|sender| *sender == node);
     }
@@ -129,7 +132,8 @@ impl ReplyHandleOwner {
     fn counts(&self, from: Creation, step: &Step) -> bool {
         match step {
             Step::Moved(_) => from == self.holder,
-            // A session that is lost after the handle has arrived does not matter.
+            // A lost session only fails the call if the reporting node is the caller's node, has
+            // the handle, or has sent it without a confirmation yet.
             Step::Answered(Answer::Failed(CallError::NoConnection { .. })) => {
                 from == self.origin || self.depends_on(from)
             }

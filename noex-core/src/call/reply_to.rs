@@ -65,7 +65,7 @@ impl<R: Wire> ReplyTo<R> {
     /// Sends the reply. It is dropped if the caller no longer waits. The call fails if the caller
     /// is on another node and the reply can't be encoded.
     ///
-    /// In a durable server, the reply leaves when the state of the server is stored.
+    /// In a durable server, the reply is only sent once the state of the server has been stored.
     #[inline]
     pub fn send(self, reply: R) {
         if effects::are_held() {
@@ -129,19 +129,19 @@ fn drop_replier(replier: Replier) {
 
 impl<R: Send + 'static> Serialize for ReplyTo<R> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // rmp-serde first tries whether the elements of a sequence are bytes. This attempt must not
-        // take the handle. It does not look into a newtype.
+        // rmp-serde probes the elements of a sequence to see whether they are bytes. The probe must
+        // not take the handle, so wrap the handle in a newtype, which the probe does not enter.
         serializer.serialize_newtype_struct("ReplyTo", &Export(&self.0))
     }
 }
 
-/// Takes the handle when it is serialized.
+/// A wrapper whose `Serialize` implementation consumes the reply handle.
 struct Export<'a, R: Send + 'static>(&'a Handle<R>);
 
 impl<R: Send + 'static> Serialize for Export<'_, R> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // Check the serializer before the handle is taken: if it is not noex's, this fails, and the
-        // handle can still be used.
+        // Check the serializer before taking the handle, so that the handle stays usable if a
+        // serializer other than noex's is used.
         let (node, to) = codec::destination().map_err(S::Error::custom)?;
         let address = match self.0.take() {
             Some(Replier::Local(replier)) => node.open_call(replier, to),

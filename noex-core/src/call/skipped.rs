@@ -39,7 +39,7 @@ impl SkippedCalls {
     }
 }
 
-/// The counters for all processes of a node.
+/// Counts the skipped calls of all processes of a node.
 #[derive(Debug, Default)]
 pub(crate) struct SkipCounters {
     expired: AtomicU64,

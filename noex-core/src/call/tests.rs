@@ -22,7 +22,7 @@ const LATE_MAX: Duration = Duration::from_millis(12);
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Runs tests that check the pool one at a time, because all tests share it.
+/// Takes a lock that makes tests run one at a time, because they all share the pool of cells.
 pub(super) fn alone() -> MutexGuard<'static, ()> {
     static ALONE: Mutex<()> = Mutex::new(());
     ALONE.lock()
@@ -224,7 +224,7 @@ fn the_sweep_of_a_node_ends_with_its_last_call_even_if_other_nodes_are_busy() {
         deadlines.close();
         sleep(SECOND).await;
         assert!(!sweep.is_finished());
-        // Another node keeps touching the chunks.
+        // Another node keeps making calls, which marks the shared chunks as touched.
         let (other, _) = swept();
         let busy = spawn(async move {
             loop {

@@ -1,17 +1,21 @@
-//! Lets another thread run the other tasks of a worker while it encodes or decodes a large value.
+//! Encodes and decodes large values without blocking other tasks, which move to another thread in
+//! the meantime.
 
 use tokio::runtime::{Handle, RuntimeFlavor, worker_index};
 
-/// Encoding or decoding more bytes than this would delay other tasks by a millisecond or more.
+/// The size above which a value counts as large. Encoding or decoding it would delay other tasks by
+/// a millisecond or more.
 pub(super) const LARGE_SIZE: usize = 256 << 10;
 
-/// Whether this thread runs tasks that another thread can take over.
+/// Whether this is a worker thread of a multi-threaded runtime, so that another thread can take
+/// over its tasks.
 pub(super) fn is_worker() -> bool {
     let is_multi_thread = |it: Handle| it.runtime_flavor() == RuntimeFlavor::MultiThread;
     worker_index().is_some() && Handle::try_current().is_ok_and(is_multi_thread)
 }
 
-/// Runs `work` on this worker thread. Not generic, so that it is only compiled once.
+/// Runs `work` on this thread while another thread takes over its tasks. Not generic, so that it is
+/// only compiled once.
 pub(super) fn run_large(work: &mut dyn FnMut()) {
     tokio::task::block_in_place(work);
 }
@@ -32,7 +36,7 @@ mod tests {
     use crate::codec::{decode_value, encode, encode_value};
     use crate::task::spawn_on;
 
-    /// Can only be encoded and decoded if another task runs in the meantime.
+    /// A value whose encoding and decoding block until another task has run.
     struct Slow;
 
     fn wait_for_another_task() {

@@ -7,36 +7,42 @@ use bytes::Bytes;
 
 use super::large::{LARGE_SIZE, is_worker};
 
-/// Smaller [`Bytes`](super::Bytes) are copied into the payload, because that is faster.
+/// The minimum size at which [`Bytes`](super::Bytes) share their memory with the payload. Smaller
+/// ones are copied, because that is faster.
 pub(super) const SHARED_SIZE_MIN: usize = 32 << 10;
 
-/// With this, a payload has the size of four pointers.
+/// The maximum size of a payload that is stored inline. Chosen so that `Payload` has the size of
+/// four pointers.
 const INLINE_SIZE: usize = 30;
 
-/// The largest buffer that a thread keeps.
+/// The maximum capacity of the encoding buffer that a thread keeps for reuse.
 const BUFFER_SIZE_MAX: usize = 16 << 10;
 
 thread_local! {
-    /// The large `Bytes` that this thread is serializing. A serializer only sees a slice.
+    /// The large `Bytes` that this thread is serializing. The writer only receives a slice from the
+    /// serializer, and uses this value to share the memory instead of copying it.
     pub(super) static SERIALIZING: Cell<Option<Bytes>> = const { Cell::new(None) };
-    /// Small values are encoded here, so that their payloads need at most one allocation.
+    /// A reusable buffer for encoding, so that the payload of a small value needs at most one
+    /// allocation.
     static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// An encoded message or reply. Each large [`Bytes`](super::Bytes) in it is a part of its own.
+/// An encoded message or reply. Each large [`Bytes`](super::Bytes) in it is stored as a separate
+/// part, without being copied.
 #[derive(Debug, Clone)]
 pub struct Payload(Parts);
 
 #[derive(Debug, Clone)]
 enum Parts {
-    /// The size and the bytes of a payload that needs no allocation, like most calls and replies.
+    /// The length and the bytes of a small payload, stored without an allocation. Most calls and
+    /// replies fit.
     Inline(u8, [u8; INLINE_SIZE]),
     Copied(Box<[u8]>),
     Shared(Vec<Bytes>),
 }
 
 impl Payload {
-    /// Copies a small payload.
+    /// Creates a payload by copying `bytes`. Meant for small payloads.
     #[must_use]
     #[inline(always)]
     pub fn copy_from_slice(bytes: &[u8]) -> Self {
@@ -56,7 +62,8 @@ impl Payload {
         copied.len() + shared.iter().map(Bytes::len).sum::<usize>()
     }
 
-    /// Returns the bytes that were copied, and the shared parts. One of the two is empty.
+    /// Returns the content, either as one copied slice or as a list of shared parts. The other
+    /// element of the pair is empty.
     #[must_use]
     #[inline]
     pub fn parts(&self) -> (&[u8], &[Bytes]) {
@@ -93,11 +100,13 @@ impl PartialEq for Payload {
 
 impl Eq for Payload {}
 
-/// Collects the output of the serializer. On a worker thread, it stops at [`LARGE_SIZE`].
+/// Collects the output of the serializer. On a worker thread, writing fails beyond [`LARGE_SIZE`],
+/// so that the encoding can restart without blocking other tasks.
 pub(super) struct PayloadWriter {
     earlier: Vec<Bytes>,
     last: Vec<u8>,
-    /// The maximum size of `last`. Shared parts don't count, because they take no time.
+    /// The maximum size of `last`. Shared parts don't count, because they are not copied and so
+    /// cost no time.
     limit: usize,
     pub(super) has_stopped: bool,
 }
@@ -132,7 +141,8 @@ impl PayloadWriter {
         payload
     }
 
-    /// Writes bytes that may be shared, or for which the buffer has to grow.
+    /// The slow path of `write_all`, for bytes that are large enough to be shared or don't fit into
+    /// the buffer.
     #[cold]
     fn write_large(&mut self, bytes: &[u8]) -> io::Result<()> {
         if bytes.len() >= SHARED_SIZE_MIN
@@ -149,7 +159,8 @@ impl PayloadWriter {
             self.has_stopped = true;
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        // The limit is a power of two as well, so the buffer is full when it is reached.
+        // Grow to a power of two. `LARGE_SIZE` is one too, so a write that exceeds it finds the
+        // buffer full and reaches the check above.
         self.last
             .reserve_exact(size.next_power_of_two() - self.last.len());
         self.last.extend_from_slice(bytes);

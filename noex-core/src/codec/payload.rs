@@ -26,8 +26,8 @@ const DEPTH_MAX: usize = 64;
 
 /// A message or reply that can be sent to other nodes.
 ///
-/// Implemented for every type with these bounds. Derive `Serialize` and `Deserialize` to get it.
-/// A large value can be serialized twice, so that must have no side effects.
+/// Implemented for every type with these bounds. Derive `Serialize` and `Deserialize` to get it. A
+/// large value can be serialized twice, so its serialization must have no side effects.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` can't be sent to other nodes",
     label = "not a message",
@@ -45,7 +45,8 @@ enum Scope {
         node: LocalNode,
         to: Creation,
         replies: Vec<ReplyAddress>,
-        /// The handles of the first attempt that the second one has not reached yet.
+        /// If a large message is encoded a second time: the indices of the handles that the first
+        /// attempt took, and that the second attempt has not reached yet.
         repeated: Range<usize>,
         local_only: bool,
     },
@@ -54,7 +55,7 @@ enum Scope {
         /// Handles that were taken out of `given`, but dropped before the whole message was
         /// decoded.
         dropped: Vec<RemoteReplier>,
-        /// The payload, if it is large enough to be shared.
+        /// The payload, if it is large enough for decoded `Bytes` to share its memory.
         source: Option<Bytes>,
     },
 }
@@ -63,13 +64,14 @@ thread_local! {
     static SCOPE: RefCell<Vec<Scope>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Begins a scope. It is built and [dropped](leave) in place, which is much faster than moving it.
+/// Pushes a new scope. The scope is built and [dropped](leave) in place, which is much faster than
+/// moving it.
 #[inline(always)]
 fn enter(make: impl FnOnce() -> Scope) {
     SCOPE.with_borrow_mut(|scopes| scopes.extend(std::iter::once_with(make)));
 }
 
-/// Ends the last scope, and returns what `take` takes out of it.
+/// Removes the innermost scope, and returns the value that `take` extracts from it.
 #[inline(always)]
 fn leave<T>(take: impl FnOnce(&mut Scope) -> T) -> T {
     SCOPE.with_borrow_mut(|scopes| {
@@ -140,8 +142,8 @@ pub fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
     decode_from(bytes, None, &mut [])
 }
 
-/// Serializes a value. If it turns out to be large, calls `before_restart`, and begins again while
-/// another thread runs the tasks of this one.
+/// Serializes a value. If it turns out to be large, calls `before_restart`, and starts over while
+/// another thread takes over this thread's tasks.
 #[inline]
 fn write<T: Serialize + ?Sized>(
     value: &T,
@@ -177,7 +179,8 @@ pub(crate) fn decode<T: DeserializeOwned>(
     }
 }
 
-/// If `bytes` are at least a quarter of the payload that is being decoded, returns a slice of it.
+/// Returns `bytes` as a shared slice of the payload that is being decoded, if they are part of that
+/// payload and make up at least a quarter of it.
 pub(super) fn slice_of_source(bytes: &[u8]) -> Option<Bytes> {
     SCOPE.with_borrow(|scopes| {
         let Scope::Decoding {
@@ -232,7 +235,8 @@ fn begin_decoding(source: Option<&Bytes>, replies: &mut [Option<RemoteReplier>])
     });
 }
 
-/// Puts the handles back into `replies` that the decoded value does not have.
+/// Ends the decoding scope. Handles that did not end up in the decoded value are put back into
+/// `replies`.
 fn end_decoding(replies: &mut [Option<RemoteReplier>]) {
     let others = leave(|scope| {
         let Scope::Decoding { given, dropped, .. } = scope else {
@@ -265,7 +269,8 @@ pub(crate) fn export(address: ReplyAddress) -> Result<u32, &'static str> {
         Some(Scope::Encoding { replies, .. }) => {
             let index =
                 u32::try_from(replies.len()).map_err(|_too_many| "too many reply handles")?;
-            // The list becomes a boxed slice, which would be allocated again if it had spare room.
+            // Reserve exactly: the list becomes a boxed slice, and that conversion reallocates if
+            // there is spare capacity.
             replies.reserve_exact(1);
             replies.push(address);
             Ok(index)
@@ -274,7 +279,8 @@ pub(crate) fn export(address: ReplyAddress) -> Result<u32, &'static str> {
     })
 }
 
-/// Returns the index of the next handle, if the first attempt to encode has taken it.
+/// While a large message is encoded a second time, returns the index that the first attempt gave to
+/// the next handle. Otherwise returns `None`.
 pub(crate) fn export_again() -> Option<usize> {
     SCOPE.with_borrow_mut(|scopes| match scopes.last_mut()? {
         Scope::Encoding { repeated, .. } => repeated.next(),

@@ -12,9 +12,9 @@ use super::payload::slice_of_source;
 
 /// Bytes for large messages. Cheap to clone.
 ///
-/// From 32 KiB on, they are not copied when their message is encoded for another node. The receiver
-/// gets a slice of the received message, unless it is less than a quarter of it: a small slice
-/// would keep a large buffer alive.
+/// Values of 32 KiB or more are not copied when their message is encoded for another node. The
+/// receiver gets a slice of the received message. If the value is less than a quarter of that
+/// message, it is copied instead, because a small slice would keep a large buffer alive.
 ///
 /// The type wraps [`bytes::Bytes`], and has the same encoding as that type and `Vec<u8>`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -22,13 +22,13 @@ use super::payload::slice_of_source;
 pub struct Bytes(pub bytes::Bytes);
 
 impl Bytes {
-    /// Creates empty bytes.
+    /// Creates an empty `Bytes`.
     #[must_use]
     pub const fn new() -> Self {
         Self::from_static(&[])
     }
 
-    /// Refers to static bytes.
+    /// Creates a `Bytes` from a static slice, without copying it.
     #[must_use]
     pub const fn from_static(bytes: &'static [u8]) -> Self {
         Self(bytes::Bytes::from_static(bytes))
@@ -40,7 +40,7 @@ impl Bytes {
         Self(self.0.slice(range))
     }
 
-    /// Copies a slice.
+    /// Creates a `Bytes` by copying a slice.
     #[must_use]
     pub fn copy_from_slice(bytes: &[u8]) -> Self {
         Self(bytes::Bytes::copy_from_slice(bytes))

@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 pub struct EntityId {
     /// The hash of the protocol name of the server type.
     pub protocol: u64,
-    /// The slot of the key. All entities of a slot run on the same node.
+    /// The slot (shard) to which the key belongs. All entities of a slot run on the same node.
     pub slot: u16,
     /// The key.
     pub key: EncodedKey,
@@ -36,7 +36,8 @@ impl From<&[u8]> for EncodedKey {
     }
 }
 
-/// Shows strings and integers by their value, and structs as lists. Other keys are escaped bytes.
+/// Shows strings and integers by their value, and structs as lists. Other keys are shown as escaped
+/// bytes.
 impl fmt::Debug for EncodedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match crate::codec::decode_value::<Shown>(&self.0) {

@@ -103,7 +103,7 @@ fn is_name(name: &str) -> bool {
             .all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b))
 }
 
-/// Returns `true` if `name` can be a host name or an IPv4 address. The rules are those of
+/// Returns `true` if `host` can be a host name or an IPv4 address. The rules are those of
 /// [`is_name`].
 fn is_host_name(host: &str) -> bool {
     is_name(host)

@@ -78,7 +78,8 @@ impl fmt::Debug for Pid {
 pub struct Creation(u64);
 
 impl Creation {
-    /// Generates a random creation. Two runs have the same one with a probability of 2^-64.
+    /// Generates a random creation. Two runs of nodes have the same creation with a probability of
+    /// 2^-64.
     ///
     /// # Panics
     /// If the operating system can't provide random numbers.

@@ -40,7 +40,8 @@ impl LocalNode {
     }
 }
 
-/// Logs and keeps a message that a traced process takes.
+/// Logs a message that a traced process takes from its mailbox, and adds it to the recent traced
+/// messages.
 #[cold]
 pub(crate) fn trace_taken<M: Any + Send>(process: &Process<M>, incoming: &Incoming<M>) {
     let process_type = process.origin().process_type();
@@ -51,7 +52,8 @@ pub(crate) fn trace_taken<M: Any + Send>(process: &Process<M>, incoming: &Incomi
     let name = match incoming {
         Incoming::Message(message) => (process_type.name)(message),
         Incoming::Encoded(inbound) => encoded_variant(inbound.payload()),
-        // The requests of an observer would displace the messages that it wants to see.
+        // Don't record state requests, because they would displace the messages that the observer
+        // wants to see.
         Incoming::Info(_) if kind == MessageKind::Describe => return,
         Incoming::Info(_) => None,
     };

@@ -38,7 +38,7 @@ pub enum MessageKind {
     Idle,
     /// A request for the state of the process.
     Describe,
-    /// Any value that code of this node posted.
+    /// An arbitrary value, posted by code on this node.
     Other,
 }
 
@@ -141,8 +141,8 @@ impl LastKind {
         }
     }
 
-    /// Marks the message as handled. Needs no atomic update, because only the process itself
-    /// writes.
+    /// Marks the message as handled. A separate load and store are enough, because only the process
+    /// itself writes this value.
     #[inline]
     pub(crate) fn set_idle(&self) {
         let kind = self.0.load(Ordering::Relaxed) & !HANDLING;

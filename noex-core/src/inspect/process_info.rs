@@ -37,8 +37,8 @@ pub struct ProcessInfo {
     pub links: Vec<Pid>,
     /// The processes that this process monitors, once for each monitor.
     pub monitors: Vec<Pid>,
-    /// The processes that monitor this process, once for each monitor. The pid of a node stands for
-    /// code outside of processes.
+    /// The processes that monitor this process, once for each monitor. Monitors set by code outside
+    /// of processes are listed with the pid of their node.
     pub monitored_by: Vec<Pid>,
     /// Whether the process receives exit signals as messages.
     pub trap_exit: bool,
@@ -77,8 +77,8 @@ pub enum Status {
 pub struct MailboxInfo {
     /// The number of waiting messages.
     pub len: usize,
-    /// The size of the waiting messages. For messages of this node, it does not include memory that
-    /// they own, such as the contents of a `String`.
+    /// The size of the waiting messages in bytes. For messages from this node, this excludes heap
+    /// memory that they own, such as the contents of a `String`.
     pub bytes: usize,
     /// The largest number of messages that have waited at the same time.
     pub high_water: usize,
@@ -147,7 +147,7 @@ impl LocalNode {
     }
 }
 
-/// What can be inspected of a process, independent of the type of its messages.
+/// The methods for inspecting a process, regardless of the type of its messages.
 pub(crate) trait Inspectable {
     fn origin(&self) -> &Origin;
     fn parent(&self) -> Option<Pid>;
@@ -370,7 +370,8 @@ const fn plain(_message: &dyn Any) -> MessageKind {
     MessageKind::Message
 }
 
-/// What is known about a process when it starts. Small, because every process has one.
+/// The facts about a process that are fixed when it starts. Kept small, because every process has
+/// one.
 #[derive(Debug)]
 pub(crate) struct Origin {
     process_type: &'static ProcessType,

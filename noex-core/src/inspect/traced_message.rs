@@ -12,14 +12,15 @@ pub struct TracedMessage {
     pub time: SystemTime,
     /// The kind of the message.
     pub kind: MessageKind,
-    /// The name of its variant, if that is known.
+    /// The name of the message's enum variant, if it is known.
     pub name: Option<Box<str>>,
-    /// The number of messages that still waited.
+    /// The number of messages that were still waiting in the mailbox.
     pub queued: usize,
 }
 
-/// Returns the name of an encoded variant with fields, which is the only key of a MessagePack map.
-/// A variant without fields can't be distinguished from a string of the user, so it has no name.
+/// If the payload is an enum variant with fields, returns its name, which is the only key of a
+/// MessagePack map. Returns `None` for a variant without fields, because its encoding can't be
+/// distinguished from a string with user data.
 pub(super) fn encoded_variant(payload: &[u8]) -> Option<&str> {
     let (len, rest) = match payload {
         [0x81, fixstr @ 0xa0..=0xbf, rest @ ..] => (fixstr - 0xa0, rest),

@@ -1,4 +1,4 @@
-//! `Batch`: a queue of mailbox items that takes one word while it is empty.
+//! `Batch`: a queue of mailbox items that occupies one word while it is empty.
 
 use std::collections::VecDeque;
 

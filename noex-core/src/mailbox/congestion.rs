@@ -7,23 +7,26 @@ use super::{Batch, Incoming, Info, Mailbox};
 use crate::flow::Account;
 use crate::id::Creation;
 
-/// What the receiver has skipped, so that it looks at each item only once during a congestion.
+/// Records which items the receiver has skipped because their nodes are congested, so that it
+/// examines each item only once.
 #[derive(Debug, Default)]
 pub(super) struct Congestion {
     nodes: Vec<Creation>,
-    /// An account of each of these nodes.
+    /// A flow control account for each of `nodes`, used to check whether it is still congested.
     accounts: Vec<Weak<dyn Account>>,
-    /// The number of items since the start of the process that were handled or looked at.
+    /// The position up to which items were handled or examined, counted from the start of the
+    /// process.
     seen: u64,
 }
 
 impl<M> Mailbox<M> {
-    /// Waits until the first item of `batch` may be handled. It is a call from a congested node.
-    /// Such calls stay in the batch, and so does everything that their nodes have sent later.
+    /// Waits until the first item of `batch` may be handled. Called if that item is a call from a
+    /// congested node. Such calls, and all later items from their nodes, stay in the batch while
+    /// other items move to the front.
     #[cold]
     #[inline(never)]
     pub(crate) fn poll_uncongested(&self, batch: &mut Batch<M>, cx: &Context<'_>) -> Poll<()> {
-        // A process that is about to stop handles all its messages.
+        // Ignore congestion once the process is about to stop, so that it handles all its messages.
         while !self.is_sealed() {
             let mut state = self.state.lock();
             let handled = state.received - batch.len() as u64;
@@ -63,7 +66,8 @@ impl Congestion {
         let items = batch.queue();
         let is_stop =
             |it: &Incoming<M>| matches!(it, Incoming::Info(it) if matches!(**it, Info::Stop(_)));
-        // A request to stop waits for no congestion, and overtakes nothing.
+        // If the next unexamined item is a request to stop, handle the skipped items despite the
+        // congestion, because the request must neither wait nor overtake them.
         if items.get(seen).is_some_and(is_stop) {
             return true;
         }
@@ -80,7 +84,8 @@ impl Congestion {
             }
         }
         if is_mixed {
-            // A node became congested during the scan, and may have items among the free ones.
+            // A node became congested during the scan, so `free` may contain items from it. Make
+            // the next scan start from the beginning.
             self.seen = 0;
         }
         let is_ready = !free.is_empty() || !unseen.is_empty();

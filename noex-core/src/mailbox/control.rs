@@ -17,7 +17,7 @@ pub(crate) const EXIT: u8 = 1;
 /// Control flag: the process must not handle messages until it is resumed.
 pub(crate) const SUSPENDED: u8 = 2;
 
-/// Control flag: at least one item waits that bypasses the queue.
+/// Control flag: at least one item that bypasses the queue is waiting.
 pub(crate) const URGENT: u8 = 4;
 
 /// Control flag: the task of the process has not run yet, so the mailbox does not have its waker.
@@ -30,10 +30,11 @@ pub(crate) const UNANSWERED: u8 = 32;
 /// Control flag: the process takes messages only while its node has a lease.
 pub(crate) const LEASED: u8 = 64;
 
-/// Control flag: an observer has found the process in a handler. The next receive clears the flag.
+/// Control flag: the check for slow handlers has seen the process in a handler. The next receive
+/// clears the flag.
 pub(crate) const MARKED: u8 = 128;
 
-/// Wakers that are called when this is dropped.
+/// Wakes all contained wakers when it is dropped.
 struct Wakers(Vec<Waker>);
 
 impl Drop for Wakers {
@@ -53,7 +54,8 @@ const TRACED_MAX: usize = 20;
 pub(super) struct Control {
     /// The reason of the first exit request. After the process has ended, the actual exit reason.
     exit: Option<ExitReason>,
-    /// The waker with which the receiver was polled, if it is not that of the process's task.
+    /// The waker with which the receiver was last polled, if it differs from the waker of the
+    /// process's task.
     pub(super) receiver: Option<Waker>,
     observers: Observers,
     /// Boxed to keep `Control` small, because few mailboxes need the extras.
@@ -76,13 +78,14 @@ pub(super) struct MailboxExtras {
     senders: VecDeque<Waker>,
     /// Number of messages that were dropped because the mailbox was full.
     pub(super) dropped: u64,
-    /// The number of handled messages at which the overdraft is renewed, and how much of it is
-    /// used.
+    /// The state of the overdraft, by which local senders may exceed the capacity: the count of
+    /// handled messages at which it is renewed, and how much of it has been used.
     pub(super) overdraft: (u64, u32),
     pub(super) congestion: Option<Box<Congestion>>,
     /// Calls that were skipped instead of handled.
     pub(super) skipped: SkippedCalls,
-    /// The process with which this one was linked when it was started, if that is on another node.
+    /// The process with which this one was linked when it was started, if that process is on
+    /// another node.
     remote_parent: Option<Pid>,
     /// The latest messages that the process took while it was traced, the newest first.
     traced: VecDeque<TracedMessage>,
@@ -375,8 +378,8 @@ impl<M> Mailbox<M> {
 
     /// Stores the waker of the process's task.
     pub(crate) fn bind_task(&self, waker: &Waker) {
-        // Take the lock, so that no control request is missed: the task reads the flags after this
-        // call and sees earlier requests, and later requests find the waker.
+        // Take the lock, so that no control request is missed. The task sees earlier requests when
+        // it reads the flags after this call, and later requests find the waker.
         let _state = self.state.lock();
         self.task.get_or_init(|| waker.clone());
         self.control_flags.fetch_and(!UNBOUND, Ordering::AcqRel);

@@ -27,8 +27,8 @@ pub enum Incoming<M> {
 }
 
 impl<M> Incoming<M> {
-    /// Returns `true` for a call from a node for which too many replies are queued. `waker` is then
-    /// called when this changes.
+    /// Returns `true` if the item is a call from a node for which too many replies are queued. In
+    /// that case, `waker` is woken when the congestion ends.
     #[inline]
     pub(crate) fn is_congested(&self, waker: &Waker) -> bool {
         let Self::Encoded(inbound) = self else {
@@ -91,7 +91,7 @@ pub enum Info {
     /// A request for the state of the process as text. A process that does not show its state drops
     /// the reply handle.
     Describe(ReplyTo<Option<String>>),
-    /// Any value that code of this node posted.
+    /// An arbitrary value, posted by code on this node.
     Other(Box<dyn Any + Send>),
 }
 

@@ -27,8 +27,9 @@ fn task() -> (Arc<Task>, Waker) {
     (Arc::clone(&task), Waker::from(task))
 }
 
-/// A mark, and the number of the message. Senders clone the mark for each message. If every message
-/// is dropped exactly once, one reference to the mark is left at the end of the model.
+/// A marker `Arc`, and the number of the message. Senders clone the marker for each message. If
+/// every message is dropped exactly once, one reference to the marker is left at the end of the
+/// model.
 type Message = (Arc<()>, usize);
 
 type Shared = Arc<Mailbox<Message>>;
@@ -175,8 +176,8 @@ fn loom_a_receiver_with_its_own_waker_is_woken_despite_control_requests() {
     loom::model(|| {
         let (mailbox, mark) = mailbox(4);
         let mut reader = Reader::new(&mailbox);
-        // The reader's waker is not that of the task, so the task polls it only if its own waker is
-        // called.
+        // Bind a task whose waker differs from the reader's. The reader is then only polled again
+        // if its own waker is woken.
         let (_task, waker) = task();
         mailbox.bind_task(&waker);
         mailbox.suspend();

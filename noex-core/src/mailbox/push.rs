@@ -83,9 +83,10 @@ impl<M> Mailbox<M> {
         Ok(())
     }
 
-    /// Returns `true` if a message from this node may exceed the capacity. Other nodes can keep a
-    /// mailbox full, because their messages have credit. Senders of this node then get one capacity
-    /// more, and again when the receiver has handled what was queued.
+    /// Returns `true` if a local message may exceed the capacity. Other nodes can keep a mailbox
+    /// full, because messages with credit are always accepted. So that local senders are not
+    /// starved, they may then queue up to `capacity` extra messages. This overdraft is renewed once
+    /// the receiver has handled the messages that were queued when it began.
     #[cold]
     fn take_overdraft(&self, state: &mut State<M>) -> bool {
         if self.encoded_bytes.load(Ordering::Relaxed) == 0 || state.overflow != Overflow::Refuse {
@@ -101,8 +102,8 @@ impl<M> Mailbox<M> {
         *count <= self.capacity
     }
 
-    /// Queues a message from another node, if it has credit, or if the limits on messages and bytes
-    /// allow it.
+    /// Queues a message from another node. A message that holds flow control credit ignores the
+    /// limits on messages and bytes; any other message must fit within them.
     pub(crate) fn push_encoded(
         &self,
         message: Box<Inbound>,

@@ -13,7 +13,8 @@ use crate::sync::{AtomicBool, AtomicU8, AtomicU32, Mutex, Ordering};
 /// The default capacity of a mailbox, in messages.
 pub const CAPACITY_DEFAULT: NonZeroUsize = NonZeroUsize::new(65_536).expect("not zero");
 
-/// The maximum total size of the encoded messages in a mailbox, unless they have credit.
+/// The maximum total size of the encoded messages in a mailbox. Messages that hold flow control
+/// credit may exceed it.
 const ENCODED_BYTES_MAX: u32 = 8 * 1024 * 1024;
 
 /// The message queue of one process. Many senders push, and one receiver takes all queued messages
@@ -38,9 +39,9 @@ pub struct Mailbox<M> {
     pub(super) control_flags: AtomicU8,
     pub(super) room_wanted: AtomicBool,
     last_kind: LastKind,
-    /// The queue is empty, and the next push must wake the process. Written under the lock, with
-    /// one exception: the receiver may clear it at any time, which makes its next poll take the
-    /// lock.
+    /// Set if the queue is empty and the next push must wake the process. Written under the lock,
+    /// with one exception: the receiver may clear it at any time, which makes its next poll take
+    /// the lock.
     pub(super) wake_on_push: AtomicBool,
     /// The waker of the process's task. Kept after the process has ended, as long as the `Process`
     /// is referenced.
@@ -63,11 +64,12 @@ pub(super) struct State<M> {
     pub(super) received: u64,
     pub(super) high_water: u32,
     pub(super) overflow: Overflow,
-    /// No more messages are accepted, because the process is about to end, or has ended.
+    /// Whether new messages are refused, because the process is about to end or has ended.
     pub(super) sealed: bool,
-    /// Nothing is accepted, because the process has ended.
+    /// Whether all new items are refused, including `Info` items, because the process has ended.
     pub(super) closed: bool,
-    /// Links and monitors have been notified of the exit, and no more observers are accepted.
+    /// Whether links and monitors have been notified of the exit. No more observers are accepted
+    /// then.
     pub(super) ended: bool,
     pub(super) control: Option<Box<Control>>,
 }
@@ -272,7 +274,7 @@ impl<M> fmt::Debug for Mailbox<M> {
 }
 
 /// What happens to a message from this node if the mailbox is full. Messages from other nodes are
-/// refused on their own node.
+/// not affected: flow control refuses them on the sending node.
 ///
 /// # Examples
 /// A process that needs only the latest reading of a sensor:

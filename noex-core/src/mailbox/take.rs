@@ -26,10 +26,11 @@ impl<M> Mailbox<M> {
             self.sleep(state, batch, cx);
             return Poll::Pending;
         }
-        // `place` is `None`, but an assignment would still check for a value to drop.
+        // Swap instead of assigning: `place` is `None`, but an assignment would still check for a
+        // value to drop.
         std::mem::swap(place, &mut state.first);
         if matches!(state.overflow, Overflow::DropOldest) {
-            // The others stay in the queue, where a newer message can replace them.
+            // Leave the other items in the queue, so that newer messages can still displace them.
             state.first = state.rest.pop_front();
         } else {
             std::mem::swap(&mut state.rest, batch);
@@ -43,7 +44,8 @@ impl<M> Mailbox<M> {
             let room = (self.capacity as usize).saturating_sub(batch.len());
             self.wake_any_senders(state, room);
         } else if batch.is_empty() && state.first.is_none() {
-            // Lets the next poll skip the lock, unless it has to free a large buffer.
+            // Setting `wake_on_push` lets the next poll skip the lock. Don't set it if that poll
+            // has to free a large buffer.
             let kept =
                 !batch.has_capacity_above(KEPT_MAX) && !state.rest.has_capacity_above(KEPT_MAX);
             self.wake_on_push.store(kept, Ordering::Relaxed);
@@ -100,7 +102,8 @@ impl<M> Mailbox<M> {
         self.wake_senders(state, usize::MAX);
     }
 
-    /// Makes the length of the mailbox exact. `left` items remain in the batch.
+    /// Stores the number of items `left` in the batch, so that the reported length of the mailbox
+    /// is exact.
     pub(crate) fn publish_batch_len(&self, left: usize) {
         self.taken.store(saturating_u32(left), Ordering::Relaxed);
     }
@@ -109,8 +112,9 @@ impl<M> Mailbox<M> {
     #[inline]
     pub(crate) fn update_batch_len(&self, left: usize) {
         let wanted = self.room_wanted.load(Ordering::Relaxed);
-        // Each store costs the senders a cache miss. An outdated length makes the mailbox look
-        // slightly fuller, which matters only if it is small or senders wait for room.
+        // Don't store the length for every message, because each store costs the senders a cache
+        // miss. An outdated length makes the mailbox look slightly fuller, which only matters if it
+        // is small or senders are waiting for room.
         if left.is_multiple_of(UPDATE_INTERVAL)
             || wanted
             || (self.capacity as usize) < UPDATE_INTERVAL * UPDATE_INTERVAL

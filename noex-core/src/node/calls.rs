@@ -24,8 +24,8 @@ impl LocalNode {
         self.send_or_wait(target, message).map(drop)
     }
 
-    /// Like [`send_message`](Self::send_message). If there is no room and the message
-    /// [can wait](Encoded::flow), it is sent later, as long as the returned value exists.
+    /// Like [`send_message`](Self::send_message). If there is no room and the message [can
+    /// wait](Encoded::flow), it is sent later, unless the returned `Waiting` is dropped first.
     ///
     /// # Errors
     /// The same as [`send_message`](Self::send_message).
@@ -61,8 +61,8 @@ impl LocalNode {
         }
     }
 
-    /// Sends a message that was [encoded](crate::codec::encode) for this node to another node. Its
-    /// calls then fail if that node is lost.
+    /// Sends a message to another node, although it was [encoded](crate::codec::encode) with this
+    /// node as its destination. The calls in the message then fail if the new node is lost.
     ///
     /// # Errors
     /// [`RouteError`] if the message was not sent. Its calls are still open.
@@ -92,7 +92,8 @@ impl LocalNode {
         Ok(waiting)
     }
 
-    /// Returns `true` if `message` is a call of this node, and its caller no longer waits.
+    /// Returns `true` if `message` is a call that was made on this node, and its caller no longer
+    /// waits.
     #[must_use]
     pub fn is_cancelled(&self, message: &Encoded) -> bool {
         let is_over =
@@ -117,14 +118,16 @@ impl LocalNode {
         }
     }
 
-    /// Fails a call of another node if its handle is lost on the way from this node to `to`.
+    /// Tracks a reply handle that this node forwards to `to`, so that its call fails if the handle
+    /// is lost on the way. Only applies to calls from other nodes.
     pub(crate) fn watch_handle(&self, call: ReplyAddress, to: Creation) {
         if call.node != self.creation() && to != self.creation() {
             self.inner().forwarded.lock().insert(call, to);
         }
     }
 
-    /// Tells the callers that the handles have arrived which the node `from` has passed on.
+    /// For each reply handle in `message` that the node `from` has forwarded, tells the caller's
+    /// node that the handle has arrived here.
     #[inline]
     pub(super) fn confirm_handles(&self, from: Creation, message: &Encoded) {
         let to = self.creation();
@@ -135,11 +138,13 @@ impl LocalNode {
         }
     }
 
-    /// Fails the calls that have their handle on the node `lost`, or on the way to or from it.
+    /// Fails the calls whose reply handle is on the node `lost`, or in transit to or from that
+    /// node.
     pub(super) fn fail_calls_via(&self, lost: Creation) {
         let mut calls = self.inner().forwarded.lock().disconnect(lost);
         if self.inner().draining.load(Ordering::Relaxed) {
-            // This node ends its sessions on purpose, after it has sent everything.
+            // This node is shutting down, and closes its sessions only after it has sent
+            // everything. The handles that it has forwarded are therefore not lost.
             calls.clear();
         }
         let own = self.inner().pending.depending_on(lost).into_iter();
@@ -151,7 +156,7 @@ impl LocalNode {
         }
     }
 
-    /// Fails the call at `address`, which this node or another one made.
+    /// Fails the call at `address`. The caller may be on this node or another one.
     pub fn fail_call(&self, address: ReplyAddress, error: CallError) {
         let failed = Signal::CallFailed {
             call: address.call,
@@ -188,14 +193,15 @@ impl LocalNode {
         }
     }
 
-    /// Handles what the node `from` did with a reply handle. Returns `false` if the caller no
-    /// longer waits.
+    /// Handles a report from the node `from` about the reply handle of a call. Returns `false` if
+    /// the caller no longer waits.
     fn handle_step(&self, from: Creation, call: CallRef, step: Step) -> bool {
         match self.inner().pending.handle_step(call, from, step) {
             StepOutcome::Ended => return false,
             StepOutcome::Open(holder) => self.await_holder(holder),
             StepOutcome::Answered(replier, owner, answer) => {
-                // If the call has failed on its way, the handle can have arrived all the same.
+                // Tell the nodes that forwarded the handle that the call is over. Tell the holder
+                // too, because the handle may have reached it even if another node failed the call.
                 let holder = Some(owner.holder()).filter(|holder| *holder != from);
                 let mut forwarders = owner.forwarders().peekable();
                 if forwarders.peek().is_some() {

@@ -15,7 +15,7 @@ use crate::process::{AnyProcess, ExitEffect};
 use crate::signal::{Encoded, Signal, Target};
 use crate::{EventKind, report};
 
-/// The delay before the first log line about dropped casts, so that it covers a whole burst.
+/// The delay before the first log line about dropped casts, so that this line covers a whole burst.
 const FIRST_REPORT_DELAY: Duration = Duration::from_secs(1);
 
 /// The interval of the log lines about dropped casts.
@@ -83,7 +83,8 @@ impl LocalNode {
             Target::Named { node, name } if *node == self.creation() => {
                 self.whereis(name).and_then(|pid| self.process(pid))
             }
-            // The name was meant for an earlier run of this node.
+            // A name with another creation was meant for an earlier run of this node. The other
+            // targets are not processes.
             Target::Named { .. } | Target::Node(_) | Target::Entity { .. } => None,
         }
     }
@@ -210,7 +211,8 @@ impl LocalNode {
             .handle_exit(from, reason.clone(), linked);
         match effect {
             ExitEffect::None => {}
-            // A server that was replaced must not handle the messages in its queue first.
+            // A server that has lost its name to a replacement must stop before it handles its
+            // queued messages, so this signal bypasses the queue.
             ExitEffect::Notify
                 if from == self.pid()
                     && matches!(reason, ExitReason::NameConflict(_))
@@ -304,7 +306,7 @@ mod tests {
         for _ in 0..3 {
             let cast = Encoded::new(None, 0, None, Vec::new(), Bytes::new());
             node.deliver(peer, &to, Signal::Message(cast));
-            // Lets the task that reports run.
+            // Let the task that reports dropped casts run.
             tokio::task::yield_now().await;
         }
         let counts = node.inner().dropped_casts.lock().report();
@@ -358,7 +360,8 @@ mod tests {
             ),
         ];
         assert_eq!(*outside.0.lock(), refused);
-        // The limit applies to each node separately, and the count ends with the session.
+        // The limit applies to each node separately, and the count is reset when the session is
+        // lost.
         let other = Pid::new(Creation::from_bits(8), 1);
         let signal = Signal::Monitor {
             from: other,

@@ -1,12 +1,12 @@
-//! Pure: `DroppedCasts`, counts the casts from other nodes that found a full mailbox.
+//! Pure: `DroppedCasts` counts the casts from other nodes that found a full mailbox.
 
 use std::collections::BTreeMap;
 
 use crate::id::Creation;
 use crate::signal::Target;
 
-/// The maximum number of counters between two reports. Dropped casts to further targets are not
-/// reported, only counted by `LocalNode::dead_letters`.
+/// The maximum number of counters between two reports. Once it is reached, dropped casts that would
+/// need a new counter are only counted in `LocalNode::dead_letters`.
 const COUNTERS_MAX: usize = 1_024;
 
 /// Counts the casts from other nodes that were dropped because the mailbox of their target was
@@ -19,7 +19,8 @@ pub(super) struct DroppedCasts {
 }
 
 impl DroppedCasts {
-    /// Counts a cast from the node `from`. Returns `true` if the caller must start to report.
+    /// Counts a cast from the node `from`. Returns `true` if the caller must start the task that
+    /// reports the counts.
     pub(super) fn count(&mut self, to: &Target, from: Creation) -> bool {
         let key = (to.clone(), from);
         if self.counters.len() < COUNTERS_MAX || self.counters.contains_key(&key) {

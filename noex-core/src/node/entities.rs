@@ -10,10 +10,11 @@ use crate::flow::Waiting;
 use crate::id::{Creation, EncodedKey, EntityId, Pid};
 use crate::signal::{Encoded, Target};
 
-/// Knows where the entities of one type run. The node passes it all messages for a
-/// [`Target::Entity`] with the node's own creation. No method may block.
+/// Knows where the entities of one type run. The node passes every message to this table whose
+/// [`Target::Entity`] names the node itself. No method may block.
 pub trait EntityTable: Any + Send + Sync {
-    /// Sends a message of this node to the entity, now or when the entity's node is known.
+    /// Sends a message from this node to the entity, either now or as soon as the entity's node is
+    /// known.
     ///
     /// # Errors
     /// [`CallError`] if the message was not queued.
@@ -41,8 +42,9 @@ pub trait EntityTable: Any + Send + Sync {
     fn for_each(&self, visit: &mut dyn FnMut(u16, &EncodedKey, Pid));
 }
 
-/// The tables of a node, by protocol. A linked list that only grows, so that a call to an entity
-/// can read it without a lock. A program has few types of entities.
+/// The entity tables of a node, by protocol. A linked list that only grows, so that a call to an
+/// entity can read it without a lock. A linear search is fast enough, because a program has few
+/// entity types.
 #[derive(Default)]
 pub(super) struct EntityTables(OnceLock<Box<Entry>>);
 

@@ -1,11 +1,12 @@
 //! `Lease`: the time until which processes that must be unique in the cluster may handle messages.
 //!
 //! If a node is paused for a while, other nodes replace such processes. When the node runs again,
-//! its old copies must not answer calls before it has found out whether they were replaced. A task
-//! that suspends them could run too late, so each of them checks the lease itself.
+//! its old copies must not answer calls before it has found out whether they were replaced. Each of
+//! these processes checks the lease itself, because a separate task that suspended them could run
+//! too late.
 //!
-//! A node with a store has a second lease, which it renews there. The processes that depend on it
-//! are *fenced*, and so are their descendants: without this lease, they also pause in the
+//! A node with a store has a second lease, which it renews in the store. The processes that depend
+//! on that lease, and their descendants, are *fenced*: when it expires, they pause even in the
 //! middle of a handler.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +25,7 @@ use crate::process::AnyProcess;
 pub(super) struct Lease {
     /// The uptime of the node at which the lease ends, in microseconds.
     end: AtomicU64,
-    /// The same for the lease in the store.
+    /// The uptime of the node at which its lease in the store ends, in microseconds.
     store_end: AtomicU64,
     fenced: Mutex<BTreeSet<Pid>>,
     /// The processes that wait for the next renewal.
@@ -63,8 +64,8 @@ impl Lease {
 
 impl LocalNode {
     /// Makes `pid`, a process of this node, take messages only while the node has a
-    /// [lease](Self::renew_lease). If the process traps exits, a name conflict that the node
-    /// reports bypasses its queue.
+    /// [lease](Self::renew_lease). If the process traps exits, the exit signal for a name conflict
+    /// bypasses its queue.
     pub fn require_lease(&self, pid: Pid) {
         if let Some(process) = self.process(pid) {
             process.require_lease();
@@ -87,20 +88,21 @@ impl LocalNode {
         lease.wake_all();
     }
 
-    /// Makes a process depend on the lease in the store, until [`unfence`](Self::unfence).
+    /// Fences a process: it only runs while the node holds its lease in the store. Undone by
+    /// [`unfence`](Self::unfence).
     #[doc(hidden)]
     pub fn fence(&self, pid: Pid) {
         self.inner().lease.fenced.lock().insert(pid);
         self.require_lease(pid);
     }
 
-    /// Forgets a fenced process.
+    /// Undoes `fence`: the process no longer depends on the node's lease in the store.
     #[doc(hidden)]
     pub fn unfence(&self, pid: Pid) {
         self.inner().lease.fenced.lock().remove(&pid);
     }
 
-    /// Ends all fenced processes.
+    /// Ends all processes that depend on the node's lease in the store.
     #[doc(hidden)]
     pub fn end_fenced(&self, reason: &ExitReason) {
         let mut fenced = self.processes();
@@ -110,7 +112,8 @@ impl LocalNode {
         }
     }
 
-    /// Ends a process of this node without `terminate`, even if it traps exits.
+    /// Ends a process of this node without running its `terminate` callback, even if it traps
+    /// exits.
     #[doc(hidden)]
     pub fn end_process(&self, pid: Pid, reason: ExitReason) {
         if let Some(process) = self.process(pid) {
@@ -118,7 +121,7 @@ impl LocalNode {
         }
     }
 
-    /// Fences a new process if its parent is fenced.
+    /// Makes a new process depend on the node's lease in the store if its parent does.
     #[inline]
     pub(super) fn inherit_fence(&self, process: &dyn AnyProcess) {
         if self.inner().lease.store_end.load(Ordering::Relaxed) != u64::MAX
@@ -139,14 +142,15 @@ impl LocalNode {
         now > self.inner().lease.store_end.load(Ordering::Acquire) && self.is_fenced(pid)
     }
 
-    /// Waits until a process may take a message.
+    /// Waits until the node's leases allow the process `pid` to take a message.
     pub(crate) fn poll_lease(&self, pid: Pid, cx: &Context<'_>) -> Poll<()> {
         let (lease, now) = (&self.inner().lease, micros(self.uptime()));
         let has_ended = || now > lease.end.load(Ordering::Acquire) || self.is_fenced_off(pid, now);
         lease.poll(pid, cx.waker(), has_ended)
     }
 
-    /// Waits until a process may be polled.
+    /// Waits until the process `pid` may be polled. A fenced process must wait while the node's
+    /// lease in the store has expired.
     pub(crate) fn poll_fence(&self, pid: Pid, waker: &Waker) -> Poll<()> {
         let lease = &self.inner().lease;
         if lease.store_end.load(Ordering::Relaxed) == u64::MAX {

@@ -62,7 +62,8 @@ pub struct LocalNode(Arc<Inner>);
 /// Called when a process of this node ends.
 type ExitHook = Box<dyn Fn(&LocalNode, Pid) + Send + Sync>;
 
-// Keeps the fields out of the cache line of the reference count, which all threads change.
+// The alignment keeps the fields out of the cache line of the `Arc`'s reference count, which all
+// threads write to.
 #[repr(align(64))]
 pub(super) struct Inner {
     id: NodeId,
@@ -310,7 +311,8 @@ impl LocalNode {
             self.deliver(self.0.creation, to, signal);
             return Ok(());
         }
-        // Routers of tests deliver at once, which can send another signal.
+        // Lock recursively, because a test router delivers the signal at once, which can send
+        // another signal.
         self.0.router.read_recursive().route(to, signal)
     }
 

@@ -67,8 +67,8 @@ impl Observers {
     }
 }
 
-/// Returns the pid for the [`Down`] of a target that does not exist. For a name, this is the pid of
-/// the node.
+/// Returns the pid to report in the [`Down`] for a target that does not exist. If the target is not
+/// a pid, this is the pid of its node.
 pub(super) const fn missing_pid(target: &Target) -> Pid {
     match target {
         Target::Process(pid) => *pid,
@@ -146,12 +146,13 @@ impl Future for Ended {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<ExitReason> {
         match &mut self.0 {
             Kind::Known(reason) => Poll::Ready(reason.clone()),
-            // The observer is only dropped without an answer if the runtime of the process shuts
-            // down.
+            // The call fails if the observer is dropped without an answer, which only happens if
+            // the runtime of the process shuts down.
             Kind::Local(ended) => Pin::new(ended)
                 .poll(cx)
                 .map(|reason| reason.unwrap_or(ExitReason::Killed)),
-            // The sender is only dropped after it has sent the reason.
+            // The fallback is never used, because the sender is only dropped after it has sent the
+            // reason.
             Kind::Remote { reason, .. } => Pin::new(reason)
                 .poll(cx)
                 .map(|reason| reason.unwrap_or(ExitReason::NoProcess)),

@@ -1,4 +1,4 @@
-//! Pure: `PeerQuotas`, limits the monitors and links that each other node sets on this one.
+//! Pure: `PeerQuotas` limits the monitors and links that each other node sets on this one.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +14,8 @@ const REFUSALS: usize = 1_024;
 /// Limits the monitors and links that each other node sets on this one.
 ///
 /// Monitors and links that end are not subtracted, because most nodes never come near the limit.
-/// The existing ones are only counted when a node has used up its quota. If they are below the
-/// limit, the node may set at least a sixteenth of the limit more, so it can exceed the limit by
+/// The existing ones are only counted when a node has used up its quota. If the count is below the
+/// limit, the node gets a new quota of at least 1/16 of the limit, so it can exceed the limit by
 /// that much.
 #[derive(Debug)]
 pub(super) struct PeerQuotas {
@@ -113,7 +113,7 @@ mod tests {
         assert_eq!(peer_quotas.admit(node(1), uncounted), Admission::Admitted);
         let full = Admission::Full { limit: 32 };
         assert_eq!(peer_quotas.admit(node(1), || 33), full);
-        // Other nodes have quotas of their own, and a node that returns has a new one.
+        // Each node has its own quota, and a node gets a fresh quota after it was forgotten.
         assert_eq!(peer_quotas.admit(node(2), || 5), Admission::Admitted);
         peer_quotas.forget(node(1));
         assert_eq!(peer_quotas.admit(node(1), uncounted), Admission::Admitted);

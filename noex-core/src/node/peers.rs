@@ -16,7 +16,7 @@ use crate::mailbox::{Down, Info};
 pub struct Peer {
     /// The identity of the node.
     pub id: NodeId,
-    /// The run of the node.
+    /// Identifies this run of the node.
     pub creation: Creation,
 }
 
@@ -80,7 +80,7 @@ const SUPERSEDED_MAX: usize = 4_096;
 #[derive(Debug, Default)]
 pub(crate) struct PeerTable {
     up: BTreeMap<Creation, NodeId>,
-    /// The last known run of each node, which the next one supersedes.
+    /// The last known run of each node. It moves to `superseded` when a later run comes up.
     last: BTreeMap<NodeId, Creation>,
     superseded: VecDeque<Creation>,
     watchers: Vec<Pid>,
@@ -142,8 +142,9 @@ impl LocalNode {
     }
 
     /// Tells this node that the session with another one was lost or could not be opened, although
-    /// that node is still up. Links, monitors and calls between the two nodes break. The calls
-    /// count as sent, so the router first [fails](Self::fail_call) those that it still has.
+    /// that node is still up. Links, monitors and calls between the two nodes break. The calls fail
+    /// with `sent: true`, so the router must first [fail](Self::fail_call) those that it has not
+    /// sent yet.
     pub fn session_lost(&self, lost: Creation) {
         self.inner().peer_quotas.lock().forget(lost);
         self.fail_calls_via(lost);
@@ -178,9 +179,9 @@ impl LocalNode {
 
     /// Tells this node that `peer` is down. Links, monitors and calls between the two nodes break.
     pub fn peer_down(&self, peer: &Peer, reason: NodeDownReason) {
-        // Mark the node as down before its calls fail. A reply handle that is sent there at the
-        // same time either finds the node down, or its call is already in the table and fails like
-        // all other calls to the node.
+        // Mark the node as down before failing its calls. If a reply handle is sent there
+        // concurrently, either the sender sees that the node is down, or the call is already in the
+        // table and fails with the others.
         self.inner().peers.lock().down(peer.creation);
         if reason == NodeDownReason::GracefulShutdown {
             self.inner().pending.left(peer.creation);
@@ -215,8 +216,8 @@ impl LocalNode {
 
     fn notify_watchers(&self, event: &PeerEvent) {
         let mut peers = self.inner().peers.lock();
-        // Keep the lock, so that a new watcher either gets an event, or finds its result in the
-        // list of nodes.
+        // Keep the lock while posting, so that a new watcher either receives the event, or gets a
+        // list of nodes that already reflects it.
         peers.watchers().retain(|watcher| {
             self.process(*watcher)
                 .is_some_and(|process| process.post(Info::Node(event.clone())))

@@ -130,8 +130,8 @@ impl LocalNode {
         self.inner().peers.lock().is_superseded(creation)
     }
 
-    /// Sends a signal that needs no answer. If that fails, the connection is lost, which the other
-    /// side notices as well.
+    /// Sends a signal that needs no answer, and ignores errors. Sending only fails if the
+    /// connection is lost, which the other node notices by itself.
     pub(super) fn notify(&self, to: impl Into<Target>, signal: Signal) {
         let to = to.into();
         if let Err(error) = self.send(&to, signal) {

@@ -14,7 +14,7 @@ struct Started {
 
 static STARTED: RwLock<Vec<Started>> = RwLock::new(Vec::new());
 
-/// Adds a node to its runtime.
+/// Registers a node with its tokio runtime.
 pub(super) fn add(node: &LocalNode) {
     STARTED.write().push(Started {
         runtime: node.runtime().id(),
@@ -39,7 +39,8 @@ pub(crate) fn node_of_runtime() -> Option<LocalNode> {
     let nodes = started.iter().filter(|started| started.runtime == runtime);
     let mut nodes = nodes.filter_map(|started| started.node.upgrade());
     let found = (nodes.next(), nodes.next());
-    // Dropping the last handle to a node removes the node, which needs the lock.
+    // Release the lock first: dropping the last handle to a node calls `remove`, which takes the
+    // lock.
     drop(started);
     match found {
         (node, None) => node,

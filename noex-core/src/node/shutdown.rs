@@ -31,8 +31,9 @@ impl LocalNode {
         self.inbound_calls().drained().await;
     }
 
-    /// Stops the processes that were started without a link, one after the other, the youngest
-    /// first. Processes that are linked with them end with them. Returns how many had to be killed.
+    /// Stops the processes that were started without a link, one after the other, the most recently
+    /// started first. Processes that are linked with them end with them. Returns how many had to be
+    /// killed.
     ///
     /// A process that has not ended after `each` is killed. All that are left after `total` are
     /// killed at once. The method returns at most [`KILL_TIMEOUT`](Self::KILL_TIMEOUT) later, even
@@ -87,7 +88,8 @@ impl LocalNode {
     /// [`current`](Self::current) no longer finds this node through its tokio runtime.
     pub fn kill_processes(&self) {
         runtimes::remove(self.runtime(), self.creation());
-        // Kill the oldest first: a supervisor is older than its children, so it can't restart them.
+        // Kill the oldest processes first, so that a supervisor is killed before its children and
+        // can't restart them.
         for pid in self.processes() {
             self.kill(pid);
         }

@@ -93,9 +93,8 @@ impl LocalNode {
         timer
     }
 
-    /// Removes the timers of `owner` if this process has ended. Called after a timer was started,
-    /// because the process may have ended, and its other timers may have been removed, just before
-    /// that.
+    /// Removes the timers of `owner` if that process has ended. Called after starting a timer,
+    /// because the cleanup of the process may have run just before the timer was added.
     fn forget_if_ended(&self, owner: Pid) {
         if self.process(owner).is_none() {
             self.timers().forget(owner);
@@ -104,7 +103,7 @@ impl LocalNode {
 
     fn timer_message(&self, to: Pid, message: Option<Box<dyn Any + Send>>) -> TimerMessage {
         let process = self.process(to);
-        // Without a process, the timer has no effect when it is due.
+        // If the process does not exist, use a dangling reference, so that the timer has no effect.
         let missing = || Weak::<Process<()>>::new() as Weak<dyn AnyProcess>;
         let to = process.map_or_else(missing, |process| Arc::downgrade(&process));
         TimerMessage {

@@ -131,8 +131,8 @@ impl<M: Send + 'static> Receiver<M> {
         let mut seen = 0;
         poll_fn(|cx| {
             let coop = ready!(poll_proceed(cx));
-            // Drop requests for the state of the process, which tells their senders that it is not
-            // shown. These requests must not wait until a matching message arrives.
+            // Drop requests for the state of the process, so that they don't wait until a matching
+            // message arrives. Their senders then learn that the process does not show its state.
             while let Some(request) = ready!(poll_control(&self.process, &self.inbox.batch, cx)) {
                 drop(request);
             }
@@ -185,7 +185,8 @@ impl<M: Send + 'static> Inbox<M> {
         process.mailbox().shrink();
     }
 
-    /// Seals the mailbox of `process`, and returns the items that were not received.
+    /// Makes the mailbox of `process` refuse further messages, and returns the items that were not
+    /// received.
     pub fn take_all(&mut self, process: &Process<M>) -> Vec<Incoming<M>> {
         process.mailbox().seal();
         let batch = std::iter::from_fn(|| self.batch.pop_front());
@@ -220,7 +221,7 @@ impl<M: Send + 'static> Inbox<M> {
         let mailbox = process.mailbox();
         if mailbox.control_flags() == LEASED && self.batch.is_empty() && mailbox.is_still_empty(cx)
         {
-            // Checking the lease would read the clock.
+            // There is no message to take, so skip the lease check, which would read the clock.
             return Poll::Pending;
         }
         *place = ready!(poll_control(process, &self.batch, cx));
@@ -246,7 +247,7 @@ impl<M: Send + 'static> Inbox<M> {
                 return Poll::Pending;
             }
             ready!(self.poll_time_slice(process, cx));
-            // Spend tokio's cooperative budget once per batch.
+            // Spend tokio's cooperative budget once per batch, not once per message.
             let coop = ready!(poll_proceed(cx));
             ready!(mailbox.poll_recv(place, &mut self.batch, cx));
             coop.made_progress();
@@ -286,8 +287,8 @@ impl<M: Send + 'static> Inbox<M> {
         let now = process.node().uptime();
         let over = self.time_slice.check(time_slice_began(now), now);
         if over {
-            // The task of the process begins a new time slice itself, but the receiver can also be
-            // polled by another task.
+            // Begin a new time slice here. The process's own task does so at each poll, but the
+            // receiver may be polled by another task.
             begin_time_slice();
             cx.waker().wake_by_ref();
         }
@@ -317,7 +318,8 @@ fn poll_control<M: Send + 'static>(
     }
     if flags & MARKED != 0 {
         mailbox.clear_mark();
-        // Otherwise the observer would see a slow process handle its messages in rare jumps.
+        // Publish the exact length for the observer. It is normally updated only after many
+        // messages, so a slow process would seem to make no progress for a long time.
         mailbox.publish_batch_len(batch.len());
     }
     if flags & UNANSWERED != 0 {
@@ -335,8 +337,8 @@ fn poll_control<M: Send + 'static>(
     }
     if flags & LEASED != 0 {
         ready!(process.node().poll_lease(process.pid(), cx));
-        // A process that was replaced is asked to exit just before the lease is renewed. The
-        // request has woken the task.
+        // Check the flags again: if the process was replaced during a pause, it was asked to exit
+        // just before the lease was renewed. That request has already woken the task.
         if mailbox.control_flags() & (EXIT | URGENT) != 0 {
             return Poll::Pending;
         }

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use crate::exit::ExitReason;
 use crate::id::{Creation, MonitorRef, Pid};
 
-/// The links, monitors and names of one process. Small, because every process has one and most of
-/// them have few relations.
+/// The links, monitors and names of one process. Kept small, because every process has one and most
+/// of them have few relations.
 #[derive(Debug, Default)]
 #[cfg_attr(test, derive(Clone))]
 pub(crate) struct Relations {
@@ -33,12 +33,12 @@ struct Inner {
     names: Vec<Arc<str>>,
 }
 
-/// `Running ─► NamesReleased ─► Ended`
+/// The stages that a process goes through: `Running ─► NamesReleased ─► Ended`.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Lifecycle {
     #[default]
     Running,
-    /// Its names are free, but links and monitors have not been notified yet.
+    /// The process has released its names, but its links and monitors have not been notified yet.
     NamesReleased,
     Ended,
 }
@@ -195,7 +195,8 @@ impl Relations {
     }
 
     /// Removes all monitors between this process and those of the node `lost`, because the
-    /// connection broke. Links are only returned, because the exit signals that follow remove them.
+    /// connection broke. Links are returned but not removed, because the exit signals that follow
+    /// remove them.
     pub(crate) fn disconnect(&mut self, lost: Creation) -> BrokenRelations {
         let Some(inner) = &mut self.inner else {
             return BrokenRelations::default();

@@ -35,7 +35,8 @@ pin_project! {
     {
         fn drop(this: Pin<&mut Self>) {
             let this = this.project();
-            // The process has not ended yet: the runtime is shutting down, and drops its tasks.
+            // If the process has not ended yet, the runtime is shutting down and dropping its
+            // tasks.
             if let Some(process) = this.process.take() {
                 finish(&process, ExitReason::Killed, None, this.body);
             }
@@ -62,7 +63,8 @@ where
     /// Polls the initialization before the task is spawned. Returns `Ready` if the process has
     /// ended.
     pub(crate) fn poll_start(self: Pin<&mut Self>) -> Poll<()> {
-        // No wake-up is lost: the task polls the future again with its own waker.
+        // A no-op waker loses no wake-ups, because the spawned task polls the future again with its
+        // own waker.
         let mut cx = Context::from_waker(Waker::noop());
         self.step(None, |body| body.poll_start(&mut cx))
     }
@@ -130,11 +132,12 @@ where
     }
 }
 
-/// Returns `true` if a process must not run now, because of the lease in the store.
+/// Returns `true` if a process must not run now, because it depends on the node's lease in the
+/// store and that lease has expired, or because it was asked to exit.
 #[inline(never)]
 fn is_paused(process: &dyn AnyProcess, waker: &Waker) -> bool {
-    // The processes of a lost lease are asked to exit just before the next lease begins. The request
-    // has woken the task.
+    // Also check `EXIT`: if a lease was lost, its processes are asked to exit just before the next
+    // lease begins. That request has already woken the task.
     process.node().poll_fence(process.pid(), waker).is_pending()
         || process.control_flags() & EXIT != 0
 }

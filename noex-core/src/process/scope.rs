@@ -40,7 +40,7 @@ pub(crate) enum Scope {
 struct Current {
     scope: Scope,
     /// Reply handles that were dropped without a reply by the processes that are being polled.
-    /// Polls can be nested: the handles of the innermost one are last.
+    /// Polls can be nested, and the handles from the innermost poll come last.
     unanswered: Vec<Unanswered>,
 }
 
@@ -50,7 +50,8 @@ thread_local! {
     };
     /// Whether messages are being dropped because a mailbox is full.
     static DISCARDING: Cell<bool> = const { Cell::new(false) };
-    /// When the process that is being polled first checked the clock in this poll.
+    /// The start of the current time slice: the time of the first clock check in the current poll
+    /// of a process.
     static SLICE_BEGAN: Cell<Option<Duration>> = const { Cell::new(None) };
     static BOUND: RefCell<Option<Arc<OnceLock<LocalNode>>>> = const { RefCell::new(None) };
 }
@@ -146,7 +147,8 @@ pub(super) fn time_slice_began(now: Duration) -> Duration {
 /// Returns the process that the running code belongs to, if any.
 #[must_use]
 pub fn current_pid() -> Option<Pid> {
-    // Access fails while the thread exits, when handles and futures can still be dropped.
+    // Access fails while the thread exits. This function can still be called then, by the
+    // destructors of reply handles and futures.
     let pid = CURRENT.try_with(|current| match &current.borrow().scope {
         Scope::Process(process) => Some(process.pid()),
         Scope::Node(_) | Scope::None => None,
@@ -164,7 +166,8 @@ pub fn current_server() -> Option<&'static str> {
     server.unwrap_or_default()
 }
 
-/// The address of the current process, or 0 if there is none. This is cheaper than its pid.
+/// Returns the address of the current process, or 0 if there is none. This is cheaper than getting
+/// its pid.
 #[inline]
 pub(crate) fn current_process_addr() -> usize {
     let address = CURRENT.try_with(|current| match &current.borrow().scope {

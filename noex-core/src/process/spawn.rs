@@ -148,8 +148,8 @@ impl LocalNode {
         })
     }
 
-    /// Creates a process that can get messages, but has no task yet. This runs no other code, so it
-    /// can be called under a lock.
+    /// Creates a process that can be sent messages, but has no task yet. This runs no other code,
+    /// so it can be called under a lock.
     ///
     /// The process [requires a lease](Self::require_lease). [`SpawnOptions::link`] only sets its
     /// parent, which is responsible for stopping it. There is no link, which saves memory.
@@ -215,7 +215,8 @@ impl<M: Send + 'static> Unstarted<M> {
         &self.0
     }
 
-    /// Like [`LocalNode::spawn_with_init`], but only the task polls the initialization.
+    /// Like [`LocalNode::spawn_with_init`], but the initialization is only polled by the new task,
+    /// never by this method.
     pub fn start<I, L>(self, body: impl FnOnce(Receiver<M>) -> I)
     where
         I: Future<Output = Result<L, ExitReason>> + Send + 'static,
@@ -277,7 +278,7 @@ pin_project! {
     /// The phases of a process: its initialization, then its main future. Both use the same memory.
     #[project = Phase]
     pub(crate) enum Phases<I, L> {
-        /// The output is the main future, or the reason why the process ends without one.
+        /// The initialization. Its output is the main future, or an exit reason if it fails.
         Start { #[pin] start: I },
         Run { #[pin] run: L },
         Done,

@@ -1,7 +1,8 @@
-//! Tests the relations of a process: every input in every state, with the results that OTP has.
+//! Tests the relations of a process: every input in every state, compared with the behaviour of
+//! OTP.
 //!
-//! The compiler keeps the tables complete. This file does not compile until a new signal is added
-//! to [`covered_by`], a new reason to [`fates`], a new state to [`lifecycles`], and a new field to
+//! The compiler keeps the tables complete. For this file to compile, every signal must appear in
+//! [`covered_by`], every reason in [`fates`], every state in [`lifecycles`], and every field in
 //! [`State::relations`].
 
 use std::iter::successors;
@@ -130,7 +131,7 @@ enum Input {
     Exit(Pid, ExitReason, Way),
     /// A monitored process ended.
     Down(MonitorRef, Pid),
-    /// The process sets a monitor on a stranger.
+    /// The process sets a monitor on `STRANGER`.
     Monitor,
     /// The process removes a monitor.
     Demonitor(MonitorRef),
@@ -168,8 +169,8 @@ fn reasons() -> impl Iterator<Item = ExitReason> {
     })
 }
 
-/// Every input, from the peer and from a stranger, for relations that exist and for relations that
-/// don't.
+/// Returns every input, from both `PEER` and `STRANGER`, and for both existing and missing
+/// relations.
 fn inputs() -> Vec<Input> {
     let mut inputs = vec![
         Input::Monitor,
@@ -273,7 +274,7 @@ enum Outcome {
     Effect(ExitEffect),
     /// The target of a monitor that was removed.
     Took(Option<Pid>),
-    /// Whether the monitor of a `Down` was set.
+    /// Whether a `Down` belonged to a monitor that was set.
     Expected(bool),
     Names(Vec<Arc<str>>),
     ExitNotifications(ExitNotifications),

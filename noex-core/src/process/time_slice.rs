@@ -1,4 +1,4 @@
-//! Pure: `TimeSlice`, how long a process may handle messages before other tasks run.
+//! Pure: `TimeSlice` decides how long a process may handle messages before other tasks run.
 
 use std::time::Duration;
 
@@ -8,19 +8,20 @@ const LENGTH: Duration = Duration::from_micros(200);
 /// The longest stride, which is the number of messages between two checks of the clock.
 const STRIDE_MAX: u8 = 64;
 
-/// The number of messages before the first check of the clock in a time slice. It is low if
-/// messages are slow, and high if they are fast.
+/// The range for the number of messages before the first clock check in a time slice. The number is
+/// low if handlers are slow, and high if they are fast.
 const FIRST_CHECK: std::ops::RangeInclusive<u8> = 2..=32;
 
-/// If the messages of a stride take at most this time, in microseconds, the stride is doubled. If
-/// they take four times as long, it is reset to one message.
+/// The target time between two clock checks, in microseconds. If the measured time is at most this
+/// long, the stride (the number of messages between checks) is doubled. If it is four times as
+/// long, the stride is reset to one message.
 const STRIDE_TIME: u32 = 20;
 
 /// The time slice of a process. Checking the clock costs more than handling many messages, so it is
 /// not checked for the first message of a slice, which is usually the only one. After that it is
 /// checked rarely while messages are fast, and after each one while they are slow.
 ///
-/// Small, because every process has one.
+/// Kept small, because every process has one.
 #[derive(Debug)]
 pub(super) struct TimeSlice {
     /// When the clock was last checked, in microseconds. Only the lower bits are stored.
@@ -53,7 +54,7 @@ impl TimeSlice {
     /// from the same fixed point.
     pub(super) fn check(&mut self, began: Duration, now: Duration) -> bool {
         let last_check = std::mem::replace(&mut self.last_check, now.as_micros() as u32);
-        // If the last check was in an earlier slice, this includes the time that the process
+        // If the last check was in an earlier slice, `took` includes the time that the process
         // waited. Its messages then seem to be slow, which only causes a few more checks.
         let took = self.last_check.wrapping_sub(last_check);
         if took <= STRIDE_TIME {
@@ -74,8 +75,8 @@ impl TimeSlice {
 mod tests {
     use super::*;
 
-    /// Returns how many of `messages` are handled in one time slice, if each one takes the time
-    /// `each`.
+    /// Returns how many of `messages` are handled in one time slice, if each one takes `each` to
+    /// handle.
     fn handled(messages: u32, each: Duration) -> u32 {
         let (mut time_slice, mut began) = (TimeSlice::new(), None);
         let mut is_over = |count: &u32| {

@@ -15,7 +15,8 @@ use crate::node::LocalNode;
 /// The time at which every simulated network starts, as the time since the Unix epoch.
 const WALL_CLOCK_START: Duration = Duration::from_secs(1_700_000_000);
 
-/// What a test can control of a node. The default is a node that no test controls.
+/// Lets a test freeze or kill a node, and replace its wall clock. The default value does none of
+/// this.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TestControl(Option<Arc<Shared>>);
 

@@ -17,7 +17,7 @@ use crate::signal::{Encoded, Target};
 /// A sending node, and a receiver on another node.
 type Pair = (Creation, Target);
 
-/// Lets each node send as many messages to a receiver as its mailbox has room for.
+/// Lets each node send only as many messages to a receiver as fit into the receiver's mailbox.
 #[derive(Debug)]
 pub(super) struct Credits {
     accounts: BTreeMap<Pair, Arc<Credit>>,
@@ -70,7 +70,7 @@ impl Credits {
             .retain(|(from, to), _| is_connected(*from, to.creation()));
     }
 
-    /// Passes the waiting messages to `send`, as far as there is credit.
+    /// Passes the waiting messages to `send`, as long as there is credit.
     pub(super) fn admit_waiting(&mut self, mut send: impl FnMut(&Pair, Encoded)) {
         self.waiting.retain(|pair, queue| {
             let credit = &self.accounts[pair];
@@ -83,7 +83,8 @@ impl Credits {
         });
     }
 
-    /// Follows the rule of [`Order::ToMovable`].
+    /// Withdraws the waiting casts from `from` to receivers on `to` that can move, as
+    /// [`Order::ToMovable`] requires.
     fn withdraw_movable(&mut self, from: Creation, to: Creation) {
         let stays = |it: &Encoded| {
             it.flow.order != Order::ToMovable || it.remaining.is_some() || !it.flow.can_wait
@@ -96,7 +97,7 @@ impl Credits {
     }
 }
 
-/// The messages from one node that have not left the mailbox of one receiver.
+/// Counts the messages from one node that one receiver has not yet taken out of its mailbox.
 #[derive(Debug)]
 struct Credit {
     sender: Creation,
@@ -112,7 +113,8 @@ impl Credit {
 
     fn charge(self: &Arc<Self>, mut message: Encoded) -> Encoded {
         self.used.fetch_add(1, Relaxed);
-        // A message that is passed on returns the credit with which it has arrived.
+        // Replacing `flow` with a clone drops the original. If the message is being forwarded, this
+        // gives back the credit with which it arrived.
         message.flow = message.flow.clone();
         message.flow.hold_credit(Arc::clone(self) as _, 1);
         message

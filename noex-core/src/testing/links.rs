@@ -28,13 +28,14 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 pub(super) enum Input {
     /// A node connects to all others.
     Join(Peer),
-    /// A node ends. The others see the reason, or silence if it is `None`.
+    /// A node ends. The other nodes are told the reason. If it is `None`, they only notice that the
+    /// node is silent.
     End(Creation, Option<NodeDownReason>),
-    /// A node does not run for this time.
+    /// A node is frozen for the given time.
     Freeze(Creation, Duration),
-    /// Messages from the first node to the second one no longer arrive.
+    /// Cuts one direction: messages from the first node to the second one no longer arrive.
     Cut(NodeId, NodeId),
-    /// Ends all cuts.
+    /// Restores all connections that were cut.
     Heal,
 }
 
@@ -67,9 +68,9 @@ pub(super) struct Links {
     pub(super) detection_time: Duration,
     rng: Rng,
     nodes: BTreeMap<Creation, Node>,
-    /// What the first node knows about the second one.
+    /// For each ordered pair of nodes, what the first node knows about the second one.
     sides: BTreeMap<(Creation, Creation), Side>,
-    /// The session between each two nodes. The node with the smaller creation is first.
+    /// The session of each pair of nodes. The node with the smaller creation is first.
     sessions: BTreeMap<(Creation, Creation), Session>,
     cuts: BTreeSet<(NodeId, NodeId)>,
     /// The packets that are on their way, by the time of their arrival and a serial number.
@@ -99,7 +100,8 @@ struct Side {
     /// The number of the open session.
     session: Option<u64>,
     no_path_since: Option<Instant>,
-    /// When the last packet to this side arrives, so that none overtakes another.
+    /// The arrival time of the last packet sent to this side. Later packets never arrive before it,
+    /// which keeps them in order.
     last_arrival: Option<Instant>,
     /// Packets that have arrived, but can't be delivered because of a cut or because this side is
     /// frozen.
@@ -225,8 +227,8 @@ impl Links {
         self.nodes.values().all(is_running) && self.sides.iter().all(is_known)
     }
 
-    /// Divides the running nodes into parts, and returns the number of the part for each node. The
-    /// nodes of a part can reach each other, directly or through others.
+    /// Divides the running nodes into partitions, and returns the partition number of each node.
+    /// The nodes of a partition can reach each other, directly or through other nodes.
     pub(super) fn parts(&self) -> BTreeMap<Creation, usize> {
         let mut parts = BTreeMap::new();
         for (number, first) in self.running().enumerate() {
@@ -265,7 +267,7 @@ impl Links {
         }
     }
 
-    /// Tells all nodes with a session that `node` has closed it.
+    /// Tells every node that has a session with `node` that the session is closed.
     fn close_connections(&mut self, node: Creation, reason: NodeDownReason, now: Instant) {
         for peer in self.connected(node) {
             // A peer that has already lost the session ignores this packet, and notices later that
@@ -274,7 +276,7 @@ impl Links {
         }
     }
 
-    /// Puts a packet on its way. Returns `None` if the sender has no session.
+    /// Schedules the arrival of a packet. Returns `None` if the sender has no session.
     fn push(&mut self, from: Creation, to: Creation, content: Content, now: Instant) -> Option<()> {
         let session = self.sides.get(&(from, to))?.session?;
         let delay = self.rng.duration(&self.delay);
@@ -423,7 +425,8 @@ impl Links {
         }
     }
 
-    /// Opens a session, if that has been possible for some time.
+    /// Opens a session once the nodes have been able to connect for `RECONNECT_DELAY`, or at once
+    /// for a node that has just joined.
     fn check_open(&mut self, one: Creation, other: Creation, is_possible: bool, now: Instant) {
         let Some(session) = self.sessions.get_mut(&(one, other)) else {
             return;
@@ -447,7 +450,8 @@ impl Links {
 
     fn open(&mut self, here: Creation, there: Creation, session: u64) {
         let peer = self.nodes[&there].peer.clone();
-        // An earlier run of the node has ended, even if nothing has reported it yet.
+        // If a new run of a node connects, its earlier runs have ended. Report them as down, unless
+        // that has already happened.
         let is_earlier = |node: &&Node| node.peer.id == peer.id && node.peer != peer;
         let earlier = self.nodes.values().filter(is_earlier);
         for earlier in earlier.map(|node| node.peer.creation).collect::<Vec<_>>() {
@@ -559,7 +563,8 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// The links of some nodes, the time, and what the nodes were told.
+    /// A test network: the simulated connections, the current time, and the events reported to the
+    /// nodes.
     struct World {
         links: Links,
         now: Instant,
@@ -622,7 +627,8 @@ mod tests {
             self.now = end;
         }
 
-        /// Returns what a node was told since the last call, in short.
+        /// Returns a short description of each event reported to a node since the last call of this
+        /// method.
         fn take_told(&mut self, at: usize) -> Vec<String> {
             let at = self.peers[at].creation;
             let told = self.told.extract_if(.., |output| output.at == at);
@@ -711,7 +717,8 @@ mod tests {
         }
     }
 
-    /// What one node may be told about another one, in the order of the events.
+    /// Tracks the events that one node receives about another one, to check that their order is
+    /// valid.
     #[derive(Default)]
     struct Expected {
         is_up: bool,
@@ -777,7 +784,7 @@ mod tests {
             for number in 1..200 {
                 disturb(&mut world, &mut rng);
                 for (from, to) in [(0, 1), (1, 2), (2, 1), (3, 0)] {
-                    // Refused while there is no session.
+                    // Ignore the result: sending fails while there is no session.
                     let _sent = world.send(from, to, number);
                 }
                 world.run_for(rng.duration(&(Duration::ZERO..=2 * SECOND)));

@@ -38,7 +38,8 @@ pub struct Network {
 struct Shared {
     started: Instant,
     state: Mutex<State>,
-    /// Notified when the next time-out of the links can have changed, and when credit returns.
+    /// Notified when the next time-out of `links` may have changed, and when flow control credit is
+    /// given back.
     changed: Arc<Notify>,
 }
 
@@ -155,7 +156,8 @@ impl Network {
         self.end(node, Some(NodeDownReason::ConnectionClosed));
     }
 
-    /// Ends a node and its machine at once. The others see nothing but silence.
+    /// Ends a node at once, as if its machine lost power. Its connections are not closed, so the
+    /// other nodes only notice that it is silent.
     pub fn power_off(&self, node: &LocalNode) {
         node.test_control().set(Condition::Killed);
         self.end(node, None);
@@ -173,13 +175,13 @@ impl Network {
         self.input(Input::Cut(from.clone(), to.clone()));
     }
 
-    /// Ends all cuts.
+    /// Restores all connections that were cut.
     pub fn heal(&self) {
         self.input(Input::Heal);
     }
 
-    /// Returns the nodes, divided into parts that can't reach each other. Returns `None` if a node
-    /// is frozen, or does not know yet which others it can reach.
+    /// Returns the nodes, divided into partitions that can't reach each other. Returns `None` if a
+    /// node is frozen, or does not know yet which others it can reach.
     #[must_use]
     pub fn settled_parts(&self) -> Option<Vec<Vec<LocalNode>>> {
         let state = self.shared.state.lock();

@@ -24,7 +24,8 @@ pub(crate) struct TimerMessage {
     pub(crate) to: Weak<dyn AnyProcess>,
     /// The message to post. If `None`, the number of the timer is posted.
     pub(crate) message: Option<Box<dyn Any + Send>>,
-    /// If a durable server has started the timer, this tells when its state is stored.
+    /// Set if a durable server started the timer. Completes when the state of that server is
+    /// stored; the message is not posted before then.
     pub(crate) stored: Option<oneshot::Receiver<()>>,
 }
 
@@ -38,7 +39,8 @@ impl TimerMessage {
         if let Some(mut stored) = self.stored
             && let Err(error) = stored.try_recv()
         {
-            // The task ends by itself, at the latest when the server has ended.
+            // Post the message once the state is stored. The task ends by itself, at the latest
+            // when the server has ended.
             return drop(task::spawn(&process.node().clone(), async move {
                 error == TryRecvError::Empty && stored.await.is_ok() && process.post(info)
             }));

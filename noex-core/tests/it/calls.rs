@@ -28,7 +28,7 @@ struct Ask<N> {
 }
 
 fn open(node: &LocalNode) -> (ReplyFuture<u64>, ReplyTo<u64>) {
-    // No waker is needed here: the futures register again when they are awaited.
+    // A no-op waker is enough, because the future registers the real waker when it is awaited.
     let (future, reply, _guard) = ReplyFuture::new(node, LONG, Waker::noop());
     (future, reply)
 }

@@ -21,7 +21,7 @@ struct Session {
     node: u64,
     is_free: AtomicBool,
     waker: Mutex<Option<Waker>>,
-    /// How often the process has looked at a message of this session.
+    /// How often the process has examined a message from this session.
     looks: AtomicU64,
 }
 

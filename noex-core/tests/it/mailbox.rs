@@ -129,7 +129,7 @@ async fn a_mailbox_that_drops_the_oldest_counts_the_bytes_that_stay_in_it() {
 async fn bytes_that_a_selective_receive_skips_are_counted_until_they_are_handled() {
     let node = LocalNode::start(id(1));
     let (go, gone) = oneshot::channel::<()>();
-    // The length of a small mailbox is always exact.
+    // Use a small mailbox, because its reported length is always exact.
     let options = SpawnOptions::default().capacity(NonZeroUsize::new(32).unwrap());
     let process = node.spawn(options, |mut mailbox| async move {
         let is_message = |incoming: &Incoming<()>| matches!(incoming, Incoming::Message(()));

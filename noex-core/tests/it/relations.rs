@@ -352,7 +352,8 @@ async fn the_only_node_of_a_runtime_is_the_current_one_of_all_its_tasks() {
 /// Waits until a process of this node has handled everything that was sent to it so far. Returns
 /// the notifications that it received.
 async fn all_told(node: &LocalNode, listener: Pid, told: &Told) -> Vec<(Pid, ExitReason)> {
-    // A monitor on a missing process fires after everything that was sent before.
+    // The `Down` for a missing process is queued at once, after all earlier messages, so it shows
+    // when those have been handled.
     let absent = Pid::new(node.creation(), u64::MAX);
     let before = told.lock().iter().filter(|(pid, _)| *pid == absent).count();
     node.monitor(listener, absent);
@@ -575,7 +576,8 @@ async fn a_process_can_send_itself_an_exit_signal_and_survives_a_normal_one() {
         let ended = node.ended(process.pid());
         node.exit(process.pid(), process.pid(), reason.clone())
             .unwrap();
-        // In OTP, `exit(self(), normal)` ends the process, because that is how it stops.
+        // `Normal` does not end the process. This differs from OTP, where a process can stop itself
+        // with `exit(self(), normal)`.
         let expected = match reason {
             ExitReason::Normal => {
                 process
@@ -630,11 +632,11 @@ async fn a_removed_monitor_reports_nothing_but_a_queued_down_stays() {
         let (watcher, told) = listener(&nodes[0]);
         let early = nodes[0].monitor(watcher.pid(), target.pid());
         nodes[0].demonitor(watcher.pid(), early);
-        // Removing it twice has no further effect.
+        // Removing the monitor a second time has no effect.
         nodes[0].demonitor(watcher.pid(), early);
         let late = nodes[0].monitor(watcher.pid(), target.pid());
         end(node, &target, ExitReason::Shutdown).await;
-        // OTP has the option `flush`, which removes the `Down` from the mailbox.
+        // The `Down` stays in the mailbox, as it does in OTP without the option `flush`.
         nodes[0].demonitor(watcher.pid(), late);
         let told = all_told(&nodes[0], watcher.pid(), &told).await;
         assert_eq!(told, [(target.pid(), ExitReason::Shutdown)]);

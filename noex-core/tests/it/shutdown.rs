@@ -11,7 +11,8 @@ use tokio::time::Instant;
 
 use crate::support::{Net, soon, until};
 
-/// Starts processes that are busy with a message, without yielding, until their sender is dropped.
+/// Starts `count` processes that block their threads in a handler until the returned senders are
+/// dropped.
 async fn blocked(node: &LocalNode, count: usize) -> Vec<mpsc::Sender<()>> {
     let (entered_tx, entered) = mpsc::channel();
     let mut gates = Vec::new();

@@ -16,9 +16,9 @@ pub type BlockingContext<B> = Context<OnThread<B>>;
 /// supervision are the same. The state never leaves its thread, so it need not be `Send`.
 ///
 /// Use it for a database without an async client, a device or a solver, but not for large numbers
-/// of servers, because each one needs a thread. A killed server ends immediately for all other
-/// processes, but its thread first finishes the current callback, because threads can't be stopped
-/// from outside.
+/// of servers, because each one needs a thread. When a server is killed, other processes see it end
+/// immediately, but its thread first finishes the current callback, because threads can't be
+/// stopped from outside.
 ///
 /// # Examples
 /// ```

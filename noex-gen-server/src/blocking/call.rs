@@ -29,8 +29,9 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 /// See [`Call`](crate::Call).
 ///
 /// # Panics
-/// Within a runtime, because it would block the other tasks of the thread. Await the call there
-/// instead. In `spawn_blocking`, which counts as within the runtime, use `Handle::block_on`.
+/// Panics if called within a runtime, because it would block the other tasks of the thread. Await
+/// the call there instead. In `spawn_blocking`, which counts as within the runtime, use
+/// `Handle::block_on`.
 ///
 /// # Examples
 /// ```
@@ -74,7 +75,7 @@ where
 /// See [`call`].
 ///
 /// # Panics
-/// Within a runtime, like [`call`].
+/// Panics if called within a runtime, like [`call`].
 pub fn call_within<S, R, D, F>(timeout: Duration, to: D, make: F) -> Result<R, CallError>
 where
     S: GenServer,
@@ -115,7 +116,7 @@ struct ChannelWaker(Sender<()>);
 impl Wake for ChannelWaker {
     fn wake(self: Arc<Self>) {
         match self.0.try_send(()) {
-            // A wake-up is already pending, or the call has ended.
+            // Errors can be ignored: a wake-up is already pending, or the call has ended.
             Ok(()) | Err(TrySendError::Full(()) | TrySendError::Disconnected(())) => {}
         }
     }

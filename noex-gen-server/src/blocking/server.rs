@@ -20,7 +20,8 @@ use crate::{Flow, GenServer};
 /// process.
 pub struct OnThread<B: BlockingServer> {
     thread: Sender<QueuedJob<B>>,
-    /// The thread has panicked or ended, so there is no state to terminate.
+    /// Whether the thread has panicked or ended. If so, the state is gone and `terminate` is
+    /// skipped.
     broken: bool,
 }
 
@@ -35,8 +36,9 @@ impl<B: BlockingServer> OnThread<B> {
                 return Flow::Stop(ExitReason::error("the server's thread ended unexpectedly"));
             }
         };
-        // The callback on the thread may have dropped reply handles without a reply. Fail these
-        // calls here, in the process: if it ends now, they get its exit reason as the error.
+        // The callback on the thread may have dropped reply handles without a reply. Drop them
+        // here, within the process, so that their calls fail with its exit reason if the process
+        // ends now.
         drop(dropped);
         flow.unwrap_or_else(|panic| {
             self.broken = true;

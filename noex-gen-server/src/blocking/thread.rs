@@ -75,12 +75,12 @@ fn work<B: BlockingServer>(jobs: &Receiver<QueuedJob<B>>, mut cx: BlockingContex
 }
 
 fn report(done: oneshot::Sender<JobResult>, outcome: JobResult) {
-    // The receiver is gone if the process was killed.
+    // Ignore the error: sending only fails if the process was killed.
     drop(done.send(outcome));
 }
 
-/// Drops the state, and returns the reply handles that this has dropped. A panic is only logged,
-/// because the server has already ended.
+/// Drops the state, and returns the reply handles that were dropped with it. A panic is only
+/// logged, because the server has already ended.
 fn drop_state<B>(node: &LocalNode, pid: Pid, state: &mut Option<B>) -> DroppedReplies {
     let (outcome, dropped) = run_as(node, pid, || drop(state.take()));
     if let Err(panic) = outcome {

@@ -1,4 +1,5 @@
-//! `Counters`: the statistics of one message of one server type, and the table of all of them.
+//! `Counters`: the call statistics for one message variant of one server type, and the global table
+//! of all counters.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -25,26 +26,29 @@ pub const DURATION_BOUNDS: [Duration; 12] = [
     Duration::from_secs(10),
 ];
 
-/// The size of the table, which limits the number of time series.
+/// The number of slots in the table of counters. It limits the number of time series in the
+/// metrics.
 const SLOTS: usize = 1_024;
 
-/// A message that finds no free slot within this distance is counted as `other`.
+/// The maximum number of slots that are probed for a message. If none of them is free, the message
+/// is counted as `other`.
 const PROBES_MAX: usize = 32;
 
-/// Threads count in different shards, so that they don't share a cache line.
+/// The number of shards of a call counter. Threads use different shards, so that they don't share a
+/// cache line.
 const SHARDS: usize = 16;
 
-/// After each this many timed calls, only half as many calls are timed.
+/// The number of timed calls after which the sampling rate is halved.
 const SAMPLES_PER_STEP: u64 = 32;
 
-/// At least one of `2^STEPS_MAX` calls is timed.
+/// How often the sampling rate is halved at most. At least one in `2^STEPS_MAX` calls is timed.
 const STEPS_MAX: u64 = 12;
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
 static TABLE: [OnceLock<Box<Counters>>; SLOTS] = [const { OnceLock::new() }; SLOTS];
 static OTHER: OnceLock<Box<Counters>> = OnceLock::new();
 
-/// The calls with one message to servers of one type.
+/// Statistics of the calls with one message variant to the servers of one type.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CallStats {
@@ -65,8 +69,9 @@ pub fn enable() {
     IS_ENABLED.store(true, Relaxed);
 }
 
-/// Makes all of the next calls timed again. Must be called about once a second: then all calls of a
-/// rare message are timed, and a few hundred a second of a frequent one.
+/// Resets the sampling rate, so that every call is timed again until the rate drops. Must be called
+/// about once a second. At that interval, all calls of a rare message are timed, and a few hundred
+/// calls per second of a frequent one.
 pub fn restart_sampling() {
     for counters in all() {
         counters.samples.store(0, Relaxed);
@@ -79,7 +84,7 @@ pub fn restart_sampling() {
 pub fn read() -> BTreeMap<(&'static str, &'static str), CallStats> {
     let mut read = BTreeMap::new();
     for counters in all() {
-        // Different types and variants can have the same name.
+        // Add the counters up, because different types and variants can have the same name.
         let sum: &mut CallStats = read.entry(counters.names).or_default();
         let stats = counters.rare.lock();
         sum.calls += counters
@@ -115,11 +120,11 @@ pub(super) struct Counters {
     key: u64,
     names: (&'static str, &'static str),
     calls: [Shard; SHARDS],
-    /// A call is timed if these bits of its number are 0.
+    /// The sampling mask: a call is timed if these bits of its sequence number are all 0.
     skipped_bits: AtomicU64,
     /// The number of timed calls since [`restart_sampling`].
     samples: AtomicU64,
-    /// The statistics that only failed and timed calls change.
+    /// The statistics that are rarely updated: only by failed calls, timed calls and refused casts.
     rare: Mutex<CallStats>,
 }
 
@@ -160,7 +165,7 @@ impl Counters {
         number & self.skipped_bits.load(Relaxed) == 0
     }
 
-    /// Counts a timed call. Returns the number of calls for which it stands.
+    /// Counts a timed call. Returns its weight: the number of calls that this sample represents.
     pub(super) fn count_sample(&self) -> u32 {
         let steps = self.samples.fetch_add(1, Relaxed) / SAMPLES_PER_STEP;
         let skipped_bits = (1 << steps.min(STEPS_MAX)) - 1;
@@ -168,7 +173,7 @@ impl Counters {
     }
 
     /// Records the end of a call that has failed or was timed. `timed` is its duration, and the
-    /// number of calls for which it stands.
+    /// number of calls that this sample represents.
     pub(super) fn record(&self, error: Option<&CallError>, timed: Option<(Duration, u32)>) {
         let mut stats = self.rare.lock();
         if let Some(error) = error {

@@ -9,14 +9,16 @@ use tokio::time::Instant;
 
 use super::counters::{Counters, is_enabled};
 
-/// The name of a message that was not built, for example because there was no such process.
+/// The message name that is reported for calls that fail before their message is built, for example
+/// because there was no such process.
 const NO_MESSAGE: &str = "unknown";
 
 /// Counts and times one call. In its methods, `S` is the type of the server or of the protocol.
 pub(crate) struct Meter {
-    /// `None` if nothing is counted, or if the message was not built yet.
+    /// The counters for the message of this call. `None` if counting is disabled, or if the message
+    /// was not built yet.
     counters: Option<&'static Counters>,
-    /// If the call is timed: when it began, and the number of calls for which it stands.
+    /// If the call is timed: when it began, and the number of calls that this sample represents.
     timed: Option<(Instant, u32)>,
 }
 
@@ -94,7 +96,8 @@ fn without_message<S: ?Sized + 'static>() -> &'static Counters {
     Counters::of(key::<S>(None::<()>), || (type_name::<S>(), NO_MESSAGE))
 }
 
-/// Hashes a type and a variant. The compiler usually computes the result.
+/// Hashes a server type and a message variant. The compiler usually computes the hash at compile
+/// time.
 #[inline(always)]
 fn key<S: ?Sized + 'static>(variant: Option<impl Hash>) -> u64 {
     let mut hasher = KeyHasher(0);
@@ -102,7 +105,7 @@ fn key<S: ?Sized + 'static>(variant: Option<impl Hash>) -> u64 {
     hasher.finish()
 }
 
-/// A `TypeId` is already a good hash, so the variant only has to change it.
+/// A minimal hasher. A `TypeId` is already a good hash, so the variant only has to be mixed in.
 struct KeyHasher(u64);
 
 impl Hasher for KeyHasher {

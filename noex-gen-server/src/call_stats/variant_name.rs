@@ -5,7 +5,7 @@ use std::fmt::Display;
 use noex_core::process::catch;
 use serde::ser::{Error, Impossible, Serialize, Serializer};
 
-/// The name of a message that is neither an enum nor a struct.
+/// The name that is reported for a message that is neither an enum nor a struct.
 pub(crate) const UNNAMED: Name = "call";
 
 type Name = &'static str;
@@ -18,7 +18,8 @@ pub(crate) fn variant_name<T: Serialize>(message: &T) -> Name {
     }
 }
 
-/// A serializer that returns the first name as an error, which ends the serialization.
+/// A serializer that finds the name of the outermost variant or struct. It returns the name as an
+/// error, to stop the serialization early.
 struct NameFinder;
 
 #[derive(Debug, thiserror::Error)]

@@ -47,7 +47,7 @@ use crate::call_stats::{Meter, variant_name};
 pub struct ProtocolCall<'a, P: Protocol + ?Sized, R, F> {
     to: &'a ProtocolRef<P>,
     state: State<P, R, F>,
-    /// The request, if it had to wait for credit to another node.
+    /// Tracks a request to another node that had to wait for flow-control credit.
     waiting: Option<Waiting>,
     options: CallOptions,
     meter: Meter,
@@ -95,7 +95,7 @@ where
         self
     }
 
-    /// Also ends the call at `deadline`, see [`Call::deadline`](crate::Call::deadline).
+    /// Sets a deadline in addition to the time-out, see [`Call::deadline`](crate::Call::deadline).
     pub const fn deadline(mut self, deadline: Option<Instant>) -> Self {
         self.options.inherit(deadline);
         self
@@ -112,8 +112,8 @@ where
     where
         R: Wire,
     {
-        // In most polls, the request has already been sent. Poll the reply in place then, because
-        // moving the state takes time.
+        // In most polls, the request has already been sent. In that case, poll the reply in place,
+        // to avoid the cost of moving `self.state`.
         if let State::Sent(reply) = &mut self.state {
             return self
                 .options
@@ -131,7 +131,8 @@ where
                 reply,
             } => (target, request, reply),
             sent @ State::Sent(_) => {
-                // If the reply has already arrived, it has woken the task, which then polls again.
+                // No need to poll the reply yet: if it has already arrived, it has woken the task,
+                // which will poll again.
                 self.state = sent;
                 return Poll::Pending;
             }

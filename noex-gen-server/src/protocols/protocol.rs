@@ -114,9 +114,9 @@ pub trait Accepts<P: Protocol + ?Sized>: GenServer {
     /// Converts a cast of the protocol to a cast of this server.
     fn wrap_cast(cast: P::Cast) -> Self::Cast;
 
-    /// Converts a cast of this server back to a cast of the protocol.
-    /// [`CastError`](crate::CastError) returns it to the sender if it was not queued. Returns
-    /// `None` for casts that don't belong to the protocol.
+    /// Converts a cast of this server back to a cast of the protocol. This is used to return a cast
+    /// that was not queued to its sender, in a [`CastError`](crate::CastError). Returns `None` for
+    /// casts that don't belong to the protocol.
     fn unwrap_cast(cast: Self::Cast) -> Option<P::Cast>;
 }
 

@@ -90,8 +90,8 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     }
 
     /// Creates a reference to the server that has the `name` now. Like
-    /// [`from_pid`](Self::from_pid), this does not check the protocol. The reference stays with this
-    /// server, even if another one gets the name later.
+    /// [`from_pid`](Self::from_pid), this does not check the protocol. The reference keeps pointing
+    /// to this server, even if another one gets the name later.
     ///
     /// # Errors
     /// [`CallError::NoProcess`] if no process has the name, [`CallError::NoNode`] if there is no
@@ -149,7 +149,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         }
     }
 
-    /// Holds a cast of a durable server until its state is stored.
+    /// Holds a cast sent by a durable server until the sender's state is stored.
     #[cold]
     fn hold_cast(&self, message: P::Cast) -> Result<(), CastError<P::Cast>> {
         let local = self.target.clone().map(ProtocolAddress::Local);
@@ -177,7 +177,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         }
     }
 
-    /// Returns the server if the reference already contains it.
+    /// Returns the server's process if it is local and has already been looked up.
     pub(super) const fn as_local(&self) -> Option<&Arc<dyn ProtocolTarget<P>>> {
         self.target.as_ref()
     }

@@ -31,12 +31,12 @@ pub(super) trait ProtocolTarget<P: Protocol + ?Sized>: Send + Sync {
         cx: &mut Context<'_>,
     ) -> Poll<Result<(), CallError>>;
     fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
-    /// Holds a cast of a durable server until its state is stored.
+    /// Holds a cast sent by a durable server until the sender's state is stored.
     fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
 }
 
-/// A request that waits for room in the mailbox of a `ProtocolTarget`. Only the target that has
-/// returned it knows the type of the request.
+/// A request that waits for room in the mailbox of a `ProtocolTarget`. The request is type-erased,
+/// and only the target that returned it can downcast it.
 pub(super) struct ParkedRequest(Box<dyn Any + Send>);
 
 impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<S>> {
@@ -143,7 +143,7 @@ pub(super) fn find<P: Protocol + ?Sized>(
 }
 
 /// Returns the finders of the protocol `P`. The caller runs them without the lock of [`PROTOCOLS`],
-/// because they can drop the last reference to a process.
+/// because a finder may drop the last reference to a process.
 fn finders<P: Protocol + ?Sized>() -> Option<Arc<Finders<P>>> {
     let finders = PROTOCOLS.read().get(&TypeId::of::<P>()).cloned();
     finders?.downcast().ok()

@@ -1,4 +1,4 @@
-//! Pure: which event a state machine handles next, and which time-outs run.
+//! Pure: decides which event a state machine handles next, and tracks its time-outs.
 //!
 //! The rules are those of OTP's `gen_statem`.
 //!

@@ -27,8 +27,8 @@ impl<M: GenStateMachine> Transition<M> {
         Self(Step::new(Next::To(state)))
     }
 
-    /// Stays in the same state, but enters it again. The machine handles [`Event::Enter`] again, if
-    /// it is enabled. This can also be the response to `Event::Enter`.
+    /// Stays in the same state, but enters it again. The machine handles [`Event::Enter`] again if
+    /// `ENTER_CALLS` is set. This can also be the response to `Event::Enter`.
     pub const fn repeat() -> Self {
         Self(Step::new(Next::Repeat))
     }
@@ -45,8 +45,8 @@ impl<M: GenStateMachine> Transition<M> {
         self
     }
 
-    /// Inserts `event`, to be handled next. Several inserted events are handled in the order of the
-    /// calls.
+    /// Inserts `event`, to be handled next. Several inserted events are handled in the order in
+    /// which they were inserted.
     pub fn next_event(mut self, event: Event<M>) -> Self {
         self.0.inserted.push(event);
         self

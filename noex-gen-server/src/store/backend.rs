@@ -1,4 +1,5 @@
-//! `Backend`: what a file or a database has to do. This is not part of the public API.
+//! `Backend`: the interface that a file or a database implements to serve as a store. This is not
+//! part of the public API.
 #![expect(
     clippy::exhaustive_structs,
     clippy::exhaustive_enums,
@@ -20,9 +21,10 @@ use thiserror::Error;
 /// The answer of a backend. If the future is dropped, the request may still take effect.
 pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, BackendError>> + Send + 'a>>;
 
-/// A file or a database. It does not retry, and fails a request that gets no answer in time.
+/// The storage behind a store: a file or a database. A backend does not retry requests, and fails
+/// those that time out.
 pub trait Backend: Debug + Send + Sync + 'static {
-    /// Returns the random number that the store got when it was created.
+    /// Returns the id of the store: a random number that was chosen when the store was created.
     fn id(&self) -> u64;
 
     /// Returns `true` if several nodes can use the store. Otherwise there is only one lease at a
@@ -32,26 +34,30 @@ pub trait Backend: Debug + Send + Sync + 'static {
     /// Creates a lease with a number that was never used before.
     fn begin_lease(&self) -> Answer<'_, u64>;
 
-    /// Raises the beat of `lease`, and removes the `expired` leases unless their beats have changed.
-    /// Returns all leases that are left. This must not wait for reads or writes.
+    /// Increments the beat (renewal counter) of `lease`, and removes the `expired` leases unless
+    /// they have been renewed in the meantime. Returns all leases that are left. This must not wait
+    /// for reads or writes.
     ///
     /// Like `write`, it fails with [`BackendError::LeaseLost`] if `lease` does not exist.
     fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>>;
 
-    /// Removes `lease`, and closes the file or the connections. A file can be closed twice.
+    /// Removes `lease`, and closes the file or the connections. Closing a file a second time is
+    /// allowed.
     fn close(&self, lease: u64) -> Answer<'_, ()>;
 
-    /// Writes rows in one transaction, during which `lease` exists. The keys are distinct and
-    /// sorted. Returns the keys of the rows that [may not replace](Row::replaces) the stored ones.
+    /// Writes rows in one transaction, provided that `lease` exists for its whole duration. The
+    /// keys are distinct and sorted. Returns the keys of the rows that [may not
+    /// replace](Row::replaces) the stored ones.
     fn write(&self, lease: u64, rows: Arc<[Row]>) -> Answer<'_, Vec<Key>>;
 
-    /// Returns the row of each key. A deleted state can be missing, or be a row without data.
+    /// Returns the row of each key. A deleted state is returned either as `None` or as a row
+    /// without data.
     fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>>;
 
     /// Lists states that are not deleted.
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>>;
 
-    /// Returns the kinds of all rows, sorted.
+    /// Returns the distinct values of `Key::kind` among all rows, sorted.
     fn kinds(&self) -> Answer<'_, Vec<String>>;
 }
 
@@ -78,25 +84,26 @@ pub struct Key {
     pub key: EncodedKey,
 }
 
-/// A state, or a claim.
+/// A row of the store. It contains the state of a server, or a node's claim on an item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
     /// Identifies the row.
     pub key: Key,
     /// Counts the writes of the row.
     pub version: u64,
-    /// The format number of the program that has written it.
+    /// The state's format number, as set by the program that wrote it.
     pub format: u32,
     /// The time of the alarm, in milliseconds since 1970. At most `i64::MAX`.
     pub due: Option<u64>,
-    /// `None` if the state is deleted. A shared store keeps such a row for a day, so that a delayed
-    /// copy of an earlier write does not create the state again.
+    /// The encoded state, or `None` if the state is deleted. A shared store keeps such a row for a
+    /// day, so that a delayed copy of an earlier write does not create the state again.
     pub data: Option<Bytes>,
 }
 
 impl Row {
-    /// Returns `true` if this row may replace the stored one: if it follows it, or if the same lease
-    /// has written both and this one is not older. Any row may replace a missing one.
+    /// Returns `true` if this row may replace the stored one: either it has the next version, or
+    /// both were written under the same lease and this row is not older. Any row may replace a
+    /// missing one.
     #[must_use]
     pub const fn replaces(&self, stored_version: u64, is_same_lease: bool) -> bool {
         self.version == stored_version + 1 || is_same_lease && self.version >= stored_version
@@ -142,7 +149,7 @@ pub struct StateInfo {
     pub key: EncodedKey,
     /// How often the state was written.
     pub version: u64,
-    /// The format number of the program that has written it.
+    /// The state's format number, as set by the program that wrote it.
     pub format: u32,
     /// The size of the encoded state, in bytes.
     pub size: usize,

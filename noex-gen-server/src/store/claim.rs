@@ -1,8 +1,10 @@
-//! `Claim`: the right of a node to run an item, which is a slot of entities or a name.
+//! `Claim`: the exclusive right of a node to run an item. An item is a slot of entities, or a named
+//! server.
 //!
 //! Placement decides where an item should run. The claim is the lock that keeps it from running on
-//! two nodes. It is a row, and its version is the epoch. A node takes the claim for the first server
-//! of the item, and releases it after the last one.
+//! two nodes. A claim is stored as a row, whose version serves as the epoch (a fencing token). A
+//! node takes the claim when the first server of the item starts, and releases it when the last one
+//! has ended.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,17 +18,19 @@ use super::backend::{BackendError, Key, Row, StoredRow};
 use super::lease::{Lease, Writer};
 use crate::Name;
 
-/// The kind of the rows of claims.
+/// The `Key::kind` of the rows that store claims.
 pub(super) const CLAIMS: &str = "noex.claim";
 
 /// The limits of the delay between two attempts to take a claim that another node has.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
 
-/// A longer wait for a claim is logged. The lease of a crashed node has expired by then.
+/// How long a node waits for a claim before it logs a warning. The lease of a crashed holder has
+/// expired by then.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
 
-/// The node holds an item while a clone of this exists, or until it loses its lease.
+/// The exclusive right of this node to run an item (a slot of entities, or a named server). It
+/// lasts until all clones are dropped, or the node loses its lease.
 #[derive(Debug, Clone)]
 pub struct Claim {
     pub(super) lease: Arc<Lease>,
@@ -38,7 +42,7 @@ impl Claim {
     /// Waits until the node holds `item`. Returns `None` if the lease ends first.
     pub(super) async fn acquire(lease: Arc<Lease>, item: &Arc<str>) -> Option<Self> {
         if !lease.is_shared() {
-            // The only lease of a file covers all items.
+            // A file store has only one lease, which covers all items, so no claim row is needed.
             let epoch = lease.number;
             return Some(Self {
                 lease,
@@ -67,7 +71,8 @@ impl Claim {
         })
     }
 
-    /// Lets a process run only under this claim, and keeps the claim until the process has ended.
+    /// Binds a process to this claim: the process may only run while the claim is valid, and the
+    /// claim is kept until the process has ended.
     pub fn bind(self, pid: Pid) {
         let node = self.lease.node.clone();
         let (ended, fenced) = (node.ended(pid), self.fence(pid));
@@ -94,7 +99,8 @@ impl Name for Claim {
     }
 }
 
-/// A claim, with a process that pauses while the lease is overdue, and ends if it is lost.
+/// A claim and a process that is bound to it. The process pauses while the renewal of the lease is
+/// overdue, and ends if the lease is lost.
 #[derive(Debug)]
 pub(super) struct Fenced {
     pub(super) claim: Claim,
@@ -145,8 +151,8 @@ impl Holder {
         stored.row.data.filter(|name| !name.is_empty())
     }
 
-    /// Writes the name of the holder, which is empty for a free item. Returns `false` if another
-    /// node has written this version first.
+    /// Writes the claim row with the name of the holding node, or with an empty name to release the
+    /// claim. Returns `false` if another node has written this version first.
     async fn write(&self, version: u64, holder: Bytes) -> Option<bool> {
         let row = Row {
             key: self.key(),
@@ -160,7 +166,8 @@ impl Holder {
         rx.recv().await
     }
 
-    // The next two methods take the lock of the lease, because servers subscribe under it.
+    // The next two methods take the lock of the lease, because servers subscribe to `epoch` under
+    // that lock.
 
     fn remove_if_unwanted(&self) -> Option<bool> {
         self.lease

@@ -14,21 +14,21 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The minimum time between two log lines about the same outage.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// What a node has written to its store.
+/// Statistics of a node's writes to its store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StoreStats {
     /// The number of transactions.
     pub commits: u64,
-    /// The number of rows in them.
+    /// The number of rows that the transactions have written.
     pub rows: u64,
-    /// The time that they took, including retries.
+    /// The total duration of the transactions, including retries.
     pub commit_time: Duration,
     /// Whether the node has a lease, and no request is being retried.
     pub is_available: bool,
 }
 
-/// A backend, with what outlives a lease.
+/// A backend, with the statistics and the outage state that are kept from one lease to the next.
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) backend: Arc<dyn Backend>,

@@ -18,12 +18,12 @@ use super::connection::{Connection, StoreStats};
 use super::lease::Lease;
 use crate::GenServer;
 
-/// The number of states in a page of a list.
+/// The maximum number of states that one listing request returns.
 const PAGE_SIZE: usize = 1_000;
 
 /// The file or the database that keeps the states of a node's durable servers.
 ///
-/// This is a cheap handle. Its methods show what is stored, and start no servers.
+/// This handle is cheap to clone. Its methods read what is stored, without starting any servers.
 ///
 /// # Examples
 /// ```
@@ -45,10 +45,13 @@ const PAGE_SIZE: usize = 1_000;
 pub struct Store {
     connection: Arc<Connection>,
     status: watch::Sender<Status>,
-    /// Each cast that is not sent yet has a receiver of this channel.
+    /// Counts the casts of durable servers that have not been sent yet: each of them holds a
+    /// receiver of this channel.
     pub(super) held_casts: watch::Sender<()>,
 }
 
+/// The status of this node's lease.
+///
 /// ```text
 ///   Leased ── lease removed ──────────────► Lost ───┬── new lease ──► Leased
 ///      └───── another node reports that ──► CutOff ─┘
@@ -57,9 +60,10 @@ pub struct Store {
 #[derive(Debug, Clone)]
 enum Status {
     Leased(Arc<Lease>),
-    /// This lease is gone. Servers that start wait for the next one.
+    /// The lease with this number was lost. Servers that start wait for the next one.
     Lost(u64),
-    /// Other nodes can reach the store, and this one can't. Its hosts hand over their items.
+    /// Other nodes can reach the store, but this node can't. It hands its slots and named servers
+    /// over to other nodes.
     CutOff,
     Closed,
 }
@@ -158,7 +162,7 @@ impl Store {
         self.scan(kind, Some(due_of(Duration::MAX)), after).await
     }
 
-    /// Returns what this node has written.
+    /// Returns the statistics of this node's writes.
     #[must_use]
     pub fn stats(&self) -> StoreStats {
         let mut stats = self.connection.stats();
@@ -189,7 +193,8 @@ impl Store {
         Ok(store)
     }
 
-    /// Finishes the queued writes and removes the lease, so that other nodes need not wait for it.
+    /// Finishes the queued writes and removes the lease, so that other nodes need not wait for it
+    /// to expire.
     pub async fn close(&self, limit: Duration) {
         let closed = async {
             let Some(lease) = self.lease() else {
@@ -220,7 +225,8 @@ impl Store {
         }
     }
 
-    /// Waits until this node holds `item` in the store.
+    /// Waits until this node holds the claim on `item`, which is a slot of entities or the name of
+    /// a server.
     pub async fn claim(&self, item: &Arc<str>) -> Result<Claim, StoreError> {
         let mut changes = self.status.subscribe();
         loop {
@@ -239,7 +245,8 @@ impl Store {
         }
     }
 
-    /// Returns the lease of this node if it was not renewed in time. It may still exist.
+    /// Returns the number of this node's lease if it was not renewed in time. The lease may still
+    /// exist in the store.
     #[must_use]
     pub fn overdue_lease(&self) -> Option<u64> {
         match &*self.status.borrow() {
@@ -249,7 +256,8 @@ impl Store {
         }
     }
 
-    /// Returns `true` if this node can reach the store, and the lease of another node is not there.
+    /// Returns `true` if a recent answer from the store shows that `lease`, which belongs to
+    /// another node, no longer exists.
     #[must_use]
     pub fn is_removed(&self, lease: u64) -> bool {
         self.lease().is_some_and(|own| own.is_removed(lease))
@@ -321,7 +329,7 @@ impl Store {
         drop(self.status.subscribe().wait_for(is_reached).await);
     }
 
-    /// Runs one lease after the other, until the store is closed.
+    /// Runs the current lease, and gets a new one whenever it is lost, until the store is closed.
     async fn run(self, mut lease: Arc<Lease>) {
         let node = lease.node.clone();
         let leases = async {
@@ -350,7 +358,8 @@ impl Store {
             () = self.until(|status| matches!(status, Status::Closed)) => {}
             () = leases => {}
         }
-        // After `abort`, handles of this store must not keep the file from the next node.
+        // Close the file here. Otherwise, after `abort`, remaining handles of this store would keep
+        // it locked, and the next node could not open it.
         if !lease.is_shared() {
             let _already_closed = self.backend().close(lease.number).await;
         }

@@ -1,4 +1,4 @@
-//! The casts of a durable server, which are sent when its state is stored.
+//! Casts sent by a durable server. They are held back until the server's state is stored.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::cast::{Mode, TIMEOUT_DEFAULT};
 use crate::{Address, CastError, CastWait, Dest, GenServer, Store};
 
-/// Holds a cast, unless it would be refused now.
+/// Holds a cast until the sender's state is stored. Fails at once if the cast would be refused now.
 #[cold]
 #[inline(never)]
 pub(crate) fn hold_cast<S: GenServer>(
@@ -25,7 +25,8 @@ pub(crate) fn hold_cast<S: GenServer>(
     let unsent = Store::current().map(|store| store.held_casts.subscribe());
     effects::hold_cast(Box::pin(async move {
         let _unsent = unsent;
-        // The waits of many casts to the same missing server must not add up.
+        // Count the time-out of a plain cast from when it was held. Otherwise the waits of many
+        // casts to the same missing server would add up.
         let waited = (mode == Mode::HeldCast).then(|| held.elapsed());
         let timeout = TIMEOUT_DEFAULT.saturating_sub(waited.unwrap_or_default());
         if let Err(error) = CastWait::new(&*to, message)
@@ -39,8 +40,8 @@ pub(crate) fn hold_cast<S: GenServer>(
     Ok(())
 }
 
-/// Fails if a mailbox of this node would refuse a cast now. Otherwise the held cast is later queued
-/// even if the mailbox has become full.
+/// Fails if a mailbox of this node would refuse a cast now. A held cast that passes this check is
+/// queued later even if the mailbox has become full by then.
 fn check_room<M>(mailbox: &Mailbox<M>) -> Result<(), CallError> {
     match (mailbox.is_sealed(), mailbox.is_refusing()) {
         (true, _) => Err(CallError::NoProcess),
@@ -49,7 +50,8 @@ fn check_room<M>(mailbox: &Mailbox<M>) -> Result<(), CallError> {
     }
 }
 
-/// Logs that a held cast was not sent. As with any cast, the end of its receiver is not logged.
+/// Logs that a held cast was not sent. As with any cast, nothing is logged if the receiver has
+/// ended.
 pub(crate) fn report_dropped<C>(to: &str, error: &CastError<C>) {
     if !matches!(error, CastError::NoProcess(_))
         && let Some(node) = LocalNode::current()
@@ -82,7 +84,7 @@ fn owned<S: GenServer>(to: &dyn Dest<S>) -> Result<Box<dyn Dest<S> + Send + Sync
     }
 }
 
-/// An address that does not move.
+/// An address that has already been resolved, and is not looked up again.
 struct Resolved<S: GenServer>(Address<S>);
 
 impl<S: GenServer> Dest<S> for Resolved<S> {

@@ -1,6 +1,6 @@
-//! `Lease`: the right of a node to write, and the reads and writes that it makes under it.
+//! `Lease`: the right of a node to write, and the reads and writes that are made under this lease.
 //!
-//! Nothing outlives a lease: its servers end, and its queued requests are dropped.
+//! When a lease ends, its servers end, and its queued requests are dropped.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -34,8 +34,9 @@ pub(super) trait Writer: Send + Sync {
     fn stored(&self, version: u64);
     fn refused(&self, reason: &str);
 
-    /// Returns `true` if an earlier write was refused. The next one must not be sent then: its
-    /// version could happen to follow that of another owner.
+    /// Returns `true` if an earlier write was refused. Later writes must then be dropped: their
+    /// version could happen to follow the one that another node has stored, and overwrite its
+    /// state.
     fn has_failed(&self) -> bool {
         false
     }
@@ -52,19 +53,22 @@ pub(super) struct Lease {
     state: Mutex<Option<State>>,
     has_writes: Notify,
     has_reads: Notify,
-    /// Each write has a receiver of this channel until its writer knows the outcome.
+    /// Used to wait for all pending writes: each write holds a receiver of this channel until its
+    /// writer knows the outcome.
     unconfirmed: watch::Sender<()>,
 }
 
-/// The queues have no limit of their own, because each server has at most one entry in them.
+/// The mutable state of a lease. Its queues need no size limit, because each server has at most one
+/// entry in them.
 pub(super) struct State {
-    /// The epoch of each item that servers want. `None` while the node does not hold the item.
+    /// The epoch of the claim on each item that a server needs. The epoch is `None` while this node
+    /// does not hold the claim.
     pub(super) claims: BTreeMap<Arc<str>, watch::Sender<Option<u64>>>,
-    /// The keys that are in use, each with the processes that want it next.
+    /// The keys that are in use, each with the processes that wait for it to be released.
     pub(super) locked: BTreeMap<Key, Vec<oneshot::Sender<Infallible>>>,
     writes: WriteQueue<Waiter>,
     reads: VecDeque<(Key, oneshot::Sender<Option<StoredRow>>)>,
-    /// `None` if the lease needs no renewal.
+    /// The time until which this node may rely on the lease. `None` if the lease needs no renewal.
     valid_until: Option<Instant>,
     watch: LeaseWatch,
 }
@@ -207,7 +211,8 @@ impl Lease {
         if all.is_ok() || keys.len() == 1 {
             return all;
         }
-        // The states together may be too large for the time-out of one request.
+        // Retry the keys one by one: all states together may be too large to read within the
+        // time-out of one request.
         let mut rows = Vec::new();
         for key in keys.chunks(1) {
             rows.extend(self.connection.backend.read(key).await?);
@@ -219,7 +224,8 @@ impl Lease {
     async fn write_forever(&self) -> Option<Infallible> {
         let mut stored = Vec::new();
         loop {
-            // The store works on the next batch while the effects of the last one are sent.
+            // Write the next batch while the previous one is confirmed, which sends the replies and
+            // casts that waited for it.
             let (next, ()) = tokio::join!(biased; self.write_batch(), Self::confirm(stored));
             stored = next?;
         }
@@ -240,7 +246,7 @@ impl Lease {
                 (Ok(keys), _) => refused.extend(keys.into_iter().map(conflict)),
                 (Err(BackendError::LeaseLost), _) => return None,
                 (Err(error), [(row, _)]) => refused.extend([(row.key.clone(), error.to_string())]),
-                // Find the bad row, so that only its server ends.
+                // Retry the rows one by one to find the bad row, so that only its server ends.
                 (Err(_), _) => parts.extend(part.chunks(1)),
             }
         }

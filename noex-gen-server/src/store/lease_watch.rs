@@ -1,8 +1,10 @@
 //! Pure: `LeaseWatch`, which decides when the leases of other nodes have expired.
 //!
-//! A lease has expired if its beat has not changed for [`LEASE_TIME`], by the monotonic clock of the
-//! watching node. That time begins when the answer with the beat arrives. The owner of the lease
-//! counts from before it sent the renewal, so it stops first. No wall clock is involved.
+//! A lease has expired if its beat (renewal counter) has not changed for [`LEASE_TIME`], measured
+//! by the monotonic clock of the watching node. This node starts counting when it first receives
+//! the beat from the store. The owner of the lease starts counting before it sends the renewal, so
+//! the owner stops using the lease before other nodes consider it expired. No wall clock is
+//! involved.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,24 +13,26 @@ use super::backend::Beat;
 
 const LEASE_TIME: Duration = Duration::from_secs(3);
 
-/// How long a node relies on its own lease. It is 2 % less, because clocks differ in speed.
+/// How long a node relies on its own lease. This is 2 % less than `LEASE_TIME`, because clocks
+/// differ in speed.
 pub(super) const OWN_LEASE_TIME: Duration = Duration::from_millis(2_940);
 
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// After a longer time without an answer, all leases get their full time again. The store may have
-/// been away, so that their nodes could not renew them.
+/// The longest tolerated gap between two answers of the store. After a longer gap, the expiry of
+/// all leases starts over, because the store may have been down, so that no node could renew its
+/// lease.
 const GAP_MAX: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Default)]
 pub(super) struct LeaseWatch {
-    /// The beats in the last answer, each with the time at which it expires.
+    /// The leases in the store's last answer with their renewal counts, each with its expiry time.
     beats: BTreeMap<Beat, Instant>,
     answered: Option<Instant>,
 }
 
 impl LeaseWatch {
-    /// Records the answer to a renewal. Returns when the next one is due.
+    /// Records the answer to a renewal. Returns the time at which the next renewal is due.
     pub(super) fn handle_answer(&mut self, beats: &[Beat], now: Instant) -> Instant {
         let expiry = |beat: &Beat| match self.beats.get(beat) {
             Some(at) if self.is_current(now) => (*beat, *at),
@@ -48,7 +52,7 @@ impl LeaseWatch {
         beats.map(|(beat, _)| *beat).collect()
     }
 
-    /// Returns `true` if there is a recent answer, and `lease` is not in it.
+    /// Returns `true` if the store has answered recently, and its answer did not list `lease`.
     pub(super) fn is_removed(&self, lease: u64, now: Instant) -> bool {
         self.is_current(now) && self.beats.keys().all(|beat| beat.lease != lease)
     }
@@ -62,7 +66,8 @@ impl LeaseWatch {
 mod tests {
     use super::*;
 
-    /// Gives the watch answers at these milliseconds, with these beats of one lease.
+    /// Feeds `answers`, which are pairs of a time in milliseconds and the beat of one lease, to a
+    /// new watch. Returns `true` if the lease has expired at the time `millis`.
     fn has_expired(answers: &[(u64, u64)], millis: u64) -> bool {
         let (mut watch, start) = (
             LeaseWatch::default(),

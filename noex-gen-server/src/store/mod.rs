@@ -1,5 +1,5 @@
 //! The store of a node, which keeps the states of durable servers. `noex::store` has the
-//! documentation for users, and `docs/design/durable-state.md` the reasons.
+//! documentation for users, and `docs/design/durable-state.md` explains the design.
 //!
 //! ```text
 //!   server ──► Record ──► Claim ──► Lease ──► Backend

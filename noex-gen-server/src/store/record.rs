@@ -23,7 +23,7 @@ use super::lease::{Lease, Writer};
 /// The maximum size of an encoded state.
 const STATE_SIZE_MAX: usize = 1 << 20;
 
-/// How often a distant alarm is compared with the wall clock, which can jump.
+/// How often an alarm that is far in the future is checked against the wall clock, which can jump.
 const ALARM_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Where the state of a server is stored.
@@ -40,7 +40,8 @@ pub struct Place {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct NewerFormat {
-    /// The item of the server.
+    /// The claimed item that the server belongs to: the slot of the entity, or the name of the
+    /// server.
     pub item: Arc<str>,
     /// The format number of the state.
     pub format: u32,
@@ -49,12 +50,14 @@ pub struct NewerFormat {
 /// Posted to a server when its alarm may be due.
 pub(crate) struct AlarmTimer;
 
-/// The row of one server. On each node, only one record of a key exists at a time.
+/// Tracks the stored state of one running server. On each node, only one record of a key exists at
+/// a time.
 pub(crate) struct Record {
     pub(crate) effects: Arc<Effects>,
     key: Key,
     format: u32,
-    /// Has a random key, so that no input can be chosen to make two states look the same.
+    /// Hashes the encoded state to detect changes. Its key is random, so that an attacker can't
+    /// craft two states with the same hash.
     hasher: RandomState,
     state: Mutex<State>,
     has_failed: AtomicBool,
@@ -63,14 +66,16 @@ pub(crate) struct Record {
 
 #[derive(Default)]
 struct State {
-    /// The version, the hash and the alarm of the last row that was read or queued.
+    /// The version of the last row that was read or queued. `written` has the hash and the alarm
+    /// time of that row.
     version: u64,
     written: (Option<u64>, Option<u64>),
     due: Option<u64>,
     timer: Option<TimerRef>,
-    /// The current handler handles the alarm. Its end clears the alarm, unless it sets another one.
+    /// Whether the running handler is handling the alarm. The alarm is cleared when the handler
+    /// ends, unless the handler has set a new one.
     is_ringing: bool,
-    /// The current handler can't change the state.
+    /// Whether the running handler is read-only, so that the state need not be encoded after it.
     is_read_only: bool,
     is_deleted: bool,
 }
@@ -101,10 +106,12 @@ impl Record {
         Ok((record, row))
     }
 
-    /// Records the state that was loaded. It must be encoded again for this, because the stored
-    /// bytes can differ, for example in the order of a map.
+    /// Records the hash and the alarm of the state that was loaded. `encoded` is the loaded state
+    /// encoded again. It is needed because the `stored` bytes can differ for an equal state, for
+    /// example in the order of a map's entries.
     pub(super) fn loaded(&self, stored: &Bytes, encoded: &Bytes, due: Option<u64>) {
-        // If a field was added, its default has to be stored, because it can be random.
+        // A different length suggests that a field was added. Hash the stored bytes then, so that
+        // the state is written again: the default value of the new field may be random.
         let written = if stored.len() == encoded.len() {
             encoded
         } else {
@@ -133,7 +140,8 @@ impl Record {
         self.save(encode)
     }
 
-    /// Queues the state if it has changed. The effects so far are sent when it is stored.
+    /// Queues the state for writing if it has changed. The effects held so far (such as replies and
+    /// casts) are sent once the state is stored.
     pub(super) fn save(
         self: &Arc<Self>,
         encode: &dyn Fn() -> Result<Bytes, CallError>,
@@ -153,10 +161,12 @@ impl Record {
         let mut state = self.state.lock();
         let due = state.due.filter(|_| data.is_some());
         let written = (data.as_ref().map(|data| self.hasher.hash_one(data)), due);
-        // If the node was paused during the handler, another node may have a newer state. Then even
-        // a read is only answered after the store has accepted a write.
+        // If the node was paused during the handler, another node may have a newer state. So if the
+        // lease is overdue, write even an unchanged state, and reply only after the store has
+        // accepted it.
         if written != state.written || !self.lease().is_valid() {
-            // Only the decoder limits the depth of a value.
+            // Check that the state can be decoded again: the decoder limits the nesting depth, but
+            // the encoder does not.
             if let Some(Err(error)) = data.as_deref().map(decode_value::<IgnoredAny>) {
                 return Err(self.not_stored(&format!("it could not be loaded again: {error}")));
             }
@@ -175,7 +185,8 @@ impl Record {
         Ok(())
     }
 
-    /// Sends the effects so far as soon as the last queued state is stored.
+    /// Sends the effects held so far (such as replies and casts) as soon as the last queued state
+    /// is stored.
     pub(crate) fn seal(&self) {
         let version = self.state.lock().version;
         self.effects.seal(version);

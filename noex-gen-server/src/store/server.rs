@@ -18,8 +18,8 @@ use crate::moving::{FirstState, decode_state, encode_state};
 use crate::run::{ServerLoop, StartArgs, register, run_loop};
 use crate::{Accepted, Context, Flow, GenServer, Request, StartError};
 
-/// How long the end of a server waits for delayed casts. Their receivers may be moving, and may
-/// themselves wait for this server to move.
+/// How long an ending server waits for its remaining casts to be sent. The wait is limited because
+/// their receivers may be moving, and may themselves be waiting for this server to move.
 const LAST_CASTS_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The message that a durable server receives when its [alarm](Context::alarm_at) is due. Handle it
@@ -74,10 +74,11 @@ pub const fn is_durable<S: GenServer>() -> bool {
     format_of::<S>().is_some()
 }
 
-/// Methods of durable servers. A program that calls them for another server does not build.
+/// Methods of durable servers. Calling them in a server that is not durable is a compile error.
 impl<S: GenServer> Context<S> {
-    /// Stores the state in the middle of a handler, and sends the replies and casts so far. Use it
-    /// before something that can't be taken back, such as a call: `cx.commit(self).await`.
+    /// Stores the state in the middle of a handler, and sends the replies and casts that were held
+    /// until now. Use it before something that can't be taken back, such as a call:
+    /// `cx.commit(self).await`.
     ///
     /// This waits for as long as the store is unavailable. If the store refuses the state, the
     /// server ends, and the rest of the handler does not run.
@@ -96,10 +97,10 @@ impl<S: GenServer> Context<S> {
     /// Delivers an [`Alarm`] at `time`, or as soon after it as possible. A server has one alarm, so
     /// this replaces an earlier one.
     ///
-    /// The alarm is stored with the state. It starts an entity that is not running. It is cleared
-    /// together with the changes of its handler, so these happen exactly once. If the handler
-    /// fails, or its node crashes before they are stored, it runs again, including a part before
-    /// a [`commit`](Self::commit).
+    /// The alarm is stored with the state, and starts the entity if it is not running. The alarm is
+    /// cleared in the same write that stores the changes of its handler, so these changes happen
+    /// exactly once. If the handler fails, or its node crashes before that write, the handler runs
+    /// again from the start, including any part before a [`commit`](Self::commit).
     pub fn alarm_at(&self, time: SystemTime) {
         let time = time
             .duration_since(SystemTime::UNIX_EPOCH)
@@ -131,7 +132,8 @@ impl<S: GenServer> Context<S> {
         self.checked_record().delete();
     }
 
-    /// Returns a number that is higher than that of all earlier copies of this server on other nodes.
+    /// Returns the epoch: a number that is higher than the epoch of any earlier instance of this
+    /// server on another node.
     ///
     /// Pass it to other systems as a fencing token. If they refuse numbers below the highest one that
     /// they have seen, a handler that continues after its node was paused can do no harm there.
@@ -140,13 +142,14 @@ impl<S: GenServer> Context<S> {
         self.checked_record().epoch()
     }
 
-    /// Skips the encoding of the state after the current handler, which takes `&self`.
+    /// Marks the current handler as read-only, so that the state is not encoded after it. Used for
+    /// handlers that take `&self`.
     #[doc(hidden)]
     pub fn set_read_only(&self) {
         self.checked_record().set_read_only();
     }
 
-    /// Queues the state after a callback. Returns what the server does next.
+    /// Queues the state for writing after a callback. Returns what the server does next.
     pub(crate) fn save(&self, state: &S, flow: Flow) -> Result<Flow, ExitReason> {
         self.record().end_handler(&|| encode_state(state))?;
         Ok(match flow {
@@ -220,7 +223,8 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
             (_, Some(state)) | (FirstState::Moved(state), None) => server.resume(*state),
             (FirstState::New(args), None) => S::init(args, &mut server.cx).await?,
         };
-        // The state from `init` is stored too, because `init` may return another one next time.
+        // The state from `init` is stored too, because `init` may return a different state next
+        // time.
         match server.cx.save(&state, Flow::Continue)? {
             Flow::Continue => Ok(state),
             Flow::Stop(reason) => Err(reason),
@@ -228,14 +232,16 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
     };
     let state = effects.holding(state).await;
     let state = state.map_err(|reason| server.end(reason, &hook))?;
-    // The process keeps its record until it ends, so that the end of the lease still reaches it.
+    // The process keeps its record until it ends, so that it is still terminated if the lease is
+    // lost.
     let record = Arc::clone(server.cx.record());
     let running = effects.holding(run_loop(server, state, hook));
     Ok(async move {
         let effects = &record.effects;
         let reason = running.await;
         effects.discard();
-        // The end of the process is an effect as well. Unanswered calls fail with its reason.
+        // Like a reply, the end of the process must wait until the state is stored. Keep the
+        // unanswered calls until then, so that they fail with the exit reason.
         let _unanswered = DroppedReplies::take();
         poll_fn(|cx| effects.poll_stored(cx)).await;
         let _sent_later = Box::pin(timeout(
@@ -247,7 +253,7 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
     })
 }
 
-/// Gives the server its record, and returns the stored state.
+/// Claims the server's item, opens its `Record`, and returns the stored state, if any.
 async fn load<S: GenServer>(
     cx: &Context<S>,
     Place { item, key }: Place,

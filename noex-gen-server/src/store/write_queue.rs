@@ -7,11 +7,12 @@ use bytes::Bytes;
 
 use super::backend::{Key, Row};
 
-/// A batch ends when it has this many rows, or this many bytes.
+/// The limits of a batch: it is full when it reaches either this many rows or `BATCH_BYTES`.
 const BATCH_ROWS: usize = 1_024;
 const BATCH_BYTES: usize = 3 << 20;
 
-/// Rows in the order of their arrival, at most one for each key. `W` waits for the outcome.
+/// Rows in the order of their arrival, at most one for each key. Each row has a writer `W`, which
+/// waits for the outcome of the write.
 #[derive(Debug)]
 pub(super) struct WriteQueue<W> {
     rows: BTreeMap<Key, (Row, W)>,
@@ -26,8 +27,8 @@ impl<W> WriteQueue<W> {
         }
     }
 
-    /// Queues a row, and returns its version. If the key is already queued, the row takes over the
-    /// place, the version and the writer of that row.
+    /// Queues a row, and returns its version. If a row with the same key is already queued, the new
+    /// row replaces it, but keeps its position, version and writer.
     pub(super) fn push(&mut self, row: Row, writer: W) -> u64 {
         match self.rows.entry(row.key.clone()) {
             Entry::Vacant(entry) => {

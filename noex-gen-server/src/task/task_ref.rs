@@ -228,7 +228,7 @@ async fn compute<T>(
         biased;
         reason = stop_asked(&mut mailbox) => reason,
         done = future => {
-            // The receiver is gone if the handle was dropped.
+            // Ignore the error: sending only fails if the task's handle was dropped.
             drop(value.send(done));
             ExitReason::Normal
         }

@@ -74,7 +74,8 @@ struct Worker {
 }
 
 enum Step {
-    /// Sends a message when it is handled, then waits until the other sender is dropped.
+    /// Signals on the sender that the step has begun, then blocks until the receiver's channel is
+    /// closed.
     Hold(mpsc::Sender<()>, mpsc::Receiver<()>),
     Add(u64),
     Where,

@@ -13,7 +13,7 @@ use crate::support::id;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A deadlock is reported within this time, after its calls were checked twice.
+/// The time within which a deadlock is reported. Detection takes two checks of the waiting calls.
 const KNOWN_AFTER: Duration = Duration::from_millis(250);
 
 /// Calls other servers and returns the errors.
@@ -92,7 +92,7 @@ async fn ring(node: &LocalNode, count: usize) -> Vec<ServerRef<Asker>> {
     ring
 }
 
-/// Returns `true` if the deadlock contains the processes of the ring in this order, from any start.
+/// Returns `true` if the deadlock contains the processes of the ring in the same cyclic order.
 fn is_ring(deadlock: &Deadlock, ring: &[ServerRef<Asker>]) -> bool {
     let pids: Vec<_> = deadlock.chain.iter().map(|stuck| stuck.pid).collect();
     let expected = ring.iter().map(ServerRef::pid).cycle();
@@ -126,7 +126,7 @@ async fn servers_that_wait_for_each_other_are_reported_once() {
             (2 * KNOWN_AFTER / 3..KNOWN_AFTER).contains(&known),
             "{known:?}"
         );
-        // A deadlock is only reported. It ends when the first call times out.
+        // The deadlock is reported, but not broken. It ends when the first call times out.
         outcome.unwrap();
         assert!(began.elapsed() >= SECOND);
         timeout(SECOND, deadlocks.next()).await.unwrap_err();
@@ -147,7 +147,8 @@ async fn a_call_with_fail_on_deadlock_fails_and_frees_the_others() {
         "the first server receives an answer from the second"
     );
     assert!(began.elapsed() < KNOWN_AFTER, "{:?}", began.elapsed());
-    // The request of the third server to the first one was queued there. It is handled as well.
+    // The third server's request is still queued at the first server. Let all servers handle their
+    // queued requests before continuing.
     for server in &ring {
         server.call(Request::Hello).await.unwrap();
     }

@@ -103,7 +103,7 @@ async fn a_linked_start_that_fails_returns_the_error_and_sends_no_exit() {
             let how = how.await.unwrap();
             assert!(how.contains(expected), "{how}");
         }
-        // The same for a server that another node starts on behalf of the parent.
+        // The parent also survives the failed start of a linked server on another node.
         for init in [Init::Fail, Init::Panic] {
             let start = Probe::start((init, Board::new())).link_with(parent.pid());
             let failed = start.on(&nodes[1]).await.unwrap_err();
@@ -272,7 +272,7 @@ impl GenServer for Nested {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn servers_that_start_within_each_other_need_no_deep_stack() {
     let node = LocalNode::start(id(1));
-    // On a worker thread, which has a stack of the default size.
+    // Start the servers on a worker thread, which has a stack of the default size.
     let started = spawn_on(&Handle::current(), Nested::start(2_000).on(&node));
     let top = started.await.unwrap().unwrap();
     assert_eq!(top.call(|reply| reply).await, Ok(2_000));

@@ -10,7 +10,8 @@ use noex_gen_server::{Address, Dest, GenServer, HolderChange, Request};
 use crate::server::{Ask, Probe};
 use crate::support::{Net, on};
 
-/// A name that leads to the process `ended` until a call waits for the next holder.
+/// A name that resolves to the process `ended` at first, and to `next` once a call has waited for
+/// the next holder.
 struct Moving {
     node: LocalNode,
     ended: Arc<Process<Request<Probe>>>,

@@ -207,7 +207,7 @@ async fn local_and_remote_servers_reject_protocols_that_they_do_not_accept() {
             let other = ProtocolRef::<Refs>::from_pid(other.pid());
             let outcome = other.call(|reply| reply).await;
             assert_eq!(outcome.err(), Some(CallError::WrongServer));
-            // The server's own messages are only accepted under its own protocol.
+            // A message for another server type is rejected, although both servers accept `Sums`.
             let outcome = Probe::call(fixed.pid(), Ask::Sum).await;
             assert_eq!(outcome, Err(CallError::WrongServer));
         })

@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 
 use crate::support::{id, soon, until};
 
-/// The handler of this message casts to its own server.
+/// The message that makes the server cast to itself.
 const OWN: u32 = 77;
 
 /// Records the messages that it receives. Handles as many messages as `gate` has permits.
@@ -62,7 +62,8 @@ impl GenServer for Clerk {
             for own in [1, 2] {
                 cx.this().cast_wait(own).await.unwrap();
             }
-            // The server itself would have to make room, so waiting would never end.
+            // This cast fails at once: only the server itself could make room, so waiting would
+            // never end.
             let refused = cx.this().cast_wait(3).await;
             assert_eq!(refused, Err(CastError::Full(3)));
         }
@@ -117,7 +118,7 @@ async fn a_waiting_cast_is_returned_if_the_server_ends_and_lost_if_its_future_is
         queued = &mut late => panic!("the mailbox must be full: {queued:?}"),
         () = tokio::task::yield_now() => {}
     }
-    // The handler panics, because the gate is closed.
+    // Closing the gate makes the handler panic.
     clerk.gate.close();
     let refused = soon("the server ends", late).await;
     assert_eq!(refused, Err(CastError::NoProcess(5)));

@@ -245,7 +245,8 @@ impl GenServer for Other {
         Flow::Continue
     }
 
-    /// Differs from the name of [`Probe`], so that this server rejects messages for a `Probe`.
+    /// This protocol name differs from that of [`Probe`], so that this server rejects messages for
+    /// a `Probe`.
     fn protocol() -> &'static str {
         "other"
     }

@@ -195,7 +195,8 @@ async fn a_machine_can_be_called_by_name_like_any_server() {
     StateMachine::<Line>::stop("line").await.unwrap();
 }
 
-/// Postpones calls until it is open. Replies with the time until the deadline of the call.
+/// A state machine that postpones calls until it is open. Replies with the time until the deadline
+/// of the call.
 struct Gate;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -251,7 +252,7 @@ async fn a_postponed_call_has_its_own_deadline_and_is_not_handled_once_that_is_o
     assert_eq!(node.skipped_calls().expired, 1);
 }
 
-/// Repeats its enter event for ever, and counts how often.
+/// A state machine that repeats its enter event forever, and counts the repetitions.
 struct Restless(Arc<AtomicU32>);
 
 impl GenStateMachine for Restless {
@@ -292,7 +293,7 @@ async fn a_machine_that_repeats_its_enter_event_for_ever_yields_and_can_be_kille
     assert_eq!(soon("it ends", machine.ended()).await, ExitReason::Killed);
 }
 
-/// Has events to handle before its first message, and records all events.
+/// A state machine that has events to handle before its first message. Records all events.
 struct Eager(Log);
 
 impl GenStateMachine for Eager {

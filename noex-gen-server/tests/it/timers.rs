@@ -102,7 +102,7 @@ async fn tell(
     told.await.unwrap();
 }
 
-/// Returns the new entries of the log.
+/// Removes all entries from the log, and returns them.
 fn news(log: &Log) -> Vec<String> {
     std::mem::take(&mut *log.lock())
 }

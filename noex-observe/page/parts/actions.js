@@ -1,4 +1,4 @@
-// The buttons that act on a process. Those that interrupt its work ask first.
+// The buttons that act on a process. Actions that interrupt the process ask for confirmation.
 
 import { post } from '../api.js';
 import { usePage } from '../data.js';
@@ -12,7 +12,7 @@ const WARNINGS = {
   stop: 'It loses its state, and may stay stopped.',
 };
 
-// Returns a function that performs an action, and a text about its progress or its failure.
+// Returns `[act, note]`: a function that performs an action, and its progress or error message.
 export function useAction(onDone) {
   const [note, setNote] = useState('');
   const act = async (pid, action) => {
@@ -34,7 +34,8 @@ export function Actions({ process, status, is_traced, onDone }) {
   const [act, note] = useAction(onDone);
   const bar = useRef();
   const isUsed = useRef(false);
-  // When the buttons are replaced, focus the first new one. It is safe to press by accident.
+  // When the buttons are replaced, move the focus to the first new one. That button (Cancel or
+  // Trace) does no harm if it is pressed by accident.
   useEffect(() => {
     if (isUsed.current) bar.current.querySelector('button').focus();
     isUsed.current = true;

@@ -5,7 +5,8 @@ import { html } from '../html.js';
 export const clamp = (share) => Math.max(0, Math.min(1, share));
 export const position = (share) => `${(clamp(share) * 100).toFixed(2)}%`;
 
-// A line with an area below it. `points` are pairs of a share of the width and a value.
+// A line chart with a filled area. Each of `points` is `[x, value]`, where `x` is a fraction of the
+// width.
 export function Line({ points, marked }) {
   if (points.length === 0) return html`<span class="line" />`;
   const top = Math.max(...points.map(([, value]) => value)) * 1.15 || 1;

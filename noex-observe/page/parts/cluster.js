@@ -1,4 +1,4 @@
-// The cluster as a picture: a box for each node, with a square for each item that it holds.
+// The cluster diagram: a box for each node, with a square for each child or slot that it holds.
 
 import { nodeLevel, selectedPeers, usePage } from '../data.js';
 import { bytes, capital, count, millis, percent, rate, short, time, words } from '../format.js';
@@ -8,13 +8,14 @@ import { Link, Mark, useWidth } from './common.js';
 import { NodeMap } from './node-map.js';
 import { Squares, fit, shades } from './squares.js';
 
-// With more nodes, a node is a square instead of a box.
+// The maximum number of nodes that are drawn as boxes. Larger clusters get a small square per node.
 const BOXES_MAX = 24;
 
-// With more nodes, only the connections of the selected one are shown.
+// The maximum number of nodes for which connections are drawn as lines. In larger clusters, only
+// the peers of the selected node are marked.
 const WIRED_MAX = 5;
 
-// In pixels, as in `pictures.css`.
+// Sizes in pixels. They must match the layout in `pictures.css`.
 const GAP = 12;
 const PADDING = 26;
 const BOX_MIN = 150;
@@ -30,7 +31,7 @@ export function Cluster({ placement }) {
     </section>`;
 }
 
-// The numbers of the items of each node, by its id.
+// Returns a map from each node id to the indexes of the children or slots that the node holds.
 export const itemsByNode = ({ holders, nodes }) =>
   Map.groupBy(holders.keys(), (item) => nodes[holders[item]]);
 
@@ -58,7 +59,8 @@ function tonesByNode(placement, nodes) {
   const moved = new Set(placement.moved);
   const shade = shades(placement.sizes);
   const tones = ({ id, lists }) => {
-    // Only its own node knows the size of a slot.
+    // Only the node that holds a slot knows its size. Without that node's data, use the average
+    // shade.
     const strength = (item) => (lists && placement.is_entity ? shade(placement.sizes[item]) : 1);
     const items = (held.get(id) ?? []).sort((a, b) => moved.has(a) - moved.has(b));
     return items.map((item) => `${strength(item)}${moved.has(item) ? ' moved' : ''}`);
@@ -98,7 +100,8 @@ function Box({ node, tones, grid }) {
     <//>`;
 }
 
-// The connections, as lines above the boxes. Each has its own height, the short ones lowest.
+// Draws the connections as lines above the boxes. Longer lines are drawn higher, so that they don't
+// overlap.
 function Wires({ nodes, box }) {
   const wires = [];
   let lanes = 1;
@@ -114,7 +117,7 @@ function Wires({ nodes, box }) {
       if (wire) wires.push({ ...wire, style });
     }
   }
-  // The panel of each node has the same facts as a table.
+  // Hidden from screen readers, because the panel of each node lists its connections in a table.
   return html`
     <div class="wires" style=${{ height: `${lanes * WIRE_STEP + 8}px` }} aria-hidden="true">
       ${wires.map(

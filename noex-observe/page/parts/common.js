@@ -6,7 +6,7 @@ import { html } from '../html.js';
 import { useEffect, useRef, useState } from '../render.js';
 import { adjust, go, href, toNode } from '../route.js';
 
-// Each level has its own shape, so that no meaning depends on colour alone.
+// Each severity level has its own shape, so that no meaning depends on colour alone.
 const SHAPES = {
   failure: 'M1.5 1.5h9v9h-9z',
   warning: 'M6 1.5L11 10.5H1z',
@@ -36,9 +36,9 @@ export const IconButton = ({ icon, label, ...rest }) => html`
     <${Icon} name=${icon} />
   </button>`;
 
-// A link to the same page with the values in `to` changed.
+// A link to the current route, with the values in `to` changed.
 export function Link({ to, children, ...rest }) {
-  // The address depends on the route, so the link must be rendered again with each new one.
+  // Subscribe to the page context, so that `href` is computed again whenever the route changes.
   usePage();
   return html`<a href=${href(to)} ...${rest}>${children}</a>`;
 }
@@ -54,7 +54,7 @@ export const Facts = ({ facts }) => html`
     ${Object.keys(facts).map((name) => html`<div><dt>${name}</dt><dd>${facts[name]}</dd></div>`)}
   </dl>`;
 
-// One of several buttons. `options` are pairs of a value and its label.
+// A group of buttons of which one is selected. `options` are `[value, label]` pairs.
 export const Choice = ({ label, options, value, onChange }) => html`
   <div class="choice" role="group" aria-label=${label}>
     ${options.map(
@@ -81,7 +81,7 @@ export function NodeChoice() {
     </select>`;
 }
 
-// Says so if a list lacks some of the running nodes.
+// Shows a notice if the data covers only some of the running nodes.
 export function Coverage() {
   const running = usePage().moment.nodes.filter(({ state }) => ['up', 'silent'].includes(state));
   const listed = running.filter(({ lists }) => lists).length;
@@ -95,7 +95,8 @@ export function useWidth() {
   const [width, setWidth] = useState(0);
   useEffect(() => {
     const measure = () => setWidth(ref.current?.clientWidth);
-    // Rendering within the callback would change the size that it observes.
+    // Measure in the next frame, because rendering inside the observer's callback would change the
+    // observed size.
     const observer = new ResizeObserver(() => requestAnimationFrame(measure));
     observer.observe(ref.current);
     measure();

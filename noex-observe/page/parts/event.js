@@ -1,4 +1,4 @@
-// Events in a few words.
+// Short titles and link targets for events.
 
 import { capital, words } from '../format.js';
 import { toNode, toProcess, toView } from '../route.js';
@@ -10,7 +10,7 @@ function items({ supervisor = '', entity = supervisor.split('entity:')[1] }) {
   return entity ? `slots of ${entity.split('::').at(-1)}` : `children of ${supervisor}`;
 }
 
-// By the kind of the event. Each function gets its fields.
+// For each kind of event, a function that builds the title from the event's fields.
 const TITLES = {
   node_up: (it) => `${node(it)} is up`,
   node_left: (it) => `${node(it)} left`,
@@ -30,7 +30,8 @@ const TITLES = {
   operator_action: (it) => `Operator: ${it.action} ${server(it)}`,
 };
 
-// Adds a title to each event. Neighbours with the same title become one, with all their nodes.
+// Adds a title to each event. Consecutive events with the same title and reason within 2 seconds
+// are merged into one, which lists all their nodes.
 export function groupEvents(events) {
   const groups = [];
   for (const event of events) {
@@ -43,7 +44,7 @@ export function groupEvents(events) {
   return groups;
 }
 
-// The route to what an event is about, if that may still exist.
+// Returns the route to the child, process or node that an event is about.
 export function subjectOf({ kind, fields, node }) {
   if (kind.startsWith('child_') && kind !== 'child_moved') {
     return toView('tree', { filter: fields.child, only: node });

@@ -1,4 +1,4 @@
-// The tabs, the number of problems, and the tools.
+// The page header: the tabs, the number of problems, and the buttons for sign-in, theme and help.
 
 import { setToken } from '../api.js';
 import { nodeName, usePage } from '../data.js';
@@ -63,7 +63,7 @@ const Help = ({ dialog }) => html`
     <button class="button" onClick=${() => dialog.current.close()}>Close</button>
   </dialog>`;
 
-// The page follows the theme of the system. The switch stores the opposite one, or removes it.
+// Switches between the system's theme and the opposite one. The override is kept in local storage.
 function switchTheme() {
   const opposite = matchMedia('(prefers-color-scheme: dark)').matches ? 'light' : 'dark';
   localStorage.setItem('theme', localStorage.getItem('theme') ? '' : opposite);

@@ -1,4 +1,4 @@
-// A large cluster: one square for each node, in the order of their names.
+// The diagram for a large cluster: one square for each node, sorted by name.
 
 import { nodeLevel, selectedPeers, usePage } from '../data.js';
 import { count, plural, words } from '../format.js';

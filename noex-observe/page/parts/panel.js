@@ -1,4 +1,5 @@
-// The panel for one process or one node. It opens over any view, and follows the time bar.
+// The detail panel for one process or node. It opens over any view, and shows the time that is
+// selected in the time bar.
 
 import { usePage } from '../data.js';
 import { html } from '../html.js';
@@ -11,7 +12,7 @@ import { ProcessPanel } from './process-panel.js';
 export function Panel() {
   const { pid, node } = usePage().route;
   const panel = useRef();
-  // The focus moves into the panel, and returns when it closes.
+  // When the panel closes, return the focus to the element that had it before.
   useEffect(() => {
     const opener = document.activeElement;
     return () => opener.focus();

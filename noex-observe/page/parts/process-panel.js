@@ -23,7 +23,7 @@ function Live({ pid }) {
   const [asked, setAsked] = useState({ time: now, count: 0 });
   const { data } = useQuery('process', { pid }, asked);
   const refresh = () => setAsked(({ count }) => ({ time: now, count: count + 1 }));
-  // The node says how often it can afford this request.
+  // Refresh at the interval that the node suggests, which depends on the cost of the request.
   useEffect(() => {
     if (now - asked.time >= (data?.refresh ?? 10 * SECOND)) refresh();
   }, [now]);
@@ -44,7 +44,8 @@ function Live({ pid }) {
     <${Actions} ...${data} onDone=${refresh} />`;
 }
 
-// The history has the rows of the lists, but no states.
+// Shows a process at a past time. Only its row in the process list or tree was recorded, not its
+// state.
 function Past({ pid }) {
   const { moment, route } = usePage();
   const { data } = useQuery('moment', { view: 'processes', at: route.at, node: route.only });

@@ -1,4 +1,4 @@
-// Asks for the token.
+// The sign-in dialog, which asks for the access token.
 
 import { get, setToken } from '../api.js';
 import { html } from '../html.js';

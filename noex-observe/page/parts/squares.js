@@ -1,11 +1,12 @@
-// A grid of squares. All squares of a tone are one path, because 1,000 elements would be slow.
+// A grid of squares. All squares of the same colour are drawn as one SVG path, because 1,000
+// separate elements would be slow.
 
 import { html } from '../html.js';
 
 const PITCH_MAX = 22;
 const PITCH_MIN = 3;
 
-// The largest grid with `capacity` squares that fits into the given size.
+// Returns the grid with the largest squares in which `capacity` squares fit into the given size.
 export function fit(capacity, width, heightMax) {
   for (let size = PITCH_MAX; ; size--) {
     const columns = Math.max(1, Math.floor(width / size));
@@ -15,7 +16,8 @@ export function fit(capacity, width, heightMax) {
   }
 }
 
-// A function from a value to its tone, from 0 to 3. The average has the tone 1.
+// Returns a function that maps a value to a shade from 0 to 3. The average of the positive `values`
+// gets shade 1.
 export function shades(values) {
   const known = values.filter((value) => value > 0);
   const average = known.reduce((total, value) => total + value, 0) / known.length;

@@ -1,4 +1,4 @@
-// The time bar moves all views through the last day.
+// The time bar, which selects the time within the last day that all views show.
 
 import { usePage, useQuery } from '../data.js';
 import { DAY, HOUR, MINUTE, SECOND, span, time } from '../format.js';
@@ -15,7 +15,7 @@ const RANGES = [
 ];
 const TICKS = [1 / 6, 0.5, 1, 2, 5, 10, 30, 60, 120, 180, 360, 720].map((it) => it * MINUTE);
 
-// In pixels.
+// The minimum distance between ticks, and the estimated width of a letter, in pixels.
 const TICK_WIDTH = 80;
 const LETTER_WIDTH = 6.2;
 
@@ -32,7 +32,8 @@ export function TimeBar() {
   const { data } = useQuery('timeline', { from: to - range, to });
   const { first = now, points = [], incidents = [] } = data ?? {};
   const from = Math.min(to - SECOND, Math.max(first, to - range));
-  // A short range follows the time that is shown.
+  // Centre the range on the selected time when the range changes, or when the selected time leaves
+  // it.
   useEffect(() => setCenter(at), [range]);
   useEffect(() => {
     if (!at || at < from || at > to) setCenter(at);
@@ -95,7 +96,7 @@ function Track({ first, from, to, points, incidents }) {
     </div>`;
 }
 
-// The periods with problems.
+// Returns the periods in which there were problems, each with its severity level.
 function periods(points, to) {
   const changes = points.filter((point, index) => point.level !== points[index - 1]?.level);
   return changes
@@ -103,7 +104,7 @@ function periods(points, to) {
     .filter(({ level }) => level);
 }
 
-// The titles that fit without covering each other. Failures get their place first.
+// Returns the incident labels that fit without overlapping. Failures take priority over warnings.
 function labels(incidents, share, width) {
   const placed = [];
   for (const incident of incidents.toSorted((a, b) => a.level.localeCompare(b.level))) {

@@ -1,4 +1,4 @@
-// The calls by message: how many there are, how long they take, and why they fail.
+// Call statistics for each message type: rates, durations and errors.
 
 import { matches, sum, usePage } from '../data.js';
 import { millis, rate, words } from '../format.js';

@@ -1,4 +1,4 @@
-// What is wrong, where, and how bad it is.
+// The overview: current problems, the cluster diagram, key figures and the latest events.
 
 import { nodeName, usePage, useQuery } from '../data.js';
 import { DAY, MINUTE, bytes, count, millis, plural, rate, short, span, time } from '../format.js';
@@ -13,7 +13,8 @@ import { groupEvents, subjectOf } from '../parts/event.js';
 const CHART_TIME = 15 * MINUTE;
 const LINES_MAX = 8;
 
-// A figure takes the colour of the problems with its kind of subject.
+// The key figures. A figure with a `subject` is coloured while there is a problem with that kind of
+// subject.
 const FIGURES = [
   { name: 'failure_rate', label: 'Failed calls per second', format: rate, subject: 'calls' },
   { name: 'p99_ms', label: 'Call time, worst p99', format: millis },
@@ -23,7 +24,7 @@ const FIGURES = [
   { name: 'memory_bytes', label: 'Memory', format: bytes },
 ];
 
-// The route to each kind of subject.
+// For each kind of problem subject, a function that returns the route to open.
 const SUBJECTS = {
   node: toNode,
   process: toProcess,
@@ -81,7 +82,7 @@ function Problem({ level, title, text, since, subject, node }) {
     <//>`;
 }
 
-// On a calm day, the most likely question is what happened last night.
+// Lists the problems of the last day. Shown when there are no current problems.
 function Incidents() {
   const { moment } = usePage();
   const to = Math.ceil(moment.time / MINUTE) * MINUTE;

@@ -1,4 +1,5 @@
-// The first processes by mailbox, rate, memory or age, and the search in all of them.
+// The process list: the top processes by mailbox length, rate, memory or age, and a search over all
+// processes.
 
 import { listedNodes, matches, processLevel, sum, usePage, useQuery } from '../data.js';
 import { SECOND, bytes, count, rate, span } from '../format.js';
@@ -8,10 +9,11 @@ import { go, toProcess } from '../route.js';
 import { Bar } from '../parts/chart.js';
 import { Choice, Coverage, Empty, Filter, Link, NodeChoice } from '../parts/common.js';
 
-// Each node sends this many processes for each order.
+// The maximum number of rows shown. Each node sends this many processes for each sort order.
 const ROWS_MAX = 50;
 
-// A search reads all processes of a node. Each of them delays the next search by this time.
+// The pause between repeated searches, in milliseconds per process of the largest node. A search
+// reads all processes, so large nodes are searched less often.
 const SEARCH_PAUSE = 0.1;
 
 const COLUMNS = [
@@ -60,14 +62,16 @@ export function Processes() {
     </div>`;
 }
 
-// Live, the nodes search all their processes. The past only has the recorded ones.
+// Returns the rows and their total number. In the live view, the nodes apply the filter to all
+// their processes. For a past time, only the recorded processes are filtered.
 function useRows() {
   const page = usePage();
   const { at, filter, only } = page.route;
   const nodes = listedNodes(page);
   const size = (node) => node.figures?.processes ?? node.processes;
   const pause = Math.max(2 * SECOND, ...nodes.map((node) => size(node) * SEARCH_PAUSE));
-  // A power of two keeps the version the same while the number of processes varies.
+  // The search is repeated whenever `version` changes. The pause is rounded up to a power of two,
+  // so that small changes in the number of processes don't change `version`.
   const version = Math.floor(page.now / 2 ** Math.ceil(Math.log2(pause)));
   const search = useQuery('search', !at && filter && { text: filter, node: only }, version);
   const found = !at && filter && search.parameters?.text === filter ? search.data : {};

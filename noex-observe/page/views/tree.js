@@ -8,7 +8,7 @@ import { toNode, toProcess } from '../route.js';
 import { useAction } from '../parts/actions.js';
 import { Coverage, Empty, Filter, IconButton, Link, NodeChoice } from '../parts/common.js';
 
-// Only this many nodes are open at first.
+// The number of nodes whose trees are initially expanded.
 const OPEN_NODES = 3;
 const ROWS_MAX = 1000;
 
@@ -71,7 +71,7 @@ function nest({ id, name, lists }, index) {
 function flatten(item, opened, route) {
   const isPartial = item.size > item.below.length;
   const isOpen = Boolean(route.filter) || (opened[item.key] ?? item.isOpen ?? !isPartial);
-  // Sorted by name, a child keeps its place when it restarts.
+  // Sort by name, so that a child keeps its position when it restarts.
   item.below.sort((a, b) => a.name.localeCompare(b.name));
   const below = isOpen ? item.below.flatMap((child) => flatten(child, opened, route)) : [];
   const isShown = below.length > 0 || matches(route, item.name, item.process?.server);
@@ -80,7 +80,8 @@ function flatten(item, opened, route) {
 
 function Row(row) {
   const { name, to, depth, below, size, process, state, isOpen, isPartial, onToggle } = row;
-  // A supervisor stands for the children that have no row with their own count.
+  // If some children of a supervisor have no visible restart count of their own, the supervisor's
+  // row shows the restarts of its children.
   const isSummary = size != null && (!isOpen || isPartial || below.some(({ id }) => !id));
   const restarts = isSummary && !row.restarts.count ? row.child_restarts : row.restarts;
   const listed = isPartial && isOpen ? `${below.length} of ` : '';

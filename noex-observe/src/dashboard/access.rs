@@ -1,7 +1,7 @@
-//! Pure: `Access`, which requests may read, and which may act.
+//! Pure: `Access`, which decides whether a request may read data or perform actions.
 //!
-//! The token is only accepted in the header `Authorization`. A browser never adds that by itself,
-//! so other sites can't forge requests, and the token appears in no URL.
+//! The token is only accepted in the `Authorization` header. Browsers never send it automatically,
+//! so other sites can't forge requests. It also never appears in a URL.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -11,7 +11,8 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, header};
 use serde::Serialize;
 
-/// Attempts are not limited, so a token must be too long to guess.
+/// The minimum length of a token. Failed attempts are not rate-limited, so a token must be too long
+/// to guess.
 const TOKEN_LEN_MIN: usize = 16;
 
 /// The secret that gives access to the dashboard. Parse it from a string. Only its hash is kept.
@@ -50,11 +51,11 @@ pub(super) enum Right {
     Act,
 }
 
-/// The rules of one port.
+/// The access rules of one listening port.
 #[derive(Debug)]
 pub(crate) struct Access {
-    /// Whether the port is bound to loopback. The address of the client would not be enough: with a
-    /// sidecar proxy, all clients come from loopback.
+    /// Whether the port is bound to a loopback address. Checking the client's address would not be
+    /// enough: behind a sidecar proxy, all clients connect from loopback.
     is_loopback: bool,
     token: Option<Token>,
 }
@@ -85,7 +86,8 @@ impl Access {
 
 /// Whether a request comes from this machine, and not through a proxy or from another site.
 fn is_direct(headers: &HeaderMap) -> bool {
-    // After DNS rebinding, a request of another site has the name of that site as its host.
+    // Check the `Host` header to prevent DNS rebinding: in that attack, the request has the
+    // attacker's domain as its host.
     let host = headers
         .get(header::HOST)
         .and_then(|it| Authority::try_from(it.as_bytes()).ok());

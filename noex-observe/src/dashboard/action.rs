@@ -22,11 +22,12 @@ pub(crate) enum Action {
     Resume,
     Stop,
     Restart,
-    /// Starts the stopped child with this id. The process is its supervisor.
+    /// Starts the stopped child with this id. The target process is the child's supervisor.
     Start(String),
 }
 
-/// Why an action has failed. Only after the last two variants, it may have had an effect.
+/// Why an action failed. With `Supervisor` and `NoAnswer`, the action may have had an effect. With
+/// the other variants, it had none.
 #[derive(Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum ActionError {
     #[error("the process does not run")]
@@ -41,10 +42,11 @@ pub(crate) enum ActionError {
     NoAnswer,
 }
 
-/// Must run in a task of its own, so that a restart is not cancelled after its first half.
+/// Performs `action` on the process `pid`. Run this in its own task, so that a restart can't be
+/// cancelled between stopping the child and starting it again.
 pub(super) async fn perform(node: LocalNode, pid: Pid, action: Action) -> Result<(), ActionError> {
     let info = node.process_info(pid).ok_or(ActionError::NoProcess)?;
-    // The program ends with its root supervisor.
+    // The root supervisor is protected, because stopping it would end the program.
     let is_root = info.parent.is_some() && info.parent == node.whereis("noex.application");
     let is_protected = info.names.iter().any(|it| it.starts_with("noex.")) || is_root;
     if is_protected && matches!(action, Action::Suspend | Action::Stop | Action::Restart) {
@@ -78,7 +80,7 @@ async fn stop(
     pid: Pid,
     supervisor: Option<ProcessSummary>,
 ) -> Result<(), ActionError> {
-    // A suspended process would not take the request to stop.
+    // Resume the process first, because a suspended process would not handle the stop request.
     node.resume(pid);
     match supervisor {
         Some(it) if is::<Supervisor>(&it) => {
@@ -105,7 +107,8 @@ async fn restart(
     supervisor: ProcessSummary,
 ) -> Result<(), ActionError> {
     if !is::<Supervisor>(&supervisor) {
-        // The other supervisors have no call for this. They handle it like a crash.
+        // Dynamic and distributed supervisors have no restart call. Kill the process instead, which
+        // they handle like a crash.
         return node
             .exit(node.pid(), pid, ExitReason::Killed)
             .or(Err(ActionError::NoProcess));

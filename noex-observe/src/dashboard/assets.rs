@@ -1,4 +1,5 @@
-//! The files of the page, which are embedded in the program. They contain no data.
+//! The static files of the dashboard, embedded in the program. They contain no cluster data, so
+//! they are served without authentication.
 
 use axum::Router;
 use axum::http::header;

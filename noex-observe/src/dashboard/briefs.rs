@@ -1,7 +1,8 @@
-//! Pure: `Brief`, the figures and problems that a node tells its neighbours.
+//! Pure: `Brief`, the key figures and problems that a node sends to its neighbours.
 //!
-//! The neighbours record it, so it outlives its node. They pass it on if it has problems, so that
-//! each node of a large cluster knows which others are in trouble.
+//! The neighbours record a node's brief, so it is still available after that node has crashed. They
+//! forward briefs that contain problems, so that each node of a large cluster knows which nodes
+//! have problems.
 
 use std::collections::BTreeMap;
 
@@ -10,21 +11,22 @@ use serde::{Deserialize, Serialize};
 
 use super::problems::Problem;
 
-/// How often a brief is passed on. This ends the circulation of problems that are over.
+/// The maximum number of times that a brief is forwarded. Without this limit, resolved problems
+/// would circulate forever.
 const HOPS_MAX: u8 = 4;
 
-/// How many briefs of other nodes a node passes on.
+/// The maximum number of other nodes' briefs that a node forwards.
 const RELAYED_MAX: usize = 8;
 
 pub(super) type Briefs = BTreeMap<NodeId, Brief>;
 
-/// The summary of a report.
+/// The summary of a node's report: its key figures and its problems.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Brief {
     pub(super) figures: Figures,
     pub(super) problems: Vec<Problem>,
-    /// The number of nodes that have passed it on.
+    /// The number of nodes that have forwarded this brief.
     pub(super) hops: u8,
 }
 
@@ -39,12 +41,12 @@ pub(super) struct Figures {
     pub(super) longest_mailbox: usize,
     pub(super) processes: u64,
     pub(super) memory_bytes: u64,
-    /// 100 stands for one core.
+    /// The CPU usage, where 100 is one fully used core.
     pub(super) cpu_percent: f32,
 }
 
 impl Figures {
-    /// Adds the figures of two nodes. The p99 and the mailbox are those of the worse one.
+    /// Adds the figures of two nodes. For the p99 and the longest mailbox, takes the higher value.
     pub(super) fn plus(self, other: Self) -> Self {
         Self {
             message_rate: self.message_rate + other.message_rate,
@@ -59,7 +61,8 @@ impl Figures {
     }
 }
 
-/// Returns what the node `id` tells a neighbour.
+/// Returns the briefs that the node `id` sends to a neighbour: its own, and some of the `known`
+/// briefs that contain problems.
 pub(super) fn offer(id: &NodeId, own: &Brief, known: &Briefs) -> Briefs {
     let troubled = known
         .iter()
@@ -76,7 +79,8 @@ pub(super) fn offer(id: &NodeId, own: &Brief, known: &Briefs) -> Briefs {
     relayed.chain([(id.clone(), own.clone())]).collect()
 }
 
-/// Combines the offers of the neighbours of `own`. The brief with the fewest hops is the newest.
+/// Merges the briefs that the node `own` has received from its neighbours. If several describe the
+/// same node, keeps the one with the fewest hops, which is the newest.
 pub(super) fn merge(own: &NodeId, offers: impl Iterator<Item = Briefs>) -> Briefs {
     let mut merged = Briefs::new();
     for (id, brief) in offers.flatten().filter(|(id, _)| id != own) {

@@ -1,4 +1,4 @@
-//! Pure: `CallWindow`, the rates and durations of the calls of the last seconds.
+//! Pure: `CallWindow`, the rates and durations of the calls in the last 10 seconds.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -10,12 +10,13 @@ use super::names::short_type;
 
 const WINDOW: Duration = Duration::from_secs(10);
 
-/// The lower bound of the first bucket, which a logarithmic scale needs.
+/// The lower bound of the first histogram bucket. Interpolation on a logarithmic scale needs a
+/// bound above zero.
 const DURATION_MIN: Duration = Duration::from_micros(1);
 
 type Totals = BTreeMap<(&'static str, &'static str), CallStats>;
 
-/// The calls with one message to servers of one type.
+/// Statistics of the calls with one message type to one server type.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct CallRow {
     pub(super) server: String,
@@ -28,7 +29,7 @@ pub(super) struct CallRow {
     pub(super) p99_ms: Option<f32>,
 }
 
-/// Readings of the counters, each with the uptime of the node.
+/// Recent readings of the call counters, each with the node's uptime at the time of the reading.
 #[derive(Debug, Default)]
 pub(super) struct CallWindow(VecDeque<(Duration, Totals)>);
 
@@ -98,7 +99,8 @@ impl CallRow {
         (self.p50_ms, self.p99_ms) = (self.quantile(0.5), self.quantile(0.99));
     }
 
-    /// Interpolates within a bucket on a logarithmic scale, because the bounds have one.
+    /// Estimates a quantile of the call durations, in milliseconds. It interpolates logarithmically
+    /// within a bucket, because the bucket bounds are spaced logarithmically.
     fn quantile(&self, share: f32) -> Option<f32> {
         let counts = self.durations.map(|it| it as f32);
         let mut rank = share * counts.iter().sum::<f32>();

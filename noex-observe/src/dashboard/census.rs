@@ -1,4 +1,4 @@
-//! Pure: `Census`, what the dashboard keeps of a scan of all processes.
+//! Pure: `Census`, the summary of a scan of all processes, for the dashboard.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -14,13 +14,13 @@ use super::report::{Millis, millis};
 use crate::supervisors::Forest;
 use crate::trouble::History;
 
-/// How many processes are kept for each order.
+/// How many processes are kept for each sort order: mailbox length, rate, memory and age.
 const TOP: usize = 50;
 
 /// How many processes are kept for each kind of trouble.
 const TROUBLED_MAX: usize = 8;
 
-/// The result of a scan.
+/// The result of one scan of all processes of the node.
 #[derive(Debug, Default)]
 pub(crate) struct Census {
     /// The uptime of the node at the scan. `None` before the first scan.
@@ -37,7 +37,8 @@ pub(crate) struct Census {
 #[derive(Debug, Clone, Copy)]
 struct Activity {
     serial: u64,
-    /// The low bits are enough for the difference between two scans.
+    /// The low 32 bits of the number of handled messages. They are enough to compute the difference
+    /// between two scans.
     handled: u32,
     rate: f32,
 }
@@ -67,7 +68,7 @@ pub(crate) struct Process {
 }
 
 impl Census {
-    /// Begins the census that follows this one.
+    /// Returns a builder for the next census, which computes its rates relative to this one.
     pub(crate) fn next(&self, uptime: Duration) -> CensusBuilder<'_> {
         let elapsed = self.uptime.map(|before| uptime.saturating_sub(before));
         let elapsed = elapsed.filter(|it| !it.is_zero());
@@ -105,18 +106,18 @@ impl Census {
     }
 }
 
-/// A census in progress.
+/// Builds a `Census` while the processes are scanned.
 pub(crate) struct CensusBuilder<'a> {
-    /// The part of the previous census that the scan has not reached yet.
+    /// The entries of the previous census for the pids that this scan has not reached yet.
     activity: &'a [Activity],
     troubled: &'a BTreeMap<Pid, Trouble>,
-    /// Scans per second.
+    /// The reciprocal of the seconds since the previous scan. Converts a message count to a rate.
     frequency: f32,
     census: Census,
 }
 
 impl CensusBuilder<'_> {
-    /// Must be called in the order of the pids.
+    /// Adds a process to the census. Processes must be added in pid order.
     pub(crate) fn add(&mut self, process: &ProcessSummary, history: History) {
         let rate = self.count(process.pid.serial(), process.mailbox.handled as u32);
         if let Some(trouble) = self.trouble(process, history)
@@ -149,7 +150,8 @@ impl CensusBuilder<'_> {
         let passed = self.activity.iter().take_while(|it| it.serial < serial);
         self.activity = &self.activity[passed.count()..];
         let before = self.activity.first().filter(|it| it.serial == serial);
-        // The counter is read while it changes, so it can seem to go back a little.
+        // The counter is read while the process updates it, so it can appear to decrease slightly.
+        // Count a decrease as zero.
         let new = handled
             .wrapping_sub(before.map_or(0, |it| it.handled))
             .cast_signed()
@@ -178,14 +180,14 @@ impl CensusBuilder<'_> {
     }
 }
 
-/// The first processes by mailbox, rate, memory and age.
+/// The top processes by mailbox length, message rate, memory and age, with one heap for each.
 #[derive(Debug, Default)]
 pub(super) struct Top([BinaryHeap<(Reverse<u64>, Pid)>; 4]);
 
 impl Top {
     pub(super) fn add(&mut self, process: &ProcessSummary, rate: f32) {
-        // The bits of positive floats have the order of their values. Equal values are sorted by
-        // pid, which is the order of age.
+        // Positive floats sort in the same order as their bit patterns. Ties are sorted by pid,
+        // which is the start order, so the constant 0 sorts by age.
         let values = [
             process.mailbox.len as u64,
             rate.to_bits().into(),
@@ -204,7 +206,7 @@ impl Top {
         }
     }
 
-    /// A process can occur several times.
+    /// Returns the pids in all four rankings. A pid is repeated if it is in several of them.
     pub(super) fn pids(&self) -> impl Iterator<Item = Pid> {
         self.0.iter().flatten().map(|(_, pid)| *pid)
     }

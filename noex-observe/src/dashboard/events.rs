@@ -1,4 +1,4 @@
-//! `EventLog`: the latest events as rows, and the restarts that they report.
+//! `EventLog`: the latest events of a node, and restart counts derived from them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,10 +10,11 @@ use serde::{Deserialize, Serialize};
 use super::problems::Level;
 use super::report::{Millis, millis};
 
-/// How many events of one kind a report has, so that frequent events don't displace rare ones.
+/// The maximum number of events of one kind in a report. The limit is per kind, so that frequent
+/// events don't displace rare ones.
 const KIND_MAX: usize = 16;
 
-/// For how many children and supervisors restarts are counted.
+/// The maximum number of restart counters, for children and supervisors together.
 const COUNTERS_MAX: usize = 1_024;
 
 /// An event, with its text split into the message and the fields.
@@ -36,16 +37,18 @@ pub(super) struct Restarts {
 
 #[derive(Debug, Default)]
 pub(super) struct EventLog {
-    /// The newest first.
+    /// The latest events, the newest first.
     pub(super) rows: Arc<[EventRow]>,
-    /// The events of the previous update, sorted by time.
+    /// The time and kind of the events passed to the previous `update`, sorted by time.
     seen: Vec<(SystemTime, EventKind)>,
-    /// By supervisor and child. The entry without a child counts the restarts of all children.
+    /// The restart counters, by supervisor and child id. The entry with the id `None` counts the
+    /// restarts of all children of the supervisor.
     restarts: BTreeMap<(String, Option<String>), Restarts>,
 }
 
 impl EventLog {
-    /// Takes all events that the node keeps, and returns those that are new.
+    /// Updates the log from `events`, the node's full list of recent events. Returns those that are
+    /// new since the previous update.
     pub(super) fn update(&mut self, events: &[Event]) -> Vec<EventRow> {
         let is_new = |it: &&Event| self.seen.binary_search(&(it.time, it.kind)).is_err();
         let new: Vec<_> = events.iter().filter(is_new).map(EventRow::new).collect();
@@ -117,8 +120,9 @@ pub(super) fn since_epoch(time: SystemTime) -> Millis {
     )
 }
 
-/// Splits `message name=value name=value`. A value can contain spaces. A reason or an error is a
-/// text of the user, which can contain `=` too, so it only ends at a field that can follow it.
+/// Splits `message name=value name=value` into the message and its fields. Values can contain
+/// spaces. The values of `reason` and `error` are arbitrary text that can also contain `=`, so only
+/// the fields `next` and `restart_in` end them.
 fn split(text: &str) -> (String, BTreeMap<String, String>) {
     let mut parts = vec![("", Vec::new())];
     for word in text.split(' ') {

@@ -1,6 +1,8 @@
-//! Asks this node and others for what a client wants. No answer of a node is required.
+//! Collects the data for a dashboard request from this node and others. A node that does not answer
+//! is left out.
 //!
-//! This node is read directly, so that the page also works while its runtime is blocked.
+//! The data of this node is read directly instead of through a call, so that the dashboard also
+//! works while the node's runtime is blocked.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,17 +25,19 @@ const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
 
 const SCAN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Longer than a supervisor waits for a child to stop by default.
+/// How long to wait for the result of an action. This is longer than the default time for which a
+/// supervisor waits for a child to stop.
 const ACTION_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Which moment a client wants.
+/// The query parameters with which a client selects a view and a point in time.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub(super) struct Selection {
     #[serde(default)]
     view: View,
-    /// `None` for the present.
+    /// The point in time to show, or `None` for the present.
     at: Option<Millis>,
-    /// A node that must be among those that are asked.
+    /// The node that the user has selected. In a large cluster only some nodes are asked for their
+    /// reports, and this one has priority.
     node: Option<NodeId>,
 }
 
@@ -60,11 +64,12 @@ pub(super) async fn moment(recording: &Recording, selection: &Selection) -> Stri
     }
     let calls = peers.into_iter().map(|peer| async move {
         let request = |reply| Request::Report { view, age, reply };
-        // The page asks only once for a past moment.
+        // Wait longer for a past report, because the page requests it only once.
         let limit = age.map_or(REPORT_TIMEOUT, |_| SCAN_TIMEOUT);
         let mut part = ask(node, peer, limit, request).await??;
         if let Some(recorded) = briefs.get(peer).filter(|_| age.is_some()) {
-            // The time bar shows a problem at the time at which this node has learnt of it.
+            // Add the problems that this node had recorded for the peer at that time. The time bar
+            // is based on them, and the peer's own report may differ.
             part.brief.problems.extend_from_slice(&recorded.problems);
         }
         Some((peer.clone(), part))
@@ -116,7 +121,8 @@ pub(super) async fn process(recording: &Recording, pid: &str) -> Lookup {
     }
 }
 
-/// An action needs the runtime of its node anyway, so this calls the server of this node too.
+/// Performs `action` on the node of the process `pid`. Unlike queries, this goes through the
+/// `DashboardServer` even for a local process, because an action needs the node's runtime anyway.
 pub(super) async fn act(
     recording: &Recording,
     pid: &str,

@@ -1,7 +1,8 @@
 //! Pure: `History`, a day of values in bounded memory.
 //!
-//! When it is full, it drops the entry that leaves the smallest gap for its age. The last minutes
-//! thus stay complete, and the gaps grow towards yesterday.
+//! When the history is full, it drops the entry whose removal leaves the smallest gap relative to
+//! the entry's age. The last few minutes therefore stay complete, and older entries are further
+//! apart.
 
 use std::collections::VecDeque;
 
@@ -11,17 +12,18 @@ const DAY: Millis = 24 * 60 * MINUTE;
 const ENTRIES_MAX: usize = 2_048;
 const SIZE_MAX: usize = 16 << 20;
 
-/// Added to each age, so that the last minutes have about the same resolution.
+/// Added to the age of each entry when choosing one to drop, so that all entries of the last few
+/// minutes are kept at about the same resolution.
 const AGE_OFFSET: Millis = 5 * MINUTE;
 
-/// The factor for the gap of an entry in which a problem began or ended, so that such entries are
-/// kept longer.
+/// When choosing an entry to drop, the gap that it would leave is multiplied by this factor if a
+/// problem began or ended at that entry. Such entries are therefore kept longer.
 const CHANGE_WEIGHT: f32 = 64.0;
 
 #[derive(Debug)]
 pub(super) struct Entry<T> {
     pub(super) time: Millis,
-    /// Whether a problem began or ended.
+    /// Whether a problem began or ended at this time.
     pub(super) is_change: bool,
     /// The memory that the value owns, in bytes.
     pub(super) size: usize,
@@ -39,7 +41,7 @@ impl<T> History<T> {
 
     pub(super) fn push(&mut self, entry: Entry<T>) {
         let now = entry.time;
-        // There are later entries if the clock was set back.
+        // Remove entries that are not older than the new one. They exist if the clock was set back.
         self.0.truncate(self.0.partition_point(|it| it.time < now));
         self.0.push_back(entry);
         while self.0.get(1).is_some_and(|it| it.time + DAY <= now) {
@@ -69,7 +71,7 @@ impl<T> History<T> {
             let entry = &self.0[*index];
             let gap = self.0[index + 1].time - self.0[index - 1].time;
             let weight = if entry.is_change { CHANGE_WEIGHT } else { 1.0 };
-            // The bits of positive floats have the order of their values.
+            // `f32` is not `Ord`, but positive floats sort in the same order as their bits.
             (weight * gap as f32 / (now - entry.time + AGE_OFFSET) as f32).to_bits()
         };
         (1..self.0.len() - 1).min_by_key(loss).unwrap_or(0)

@@ -1,4 +1,4 @@
-//! `Inspection` and `Matches`: one process in detail, and the search in all processes.
+//! `Inspection` and `Matches`: the details of one process, and the results of a process search.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,12 +17,13 @@ use super::report::{Millis, Report, millis};
 use crate::processes::{self, ANSWER_TIMEOUT, STATE_SIZE_MAX, unblock};
 use crate::watch::pause_after;
 
-/// The maximum length of each list of other processes.
+/// The maximum length of each list of related processes, such as links or monitors.
 const RELATIVES_MAX: usize = 20;
 
 const REFRESH_MIN: Duration = Duration::from_secs(1);
 
-/// Formatting this many bytes of a state takes about as long as reading one process.
+/// Converts the size of a state to a number of items for `pause_after`. Formatting this many bytes
+/// takes about as long as reading one process.
 const STATE_BYTES_PER_ITEM: usize = 16;
 
 /// A running process in detail.
@@ -36,14 +37,15 @@ pub(crate) struct Inspection {
     state: Option<String>,
     /// Whether the process was too busy to answer the request for its state.
     is_busy: bool,
-    /// The processes and nodes from which it expects a reply.
+    /// The processes and nodes from which this process is waiting for a reply.
     called: Relatives,
     called_nodes: Vec<NodeId>,
     parent: Relatives,
     links: Relatives,
     monitors: Relatives,
     monitored_by: Relatives,
-    /// How long a client should wait before it asks again. Grows with the work for this answer.
+    /// How long a client should wait before it requests this process again. The more expensive the
+    /// inspection was, the longer the delay.
     refresh: Millis,
 }
 
@@ -57,7 +59,7 @@ struct Message {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Relatives {
-    /// Pids and names.
+    /// The pids and names of the first few of the `total` processes.
     first: Vec<(String, Option<String>)>,
     total: usize,
 }
@@ -65,15 +67,16 @@ struct Relatives {
 /// The result of a search on one node.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Matches {
-    /// The first matches in each order.
+    /// The top matches for each sort order: mailbox length, rate, memory and age.
     processes: Vec<Process>,
     total: usize,
 }
 
-/// Returns `None` if the process does not run.
+/// Returns the details of a local process, or `None` if it is not running.
 pub(super) async fn inspect(recording: &Recording, pid: Pid) -> Option<Inspection> {
     let mut inspection = scan(recording, move |scan| scan.inspect(pid)).await?;
-    // Requests would pile up in a process that is stuck, as one with a full mailbox may be.
+    // Don't request the state of a stuck process, because the requests would pile up. A process
+    // with a full mailbox may be stuck too.
     if !matches!(
         inspection.process.trouble,
         Some(Trouble::Stuck | Trouble::Full)
@@ -87,13 +90,14 @@ pub(super) async fn inspect(recording: &Recording, pid: Pid) -> Option<Inspectio
     Some(inspection)
 }
 
-/// Finds the processes that have `text` in a name or in their type, or as their pid.
+/// Finds the processes whose name or type contains `text`, or whose pid is `text`.
 pub(super) async fn search(recording: &Recording, text: &str) -> Matches {
     let text = text.to_lowercase();
     scan(recording, move |scan| scan.search(&text)).await
 }
 
-/// Parses a pid as it is displayed. That has only half of the creation, so its node must be up.
+/// Parses a pid from its `Display` form. That form has only the upper half of the node's creation
+/// (the id of its run), so this only works for pids of this node and of nodes that are up.
 pub(super) fn parse_pid(node: &LocalNode, text: &str) -> Option<Pid> {
     let (prefix, serial) = text.trim_matches(['<', '>']).split_once('.')?;
     let prefix = u64::from_str_radix(prefix, 16).ok()?;
@@ -111,7 +115,8 @@ pub(super) fn parse_pid(node: &LocalNode, text: &str) -> Option<Pid> {
     }
 }
 
-/// Runs work that may read all processes and names.
+/// Runs `work` on the blocking thread pool, for one request at a time, because it may read all
+/// processes and names.
 async fn scan<T: Send + 'static>(
     recording: &Recording,
     work: impl FnOnce(Scan<'_>) -> T + Send + 'static,
@@ -120,7 +125,7 @@ async fn scan<T: Send + 'static>(
     let census = Arc::clone(&recording.state.census.borrow());
     let report = Arc::clone(&recording.latest.borrow());
     unblock(recording.node(), move |node| {
-        // The work goes on if the request is cancelled, so it must own the permit.
+        // The closure owns the permit, because it keeps running if the request is cancelled.
         let _permit = permit;
         work(Scan {
             node,
@@ -225,7 +230,8 @@ impl Scan<'_> {
         names
     }
 
-    /// Returns the names in the latest report. They include the ids of children.
+    /// Returns the process names in the latest report. Unlike the registered names, they include
+    /// the child ids of supervised processes.
     fn listed_names(&self) -> impl Iterator<Item = (Pid, &str)> {
         self.report.all_processes().filter_map(|process| {
             let (_, serial) = process.pid.trim_end_matches('>').split_once('.')?;

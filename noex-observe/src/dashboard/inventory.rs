@@ -1,4 +1,4 @@
-//! `Inventory`: the lists that take time to make: processes, trees and placement.
+//! `Inventory`: the lists that are expensive to build: processes, supervision trees and placement.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,13 +23,14 @@ const BRANCHES_MAX: usize = 500;
 /// How many children of a dynamic or distributed supervisor are listed.
 const SIMILAR_CHILDREN_MAX: usize = 20;
 
-/// The lists of a report that are not renewed each second.
+/// The lists of a report that are too expensive to rebuild every second.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Inventory {
     pub(super) processes: Arc<[Process]>,
     pub(super) tree: Arc<[Branch]>,
     pub(super) placement: Arc<[Placement]>,
-    /// How many names and children were read.
+    /// How many names and children were read to build this inventory. It determines the pause
+    /// before the next one.
     pub(super) effort: usize,
 }
 
@@ -39,7 +40,7 @@ pub(super) struct Branch {
     depth: usize,
     id: Option<String>,
     pub(super) process: Option<Process>,
-    /// Why there is no process.
+    /// The state of a child that is not running. `None` if `process` is set.
     state: Option<ChildState>,
     /// The number of running children, listed or not. `None` if this is not a supervisor.
     children: Option<usize>,
@@ -117,7 +118,7 @@ fn listed_children(supervisor: &ProcessSummary) -> usize {
     }
 }
 
-/// Returns the number of entities of this node in each slot, by their protocol.
+/// Returns, for each entity protocol, how many entities run on this node in each slot.
 fn slot_sizes(node: &LocalNode) -> BTreeMap<&'static str, Vec<u32>> {
     let tables = node.entity_tables().map(|table| {
         let mut sizes = Vec::new();
@@ -131,7 +132,7 @@ fn slot_sizes(node: &LocalNode) -> BTreeMap<&'static str, Vec<u32>> {
     tables.collect()
 }
 
-/// What the supervisors and the events add to the rows of a tree.
+/// The data needed to turn a `TreeRow` into a `Branch`: child ids, stopped children and restarts.
 struct Tree<'a> {
     ids: &'a BTreeMap<Pid, &'a str>,
     children: &'a BTreeMap<Pid, Vec<ChildInfo>>,
@@ -141,7 +142,8 @@ struct Tree<'a> {
 }
 
 impl Tree<'_> {
-    /// Returns the branch of a process, and those of its children that don't run.
+    /// Returns the branch for the process in `row`, followed by a branch for each of its children
+    /// that is not running.
     fn branches(&self, row: &TreeRow, process: Process) -> impl Iterator<Item = Branch> {
         let ProcessSummary { pid, parent, .. } = row.process;
         let id = self.ids.get(&pid).copied();

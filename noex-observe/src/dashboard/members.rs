@@ -1,4 +1,4 @@
-//! Pure: `Members`, the state of each node, and why it is down.
+//! Pure: `Members`, the state of each node and, if it is down, the reason.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +11,16 @@ use super::report::{MINUTE, Millis, millis};
 /// For how long a node is still shown after it has left or was replaced.
 const GONE_TIME: Millis = 10 * MINUTE;
 
-/// A node, as the membership of the recording node sees it.
+/// A node of the cluster, as seen by the node that made the report.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Member {
     pub(super) id: NodeId,
     /// The name of the node, or its whole id if several nodes have this name.
     pub(super) name: String,
     pub(super) state: MemberState,
-    /// When the node started, fell silent, or went down.
+    /// When the node entered `state`: the time at which it started, fell silent, or went down.
     pub(super) since: Millis,
-    /// Why it is down.
+    /// Why the node is down, if that is known.
     pub(super) reason: Option<String>,
     pub(super) processes: u64,
 }
@@ -39,7 +39,7 @@ pub(super) enum MemberState {
     Left,
 }
 
-/// What events have said about other nodes.
+/// When other nodes were suspected or went down, as recorded from cluster events.
 #[derive(Debug, Default)]
 pub(super) struct Members {
     downs: BTreeMap<NodeId, (Millis, Option<NodeDownReason>)>,
@@ -68,9 +68,10 @@ impl Members {
         self.suspicions.insert(id, time);
     }
 
-    /// Returns all nodes that are worth showing, sorted by name.
+    /// Returns the nodes to show, sorted by name. Nodes that have left or were replaced are omitted
+    /// after `GONE_TIME`.
     pub(super) fn list(&mut self, own: Member, peers: &[NodeInfo], now: Millis) -> Vec<Member> {
-        // Only the entries that still apply are put back.
+        // Take all entries out. `member` inserts those again that still apply.
         let known = std::mem::take(self);
         let peers = peers.iter().map(|peer| self.member(&known, peer, now));
         let mut members: Vec<Member> = peers.chain([own]).collect();
@@ -127,7 +128,8 @@ mod tests {
 
     const NOW: Millis = 60 * MINUTE;
 
-    /// Lists these peers, each with its id, its status and the seconds since its last heartbeat.
+    /// Calls `Members::list` with `peers`, and returns the name and state of each. A peer is given
+    /// as its id, its status and the seconds since its last heartbeat.
     fn list(members: &mut Members, peers: &[(&str, &str, u64)]) -> Vec<String> {
         let info = |(id, status, ago): &_| from_value(json!([id, status, 1, [9, 0], [ago, 0]]));
         let peers: Vec<NodeInfo> = peers.iter().map(|it| info(it).unwrap()).collect();

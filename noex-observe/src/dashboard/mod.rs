@@ -7,7 +7,7 @@
 //! serving node:  its own report, and those of other nodes ──► Moment ──► JSON
 //! ```
 //!
-//! `docs/design/dashboard.md` has the reasons.
+//! `docs/design/dashboard.md` explains the design.
 
 // What a node records.
 mod report;

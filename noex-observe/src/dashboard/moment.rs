@@ -1,4 +1,4 @@
-//! Pure: `Moment`, the cluster at one time, combined from the reports of several nodes.
+//! Pure: `Moment`, a snapshot of the cluster, combined from the reports of several nodes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,12 +16,12 @@ use super::placement::Placement;
 use super::problems::{self, Level, Problem};
 use super::report::{Connection, Millis, Report};
 
-/// How many other nodes are asked for their reports.
+/// The maximum number of other nodes that are asked for their reports.
 const ASKED_MAX: usize = 23;
 
 const EVENTS_MAX: usize = 300;
 
-/// What a client gets for a view.
+/// A snapshot of the cluster at one time, with the data that a client needs for one view.
 #[derive(Debug, Serialize)]
 pub(super) struct Moment<'a> {
     time: Millis,
@@ -41,7 +41,7 @@ struct Node<'a> {
     figures: Option<Figures>,
     /// The level of its worst problem.
     level: Option<Level>,
-    /// `None` if the node was not asked, or has not answered.
+    /// The lists from the node's report. `None` if the node was not asked, or did not answer.
     lists: Option<Lists<'a>>,
 }
 
@@ -60,8 +60,8 @@ struct NodeEvent<'a> {
 }
 
 impl<'a> Moment<'a> {
-    /// `own` is the whole report of the serving node. `parts` are those for the view, from that
-    /// node and from others.
+    /// Combines reports into a snapshot. `own` is the full report of the node that serves the page.
+    /// `parts` contains the reports of that node and of others, reduced to what the view needs.
     pub(super) fn new(
         served_by: &'a NodeId,
         own: &'a Report,
@@ -108,7 +108,8 @@ impl<'a> Moment<'a> {
     }
 }
 
-/// Returns the figures and the problems of the cluster, as far as its briefs are known.
+/// Returns the key figures and the problems of the whole cluster. `brief_of` returns the summary of
+/// a node, if one is known.
 pub(super) fn summarize<'a>(
     Report { members, time, .. }: &Report,
     brief_of: impl Fn(&NodeId) -> Option<&'a Brief>,
@@ -141,8 +142,9 @@ pub(super) fn nodes_to_ask<'a>(
     ids
 }
 
-/// Each host knows all holders, but only the sizes of its own slots. The holders come from the
-/// first report that has them.
+/// Merges the placements of several reports. Every node knows the holders of all slots, so these
+/// are taken from the first report that has them. A node only knows the sizes of its own slots, so
+/// the sizes are combined.
 fn placement<'a>(parts: impl Iterator<Item = &'a Report>) -> Vec<Placement> {
     let mut all: Vec<Placement> = Vec::new();
     for placement in parts.flat_map(|it| &*it.placement) {
@@ -180,7 +182,7 @@ mod tests {
         format!("n{number}@h:1").parse().unwrap()
     }
 
-    /// A thousand nodes. Every tenth one is down, and number 701 is in trouble.
+    /// Returns a report of 1,000 nodes. Every tenth node is down, and node 701 has a problem.
     fn report() -> Report {
         let mut members: Vec<_> = (0..1_000).map(|it| Member::up(id(it), 0, 1_000)).collect();
         members

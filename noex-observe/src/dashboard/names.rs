@@ -1,4 +1,4 @@
-//! `Names`: what processes are called on the page.
+//! `Names`: the names under which the dashboard shows processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,14 +9,14 @@ use serde_json::Value;
 
 use crate::processes::global_names;
 
-/// Longer names are cut, in bytes.
+/// The maximum length of a name in bytes. Longer names are truncated.
 const NAME_SIZE_MAX: usize = 128;
 
-/// The names of some processes.
+/// The display names of a set of processes.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     by_pid: BTreeMap<Pid, String>,
-    /// How many names were read to find them.
+    /// How many names `find` had to read. Used to estimate the cost of the search.
     pub(super) searched: usize,
 }
 
@@ -33,7 +33,7 @@ impl Names {
         names
     }
 
-    /// Names a process that has no name yet.
+    /// Sets the name of a process, unless it already has one.
     pub(super) fn add(&mut self, pid: Pid, name: &str) {
         self.by_pid.entry(pid).or_insert_with(|| cut(name));
     }
@@ -43,8 +43,8 @@ impl Names {
     }
 }
 
-/// Visits the local names, the cluster-wide names, and the entities of this node. A name is only
-/// formatted if `visit` asks for it.
+/// Calls `visit` for each local name, cluster-wide name and entity of this node. The name is passed
+/// as a closure, so that it is only formatted when needed.
 pub(super) fn for_each_name(node: &LocalNode, mut visit: impl FnMut(Pid, &dyn Fn() -> String)) {
     for (name, pid) in node.names().into_iter().chain(global_names(node)) {
         visit(pid, &|| name.to_string());

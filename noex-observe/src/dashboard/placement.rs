@@ -1,4 +1,5 @@
-//! Pure: `Placement`, which node holds each item of a distributed supervisor, and what has moved.
+//! Pure: `Placement`, which node holds each child or slot of a distributed supervisor, and which of
+//! them have moved.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,10 +15,11 @@ const SUPERVISORS_MAX: usize = 32;
 const ITEMS_MAX: usize = 2_048;
 const MOVES_MAX: usize = 20;
 
-/// For how long an item counts as moved.
+/// How long after a move an item is still shown as recently moved.
 const MOVED_TIME: Millis = 2 * MINUTE;
 
-/// The items of a distributed supervisor: its children, or the slots of an entity type.
+/// The placement of the items of one distributed supervisor. An item is a child, or a slot of an
+/// entity type.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Placement {
     pub(super) supervisor: String,
@@ -26,15 +28,16 @@ pub(super) struct Placement {
     nodes: Vec<NodeId>,
     /// For each item, the index of its holder in `nodes`.
     pub(super) holders: Vec<Option<usize>>,
-    /// The number of items that had no holder twice in a row. Once is normal at a start or a move.
+    /// The number of items that had no holder in two updates in a row. Having none in a single
+    /// update is normal during a start or a move.
     pub(super) unplaced: usize,
     /// For each child, its id. Empty for slots, which are numbered.
     ids: Vec<String>,
     /// For each slot, the number of its entities. Empty for children.
     pub(super) sizes: Vec<u32>,
-    /// The items that have moved recently.
+    /// The indices of the items that have moved recently.
     moved: Vec<usize>,
-    /// The newest first.
+    /// The latest moves between nodes, the newest first.
     moves: Vec<Move>,
     /// For each item, its last holder, and when it moved there.
     #[serde(skip)]
@@ -49,8 +52,8 @@ struct Move {
     count: usize,
 }
 
-/// Returns the placement of each supervisor, the largest first. A supervisor that has not answered
-/// keeps its previous one.
+/// Returns the placement of each supervisor, sorted by descending number of items. A supervisor
+/// that has not answered keeps its placement from `before`.
 pub(super) fn update<'a>(
     before: &[Placement],
     supervisors: impl Iterator<Item = &'a String>,
@@ -67,7 +70,7 @@ pub(super) fn update<'a>(
             return before;
         };
         let mut items: Vec<_> = children.iter().take(ITEMS_MAX).collect();
-        // This puts numbers into their natural order.
+        // Sort by length first, so that the id `9` comes before `10`.
         items.sort_by_key(|it| (it.id.len(), &it.id));
         let mut placement = before.unwrap_or_default();
         placement.supervisor.clone_from(supervisor);

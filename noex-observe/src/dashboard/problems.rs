@@ -1,4 +1,4 @@
-//! Pure: `Problem`, what is wrong, in words for a person on call.
+//! Pure: `Problem`, a description of a current fault for the operator.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -18,20 +18,23 @@ use crate::watch::OVERLOAD_DELAY;
 /// The maximum number of problems in a list.
 const PROBLEMS_MAX: usize = 16;
 
-/// More nodes than this in the same state are one problem.
+/// If more nodes than this are down (or silent), they are combined into a single problem.
 const NAMED_NODES_MAX: usize = 3;
 
-/// Calls are a problem if this share of them fails, and at least this many per second.
+/// Failing calls are reported if at least the share `FAILURE_SHARE` of the calls fails, and there
+/// are at least `FAILURE_RATE` failures per second.
 const FAILURE_SHARE: f32 = 0.05;
 const FAILURE_RATE: f32 = 0.25;
 
-/// For how long an event is a problem. Trouble that lasts is reported again after a minute.
+/// How long an event is shown as a problem. A lasting fault stays visible, because its event is
+/// repeated every minute.
 const EVENT_TIME: Millis = 2 * MINUTE;
 
-/// After this time, a node that is down is only a warning. One with another name may have replaced it.
+/// How long a down node is shown as a failure. After that it is only a warning, because a node with
+/// a different name may have replaced it.
 const DOWN_TIME: Millis = 10 * MINUTE;
 
-/// A child is a problem after this many restarts within [`EVENT_TIME`].
+/// A child is reported as a problem after this many restarts within [`EVENT_TIME`].
 const RESTARTS_MIN: usize = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -41,20 +44,22 @@ pub(super) enum Level {
     Failure,
 }
 
-/// Something that is wrong now.
+/// A current fault in the cluster, with a title and an explanation for the operator.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Problem {
     pub(super) level: Level,
     pub(super) title: String,
     text: String,
     pub(super) since: Millis,
-    /// Also identifies the problem, over time and between nodes.
+    /// What the problem is about. Problems with the same subject count as the same problem, even if
+    /// they come from different reports or nodes.
     pub(super) subject: Subject,
-    /// The node that has noticed it. `None` for nodes that are silent or down.
+    /// The node that detected the problem. `None` if the problem is that a node is silent, down or
+    /// not answering.
     node: Option<NodeId>,
 }
 
-/// What the page opens for a problem.
+/// What a problem is about. The dashboard opens the subject when the user clicks the problem.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Subject {
@@ -110,7 +115,7 @@ pub(super) fn of_node(
     }))
 }
 
-/// Returns the problem of a node that is up, but does not tell its own problems.
+/// Returns the problem to show for a node that is up, but does not answer requests for its status.
 pub(super) fn of_no_answer(id: &NodeId, since: Millis) -> Problem {
     let title = format!("{} does not answer", id.name());
     let text = "It may be overloaded. Its figures are not up to date.".to_owned();
@@ -120,7 +125,7 @@ pub(super) fn of_no_answer(id: &NodeId, since: Millis) -> Problem {
     }
 }
 
-/// Returns the nodes that are down or silent.
+/// Returns the problems to show for the nodes that are down or silent.
 pub(super) fn of_members(members: &[Member], now: Millis) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (state, level, word) in [
@@ -152,8 +157,9 @@ pub(super) fn of_members(members: &[Member], now: Millis) -> Vec<Problem> {
     problems
 }
 
-/// Removes duplicates, and sorts: failures first, lost nodes first, and then the oldest first,
-/// because it is often the cause of the others.
+/// Sorts the problems, removes duplicates, and limits their number. Failures come before warnings.
+/// Within a level, lost nodes come first, and then the oldest problem, because it often causes the
+/// others.
 pub(super) fn rank(problems: impl Iterator<Item = Problem>) -> Vec<Problem> {
     let mut problems: Vec<_> = problems.collect();
     problems.sort_by_key(|it| (Reverse(it.level), it.node.is_some(), it.since));
@@ -244,7 +250,8 @@ fn of_placement(placement: &Placement) -> Option<Problem> {
     })
 }
 
-/// Returns a problem for the events about things that no list of a report shows.
+/// Returns the problem to show while the store is unavailable. The cause is taken from the latest
+/// `StoreUnavailable` event in `recent`.
 fn of_store(recent: &[EventRow]) -> Problem {
     let kind = EventKind::StoreUnavailable;
     let cause = recent

@@ -1,4 +1,4 @@
-//! `Recorder`: makes a report each second, whether a client watches or not.
+//! `Recorder`: creates a report of the node every second, even if no client is connected.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +26,8 @@ use crate::watch::pause_after;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The delay of the report after a node has come or gone. Such changes often come in bursts.
+/// How soon a report is created after a node has joined or left. The short delay lets one report
+/// cover a burst of such changes.
 const CHANGE_DELAY: Duration = Duration::from_millis(200);
 
 /// How often a report is added to the history while no problem begins or ends.
@@ -59,7 +60,8 @@ async fn make_reports(recording: &Recording) {
                 if let Ok(ClusterEvent::NodeDown { id, reason }) = event {
                     recorder.members.handle_down(id, reason, recording.now());
                 }
-                // Items move when nodes come and go.
+                // Children and slots move when nodes join or leave, so refresh the inventory at the
+                // faster rate that is used while a client is watching.
                 recording.watch();
                 due = due.min(Instant::now() + CHANGE_DELAY);
             }
@@ -104,7 +106,8 @@ async fn fetch_briefs(recording: &Recording) {
         let calls = node.neighbours().into_iter().map(async |peer| {
             let (peer, asked) = (node.node_of(peer)?, Instant::now());
             let offer = ask(node, &peer, BRIEF_TIMEOUT, Request::Briefs).await;
-            // A node without an observer fails the call at once.
+            // Only a time-out is reported as a problem. If the call failed immediately, the peer
+            // just has no observer.
             if offer.is_some() || asked.elapsed() < BRIEF_TIMEOUT {
                 return offer;
             }
@@ -124,7 +127,7 @@ async fn fetch_briefs(recording: &Recording) {
     }
 }
 
-/// What one report needs to know about the previous ones.
+/// The state that is carried over from one report to the next.
 #[derive(Default)]
 struct Recorder {
     members: Members,
@@ -132,7 +135,7 @@ struct Recorder {
     event_count: u64,
     /// The uptime and the CPU time at the previous report.
     cpu: Option<(Duration, Duration)>,
-    /// The problems of the cluster.
+    /// The problems of the cluster at the previous report, to detect when one begins or ends.
     problems: BTreeSet<(Subject, Level)>,
     /// The uptime at which the next report is added to the history.
     history_due: Duration,
@@ -180,7 +183,8 @@ impl Recorder {
     fn read_events(&mut self, recording: &Recording) {
         let node = recording.node();
         let count = EventKind::ALL.iter().map(|it| node.event_count(*it)).sum();
-        // An event is counted just before it is kept, so the count alone could miss one.
+        // Skip reading the events if their count is unchanged. Read them periodically anyway: an
+        // event is counted just before it is stored, so an earlier read may have missed it.
         let is_due = node.uptime() >= self.history_due;
         if std::mem::replace(&mut self.event_count, count) == count && !is_due {
             return;

@@ -18,13 +18,14 @@ use super::report::{Millis, Report, millis};
 use super::timeline::Point;
 use crate::state::State;
 
-/// For how long after a request the inventory is renewed with each scan.
+/// How long the node counts as watched after a client's request. During this time, the inventory is
+/// rebuilt after each scan of the processes.
 const WATCH_TIME: Duration = Duration::from_secs(3);
 
-/// The fastest level.
+/// The deflate level for the reports in the history. 1 is the fastest.
 const COMPRESSION: u8 = 1;
 
-/// What `recorder.rs` writes, and requests read.
+/// The recorded data of a node. `recorder.rs` writes it, and dashboard requests read it.
 #[derive(Debug)]
 pub(crate) struct Recording {
     pub(super) state: Arc<State>,
@@ -33,7 +34,7 @@ pub(crate) struct Recording {
     pub(super) events: Mutex<EventLog>,
     pub(super) briefs: Mutex<Arc<Briefs>>,
     pub(super) points: Mutex<History<Point>>,
-    /// Lets one request at a time read all processes.
+    /// Allows only one request at a time to scan all processes.
     pub(super) scans: Arc<Semaphore>,
     reports: Mutex<History<Arc<[u8]>>>,
     /// The node's uptime at which [`is_watched`](Self::is_watched) becomes `false`.
@@ -63,7 +64,7 @@ impl Recording {
         millis(self.node().wall_clock())
     }
 
-    /// Returns the report that was the latest one at `time`, or now if there is no time.
+    /// Returns the report that was current at `time`, or the latest report if `time` is `None`.
     pub(super) fn report(&self, time: Option<Millis>) -> Option<Arc<Report>> {
         let Some(time) = time else {
             self.watch();

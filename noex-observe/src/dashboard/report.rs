@@ -1,4 +1,4 @@
-//! Pure: `Report`, what one node knows at one moment.
+//! Pure: `Report`, a snapshot of one node's data for the dashboard.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,12 +15,13 @@ use super::inventory::Branch;
 use super::members::Member;
 use super::placement::Placement;
 
-/// A duration, or the time since 1970, in milliseconds, as JavaScript uses them.
+/// A duration or a Unix timestamp in milliseconds, the unit that JavaScript uses.
 pub(super) type Millis = u64;
 
 pub(super) const MINUTE: Millis = 60_000;
 
-/// What one node knows at one moment. The lists are shared with the reports before and after it.
+/// A snapshot of one node's data. The lists are in `Arc`s, so that successive reports can share
+/// those that have not changed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Report {
@@ -31,15 +32,15 @@ pub(crate) struct Report {
     pub(super) tree: Arc<[Branch]>,
     pub(super) placement: Arc<[Placement]>,
     pub(super) calls: Arc<[CallRow]>,
-    /// The newest first.
+    /// The latest events, the newest first.
     pub(super) events: Arc<[EventRow]>,
-    /// All nodes. Not sent to other nodes.
+    /// All nodes of the cluster, as this node sees them. Not sent to other nodes.
     pub(super) members: Arc<[Member]>,
-    /// What other nodes have said about themselves. Not sent to other nodes.
+    /// The latest summaries received from other nodes. Not sent to other nodes.
     pub(super) briefs: Arc<BTreeMap<NodeId, Brief>>,
 }
 
-/// What a client shows. It decides which lists of a report are sent.
+/// The view that a client is showing. It determines which lists of a report are sent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum View {
@@ -49,7 +50,8 @@ pub(crate) enum View {
     Placement,
     Calls,
     Events,
-    /// Only nodes, figures and problems. Also stands for views that need none of the lists.
+    /// Only nodes, key figures and problems. Unknown view names also map to this variant, which
+    /// covers the views that need none of the lists.
     #[default]
     #[serde(other)]
     Status,
@@ -65,7 +67,7 @@ pub(super) struct Connection {
 }
 
 impl Report {
-    /// Returns the part that `view` shows.
+    /// Returns a copy of the report with only the lists that `view` needs.
     pub(super) fn select(&self, view: View) -> Self {
         let mut part = Self {
             time: self.time,
@@ -90,7 +92,7 @@ impl Report {
         part
     }
 
-    /// Returns the processes of both the list and the tree.
+    /// Returns the processes in `processes`, followed by those in `tree`.
     pub(super) fn all_processes(&self) -> impl Iterator<Item = &Process> {
         let supervised = self.tree.iter().filter_map(|it| it.process.as_ref());
         self.processes.iter().chain(supervised)

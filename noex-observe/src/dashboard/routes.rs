@@ -31,26 +31,31 @@ use super::stored::{self, Listing, Lookup};
 use super::timeline::Timeline;
 use crate::http::CONNECTION_TIMEOUT;
 
-/// The maximum number of live streams. It leaves most connections to health checks.
+/// The maximum number of live streams. It is well below the connection limit, so that connections
+/// remain for health checks.
 const STREAMS_MAX: usize = 16;
 
-/// A stream ends before its connection times out, and the client opens the next one. Clients that
-/// have vanished or don't read thus need no detection.
+/// How long a live stream lasts. It ends just before its connection would time out, and the client
+/// then opens a new one. There is therefore no need to detect clients that are gone or have stopped
+/// reading.
 const STREAM_TIME: Duration = CONNECTION_TIMEOUT.saturating_sub(Duration::from_secs(1));
 
-/// The page loads only its own files, can't be framed, and can't turn a string into markup.
+/// The Content Security Policy: the page may load only its own files, can't be embedded in a frame,
+/// and can't turn strings into markup.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
 
-/// Reading a stored state always needs the token, because a state can contain secrets.
+/// The route that reads a stored state. It always requires the token, because a state can contain
+/// secrets.
 const STATE_ROUTE: &str = "/api/state";
 
 struct Port {
     recording: Arc<Recording>,
     access: Access,
     streams: Arc<Semaphore>,
-    /// The moments for the latest report, so that streams of the same view share the work.
+    /// Caches the JSON snapshots for the latest report, so that streams with the same selection
+    /// compute theirs only once.
     moments: Mutex<BTreeMap<(Millis, Selection), SharedMoment>>,
 }
 
@@ -111,7 +116,7 @@ async fn rights(port: State<Arc<Port>>, headers: HeaderMap) -> impl IntoResponse
     Json(json!({ "right": port.access.right(&headers), "has_token": port.access.has_token() }))
 }
 
-/// Sends a moment at once, and then one for each report.
+/// Streams snapshots of the cluster: one immediately, and then one after each new report.
 async fn live(State(port): State<Arc<Port>>, Query(selection): Query<Selection>) -> Response {
     let Ok(permit) = Arc::clone(&port.streams).try_acquire_owned() else {
         return (

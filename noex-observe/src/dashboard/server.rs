@@ -1,4 +1,4 @@
-//! `DashboardServer`: answers the requests of the node that serves a page.
+//! `DashboardServer`: answers requests from the node that serves the dashboard to a client.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,13 +17,14 @@ use super::report::{Millis, Report, View};
 
 const NAME: &str = "noex.dashboard";
 
-/// The maximum number of slow requests in progress. Further ones fail.
+/// The maximum number of inspections, searches and actions in progress. Further requests fail.
 const TASKS_MAX: usize = 16;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     Briefs(ReplyTo<Briefs>),
-    /// The past is given as an age, because the clocks of two nodes can differ.
+    /// Requests the latest report, or the one from `age` ago. An age is used instead of a
+    /// timestamp, because the clocks of two nodes can differ.
     Report {
         view: View,
         age: Option<Millis>,
@@ -34,15 +35,17 @@ pub(crate) enum Request {
     Act(Pid, Action, ReplyTo<Result<(), ActionError>>),
 }
 
-/// Calls the server of another node. Returns `None` if it has none, or does not answer in time.
+/// Calls the `DashboardServer` of `peer`. Returns `None` if the peer has no such server, or does
+/// not answer within `limit`.
 pub(super) async fn ask<R: Wire>(
     node: &LocalNode,
     peer: &NodeId,
     limit: Duration,
     make: impl FnOnce(ReplyTo<R>) -> Request + Send,
 ) -> Option<R> {
-    // The time-out of the call does not fire while the runtime of the node is blocked. It is
-    // longer than the limit, so that a frozen peer does not count as calls that time out.
+    // Enforce `limit` with a separate timer, because the call's own time-out does not fire while
+    // the node's runtime is blocked. The call's time-out is longer, so that a frozen peer does not
+    // add to the statistics of timed-out calls.
     let call = DashboardServer::call((NAME, peer), make).timeout(limit * 4);
     timeout(limit, task::within(node, call)).await.ok()?.ok()
 }
@@ -53,14 +56,15 @@ pub(crate) struct DashboardServer {
 }
 
 impl DashboardServer {
-    /// Answers in a task, so that requests for reports don't wait.
+    /// Computes the reply in a separate task, so that a slow request does not delay requests for
+    /// reports.
     fn reply_later<R: Wire>(
         &self,
         reply: ReplyTo<R>,
         answer: impl Future<Output = R> + Send + 'static,
     ) {
         if let Ok(permit) = Arc::clone(&self.tasks).try_acquire_owned() {
-            // The task ends by itself, because each of its steps has a time-out.
+            // The task can be detached: each of its steps has a time-out, so it always ends.
             drop(task::spawn(self.recording.node(), async move {
                 reply.send(answer.await);
                 drop(permit);

@@ -1,4 +1,4 @@
-//! The states and alarms in the store of the serving node.
+//! Lists and reads the states and alarms in the store of the node that serves the dashboard.
 
 use std::fmt::{self, Debug};
 
@@ -11,22 +11,23 @@ use serde_json::{Value, json};
 
 const PAGE_SIZE: usize = 50;
 
-/// A longer description of a state is cut.
+/// The maximum size of a formatted state in bytes. Longer text is truncated.
 const TEXT_SIZE_MAX: usize = 64 << 10;
 
 /// Selects a page of the states of one kind.
 #[derive(Deserialize)]
 pub(super) struct Listing {
-    /// The default is the first kind.
+    /// The kind of states to list. Defaults to the first kind in the store.
     kind: Option<String>,
     #[serde(default)]
     alarms: bool,
-    /// The id and the alarm of the last row of the previous page.
+    /// The pagination cursor: `after` is the id of the previous page's last row, and `due` is the
+    /// alarm time of that row.
     after: Option<String>,
     due: Option<u64>,
 }
 
-/// Selects a state by the id from a list, or by a key that the user has typed.
+/// Selects a state, either by the `id` of a listed row or by a `key` that the user has entered.
 #[derive(Deserialize)]
 pub(super) struct Lookup {
     kind: String,
@@ -59,7 +60,7 @@ pub(super) async fn read(
     store: Store,
     Lookup { kind, id, key }: Lookup,
 ) -> Result<Value, StoreError> {
-    // A typed key can be a string, or JSON for a number or a tuple.
+    // Try the entered key as a string, and then as JSON, for keys such as numbers and tuples.
     let typed = [Some(json!(key)), serde_json::from_str(&key).ok()];
     let keys = match id {
         Some(id) => vec![key_of(&id)],
@@ -89,13 +90,14 @@ fn row(
     })
 }
 
-/// An id consists of the bytes of an encoded key.
+/// Converts the id of a row to its key. An id is the bytes of the encoded key, in decimal and
+/// separated by `-`.
 fn key_of(id: &str) -> EncodedKey {
     EncodedKey(id.split('-').flat_map(str::parse::<u8>).collect())
 }
 
-/// Any encoded value. JSON would not do, because it has neither bytes nor maps with other keys than
-/// strings.
+/// A decoded value of any type, for display. `serde_json::Value` can't be used, because it supports
+/// neither byte strings nor maps with non-string keys.
 enum Shown {
     Plain(String),
     List(Vec<Self>),

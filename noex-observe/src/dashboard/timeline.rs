@@ -11,10 +11,11 @@ use super::report::Millis;
 
 const POINTS_MAX: usize = 240;
 
-/// The figures of other nodes change only this often.
+/// The minimum time step between the points of a timeline. The figures of other nodes are only
+/// fetched at this interval.
 const STEP_MIN: Millis = 4_000;
 
-/// The cluster at one moment, in a few bytes.
+/// A point of the timeline: a small summary of the cluster at one time.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Point {
     pub(super) time: Millis,
@@ -35,14 +36,15 @@ pub(super) struct Incident {
 
 #[derive(Debug, Serialize)]
 pub(super) struct Timeline {
-    /// The beginning of the whole history.
+    /// The time of the oldest point in the history, even if it is outside the requested period.
     first: Option<Millis>,
     points: Vec<Point>,
     incidents: Vec<Incident>,
 }
 
 impl Timeline {
-    /// Of points and incidents that are too close to be drawn, this keeps the worst one.
+    /// Returns the timeline for `period`. Where points or incidents are too close together to be
+    /// drawn separately, only the most severe one is kept.
     pub(super) fn of(history: &History<Point>, period: &RangeInclusive<Millis>) -> Self {
         let all = history.iter().map(|it| &it.value);
         let all: Vec<&Point> = all.filter(|it| period.contains(&it.time)).collect();
@@ -50,7 +52,8 @@ impl Timeline {
             .first()
             .zip(all.last())
             .map_or(0, |(first, last)| last.time - first.time);
-        // With a power of two, the groups stay the same while the period moves.
+        // Round the step to a power of two, so that small changes of the period don't change how
+        // the points are grouped.
         let step = (length / POINTS_MAX as Millis)
             .max(STEP_MIN)
             .next_power_of_two();

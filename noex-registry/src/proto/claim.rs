@@ -1,8 +1,8 @@
 //! Pure: claims to a name, their age, and which of them holds the name.
 //!
 //! The clock is the hybrid logical clock of Kulkarni et al., "Logical Physical Clocks" (2014).
-//! Unlike in the paper, receiving a stamp does not advance the clock past the stamp. The next claim
-//! does.
+//! Unlike in the paper, receiving a stamp only advances the clock up to that stamp. The clock moves
+//! past it when the next claim is made.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use serde::{Deserialize, Serialize};
 /// The maximum length of a name, in bytes.
 const NAME_SIZE_MAX: usize = 255;
 
-/// Returns `true` if `name` has 1 to 255 bytes.
+/// Returns `true` if `name` is 1 to 255 bytes long.
 pub(crate) const fn is_valid_name(name: &str) -> bool {
     !name.is_empty() && name.len() <= NAME_SIZE_MAX
 }
 
-/// The time of a claim, by a hybrid logical clock.
+/// The time of a claim, according to a hybrid logical clock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Stamp {
     /// Milliseconds since the Unix epoch.
@@ -60,14 +60,14 @@ impl Clock {
         self.last
     }
 
-    /// Records a stamp of another node, so that later claims of this node are younger.
+    /// Records a stamp from another node, so that future claims of this node get later stamps.
     pub(crate) fn update(&mut self, stamp: Stamp) {
         self.last = self.last.max(stamp);
     }
 }
 
-/// When a name was claimed first, and how often the claim was handed over since then. A claim that
-/// is handed over to another node keeps its age.
+/// When a name was first claimed, and how many times the claim has been handed over since then. A
+/// claim keeps its age when it is handed over to another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ClaimHistory {
     since: Stamp,
@@ -94,8 +94,8 @@ impl ClaimHistory {
         }
     }
 
-    /// Returns `true` if this claim is the result of one or more handovers of the claim with the
-    /// history `earlier`.
+    /// Returns `true` if this history results from handing over the claim with the history
+    /// `earlier` one or more times.
     pub(crate) fn continues(&self, earlier: &Self) -> bool {
         (self.since, self.first) == (earlier.since, earlier.first)
             && self.handovers > earlier.handovers
@@ -106,20 +106,20 @@ impl ClaimHistory {
     }
 }
 
-/// A claim to a name. It belongs to the node of its process.
+/// A process's claim to a name. The claim belongs to the node on which the process runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// The process that has the name. If the name belongs to an item, and its server is not running,
-    /// this is the item's host.
+    /// The process that has the name. If the name belongs to an item and the item's server is not
+    /// running, this is the item's host (its distributed supervisor).
     pub(crate) pid: Pid,
     pub(crate) history: ClaimHistory,
-    /// The name is being handed over to another node.
+    /// Whether the name is being handed over to another node.
     #[serde(default)]
     is_draining: bool,
     /// The process that holds the item (its host), if the name belongs to an item.
     #[serde(default)]
     pub(crate) host: Option<Pid>,
-    /// The server of the item has ended, and is not restarted.
+    /// Whether the item's server has ended and will not be restarted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_finished: bool,
 }
@@ -135,7 +135,7 @@ impl Claim {
         }
     }
 
-    /// Returns the claim of `host` to an item before its server has started.
+    /// Returns the claim that `host` has to an item before the item's server has started.
     pub(crate) const fn of_host(host: Pid, history: ClaimHistory) -> Self {
         Self {
             pid: host,
@@ -159,7 +159,7 @@ impl Claim {
         }
     }
 
-    /// Returns the same claim for an item that is not restarted.
+    /// Returns the same claim, marked as finished: the item's server will not be restarted.
     pub(crate) const fn finished(self) -> Self {
         Self {
             is_finished: true,
@@ -196,9 +196,9 @@ impl Claim {
 /// Returns the claim that holds the name. `rank` returns the rank of a node.
 ///
 /// If a claim was handed over, the new claim wins over the earlier ones. Otherwise, the claim from
-/// the node with the highest rank wins, then the oldest claim. Names that stopping nodes offer to
-/// others only count if there is no other claim. The result does not depend on the order of
-/// `claims`.
+/// the node with the highest rank wins, and among equal ranks the oldest claim. A claim that a
+/// stopping node offers to others wins only if there is no other claim. The result does not depend
+/// on the order of `claims`.
 pub(crate) fn winner(claims: &[Claim], rank: impl Fn(Creation) -> u32) -> Option<&Claim> {
     let is_continued = |claim: &&Claim| {
         let mut others = claims.iter();

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use noex_core::Creation;
 
-/// Pending requests to other nodes. Each asks them to confirm that they know the current entries of
-/// this node.
+/// Pending requests that ask other nodes to confirm that they know the current entries of this
+/// node.
 #[derive(Debug, Default)]
 pub(crate) struct Confirmations(Vec<Confirmation>);
 
@@ -26,7 +26,7 @@ impl Confirmations {
         });
     }
 
-    /// Records that the node `of` knows this node's entries in `version`.
+    /// Records that the node `of` knows this node's entries up to `version`.
     pub(super) fn confirm(&mut self, of: Creation, version: u64) {
         for confirmation in &mut self.0 {
             if version >= confirmation.version {
@@ -35,7 +35,7 @@ impl Confirmations {
         }
     }
 
-    /// Takes the requests that all nodes have confirmed.
+    /// Removes the requests that all nodes have confirmed, and returns their numbers.
     pub(super) fn take_complete(&mut self) -> impl Iterator<Item = u64> {
         let complete = self.0.extract_if(.., |pending| pending.missing.is_empty());
         complete.map(|confirmation| confirmation.request)

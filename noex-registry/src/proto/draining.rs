@@ -10,9 +10,9 @@ use super::machine::Machine;
 use super::message::{Confirm, Message};
 
 impl Machine {
-    /// Marks the names of this node's processes as free for others, and removes the processes from
-    /// their groups. Asks the nodes `asked`, which may be sending calls, to confirm that they know
-    /// about this.
+    /// Lets other nodes take over the names of this node's processes, and removes the processes
+    /// from their groups. Requests a confirmation of these changes from the nodes in `asked`, which
+    /// may still be sending calls to this node.
     pub(super) fn drain(&mut self, asked: BTreeSet<Creation>, request: u64) {
         self.is_draining = true;
         let pids = self.local.pids().collect::<Vec<_>>().into_iter();
@@ -41,8 +41,8 @@ impl Machine {
         }
     }
 
-    /// Sends the latest changes of this node's entries to its neighbours and to the nodes `asked`,
-    /// which have to confirm that they know them.
+    /// Sends the latest changes of this node's entries to its neighbours and to the nodes in
+    /// `asked`, and requests a confirmation from the nodes in `asked`.
     pub(super) fn ask_to_confirm(&mut self, asked: BTreeSet<Creation>, request: u64) {
         while let Some(delta) = self.local.poll_delta(self.budget) {
             let neighbours = self.neighbours.except(None).into_iter();
@@ -54,8 +54,7 @@ impl Machine {
         }
         let version = self.local.version();
         for to in &asked {
-            // These nodes have also received the changes, because those were sent before this
-            // request and on the same route.
+            // The changes sent above arrive before this request, because both take the same route.
             self.outputs.push_back(Output::Send {
                 to: *to,
                 message: Message::Confirm(Confirm { version }),
@@ -65,8 +64,8 @@ impl Machine {
         self.check_confirmations();
     }
 
-    /// Handles a confirmation: the node `of` knows this node's entries in `version`. This can be a
-    /// newer version than the one in the request, because the entries may have changed after the
+    /// Handles a confirmation that the node `of` knows this node's entries up to `version`. This
+    /// version can be newer than the requested one, because the entries may have changed since the
     /// request.
     pub(super) fn confirmed(&mut self, of: Creation, version: u64) {
         self.confirmations.confirm(of, version);
@@ -78,8 +77,8 @@ impl Machine {
         self.confirmed(of, u64::MAX);
     }
 
-    /// Confirms to `origin` that this node knows its entries, if `origin` has asked for that, and
-    /// the known version is at least the one that it asked for.
+    /// Sends a confirmation to `origin` if it has requested one, and this node now knows its
+    /// entries in the requested version or a newer one.
     pub(super) fn confirm(&mut self, origin: Creation) {
         if let Some(version) = self.origins.take_confirmed(origin) {
             let message = Message::Confirmed(Confirm { version });

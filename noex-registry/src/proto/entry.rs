@@ -1,4 +1,5 @@
-//! Pure: entries, which are claims to names, group memberships and ranks, and their keys.
+//! Pure: the entries of the registry (claims to names, group memberships and ranks), and their
+//! keys.
 
 use std::sync::Arc;
 
@@ -7,16 +8,16 @@ use serde::{Deserialize, Serialize};
 
 use super::claim::{Claim, is_valid_name};
 
-/// A claim to a name, a group membership, or the rank of a node. It belongs to the node that
-/// announces it.
+/// A claim to a name, a group membership, or the rank of a node. Each entry belongs to the node
+/// that announces it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
     /// A claim to a name. Only one process can hold the name.
     Claim { name: Arc<str>, claim: Claim },
     /// A membership in a group. Each member has an entry of its own.
     Member { group: Arc<str>, pid: Pid },
-    /// The rank of a node. `node` identifies the node by a pid with the serial number 0, which no
-    /// process has. A node without this entry has the highest rank.
+    /// The rank of a node, which decides name conflicts. `node` is a pid of that node with the
+    /// serial number 0, which no process has. A node without this entry has the highest rank.
     Rank { node: Pid, rank: u32 },
 }
 

@@ -10,12 +10,12 @@ use super::group_event::GroupEvent;
 use super::item_table::{HandedOver, ItemEvent};
 use super::message::Message;
 
-/// The current time, by two clocks.
+/// The current time on the monotonic clock and on the wall clock.
 #[derive(Debug, Clone, Copy)]
 pub struct Now {
-    /// For deadlines.
+    /// The monotonic time, used for deadlines.
     pub at: Instant,
-    /// The time since the Unix epoch, for the age of claims.
+    /// The time since the Unix epoch, used to determine the age of claims.
     pub wall: Duration,
 }
 
@@ -28,10 +28,10 @@ pub enum Input {
     Unregister { name: Arc<str> },
     /// A process of this node joins a group. It may already be a member.
     Join { group: Arc<str>, pid: Pid },
-    /// A process of this node undoes one join.
+    /// A process of this node leaves a group, which undoes one `Join`.
     Leave { group: Arc<str>, pid: Pid },
     /// This node is stopping: offer the names of its processes to other nodes, and remove the
-    /// processes from all groups. The nodes `asked` have to confirm that they know about this.
+    /// processes from all groups. The nodes in `asked` have to confirm these changes.
     Drain {
         asked: BTreeSet<Creation>,
         request: u64,
@@ -43,16 +43,17 @@ pub enum Input {
         host: Pid,
         handed_over: Option<HandedOver>,
     },
-    /// A host of this node claims free items. Other nodes learn of all claims together.
+    /// A host of this node claims several items that have no holder. The claims are announced to
+    /// other nodes together.
     ClaimItems { items: Vec<Arc<str>>, host: Pid },
     /// A process of this node is now the server of an item that this node holds.
     RunItem { item: Arc<str>, pid: Pid },
-    /// The server of an item that this node holds has ended, and is not restarted.
+    /// The server of an item that this node holds has ended and will not be restarted.
     FinishItem { item: Arc<str> },
     /// A host releases an item that it holds.
     ReleaseItem { item: Arc<str> },
-    /// Items of this node are about to be handed over. The nodes `asked` have to confirm that they
-    /// know about this.
+    /// Items of this node are about to be handed over. The nodes in `asked` have to confirm the
+    /// announcement.
     AnnounceHandover {
         items: Vec<Arc<str>>,
         asked: BTreeSet<Creation>,
@@ -60,7 +61,7 @@ pub enum Input {
     },
     /// Start reporting changes of items to a host of this node.
     WatchItems { host: Pid },
-    /// The rank of this node has changed. It decides which claims survive a network partition.
+    /// The rank of this node has changed. Ranks decide which claims survive a network partition.
     SetRank { rank: u32 },
     /// This node was paused, and may have missed changes.
     Paused,
@@ -68,7 +69,8 @@ pub enum Input {
     ReleaseAll,
     /// This node starts to join a cluster.
     BeginInitialSync,
-    /// This node has found the cluster: report when all its names and groups are known.
+    /// This node has found the cluster. Report `Output::Synced` once all names and groups of the
+    /// cluster are known.
     Connected,
     /// Treat this node as running, even if it does not know all names and groups yet.
     EndInitialSync,
@@ -82,15 +84,16 @@ pub enum Input {
     NodeUp { node: Creation },
     /// A node is down.
     NodeDown { node: Creation },
-    /// The neighbours changed. Changes are forwarded to them, in messages of at most
-    /// `message_size_max` bytes.
+    /// The set of neighbours has changed. Updates of entries are forwarded to the neighbours, in
+    /// messages of at most `message_size_max` bytes.
     Neighbours {
         nodes: BTreeSet<Creation>,
         message_size_max: usize,
         /// How long this node can be silent before other nodes consider it down.
         silence_max: Duration,
     },
-    /// Messages between this node and another one may have been lost.
+    /// The connection to `node` was re-established, so messages between the two nodes may have been
+    /// lost.
     Reconnected { node: Creation },
     /// A message from the registry of another node.
     Message { from: Creation, message: Message },
@@ -103,15 +106,16 @@ pub enum Output {
     Publish {
         name: Arc<str>,
         holder: Option<Pid>,
-        /// Whether the name belongs to an item: its process is restarted when it ends.
+        /// Whether the name belongs to an item, which means that a distributed supervisor holds it
+        /// and can restart its server.
         is_item: bool,
     },
-    /// Publish whether a new holder of the name is expected, because the node of the last one is
-    /// stopping.
+    /// Publish whether a new holder of the name is expected, for example because the last holder's
+    /// node is stopping.
     SetAwaited { name: Arc<str>, is_awaited: bool },
-    /// All nodes that were asked to confirm in this request have confirmed or are down.
+    /// All nodes that were asked in this request have sent their confirmation or are down.
     Confirmed { request: u64 },
-    /// All names and groups of the cluster that this node joins are known.
+    /// This node now knows all names and groups of the cluster that it is joining.
     Synced,
     /// Publish a change of a group.
     PublishGroup(GroupEvent),
@@ -125,15 +129,16 @@ pub enum Output {
     Watch { pid: Pid },
     /// Stop reporting the end of this process.
     Unwatch { pid: Pid },
-    /// End this process of this node: it lost its name to another process.
+    /// Stop the local process `pid`, because it has lost its name to `winner`.
     Evict {
         name: Arc<str>,
         pid: Pid,
         winner: Pid,
     },
-    /// End the server of an item that this node has lost, before it takes another message.
+    /// Stop the server of an item that this node has lost, before the server handles another
+    /// message.
     EvictServer { pid: Pid, winner: Pid },
-    /// Send a message to several nodes, mostly the neighbours.
+    /// Send a message to several nodes, usually the neighbours.
     Flood { to: Vec<Creation>, message: Message },
     /// Send a message to one node.
     Send { to: Creation, message: Message },

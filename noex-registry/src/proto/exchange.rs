@@ -44,7 +44,8 @@ impl Machine {
         }
     }
 
-    /// Sends a message to all neighbours except `except`, from which its content came.
+    /// Sends a message to all neighbours but `except`, the node from which the message was
+    /// received.
     pub(super) fn flood(&mut self, message: Message, except: Option<Creation>) {
         let to = self.neighbours.except(except);
         if !to.is_empty() {
@@ -52,8 +53,8 @@ impl Machine {
         }
     }
 
-    /// Repeats a fetch that was not answered. The requests go alternately to the owner of the
-    /// entries and to a neighbour.
+    /// Repeats a fetch that was not answered. Retries alternate between the node that owns the
+    /// entries and a neighbour.
     pub(super) fn retry_fetch(&mut self, origin: Creation, attempts: u32) {
         let neighbour = attempts
             .is_multiple_of(2)
@@ -72,7 +73,8 @@ impl Machine {
         self.outputs.push_back(Output::Send { to, message });
     }
 
-    /// Sends versions. `pauses` is set if they are the complete reply to a summary.
+    /// Sends a list of versions to the node `to`. If the list is the complete reply to a `Summary`,
+    /// `pauses` is the pause count from that summary. Otherwise it is `None`.
     pub(super) fn send_versions(
         &mut self,
         to: Creation,
@@ -93,14 +95,14 @@ impl Machine {
         self.outputs.push_back(Output::Send { to, message });
     }
 
-    /// Returns the version in which this node knows the entries of each node, including its own.
+    /// Returns the known version of each node's entries, including this node's own version.
     fn versions(&self) -> impl Iterator<Item = (Creation, u64)> {
         let own = (self.me, self.local.version());
         self.origins.versions().chain([own])
     }
 
-    /// Handles a change in the entries of another node. It is forwarded to the neighbours even if
-    /// it can't be applied yet.
+    /// Handles a change in the entries of another node. A new delta is forwarded to the neighbours
+    /// even if it can't be applied yet.
     fn handle_delta(&mut self, from: Creation, delta: Delta, now: Now) {
         if !self.origins.is_new(&delta) {
             return;
@@ -132,8 +134,9 @@ impl Machine {
         self.confirm(origin);
     }
 
-    /// Fetches the entries that the other node knows in a newer version. If that node sent all its
-    /// versions, replies with the versions that are newer on this node.
+    /// Handles the versions that the node `from` knows, and fetches the entries for which that node
+    /// has a newer version. If its list is complete, replies with the versions that are newer on
+    /// this node.
     fn handle_versions(&mut self, from: Creation, versions: Versions, now: Now) {
         if versions.is_all {
             self.record_answer(from, &versions);

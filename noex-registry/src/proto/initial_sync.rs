@@ -1,9 +1,9 @@
 //! Pure: how a starting node finds out that it knows all names and groups of the cluster that it
 //! joins.
 //!
-//! It is enough to know everything that one running node knows. If no node is running yet, because
-//! the whole cluster is starting, the node needs the answers of all its neighbours, and the entries
-//! of all nodes that they know.
+//! The node is synchronised once it knows everything that one running node knows. If no node is
+//! running yet, because the whole cluster is starting, the node needs a reply from each of its
+//! neighbours, and the entries of every node that these neighbours know.
 
 use noex_core::Creation;
 
@@ -20,7 +20,8 @@ impl Machine {
         self.initial_sync = Some(SyncProgress::default());
     }
 
-    /// Fetches what this node missed during a pause, before it claims any items.
+    /// Starts to fetch the changes that this node missed during a pause. The node claims no free
+    /// items until this is complete.
     pub(super) fn sync_after_pause(&mut self) {
         if self.initial_sync.is_some() || self.origins.versions().next().is_none() {
             return;
@@ -31,7 +32,8 @@ impl Machine {
         }
     }
 
-    /// Discards all answers from before a long pause, including those that are still on their way.
+    /// Discards the replies to version comparisons that began before a long pause, including
+    /// replies that have not arrived yet.
     pub(super) fn discard_answers(&mut self) {
         self.pauses += 1;
         if let Some(sync) = &mut self.initial_sync {

@@ -1,4 +1,5 @@
-//! Pure: `Items`, the holders of all items and the servers that run those of this node.
+//! Pure: `Items`, which tracks the holders of all items, and the servers of the items held on this
+//! node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use noex_core::{Creation, Pid};
 
 use super::claim::ClaimHistory;
 
-/// The node that holds an item.
+/// The node that holds an item (a name that a distributed supervisor holds for a server).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ItemHolder {
@@ -15,15 +16,16 @@ pub struct ItemHolder {
     pub node: Creation,
     /// Whether the node is handing the item over to another one.
     pub is_draining: bool,
-    /// Whether the previous holder has not released the item yet. It can still take the item back,
-    /// with the state that it has sent, so the new server must not get messages yet.
+    /// Whether the previous holder has not released the item yet. Until then, the previous holder
+    /// can take back the item and the state that it has sent, so the new server must not receive
+    /// messages.
     pub is_arriving: bool,
-    /// Whether the server of the item has ended, and is not restarted.
+    /// Whether the item's server has ended and will not be restarted.
     pub is_finished: bool,
 }
 
 impl ItemHolder {
-    /// Creates the holder on `node`.
+    /// Creates an `ItemHolder` for `node`.
     #[must_use]
     pub const fn new(node: Creation, is_draining: bool) -> Self {
         Self {
@@ -35,11 +37,11 @@ impl ItemHolder {
     }
 }
 
-/// A change of an item, posted to the hosts of this node.
+/// A change of an item, posted to the distributed supervisors (hosts) of this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ItemEvent {
-    /// The item has another holder, or none.
+    /// The item has a new holder, or no longer has one.
     Changed {
         /// The item.
         item: Arc<str>,
@@ -50,14 +52,15 @@ pub enum ItemEvent {
     Lost {
         /// The item.
         item: Arc<str>,
-        /// The process that has the item's name now. This can be its host.
+        /// The process that now has the item's name: the server of the item, or its host if the
+        /// server is not running.
         winner: Pid,
         /// Whether the item was handed over to the winner.
         was_handed_over: bool,
     },
 }
 
-/// A claim that another node hands over.
+/// A claim that the node `from` hands over to this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HandedOver {
     pub from: Creation,
@@ -71,7 +74,7 @@ pub(crate) struct Items {
     local: BTreeMap<Arc<str>, LocalItem>,
     /// The item that each server runs.
     by_process: BTreeMap<Pid, Arc<str>>,
-    /// The hosts of this node.
+    /// The distributed supervisors (hosts) of this node.
     hosts: BTreeSet<Pid>,
 }
 
@@ -88,7 +91,7 @@ impl Items {
         self.hosts.insert(host);
     }
 
-    /// Returns `true` if the process was a host.
+    /// Removes a host. Returns `true` if the process was a host.
     pub(super) fn remove_host(&mut self, pid: Pid) -> bool {
         self.hosts.remove(&pid)
     }
@@ -112,7 +115,7 @@ impl Items {
         }
     }
 
-    /// Returns the item that the process ran, if any.
+    /// Records that a process has ended. If it was the server of an item, returns the item.
     pub(super) fn server_ended(&mut self, pid: Pid) -> Option<Arc<str>> {
         let item = self.by_process.remove(&pid)?;
         if let Some(local) = self.local.get_mut(&item) {
@@ -135,7 +138,7 @@ impl Items {
         }
     }
 
-    /// Returns the previous holder.
+    /// Sets the holder of an item, and returns the previous holder.
     pub(super) fn set_holder(
         &mut self,
         item: &Arc<str>,
@@ -175,7 +178,7 @@ impl Items {
             .collect()
     }
 
-    /// Returns `true` if this node holds an item.
+    /// Returns `true` if this node holds at least one item.
     pub(crate) fn has_local(&self) -> bool {
         !self.local.is_empty()
     }
@@ -189,7 +192,7 @@ impl Items {
         self.hosts.contains(&pid) || self.by_process.contains_key(&pid)
     }
 
-    /// Returns the item and the other names of its server.
+    /// Returns the name of the item, followed by the other names of its server.
     pub(super) fn names_of(&self, item: &Arc<str>) -> Vec<Arc<str>> {
         let aliases = self.local.get(item).into_iter();
         let aliases = aliases.flat_map(|local| local.aliases.iter().cloned());

@@ -18,8 +18,8 @@ use super::machine::Machine;
 
 impl Machine {
     /// Claims an item for a host of this node. Has no effect if the item has a holder that is not
-    /// handing it over to this node, or if this node is not allowed to claim free items at the
-    /// moment.
+    /// handing it over to this node, or if the item has no holder and `can_claim_free_items`
+    /// returns `false`.
     pub(super) fn claim_item(
         &mut self,
         item: Arc<str>,
@@ -44,14 +44,14 @@ impl Machine {
         self.hold(Entry::Claim { name: item, claim });
     }
 
-    /// Returns `true` if this node may claim items that seem to have no holder. It may not while
-    /// claims of other nodes are still arriving, or when it is stopping.
+    /// Returns `true` if this node may claim items that appear to have no holder. This is not
+    /// allowed while claims of other nodes are still arriving, or while this node is stopping.
     fn can_claim_free_items(&self, now: Instant) -> bool {
         self.initial_sync.is_none() && !self.is_draining() && !self.origins.are_arriving(now)
     }
 
-    /// Records that a process of this node runs an item. Refused if this node does not hold the
-    /// item any more.
+    /// Records that the local process `pid` is the server of an item. Outputs `Refused` instead if
+    /// this node no longer holds the item.
     pub(super) fn run_item(&mut self, item: Arc<str>, pid: Pid) {
         let claim = self.table.claim(&item, self.me).copied();
         let Some(claim) = claim.filter(|_| self.items.is_local(&item)) else {
@@ -72,11 +72,12 @@ impl Machine {
         self.table.claim(item, self.me).copied()
     }
 
-    /// Handles the end of a process. If it was the server of an item, the item's names are kept for
-    /// the next server. If it was a host, its items are removed.
+    /// Handles the end of a process. If the process was the server of an item, the item's names are
+    /// kept for the next server. If the process was a host, its items are removed.
     pub(super) fn item_process_ended(&mut self, pid: Pid) {
         if self.items.remove_host(pid) {
-            // The claims of the host were released with all its other entries.
+            // The host's claims have already been released together with its other entries. Forget
+            // the items that no longer have a claim.
             let items = self.items.local();
             let released = items.filter(|item| self.table.claim(item, self.me).is_none());
             for item in released.cloned().collect::<Vec<_>>() {
@@ -100,8 +101,8 @@ impl Machine {
         }
     }
 
-    /// Marks items as being handed over, so that callers wait for the next holder. Asks the nodes
-    /// `asked` to confirm that they know about this.
+    /// Marks items as being handed over, so that callers wait for the next holder. Requests a
+    /// confirmation from the nodes in `asked`.
     pub(super) fn announce_handover(
         &mut self,
         items: &[Arc<str>],
@@ -116,7 +117,7 @@ impl Machine {
         self.ask_to_confirm(asked, request);
     }
 
-    /// Releases an item of this node, with all names of its process.
+    /// Releases an item that this node holds, together with all other names of the item's server.
     pub(super) fn release_item(&mut self, item: Arc<str>) {
         let aliases = self.forget_item(&item);
         for name in [item].into_iter().chain(aliases) {
@@ -124,15 +125,16 @@ impl Machine {
         }
     }
 
-    /// Releases a name of this node, unless it is an item, which only its host releases.
+    /// Releases a name held on this node. Does nothing if the name is an item, because only its
+    /// host may release an item.
     pub(super) fn unregister_local(&mut self, name: Arc<str>) {
         if self.items.is_local(&name) {
             return;
         }
         let claim = self.table.claim(&name, self.me);
         if claim.is_some_and(|claim| claim.host.is_some()) {
-            // Another process of this node can register the name now. It must not lose the name
-            // when the item is released.
+            // Detach the name from its item. Another local process may now register the name, and
+            // must not lose it when the item is released.
             self.items.remove_alias(&name);
         }
         self.release_local(&Key::Name(name));
@@ -158,8 +160,8 @@ impl Machine {
         }
     }
 
-    /// Notifies the hosts of this node if the name belongs to an item with a new holder.
-    /// Returns `true` if the name belonged to an item before.
+    /// Records the holder of an item, and notifies the hosts of this node if the holder has
+    /// changed. Returns `true` if the name belonged to an item before this call.
     pub(super) fn publish_item(&mut self, name: &Arc<str>, winner: Option<&Claim>) -> bool {
         let winner = winner.filter(|claim| claim.host.is_some());
         let holder = winner.map(|claim| ItemHolder {

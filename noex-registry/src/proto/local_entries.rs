@@ -12,11 +12,11 @@ use super::message_budget::MessageBudget;
 #[derive(Debug)]
 pub(crate) struct LocalEntries {
     me: Creation,
-    /// Incremented with each delta.
+    /// The version of the entries. It is incremented with each delta.
     version: u64,
     /// The entries of each process, with a count, because a group can be joined more than once.
     entries: BTreeMap<Pid, BTreeMap<Key, u64>>,
-    /// Changes that are in no delta yet.
+    /// The changes that have not been sent in a delta yet.
     changes: Vec<Change>,
 }
 
@@ -42,7 +42,7 @@ impl LocalEntries {
         self.changes.push(Change::Held(entry));
     }
 
-    /// Increments the count of an entry. Returns `false` if the process does not have it.
+    /// Increments the count of an entry. Returns `false` if the process does not have the entry.
     pub(crate) fn increment_count(&mut self, pid: Pid, key: &Key) -> bool {
         let Some(count) = self.count_mut(pid, key) else {
             return false;

@@ -26,10 +26,9 @@ use super::watchers::Watchers;
 /// How often versions are compared with a neighbour.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How soon this node compares versions with a neighbour after another node came up, because the
-/// neighbour may already know the entries of that node. One comparison covers all nodes that come
-/// up within this time. While this node is starting, this is also the interval between two
-/// comparisons.
+/// The delay between another node coming up and the next comparison of versions with a neighbour,
+/// which may already know the new node's entries. One comparison covers all nodes that come up
+/// within this delay. While this node is starting, this is also the interval between comparisons.
 const COMPARE_DELAY: Duration = Duration::from_millis(100);
 
 /// The holders of names and the members of groups, as seen by this node.
@@ -47,11 +46,13 @@ pub(crate) struct Machine {
     pub(super) is_draining: bool,
     pub(super) confirmations: Confirmations,
     pub(super) neighbours: Neighbours,
-    /// Set while this node fetches the entries of its cluster, after its start or after a pause.
+    /// The progress of the synchronisation with the cluster after a start or a pause. `None` if no
+    /// synchronisation is in progress.
     pub(super) initial_sync: Option<SyncProgress>,
-    /// The number of pauses that were long enough for other nodes to consider this one down.
+    /// The number of times that this node was paused for so long that other nodes may have
+    /// considered it down.
     pub(super) pauses: u64,
-    /// The limits for each message.
+    /// The limits on the number and total size of the entries in one message.
     pub(super) budget: MessageBudget,
     compare_at: Instant,
     pub(super) outputs: VecDeque<Output>,
@@ -320,9 +321,12 @@ impl Machine {
         self.compare_at = self.compare_at.min(now.at + COMPARE_DELAY);
     }
 
-    /// Compares versions with a neighbour that may have missed entries of this node. If the
-    /// neighbour needs them to place items, they are sent at once, which saves three messages: it
-    /// may run copies of this node's items, and it claims none before it knows a new node.
+    /// Compares versions with a neighbour that may have missed entries of this node.
+    ///
+    /// If this node is starting, or if it holds items and the neighbour has just come up, this node
+    /// also sends its entries at once, which saves three messages. The neighbour needs them
+    /// urgently: it claims no items until it knows the entries of a new node, and it may be running
+    /// duplicates of this node's items.
     fn compare_with_new_neighbour(&mut self, node: Creation) {
         let has_come_up = self.origins.version(node) == Some(0);
         if self.initial_sync.is_some() || (has_come_up && self.items.has_local()) {
@@ -370,8 +374,8 @@ impl Machine {
         }
     }
 
-    /// Publishes the holder of a name after the claims to it have changed. If this node had a claim
-    /// that lost, drops this claim.
+    /// Publishes the holder of a name after the claims to the name have changed. If this node's own
+    /// claim has lost, it is dropped.
     fn publish_name(&mut self, name: &Arc<str>) {
         let own = self.table.claim(name, self.me).copied();
         if let (Some(own), Some(winner)) = (own, self.table.winner(name).copied())
@@ -386,17 +390,17 @@ impl Machine {
         }
         let winner = self.table.winner(name).copied();
         let was_item = self.publish_item(name, winner.as_ref());
-        // While a node is stopping, its own processes still find each other by name. An item that is
-        // being handed over gets no more messages from any node.
+        // The processes of a stopping node can still reach each other by name. An item that is
+        // being handed over is not reachable from any node.
         let is_reachable = |claim: &Claim| {
             !claim.is_draining() || (claim.is_offered() && claim.origin() == self.me)
         };
         let holder = winner
             .filter(|claim| is_reachable(claim) && !self.table.has_predecessor(name, claim))
             .and_then(|claim| claim.process());
-        // Mark the name as awaited before it is published without a holder. Otherwise, calls by
-        // this name would fail. If the name belongs to an item, another host will soon start the
-        // item's server.
+        // Mark the name as awaited before publishing that it has no holder, so that calls by this
+        // name wait instead of failing. An item that has lost its holder is awaited too, because
+        // another host will soon start the item's server.
         let is_finished = winner.is_some_and(|claim| claim.is_finished);
         let is_awaited = holder.is_none() && (winner.is_some() || was_item) && !is_finished;
         if is_awaited && self.name_handoff.holder_draining(name) {
@@ -436,8 +440,8 @@ impl Machine {
             .push_back(Output::SetAwaited { name, is_awaited });
     }
 
-    /// Publishes a change of a group, and then notifies the group's watchers, so that they can
-    /// already read the change.
+    /// Publishes a change of a group, and then notifies the group's watchers. In this order, a
+    /// watcher that reads the group already sees the change.
     fn publish_group(&mut self, event: &GroupEvent) {
         self.outputs.push_back(Output::PublishGroup(event.clone()));
         for watcher in self.watchers.of_group(event.group()) {
@@ -487,24 +491,24 @@ impl Machine {
         Some(pid)
     }
 
-    /// Watches for the end of a process of this node, if it is not watched yet. Must be called
-    /// before the process gets an entry or watches a group.
+    /// Starts watching for the end of a local process, unless it is already watched. Must be called
+    /// before the process gets an entry or starts to watch a group.
     pub(super) fn watch(&mut self, pid: Pid) {
         if !self.is_watched(pid) {
             self.outputs.push_back(Output::Watch { pid });
         }
     }
 
-    /// Stops watching for the end of a process of this node, if it has no entries, watches no groups
-    /// and runs no item. Must be called after these were removed.
+    /// Stops watching for the end of a local process if it has no entries, watches no groups, and
+    /// is neither the host nor the server of an item. Call this after removing any of these.
     pub(super) fn unwatch(&mut self, pid: Pid) {
         if !self.is_watched(pid) {
             self.outputs.push_back(Output::Unwatch { pid });
         }
     }
 
-    /// Returns `true` if the end of the process is watched, or if `pid` is the node itself, which
-    /// never ends.
+    /// Returns `true` if the end of the process is watched, or if `pid` stands for the node itself,
+    /// which does not need to be watched.
     fn is_watched(&self, pid: Pid) -> bool {
         self.local.has_entries(pid)
             || self.watchers.is_watching(pid)

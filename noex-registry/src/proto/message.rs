@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::entry::{Entry, Key};
 
-/// A message with its sender, as cast from one registry to another. Deltas that are flooded have no
-/// envelope.
+/// A message and its sender, which one registry casts to another. Flooded deltas are sent without
+/// an envelope.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Envelope {
     pub(crate) from: Creation,
@@ -28,8 +28,8 @@ pub enum Message {
     Confirmed(Confirm),
 }
 
-/// The latest changes in the entries of one node. Each delta raises the version of these entries by
-/// one.
+/// The latest changes to the entries of one node. Each delta increments the version of that node's
+/// entries by one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delta {
     pub origin: Creation,
@@ -47,17 +47,17 @@ pub enum Change {
     Released(Key),
 }
 
-/// All entries of one node, or a part of them, in the order of their keys. Any node that knows the
-/// entries can send them.
+/// A snapshot of all entries of one node, or one part of the snapshot, sorted by key. Any node that
+/// knows the entries can send it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     pub origin: Creation,
     pub version: u64,
-    /// The last key of the previous part.
+    /// The last key of the previous part, or `None` if this is the first part.
     #[serde(default)]
     pub after: Option<Key>,
     pub entries: Vec<Entry>,
-    /// Whether another part follows. The receiver fetches it after this one.
+    /// Whether another part follows. The receiver has to fetch that part.
     #[serde(default)]
     pub has_more: bool,
 }
@@ -66,7 +66,7 @@ pub struct State {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fetch {
     pub origin: Creation,
-    /// The last key of the previous part.
+    /// The last key of the previous part, or `None` to request the first part.
     #[serde(default)]
     pub after: Option<Key>,
 }
@@ -79,45 +79,48 @@ impl State {
     }
 }
 
-/// A checksum over all versions that the sender knows. A receiver with a different one replies
-/// with its versions.
+/// A checksum over all versions that the sender knows. If the receiver's checksum differs, the
+/// receiver replies with its versions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     pub sum: u64,
     /// Whether the sender is starting. The receiver then replies even if the checksums are equal.
     #[serde(default)]
     pub is_starting: bool,
-    /// The number of long pauses of the sender. The reply repeats it.
+    /// The number of long pauses that the sender has had. The reply echoes this number, so that the
+    /// sender can ignore replies to summaries from before its last pause.
     #[serde(default)]
     pub pauses: u64,
 }
 
-/// The versions in which the sender knows the entries of nodes. At most one for each node. Version 0
-/// means that it does not know them yet.
+/// For each listed node, the version of its entries that the sender knows. Version 0 means that the
+/// sender does not know that node's entries yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
     pub versions: Vec<(Creation, u64)>,
-    /// Whether the list is complete. If so, the receiver replies with the versions that are newer
-    /// on its side.
+    /// Whether the list contains all versions that the sender knows. If so, the receiver replies
+    /// with any newer versions that it knows.
     pub is_all: bool,
-    /// Whether the sender is running. While it is starting, it may not know all names yet.
+    /// Whether the sender has finished starting. A node that is still starting may not know all
+    /// names yet.
     #[serde(default)]
     pub is_running: bool,
-    /// [`Summary::pauses`] of the summary to which this replies, unless the sender is too old to
-    /// know the field.
+    /// The value of [`Summary::pauses`] in the summary that this message answers. `None` if this is
+    /// not such an answer, or if the sender runs an older release without this field.
     #[serde(default)]
     pub pauses: Option<u64>,
 }
 
-/// Asks the node of `pid` to release that process's claim.
+/// Asks the node of `pid` to release that process's claim to `name`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unregister {
     pub name: Arc<str>,
     pub pid: Pid,
 }
 
-/// As a request: asks the receiver to reply once it knows the sender's entries in this version. As
-/// a reply: the sender knows the receiver's entries in this version.
+/// The content of `Message::Confirm` and `Message::Confirmed`. `Confirm` asks the receiver to reply
+/// once it knows this version of the sender's entries. `Confirmed` is that reply, and contains the
+/// version that is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Confirm {
     pub version: u64,

@@ -3,17 +3,19 @@
 use super::entry::{Entry, Key};
 use super::message::Change;
 
-/// The maximum number of entries or changes in one message. With the longest names they take 2 MiB.
+/// The maximum number of entries or changes in one message. With names of the maximum length, this
+/// many entries take about 2 MiB.
 pub(crate) const PART_SIZE: usize = 4_096;
 
 /// The maximum encoded size of an entry or a change, in bytes, without its name.
 const OVERHEAD_MAX: usize = 265;
 
-/// Half of the smallest message limit that can be configured.
+/// The default number of bytes for the entries of a message: half of the smallest message size
+/// limit that can be configured.
 const BYTES_DEFAULT: usize = 32 << 10;
 
-/// The remaining space in a message. Only half of the message limit is used for entries, which
-/// leaves enough space for everything around them.
+/// The remaining space for entries in a message. Entries may use only half of the message size
+/// limit, which leaves enough space for the rest of the message.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct MessageBudget {
     entries: usize,
@@ -30,7 +32,8 @@ impl MessageBudget {
     }
 
     /// Reserves space for an entry or change with this name. Returns `false` if it does not fit.
-    /// The first one always fits, so that each message makes progress, however low the limit is.
+    /// The first entry is always accepted, so that a message is never empty, however low the limit
+    /// is.
     pub(crate) fn takes(&mut self, name: &str) -> bool {
         let is_first = self.entries == PART_SIZE;
         let left = self.bytes.checked_sub(OVERHEAD_MAX + name.len());
@@ -43,7 +46,7 @@ impl MessageBudget {
     }
 }
 
-/// The budget until the configured message limit is known.
+/// The budget that applies until the configured message size limit is known.
 impl Default for MessageBudget {
     fn default() -> Self {
         Self {
@@ -54,7 +57,7 @@ impl Default for MessageBudget {
 }
 
 impl Entry {
-    /// Returns the name, or the name of the group.
+    /// Returns the claimed name or the group's name. Returns an empty string for a rank.
     pub(crate) fn name(&self) -> &str {
         match self {
             Self::Claim { name, .. } => name,
@@ -65,7 +68,7 @@ impl Entry {
 }
 
 impl Change {
-    /// Returns the name, or the name of the group, that changed.
+    /// Returns the name or group that this change affects. Returns an empty string for a rank.
     pub(crate) fn name(&self) -> &str {
         match self {
             Self::Held(entry) => entry.name(),
@@ -104,7 +107,8 @@ mod tests {
         ];
         for change in changes {
             let bytes = rmp_serde::to_vec_named(&change).unwrap();
-            // The number of handovers and the counter of the stamp can be up to four bytes longer each.
+            // Add the worst case: the handover count and the stamp's counter can each take up to
+            // four more bytes than they do here.
             let size = bytes.len() + 4 + 4;
             assert!(size <= OVERHEAD_MAX + change.name().len(), "{size}");
         }

@@ -1,14 +1,14 @@
 //! Pure: the protocol of the registry.
 //!
 //! Each node owns the entries of its own processes, which are claims to names and memberships in
-//! groups. It counts their changes in a version. The machine has the entries of all nodes that are
-//! up. The holders of names and the members of groups are a function of these entries alone, so
-//! nodes with the same entries agree without asking each other.
+//! groups. A version number counts the changes to these entries. The machine stores the entries of
+//! all nodes that are up. The holders of names and the members of groups are a function of these
+//! entries alone, so nodes with the same entries agree without asking each other.
 //!
-//! A node only sends its changes to its neighbours, which are some of the nodes. They forward what
-//! is new to them, so a change is sent at most once in each direction between two neighbours. To
-//! find changes that it missed, a node compares versions with a neighbour. It then fetches the
-//! entries from a node that knows them.
+//! A node only sends its changes to its neighbours, which are a subset of the nodes. The neighbours
+//! forward the changes that are new to them, so a change is sent at most once in each direction
+//! between two neighbours. To find changes that it missed, a node compares versions with a
+//! neighbour. It then fetches the entries from a node that knows them.
 
 mod claim;
 mod rank;

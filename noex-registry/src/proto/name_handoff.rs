@@ -1,37 +1,39 @@
-//! Pure: names without a holder that may get a new one, because the last holder's node is stopping.
+//! Pure: names that have no holder but are expected to get one, for example because the last
+//! holder's node is stopping.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long a new holder is awaited after the last one is gone. This is the default time-out of a
-/// call.
+/// How long a new holder is awaited after the previous holder is gone. This equals the default
+/// time-out of a call.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The names for which a new holder is awaited. There can be thousands, so no method that is called
-/// for each input looks at all of them.
+/// The names for which a new holder is awaited. There can be thousands, so the methods that run for
+/// every input never iterate over all of them.
 #[derive(Debug, Default)]
 pub(crate) struct NameHandoff {
     names: BTreeMap<Arc<str>, Handoff>,
-    /// The names that may be [`Handoff::Gone`].
+    /// The names that became [`Handoff::Gone`] since deadlines were last set. Some of them may have
+    /// changed their state again.
     gone: Vec<Arc<str>>,
     deadlines: BTreeSet<(Instant, Arc<str>)>,
 }
 
-/// How long a new holder is awaited.
+/// The state of a name for which a new holder is awaited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Handoff {
     /// The last holder's node is stopping. Until that holder is gone, there is no deadline.
     Draining,
-    /// The last holder is gone. [`NameHandoff::set_deadlines`] sets the deadline.
+    /// The last holder is gone, and [`NameHandoff::set_deadlines`] has not set a deadline yet.
     Gone,
     /// The last holder is gone. A new one is awaited until this deadline.
     Until(Instant),
 }
 
 impl NameHandoff {
-    /// Records that the name's holder is on a node that is stopping. Returns `true` if no new
-    /// holder was awaited yet.
+    /// Records that the name's holder is on a node that is stopping. Returns `true` if the name was
+    /// not already waiting for a new holder.
     pub(crate) fn holder_draining(&mut self, name: &Arc<str>) -> bool {
         let was_awaited = self.holder_found(name);
         self.names.insert(Arc::clone(name), Handoff::Draining);
@@ -55,7 +57,7 @@ impl NameHandoff {
         handoff.is_some()
     }
 
-    /// Sets the deadline of each name that lost its last holder since the last call.
+    /// Sets a deadline for each name that has lost its holder since this method was last called.
     pub(crate) fn set_deadlines(&mut self, now: Instant) {
         for name in self.gone.drain(..) {
             if let Some(handoff @ Handoff::Gone) = self.names.get_mut(&name) {

@@ -1,22 +1,23 @@
-//! Pure: the nodes to which changes are forwarded, and versions that are announced to them.
+//! Pure: the neighbours to which this node forwards changes, and the versions to announce to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use noex_core::Creation;
 
-/// When this node has received all entries of another node, it announces their version to its
-/// neighbours. The versions of this period are sent in one message.
+/// The delay between receiving all entries of another node and announcing their version to the
+/// neighbours. All versions received during this delay are announced in one message.
 const ANNOUNCE_DELAY: Duration = Duration::from_millis(20);
 
-/// The nodes to which changes are forwarded. In a large cluster they are only some of all nodes.
+/// The nodes to which this node forwards changes. In a large cluster, they are a subset of all
+/// nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Neighbours {
     nodes: BTreeSet<Creation>,
     /// The neighbour with which versions were compared last.
     last: Option<Creation>,
-    /// Versions that this node still has to announce to its neighbours, because it received all
-    /// entries of a node at once. Each version comes with the neighbour that sent the entries.
+    /// The versions that this node has received in a full state and has not announced to its
+    /// neighbours yet. Maps the owner of the entries to the version and to the node that sent them.
     unannounced: BTreeMap<Creation, (u64, Creation)>,
     announce_at: Option<Instant>,
 }
@@ -29,16 +30,16 @@ impl Neighbours {
         added
     }
 
-    /// Returns the next neighbour in turn.
+    /// Returns the next neighbour in round-robin order.
     pub(crate) fn next_in_turn(&mut self) -> Option<Creation> {
         let mut later = self.nodes.iter().filter(|node| Some(**node) > self.last);
         self.last = later.next().or_else(|| self.nodes.first()).copied();
         self.last
     }
 
-    /// Tells the neighbours soon that this node has all entries of `origin` in this version, which
-    /// `from` has sent. Neighbours that lack them can then fetch them. Not needed for deltas, which
-    /// are forwarded.
+    /// Schedules an announcement that this node knows `version` of the entries of `origin`, so that
+    /// neighbours that lack these entries can fetch them. `from` is the node that sent the entries.
+    /// Deltas need no announcement, because they are forwarded.
     pub(crate) fn announce_later(
         &mut self,
         origin: Creation,
@@ -50,8 +51,8 @@ impl Neighbours {
         self.announce_at.get_or_insert(now + ANNOUNCE_DELAY);
     }
 
-    /// Takes the versions to announce now, for each neighbour. Versions are not announced to the
-    /// node that sent them.
+    /// Removes and returns the versions that are due to be announced, grouped by neighbour. A
+    /// version is not announced to the node from which it was received.
     pub(crate) fn take_announcements(
         &mut self,
         now: Instant,

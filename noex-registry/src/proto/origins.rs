@@ -9,7 +9,7 @@ use super::entry::Key;
 use super::message::{Delta, State};
 
 /// How long this node waits for a missing delta before it fetches all entries of the delta's node.
-/// The delta may only be late, because deltas can overtake each other.
+/// The delta may just be late, because deltas can arrive out of order.
 const GAP_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The time-out of the first fetch. It doubles with each retry, up to `RETRY_MAX`.
@@ -19,16 +19,16 @@ const RETRY_MAX: Duration = Duration::from_secs(32);
 /// The maximum number of deltas that are kept for each node while an earlier one is missing.
 const AHEAD_MAX: usize = 64;
 
-/// How long the entries of a node that came up are awaited before free items are claimed. This is
-/// longer than it takes to compare versions and to fetch the entries.
+/// How long this node waits for the entries of a node that has just come up, before it claims items
+/// that appear to be free. This is longer than it takes to compare versions and fetch the entries.
 const ARRIVAL_MAX: Duration = Duration::from_millis(500);
 
 /// The known versions of the entries of the other nodes that are up.
 #[derive(Debug, Default)]
 pub(crate) struct Origins {
     known: BTreeMap<Creation, Origin>,
-    /// Pending fetches of full states. A fetch is due at its deadline, unless the state or the
-    /// missing delta arrives first.
+    /// The pending fetches of all entries of a node, by node. A request is sent at the fetch's
+    /// deadline, unless the entries or the missing delta arrive first.
     fetches: BTreeMap<Creation, PendingFetch>,
 }
 
@@ -36,20 +36,22 @@ pub(crate) struct Origins {
 struct Origin {
     up_since: Instant,
     version: u64,
-    /// Deltas that arrived too early, by the version to which they apply.
+    /// Deltas that arrived out of order and can't be applied yet, by the version to which they
+    /// apply.
     ahead: BTreeMap<u64, Delta>,
-    /// The parts of an incomplete state.
+    /// The entries received so far, while the origin's state is being fetched in several parts.
     parts: Option<State>,
-    /// The node waits for a confirmation that its entries are known in this version.
+    /// The version for which the origin has requested a confirmation, until that confirmation is
+    /// sent.
     unconfirmed: Option<u64>,
 }
 
-/// The result of adding a part to the earlier ones.
+/// The result of adding one part of a node's state to the parts received earlier.
 #[derive(Debug)]
 pub(crate) enum Part {
     /// The state is complete.
     Complete(State),
-    /// The entries after this key must be fetched.
+    /// The state is incomplete: the entries of `origin` after the key `last` must still be fetched.
     More { origin: Creation, last: Key },
 }
 
@@ -74,7 +76,8 @@ impl Origins {
         });
     }
 
-    /// Returns `true` if a node came up a moment ago, and its entries have not arrived yet.
+    /// Returns `true` if a node has come up within the last `ARRIVAL_MAX`, and its entries have not
+    /// arrived yet.
     pub(crate) fn are_arriving(&self, now: Instant) -> bool {
         let mut nodes = self.known.values();
         nodes.any(|node| {
@@ -82,8 +85,8 @@ impl Origins {
         })
     }
 
-    /// Forgets a node. Requests for the entries of other nodes are repeated at once, because they
-    /// may have been sent to this one.
+    /// Forgets a node that is down. Pending requests for the entries of other nodes are repeated at
+    /// once, because they may have been sent to the node that is down.
     pub(crate) fn down(&mut self, origin: Creation, now: Instant) {
         self.known.remove(&origin);
         self.fetches.remove(&origin);
@@ -104,9 +107,10 @@ impl Origins {
         self.fetches.insert(origin, fetch);
     }
 
-    /// Returns `true` if a delta is new and will be kept. A delta is ignored if its node is not up,
-    /// because the entries of that node are fetched when it comes up. It is also ignored if it
-    /// raises the version by more than 1, because the next changes would then look old.
+    /// Returns `true` if a delta is new and will be kept. A delta from a node that is not up is
+    /// ignored, because all entries of that node are fetched when it comes up. A delta that raises
+    /// the version by more than 1 is also ignored, because it would make later deltas look
+    /// outdated.
     pub(crate) fn is_new(&self, delta: &Delta) -> bool {
         self.known.get(&delta.origin).is_some_and(|origin| {
             let has_room = delta.before == origin.version || origin.ahead.len() < AHEAD_MAX;
@@ -116,7 +120,7 @@ impl Origins {
         })
     }
 
-    /// Takes a new delta. Returns the deltas that can be applied now, in order.
+    /// Adds a new delta. Returns the deltas that can be applied now, in order.
     pub(crate) fn take_delta(&mut self, delta: Delta, now: Instant) -> Vec<Delta> {
         let from = delta.origin;
         let Some(origin) = self.known.get_mut(&from) else {
@@ -137,15 +141,15 @@ impl Origins {
         ready
     }
 
-    /// Takes one part of the state of a node. Returns the complete state, or which part to fetch
-    /// next. The complete state has the version of its first part. Changes that were made while the
-    /// other parts were fetched arrive as deltas, which are applied after it.
+    /// Adds one part of a node's state. Returns the complete state, or which part to fetch next.
+    /// The complete state has the version of its first part. Changes made while the other parts
+    /// were being fetched arrive as deltas, which are applied after the state.
     pub(crate) fn take_part(&mut self, part: State, now: Instant) -> Option<Part> {
         let from = part.origin;
         let origin = self.known.get_mut(&from)?;
         let state = match (part.after.as_ref(), origin.parts.take()) {
             (None, _) => part,
-            // The sender must know at least what the sender of the first part knew.
+            // Accept the next part only if its version is not older than that of the first part.
             (Some(after), Some(mut parts))
                 if parts.last().as_ref() == Some(after) && part.version >= parts.version =>
             {
@@ -153,7 +157,7 @@ impl Origins {
                 parts.entries.extend(part.entries);
                 parts
             }
-            // The part belongs to an earlier fetch. A newer fetch is in progress.
+            // Ignore a part that does not continue the fetch in progress.
             (Some(_), parts) => {
                 origin.parts = parts;
                 return None;
@@ -169,8 +173,8 @@ impl Origins {
         }
     }
 
-    /// Takes the version of a complete state. Returns the deltas to apply after the state, or
-    /// `None` if the state is not new.
+    /// Records the version of a complete state. Returns the deltas to apply after the state, or
+    /// `None` if the state is not newer than the known version.
     pub(crate) fn take_state(&mut self, from: Creation, version: u64) -> Option<Vec<Delta>> {
         let origin = self.known.get_mut(&from)?;
         if version < origin.version {
@@ -185,16 +189,16 @@ impl Origins {
         is_new.then_some(ready)
     }
 
-    /// Records that `origin` wants a confirmation as soon as its entries are known here in this
-    /// version.
+    /// Records that `origin` wants a confirmation as soon as this node knows `version` of its
+    /// entries.
     pub(crate) fn request_confirmation(&mut self, origin: Creation, version: u64) {
         if let Some(origin) = self.known.get_mut(&origin) {
             origin.unconfirmed = Some(version);
         }
     }
 
-    /// If `origin` waits for a confirmation, and its entries are now known in the version that it
-    /// asked for, returns the known version.
+    /// Returns the known version of the entries of `origin` if `origin` is waiting for a
+    /// confirmation and the requested version has been reached. The request is then removed.
     pub(crate) fn take_confirmed(&mut self, origin: Creation) -> Option<u64> {
         let origin = self.known.get_mut(&origin)?;
         let version = origin.version;
@@ -202,7 +206,8 @@ impl Origins {
         asked.map(|_| version)
     }
 
-    /// Returns the nodes with entries to request now, each with the number of earlier requests.
+    /// Returns the nodes for which a fetch is due, each with the number of earlier attempts, and
+    /// schedules the next retry of these fetches.
     pub(crate) fn take_due(&mut self, now: Instant) -> Vec<(Creation, u32)> {
         let due = self
             .fetches
@@ -223,8 +228,9 @@ impl Origins {
         self.fetches.values().map(|fetch| fetch.deadline).min()
     }
 
-    /// Returns `true` if the entries of a node were requested from a node that has them, or if only
-    /// a late delta is missing. A retry does not count, because it may go to an unreachable node.
+    /// Returns `true` if the entries of `origin` were requested from a node that is known to have
+    /// them, or if this node is only waiting for a late delta. Returns `false` after a retry,
+    /// because the retry may have gone to an unreachable node.
     pub(crate) fn is_fetching(&self, origin: Creation) -> bool {
         let fetch = self.fetches.get(&origin);
         let is_known = self.version(origin) != Some(0);

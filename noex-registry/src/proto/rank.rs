@@ -5,32 +5,32 @@ use std::time::{Duration, Instant};
 
 use noex_core::{Creation, NodeId, Peer};
 
-/// The rank of a node that sees most of the cluster.
+/// The highest rank. A node has it while it can reach a majority of the cluster.
 pub(crate) const RANK_MAX: u32 = u32::MAX;
 
-/// How long the cluster must be whole before the rank rises again. Until then, the other nodes may
-/// not have compared their claims with those of this node.
+/// How long after a lost node returns, or after a pause, the rank stays low. During this time, the
+/// other nodes may still be comparing their claims with those of this node.
 const RECOVERY: Duration = Duration::from_secs(3);
 
-/// A lost node that has not come back after this time is forgotten when the next node comes up. At
-/// the end of a long partition, the rank still stays low for [`RECOVERY`].
+/// How long a lost node is remembered. After this time, it is forgotten when the next node comes
+/// up. Even after a longer partition, the rank stays low for [`RECOVERY`].
 const LOST_TIMEOUT: Duration = Duration::from_hours(1);
 
-/// The rank of this node.
+/// The rank of this node. In a name conflict, the claim from the node with the higher rank wins.
 ///
-/// It is [`RANK_MAX`] while the node sees more nodes than it has lost. On the smaller side of a
-/// network partition, it is the number of nodes on this side. After a long pause, it is 0. The rank
-/// drops before other nodes see this one again, and rises only when they have compared their
-/// claims.
+/// The rank is [`RANK_MAX`] while the node sees more nodes than it has lost. On the smaller side of
+/// a network partition, it is the number of nodes on that side. After a long pause, it is 0. The
+/// rank drops before other nodes see this node again, and rises only after they have had time to
+/// compare their claims.
 #[derive(Debug)]
 pub(crate) struct Rank {
     rank: u32,
     up: BTreeSet<Creation>,
-    /// The nodes that went down without leaving, and when. A node that is restarted is not lost any
-    /// more.
+    /// The nodes that went down without leaving the cluster, each with its id and the time when it
+    /// went down. A node is removed from this map when it comes back or restarts.
     lost: BTreeMap<Creation, (NodeId, Instant)>,
-    /// Whether this node runs without having found its cluster. The cluster may be running without
-    /// it, so this node does not get the highest rank.
+    /// Whether this node is running without having found its cluster. The cluster may be running
+    /// elsewhere, so this node does not get the highest rank.
     is_alone: bool,
     /// When a lost node last came back, or this node was last paused.
     disturbed: Option<Instant>,
@@ -47,7 +47,8 @@ impl Rank {
         }
     }
 
-    /// Ends the wait for the cluster. If this node has found no other nodes, it runs alone.
+    /// Records that this node has stopped waiting for its cluster. If it has found no other node,
+    /// it is marked as running alone.
     pub(crate) fn started(&mut self) {
         self.is_alone = self.up.is_empty();
     }
@@ -79,9 +80,9 @@ impl Rank {
         }
     }
 
-    /// Records that another node fell silent while this one was running and knew all claims. If
-    /// this node is on the larger side, its claims must win when the other one is back, even if
-    /// this node is still recovering from a pause.
+    /// Records that another node has timed out while this node was running and up to date. If this
+    /// node is on the larger side, its rank is raised, even if it is still recovering from a pause,
+    /// so that its claims win when the other node returns.
     pub(crate) fn other_timed_out(&mut self) {
         let seen = self.up.len() + 1;
         if seen > self.lost.len() {

@@ -1,4 +1,5 @@
-//! Pure: `Replica`, the machine of one node, with the rank of this node and the detection of pauses.
+//! Pure: `Replica`, which combines the registry's state machine with this node's rank and with the
+//! detection of pauses.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,18 +12,19 @@ use super::item_table::ItemHolder;
 use super::machine::Machine;
 use super::rank::{RANK_MAX, Rank};
 
-/// After a pause that is longer than this, this node may have missed changes. The limit is lower if
-/// other nodes are configured to consider a silent node down after less than 4 s.
+/// A gap between two events that is longer than this counts as a pause, during which this node may
+/// have missed changes. A lower limit applies if other nodes are configured to consider a silent
+/// node down after less than 4 s.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// How many times per [`PAUSE_MAX`] this node checks that it was not paused.
+/// The number of pause checks within each [`PAUSE_MAX`].
 const PULSES: u32 = 4;
 
-/// After a pause of this many times [`PAUSE_MAX`], other nodes may have replaced the processes of
-/// this one.
+/// The length of a long pause, as a multiple of [`PAUSE_MAX`]. After a long pause, other nodes may
+/// have replaced the processes of this node.
 const LONG_PAUSE: u32 = 3;
 
-/// What one node knows about all names and groups.
+/// One node's copy of all names and groups of the cluster.
 #[derive(Debug)]
 pub struct Replica {
     machine: Machine,
@@ -30,7 +32,7 @@ pub struct Replica {
     last_rank: u32,
     /// The time of the last input or time-out.
     last: Instant,
-    /// When this node checks again that it was not paused.
+    /// The time of the next periodic check for a pause.
     pulse_at: Instant,
     pause_max: Duration,
 }
@@ -49,17 +51,17 @@ impl Replica {
         }
     }
 
-    /// Returns how long this node was paused before `now`, for example by the operating system or
-    /// by code that blocked all threads of the runtime.
+    /// Returns how long this node was paused before `now`, or `None` if it was not paused. A pause
+    /// can be caused by the operating system, or by code that blocks all threads of the runtime.
     #[must_use]
     pub fn pause(&self, now: Instant) -> Option<Duration> {
         let pause = now.saturating_duration_since(self.last);
         (pause > self.pause_max).then_some(pause)
     }
 
-    /// Returns for how long after the last input or time-out the servers of this node's items may
-    /// handle messages. Returns `None` after a pause, until this node knows whether other nodes
-    /// have replaced these servers.
+    /// Returns how long the servers of this node's items may keep handling messages, measured from
+    /// the last input or time-out. Returns `None` after a pause, until this node knows whether
+    /// other nodes have replaced these servers.
     #[must_use]
     pub fn lease(&self) -> Option<Duration> {
         (!self.machine.is_syncing_after_pause()).then_some(self.pause_max)
@@ -86,9 +88,9 @@ impl Replica {
         self.machine.handle_timeout(now);
     }
 
-    /// Records that another node is up or down, because the rank of this node depends on that. Must
-    /// be called before the input for the same event, so that the new rank already applies when
-    /// claims are compared with those of a node that comes back.
+    /// Records that another node is up or down, which affects the rank of this node. Must be called
+    /// before the `Input` for the same event is handled, so that the new rank already applies when
+    /// claims are compared with those of a returning node.
     pub fn handle_peer(&mut self, event: &PeerEvent, now: Now) {
         self.check_pause(now);
         match event {
@@ -143,7 +145,7 @@ impl Replica {
         self.machine.item_holders()
     }
 
-    /// Returns `true` if this node is stopping, and hands over its names.
+    /// Returns `true` if this node is stopping and is handing over its names.
     #[must_use]
     pub const fn is_draining(&self) -> bool {
         self.machine.is_draining()

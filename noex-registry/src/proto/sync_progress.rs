@@ -7,22 +7,23 @@ use noex_core::Creation;
 use super::message::Versions;
 use super::origins::Origins;
 
-/// What the neighbours of a starting node have answered.
+/// The progress of an initial synchronisation: the versions that the neighbours have reported so
+/// far.
 #[derive(Debug, Default)]
 pub(crate) struct SyncProgress {
     /// Whether this node has found the cluster.
     pub(super) is_connected: bool,
-    /// Whether this node was already running, and fetches what it missed during a pause.
+    /// Whether this synchronisation follows a pause instead of the start of the node.
     was_paused: bool,
     answers: BTreeMap<Creation, Answer>,
 }
 
-/// The reply of a neighbour: what it knew at that time.
+/// A neighbour's reply to a comparison of versions.
 #[derive(Debug)]
 struct Answer {
     is_running: bool,
-    /// This node still has to fetch the entries of these nodes. Each node comes with the version
-    /// that the neighbour knows, or 0 if the neighbour does not know its entries either.
+    /// The nodes for which this node still has to fetch entries, each with the version that the
+    /// neighbour knows. The version is 0 if the neighbour does not know the entries either.
     missing: Vec<(Creation, u64)>,
 }
 
@@ -47,7 +48,8 @@ impl SyncProgress {
         self.answers.insert(from, answer);
     }
 
-    /// Compares the answers with what this node knows now. Returns `true` if it knows enough.
+    /// Compares the neighbours' replies with the versions that this node knows now. Returns `true`
+    /// if the synchronisation is complete.
     pub(super) fn check(
         &mut self,
         me: Creation,
@@ -64,7 +66,7 @@ impl SyncProgress {
             let all_known = origins.versions().all(|(_, version)| version > 0);
             all_known && !neighbours.is_empty() && self.have_all_answered(neighbours)
         };
-        // After a pause, all other nodes may be down, so that no node can answer.
+        // After a pause, all other nodes may be down. In that case, no reply will ever arrive.
         let is_alone = self.was_paused && origins.versions().next().is_none();
         let is_complete = is_alone || self.has_running_source() || knows_all_starting();
         self.is_connected && is_complete

@@ -14,16 +14,16 @@ use super::rank::RANK_MAX;
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     names: BTreeMap<Arc<str>, Vec<Claim>>,
-    /// The keys of each node's entries. Memberships are stored only here, because their key
-    /// contains everything.
+    /// The keys of each node's entries. Group memberships are stored only here, because the key of
+    /// a membership already contains its group and its pid.
     origins: BTreeMap<Creation, BTreeSet<Key>>,
-    /// The ranks of the nodes that don't have the highest one.
+    /// The ranks of the nodes that are below `RANK_MAX`.
     ranks: BTreeMap<Creation, u32>,
 }
 
 impl Table {
-    /// Inserts an entry, or replaces the one that its node has for the same key. Returns `true` if
-    /// this changed anything.
+    /// Inserts an entry, replacing any entry of the same node with the same key. Returns `true` if
+    /// the table has changed.
     pub(crate) fn insert(&mut self, entry: &Entry) -> bool {
         let keys = self.origins.entry(entry.origin()).or_default();
         let is_new_key = keys.insert(entry.key());
@@ -71,7 +71,8 @@ impl Table {
         winner(self.names.get(name)?, rank_of)
     }
 
-    /// Returns `true` if there is still a claim from which `claim` was handed over.
+    /// Returns `true` if `claim` results from a handover, and the previous holder's claim to the
+    /// name still exists.
     pub(crate) fn has_predecessor(&self, name: &str, claim: &Claim) -> bool {
         let mut claims = self.names.get(name).into_iter().flatten();
         claims.any(|other| claim.history.continues(&other.history))

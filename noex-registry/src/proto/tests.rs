@@ -1,4 +1,5 @@
-//! Tests of the registry's protocol, with single machines and with three of them on a bad network.
+//! Tests of the registry's protocol, with a single machine and with three machines on an unreliable
+//! network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,13 +21,14 @@ use super::{
 
 const WALL: Duration = Duration::from_secs(1_000_000);
 
-/// So large that only the number of entries limits a message.
+/// A message size limit that is so large that only the number of entries limits a message.
 const MESSAGE_SIZE_MAX: usize = 16 << 20;
 
-/// The serial number of the process that holds the items of a node, which is called its host.
+/// The serial number in the pid of each node's host, the process that holds the node's items.
 const HOST: u64 = 1_000;
 
-/// The only neighbour of a single machine. It never sends anything.
+/// The number of the node that is the only neighbour of the machine under test. It never sends
+/// anything.
 const LISTENER: u64 = 99;
 
 fn creation(node: u64) -> Creation {
@@ -50,7 +52,7 @@ struct Node {
     machine: Machine,
     me: Creation,
     now: Now,
-    /// The changes of other nodes that were forwarded to the listener.
+    /// The deltas of other nodes that the machine has forwarded to `LISTENER`.
     passed_on: Vec<Message>,
     holders: BTreeMap<Arc<str>, Pid>,
     groups: BTreeMap<Arc<str>, BTreeSet<Pid>>,
@@ -83,7 +85,8 @@ impl Node {
         for peer in peers {
             made.up(*peer);
         }
-        // Versions have been compared, and the entries of the peers are not awaited any more.
+        // Advance the clock until the first comparison of versions is done, and the machine no
+        // longer waits for the entries of the peers.
         made.advance(Duration::from_millis(500));
         made.now.wall = WALL;
         made
@@ -169,7 +172,8 @@ impl Node {
         })
     }
 
-    /// Handles a message. If it contains entries, it comes from the node that owns them.
+    /// Passes a message to the machine. A delta or a state is delivered as if it came from the node
+    /// that owns its entries.
     fn message(&mut self, message: Message) -> Vec<Output> {
         let from = match &message {
             Message::Delta(Delta { origin, .. }) | Message::State(State { origin, .. }) => *origin,
@@ -259,7 +263,7 @@ fn state(node: u64, version: u64, claims: &[(&str, Claim)]) -> Message {
     })
 }
 
-/// A request to `to` for the entries of `origin`.
+/// Returns the output that asks the node `to` for the entries of `origin`.
 fn fetch(origin: u64, to: u64) -> Output {
     send(
         to,
@@ -345,7 +349,7 @@ fn the_clock_is_never_behind_what_it_has_seen() {
     assert!(clock.tick(WALL) > seen);
 }
 
-/// The winner if all nodes have the same rank.
+/// Returns the winning claim, assuming that all nodes have the same rank.
 fn winner(claims: &[Claim]) -> Option<&Claim> {
     super::claim::winner(claims, |_| RANK_MAX)
 }
@@ -355,7 +359,7 @@ fn handed_over(claim: Claim, node: u64, times: u32) -> Claim {
     Claim::of_host(pid(node, HOST), claim.history.handed_over(times))
 }
 
-/// All orders of `claims`.
+/// Returns all permutations of `claims`.
 fn permutations(claims: &[Claim]) -> Vec<Vec<Claim>> {
     if claims.is_empty() {
         return vec![Vec::new()];
@@ -724,7 +728,7 @@ fn a_node_withdraws_all_that_its_processes_hold_in_deltas_which_fit() {
     assert_eq!(node.machine.watched().count(), 0);
 }
 
-/// Returns the group events that `outputs` post to the watcher `of`.
+/// Returns the group events in `outputs` that are posted to the watcher `of`.
 fn group_events(outputs: &[Output], of: Pid) -> Vec<GroupEvent> {
     let events = outputs.iter().filter_map(|output| match output {
         Output::NotifyWatcher { watcher, event } if *watcher == of => Some(event.clone()),
@@ -808,7 +812,7 @@ fn a_watcher_that_ends_is_forgotten_and_is_not_told_of_itself() {
 
 // ---- versions ----
 
-/// The messages that `outputs` send to `to`.
+/// Returns the messages in `outputs` that are sent to the node `to`.
 fn sent(outputs: Vec<Output>, to: u64) -> Vec<Message> {
     let sent = outputs.into_iter().filter_map(|output| match output {
         Output::Send { to: other, message } if other == creation(to) => Some(message),
@@ -817,8 +821,8 @@ fn sent(outputs: Vec<Output>, to: u64) -> Vec<Message> {
     sent.collect()
 }
 
-/// Creates a machine with `count` names, and one that does not know them yet. Also returns the
-/// first fetch of the second one, which has not been delivered.
+/// Creates two machines: an owner with `count` names, and a learner that does not know these names
+/// yet. Also returns the learner's first fetch, which has not been delivered.
 fn owner_and_learner(count: u64) -> (Node, Node, Vec<Message>) {
     let mut owner = Node::with_peers(1, &[2]);
     for serial in 1..=count {
@@ -857,7 +861,8 @@ fn what_changes_between_two_parts_is_not_lost() {
     let (mut owner, mut learner, mut fetches) = owner_and_learner(count);
     let first = sent(owner.message_from(2, fetches.remove(0)), 2).remove(0);
     let fetch = sent(learner.message(first), 1).remove(0);
-    // One name of the part that has arrived, and one of the part that has not.
+    // Unregister one name from the part that has arrived, and one from the part that is still
+    // missing.
     for name in ["1", "999"] {
         let name = name.into();
         for message in floods(&owner.input(Input::Unregister { name })) {
@@ -1035,7 +1040,7 @@ fn equal_versions_are_not_answered() {
     assert_eq!(node.message(summary(&[(2, 3)])), [send(2, all)]);
 }
 
-/// A node that is starting, with these neighbours, which are up.
+/// Creates a starting node with the given neighbours, which are all up.
 fn starting(neighbours: &[u64]) -> Node {
     let mut node = Node::new(1);
     node.input(Input::BeginInitialSync);
@@ -1046,7 +1051,7 @@ fn starting(neighbours: &[u64]) -> Node {
     node
 }
 
-/// The answer of a node that is starting.
+/// Returns the `Versions` reply of a node that is still starting.
 fn starting_versions(known_there: &[(u64, u64)]) -> Message {
     Message::Versions(Versions {
         versions: known(known_there),
@@ -1064,7 +1069,7 @@ fn is_synced(outputs: &[Output]) -> bool {
 fn a_starting_node_waits_for_all_that_one_running_neighbour_knows() {
     let mut node = starting(&[2, 3]);
     assert!(!is_synced(&node.input(Input::Connected)));
-    // Node 2 does not know the entries of node 5 either.
+    // Version 0 means that node 2 does not know the entries of node 5, so they are not awaited.
     let answer = versions(&[(2, 3), (4, 1), (5, 0)], true);
     assert!(!is_synced(&node.message_from(2, answer)));
     assert!(!is_synced(&node.message(state(2, 3, &[]))));
@@ -1113,8 +1118,8 @@ fn newer_versions_are_fetched_and_older_ones_are_answered() {
     let news = versions(&[(2, 3), (1, 1)], false);
     let outputs = node.message(versions(&theirs, true));
     assert_eq!(outputs, [fetch(3, 2), send(2, news)]);
-    // The fetch is in progress. A partial list says nothing about versions that it does not
-    // contain.
+    // The same list causes no output when it is marked as partial: the fetch is already in
+    // progress, and partial lists are not answered.
     assert_eq!(node.message(versions(&theirs, false)), []);
 }
 
@@ -1349,8 +1354,8 @@ fn a_confirmation_is_sent_when_the_version_is_known() {
     let outputs = node.message(claimed(2, 1, &[("b", claim(2, 1, 1))]));
     assert_eq!(outputs, [send(2, confirmed(2))]);
     assert_eq!(node.message_from(2, ask(2)), [send(2, confirmed(2))]);
-    // A confirmation is also sent after a full state. Requests from nodes that are not up are
-    // ignored.
+    // Receiving a full state also triggers a pending confirmation. A request from a node that is
+    // not up is ignored.
     assert_eq!(node.message_from(2, ask(5)), []);
     let outputs = node.message(state(2, 5, &[]));
     assert!(outputs.contains(&send(2, confirmed(5))), "{outputs:?}");
@@ -1371,7 +1376,7 @@ fn claim_item(node: &mut Node) -> Vec<Output> {
     })
 }
 
-/// Starts a process of the item with the alias "alias".
+/// Starts a server for the item, and registers the additional name "alias" for it.
 fn run_item(node: &mut Node, serial: u64) -> Pid {
     let (item, pid) = (ITEM.into(), Pid::new(node.me, serial));
     node.input(Input::RunItem { item, pid });
@@ -1379,7 +1384,7 @@ fn run_item(node: &mut Node, serial: u64) -> Pid {
     pid
 }
 
-/// The events for the host of a node.
+/// Returns the item events in `outputs` that are posted to the node's host.
 fn item_events(outputs: &[Output]) -> Vec<ItemEvent> {
     let events = outputs.iter().filter_map(|output| match output {
         Output::NotifyHost { event, .. } => Some(event.clone()),
@@ -1412,7 +1417,7 @@ fn the_names_of_an_item_stay_while_its_process_is_restarted() {
         (node.holders.get(ITEM), node.holders.get("alias")),
         (None, None)
     );
-    // The names are not free: callers wait for the next process.
+    // The names stay reserved for the item, and callers wait for its next server.
     let refused = node.register("alias", pid(1, 5));
     assert!(matches!(refused[..], [Output::Refused { .. }]));
     let second = run_item(&mut node, 2);
@@ -1459,7 +1464,7 @@ fn an_item_is_handed_over_with_the_names_of_its_process() {
         (None, None)
     );
     assert!(!outputs.contains(&Output::Confirmed { request: 7 }));
-    // Passes all entries of the old node to the new one in a full state.
+    // Send all entries of the old node to the new node as a full state.
     let version = old.machine.local_version();
     let state = |node: &mut Node| {
         let origin = node.me;
@@ -1612,7 +1617,7 @@ fn items_are_claimed_if_the_entries_of_a_new_node_do_not_arrive() {
 
 // ---- three machines ----
 
-/// A small random number generator. The same seed repeats a run.
+/// A small random number generator. The same seed always produces the same sequence.
 struct Random(u64);
 
 impl Random {
@@ -1631,7 +1636,7 @@ struct Simulation {
     random: Random,
     nodes: BTreeMap<u64, Node>,
     alive: BTreeSet<Pid>,
-    /// The number of joins of each process and group, minus the number of leaves.
+    /// For each group and process, the number of joins minus the number of leaves.
     joins: BTreeMap<(Arc<str>, Pid), usize>,
     in_flight: Vec<(u64, u64, Message)>,
     /// The node that is cut off by a network partition.
@@ -1663,7 +1668,7 @@ impl Simulation {
         simulation
     }
 
-    /// All nodes are neighbours, except across the partition.
+    /// Makes all nodes on the same side of the partition neighbours of the node `at`.
     fn update_neighbours(&mut self, at: u64) {
         let is_cut = |other: &u64| self.split.is_some_and(|cut| cut == at || cut == *other);
         let others = NODES.into_iter().filter(|other| *other != at);
@@ -1792,7 +1797,7 @@ impl Simulation {
         self.input(at, Input::ProcessEnded { pid });
     }
 
-    /// The members of all groups, according to the joins and leaves.
+    /// Returns the expected members of all groups, based on the recorded joins and leaves.
     fn expected_groups(&self) -> BTreeMap<Arc<str>, BTreeSet<Pid>> {
         let mut groups = BTreeMap::<_, BTreeSet<_>>::new();
         for ((group, pid), joins) in &self.joins {
@@ -1884,7 +1889,7 @@ fn three_nodes_on_a_bad_network_end_with_one_holder_for_each_name_and_the_same_g
                 held.insert(pid);
             }
         }
-        // No machine still has an entry for a name that another process holds.
+        // Only current holders and group members still have entries: all losing claims are gone.
         let holders: BTreeSet<Pid> = first.values().copied().collect();
         let members: BTreeSet<Pid> = groups.values().flatten().copied().collect();
         assert_eq!(held, &holders | &members, "seed {seed}");

@@ -2,12 +2,12 @@
 
 use noex_core::Creation;
 
-/// Returns a checksum over versions, which does not depend on their order. If two nodes know
-/// different versions, their checksums are equal with a probability of 2⁻⁶⁴, and differ after the
-/// next change.
+/// Returns a checksum over versions that does not depend on their order. If two nodes know
+/// different versions, their checksums collide with a probability of 2⁻⁶⁴, and the next change ends
+/// such a collision.
 ///
-/// Version 0 means that the entries of a node are unknown. It adds nothing, so it makes no difference
-/// whether such a node is known.
+/// Version 0 means that the entries of a node are unknown. Such nodes are skipped, so the checksum
+/// is the same whether or not they are listed.
 pub(crate) fn sum_of(versions: impl Iterator<Item = (Creation, u64)>) -> u64 {
     versions
         .filter(|(_, version)| *version > 0)

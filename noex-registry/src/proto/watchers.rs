@@ -50,7 +50,7 @@ impl Watchers {
         self.watching.contains_key(&watcher)
     }
 
-    /// All processes that watch a group.
+    /// Returns all processes that watch a group.
     #[cfg(test)]
     pub(crate) fn pids(&self) -> impl Iterator<Item = Pid> {
         self.watching.keys().copied()

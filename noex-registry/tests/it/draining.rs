@@ -35,7 +35,7 @@ async fn stop(node: &LocalNode, how: Stop) {
     }
 }
 
-/// Starts a call by the name from `node`, and returns while it is in progress.
+/// Starts a call from `node` to the global name "a", and returns while the call is in progress.
 async fn call(node: &LocalNode) -> JoinHandle<Result<Pid, CallError>> {
     let caller = node.clone();
     let call = spawn_on(&Handle::current(), async move {

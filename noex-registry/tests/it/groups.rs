@@ -58,7 +58,7 @@ async fn members_on_any_node_can_be_awaited() {
     for (node, pid) in nodes.iter().zip(&pids) {
         assert!(timeout(Duration::ZERO, &mut found).await.is_err());
         registry(node).join("g", *pid).unwrap();
-        // A second join does not count.
+        // Joining twice does not count as a second member.
         registry(node).join("g", *pid).unwrap();
     }
     assert_eq!(found.await, Ok(sorted(pids)));

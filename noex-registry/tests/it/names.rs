@@ -26,7 +26,7 @@ async fn a_name_can_be_awaited_until_any_node_registers_it() {
         let holder = idle(node);
         registry(node).register(name, holder).unwrap();
         assert_eq!(found.await, Ok(holder));
-        // Now the node knows the holder.
+        // The node already knows the holder, so a second wait completes at once.
         let found = on(&nodes[0], Global(name).wait_for_holder());
         assert_eq!(timeout(Duration::ZERO, found).await, Ok(Ok(holder)));
     }
@@ -129,7 +129,8 @@ async fn the_older_holder_keeps_its_name_when_a_split_heals() {
     settle().await;
     let (older, younger) = (idle(&nodes[1]), idle(&nodes[0]));
     registry(&nodes[1]).register("a", older).unwrap();
-    // The test's time is paused, but not the wall clock, which the registry reads in milliseconds.
+    // Wait for the next millisecond, so that the second claim is younger. The registry reads the
+    // wall clock, which keeps running while tokio's clock is paused.
     let at = wall();
     while wall() == at {
         tokio::task::yield_now().await;
@@ -184,7 +185,7 @@ async fn a_name_is_free_on_its_node_before_the_end_of_its_process_is_reported() 
     let taken = registry(node).register("a", second);
     assert_eq!(taken, Err(NameError::Taken(first)));
     let server = node.whereis("noex.registry").unwrap();
-    // The registry's process is stopped first, so it can't handle the end of the holder.
+    // Stop the registry's process first, to show that the name is released without it.
     end(node, server).await;
     end(node, first).await;
     assert_eq!(registry(node).whereis("a"), None);
@@ -214,7 +215,7 @@ async fn the_name_of_a_node_that_went_down_is_free_at_once() {
     let taken = registry(&nodes[1]).register("a", second);
     assert_eq!(taken, Err(NameError::Taken(first)));
     network.lose(&nodes[0]);
-    // The registry's process has not handled the event yet.
+    // The registry's process has not yet handled the event that the other node is down.
     assert_eq!(registry(&nodes[1]).whereis("a"), Some(first));
     registry(&nodes[1]).register("a", second).unwrap();
     settle().await;

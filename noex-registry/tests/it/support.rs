@@ -101,7 +101,7 @@ pub(crate) fn registry(node: &LocalNode) -> Arc<Registry> {
     Registry::of(node).unwrap()
 }
 
-/// Waits until all messages have been handled. The runtime has one thread.
+/// Yields until all pending messages have been handled. This relies on a single-threaded runtime.
 pub(crate) async fn settle() {
     for _ in 0..100 {
         tokio::task::yield_now().await;

@@ -1,4 +1,5 @@
-//! `Copies`: which servers really ran, and for how long an item had none or two of them.
+//! `Copies`: records which servers really ran each item, and for how long an item had no server or
+//! several.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use noex_supervisor::distributed::sim::ItemId;
 
 use crate::time::At;
 
-/// A server that ran an item.
+/// A copy of an item: one server that runs or ran it.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Copy {
@@ -17,11 +18,11 @@ pub struct Copy {
     /// When the copy was started. If the item was handed over by another host, this and the
     /// following fields are those of the previous copy.
     pub started: At,
-    /// The number of nodes in the copy's part of the cluster, when nodes were last cut off, or when
-    /// the copy started. It is 0 if the copy's node was frozen.
+    /// The number of nodes in the copy's part of the cluster. It is set when the copy starts, and
+    /// updated whenever nodes are cut off or frozen. It is 0 if the copy's node was frozen.
     pub part_size: usize,
-    /// The copies of the same item that ran when this one started, on nodes that its own node
-    /// considered up.
+    /// The indices of other copies of the item that were running when this copy started, on nodes
+    /// that its node considered up.
     pub rivals: Vec<usize>,
 }
 
@@ -43,11 +44,12 @@ pub struct Span {
 #[derive(Debug, Default)]
 pub(crate) struct Copies {
     pub all: Vec<Copy>,
-    /// The copies that run.
+    /// The indices in `all` of the running copies of each item.
     pub running: BTreeMap<ItemId, Vec<usize>>,
     /// The part of the cluster to which each running node belongs.
     pub parts: BTreeMap<usize, usize>,
-    /// The number of copies of each item in each part of the cluster, and since when.
+    /// The number of copies of each item in each part of the cluster, and when that number last
+    /// changed.
     counts: BTreeMap<(usize, ItemId), (usize, At)>,
     /// The past periods in which an item did not have exactly one copy.
     pub spans: Vec<Span>,

@@ -4,12 +4,13 @@
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Defect {
-    /// None.
+    /// No defect.
     #[default]
     None,
-    /// All nodes keep the highest rank, even if they have lost most of the cluster.
+    /// Nodes never lower their rank, which decides conflicts between claims, even if they have lost
+    /// most of the cluster.
     NoRank,
-    /// A new host claims items at once, before it knows the others.
+    /// A new host claims items at once, before it has learned the claims of other hosts.
     NoInitialSync,
     /// A host does not notice that it has lost an item.
     IgnoredLoss,

@@ -21,7 +21,7 @@ pub(crate) enum Event {
     Timer {
         node: usize,
     },
-    /// What a node knows about another one changes.
+    /// The view that `node` has of the node `about` changes, for example from up to down.
     Peer {
         node: usize,
         about: usize,
@@ -34,7 +34,7 @@ pub(crate) enum Event {
         session: u32,
         content: Content,
     },
-    /// The node no longer waits for its cluster.
+    /// The join time-out of a node expires, so it stops waiting for its cluster.
     JoinTimeout {
         node: usize,
     },
@@ -53,7 +53,7 @@ pub(crate) enum Event {
         item: ItemId,
         pid: Pid,
     },
-    /// A request to confirm has timed out.
+    /// A request that other nodes should confirm has timed out.
     Unconfirmed {
         node: usize,
         request: u64,
@@ -65,7 +65,7 @@ pub(crate) enum Event {
     },
 }
 
-/// What a node does, from its start to its end.
+/// The stages in the lifecycle of a node, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
     Starting,
@@ -75,7 +75,7 @@ pub(crate) enum Stage {
     Leaving,
 }
 
-/// What happens to the nodes and the network.
+/// A fault or repair of the nodes or the network. The `usize` values are sites (computers).
 #[derive(Debug, Clone)]
 pub(crate) enum Fault {
     Start(usize),
@@ -87,7 +87,7 @@ pub(crate) enum Fault {
     Split(Vec<usize>),
     /// Two sites can't reach each other.
     CutPair(usize, usize),
-    /// No messages from this site arrive.
+    /// All messages from this site are blocked, but it still receives.
     Mute(usize),
     Heal,
     /// The servers of all items on this site crash, this many times in a row.

@@ -91,8 +91,8 @@ impl World {
         }
     }
 
-    /// Must be called after nodes were cut off or frozen. Schedules what the other nodes notice,
-    /// and records the new part sizes.
+    /// Must be called after nodes were cut off or frozen. Schedules the resulting membership
+    /// changes, and updates the `part_size` of all running copies.
     fn separate(&mut self) {
         self.check_paths(HEAL_DELAY);
         for copy in self.copies.running.values().flatten() {

@@ -1,5 +1,5 @@
-//! The part of the world that performs the outputs of a node's machines. It does what the registry's
-//! driver and the process `DistributedSupervisor` do in production.
+//! The part of the world that performs the outputs of a node's machines. It does what the
+//! registry's driver and the process `DistributedSupervisor` do in production.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -20,7 +20,7 @@ use super::invariants::Conflict;
 use super::node::{Posted, Request, Server};
 use super::world::World;
 
-/// The group of the distributed supervisors.
+/// The name of the registry group that all distributed supervisors join.
 const GROUP: &str = "s";
 
 /// How long a node takes to start its distributed supervisor after it has joined the cluster.
@@ -33,8 +33,9 @@ const SERVER_END: Range<Duration> = Duration::from_micros(100)..Duration::from_m
 /// How long other nodes have to confirm a request.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long a new host claims nothing, and how long a host waits for the claims of a new node. This
-/// is the same as in the machines. [`Defect::NoInitialSync`] skips this time.
+/// How long a new host waits before it claims items, and how long a host waits for the claims of a
+/// new node. The production machines use the same value. [`Defect::NoInitialSync`] skips this
+/// delay.
 const START_DELAY: Duration = Duration::from_millis(500);
 
 pub(crate) fn before_start_delay(now: Instant) -> Instant {
@@ -43,7 +44,8 @@ pub(crate) fn before_start_delay(now: Instant) -> Instant {
 }
 
 impl World {
-    /// Ends the start of a node, which has found its cluster or has waited long enough for it.
+    /// Marks a starting node as running, because it has joined its cluster or its join has timed
+    /// out.
     pub(crate) fn join_ended(&mut self, node: usize) {
         if self.nodes[node].stage != Stage::Starting {
             return;
@@ -226,7 +228,7 @@ impl World {
         }
     }
 
-    /// Passes an input to the placement of a node.
+    /// Passes an input to the placement machine of a node.
     pub(crate) fn place(&mut self, node: usize, input: Input) {
         let now = self.time_of(node).at;
         if let Some(placement) = &mut self.nodes[node].placement {
@@ -251,8 +253,8 @@ impl World {
         self.send(node, offer.from, Content::Host(refused));
     }
 
-    /// Continues the work for which a node has requested confirmations. Other nodes have confirmed
-    /// the request, or have taken too long.
+    /// Continues a handover or drain that was waiting for confirmations. Called when the other
+    /// nodes have confirmed the request, or when it has timed out.
     pub(crate) fn confirmed(&mut self, node: usize, request: u64) {
         match self.nodes[node].requests.remove(&request) {
             Some(Request::Handover(items)) => {

@@ -1,4 +1,5 @@
-//! The part of the world that decides which nodes consider each other up, as membership does.
+//! The part of the world that decides which nodes consider each other up. It replaces the real
+//! membership protocol.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -14,15 +15,16 @@ use super::host::before_start_delay;
 use super::network::Change;
 use super::world::{DETECTION_MAX, DETECTION_MIN, World};
 
-/// How much later than the first node the last node learns that another node is down (`SPREAD`) or
-/// up (`CONNECT_SPREAD`).
+/// The maximum time between the first and the last node learning that another node is down
+/// (`SPREAD`) or up (`CONNECT_SPREAD`).
 const SPREAD: Duration = Duration::from_millis(20);
 const CONNECT_SPREAD: Duration = Duration::from_millis(60);
 
 /// How much later a node notices that others are down if it can receive but not send.
 const MUTE_DELAY: Duration = Duration::from_secs(2);
 
-/// How many nodes before and after a node on the ring are its neighbours, as many as in membership.
+/// The number of neighbours that a node has in each direction on the ring. The real membership
+/// protocol uses the same number of observers.
 const OBSERVERS: usize = 8;
 
 /// The maximum size of a message in bytes.
@@ -55,7 +57,7 @@ impl World {
         self.update_parts(parts);
     }
 
-    /// How much longer than other nodes a node can take to notice that another one is silent.
+    /// Returns the maximum extra delay with which `node` notices that another node is silent.
     fn spread(&self, node: usize) -> Duration {
         if self.is_mute(node) {
             SPREAD + MUTE_DELAY
@@ -64,7 +66,8 @@ impl World {
         }
     }
 
-    /// Schedules a change in what a node knows about another one, instead of an earlier one.
+    /// Schedules a change in what the node `here` knows about `there`. It replaces any change that
+    /// is already scheduled for this pair.
     pub(crate) fn plan(
         &mut self,
         here: usize,
@@ -219,7 +222,7 @@ impl World {
             .collect()
     }
 
-    /// Returns what a node will notice about another one if the network stays as it is.
+    /// Returns the next change that `here` will notice about `there` if the network stays as it is.
     fn next_change(
         &self,
         here: usize,

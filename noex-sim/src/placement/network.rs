@@ -21,12 +21,12 @@ pub(crate) struct Side {
     pub is_up: bool,
     /// The open session. Messages of other sessions are dropped.
     pub session: Option<u32>,
-    /// The scheduled change of this knowledge, if there is one.
+    /// The change that is scheduled next for this pair of nodes, if any.
     pub next: Option<Change>,
     /// Incremented when `next` changes, so that a change that was scheduled earlier has no effect.
     pub version: u32,
-    /// When the latest messages to the registry and to the distributed supervisor arrive. Later
-    /// messages must not arrive before them.
+    /// The arrival times of the latest message to the registry and of the latest one to the
+    /// distributed supervisor. Later messages must not overtake them.
     pub last_arrivals: [At; 2],
 }
 

@@ -1,4 +1,4 @@
-//! `Node`: the registry and the placement of one node.
+//! `Node`: the registry machine and the placement machine of one simulated node.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ pub(crate) struct Node {
     pub condition: Condition,
     pub stage: Stage,
     pub registry: Replica,
-    /// `None` until the distributed supervisor has started.
+    /// The placement machine. `None` until the distributed supervisor has started.
     pub placement: Option<Placement>,
     pub servers: BTreeMap<ItemId, Server>,
     /// The distributed supervisors of other nodes.
@@ -33,14 +33,14 @@ pub(crate) struct Node {
     pub mailbox: VecDeque<Posted>,
     /// The events that happened while the node was frozen.
     pub deferred: Vec<Event>,
-    /// What the node does when other nodes have confirmed a request.
+    /// The requests that other nodes have yet to confirm, by request number.
     pub requests: BTreeMap<u64, Request>,
-    /// The number of servers that will crash when they have started.
+    /// How many of the next servers on this node crash right after they have started.
     pub crashes: u32,
     /// Whether the registry has just refused to register a server.
     pub is_refused: bool,
     pub timer_at: Option<At>,
-    /// How far the wall clock is ahead. The slowest clocks have the value 0.
+    /// How far the node's wall clock is ahead of the slowest clocks in the cluster.
     pub clock_error: Duration,
 }
 
@@ -107,7 +107,7 @@ impl Node {
         self.condition != Condition::Ended
     }
 
-    /// Returns the process of the distributed supervisor.
+    /// Returns the pid of the node's distributed supervisor.
     pub(crate) const fn host(&self) -> Pid {
         Pid::new(self.peer.creation, 1)
     }

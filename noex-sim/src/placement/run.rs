@@ -34,11 +34,11 @@ pub struct Outcome {
     pub duplicates: Duration,
     /// The longest time in which callers had to wait for an item that was handed over.
     pub wait: Duration,
-    /// The difference between the nodes with the most and with the fewest items at the end.
+    /// The highest minus the lowest number of items on a node, at the end of the run.
     pub imbalance: usize,
     /// The number of servers that were started after the cluster had formed.
     pub starts: usize,
-    /// The number of copies that were stopped because of another one.
+    /// The number of copies that were stopped because they conflicted with another copy.
     pub conflicts: usize,
     /// The violated rules.
     pub violations: Vec<Violation>,

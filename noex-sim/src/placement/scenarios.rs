@@ -1,4 +1,4 @@
-//! `Scenario`: what happens to the nodes, and the goals.
+//! `Scenario`: a sequence of faults, and the goals that the cluster must meet despite them.
 
 use std::time::Duration;
 
@@ -16,18 +16,18 @@ const FORMED: Duration = Duration::from_secs(40);
 /// After the last fault, the nodes balance their items within this time.
 const SETTLED: Duration = Duration::from_secs(50);
 
-/// The difference between the wall clocks of two sites.
+/// The clock offset between sites, in scenarios with a slow wall clock.
 const HOUR: Duration = Duration::from_hours(1);
 
-/// Something that happens to a cluster.
+/// A sequence of faults in a cluster, with the goal that each run must meet.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Scenario {
     /// A short name for the command line.
     pub name: &'static str,
-    /// The number of sites.
+    /// The number of sites (computers) in the cluster.
     pub size: usize,
-    /// The goal.
+    /// The limits that each run must stay within.
     pub goal: Goal,
     faults: fn(&mut Plan),
 }
@@ -36,13 +36,13 @@ pub struct Scenario {
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Goal {
-    /// How long an item has no copy.
+    /// The longest time for which an item may have no running copy.
     pub absence: u64,
-    /// How long an item has two copies that can reach each other.
+    /// The longest time for which an item may have two copies that can reach each other.
     pub duplicates: u64,
-    /// How long callers wait for an item that is handed over.
+    /// The longest time for which callers may wait for an item that is handed over.
     pub wait: u64,
-    /// By how many items the nodes differ at the end.
+    /// The largest allowed difference between the item counts of two nodes at the end.
     pub imbalance: usize,
 }
 
@@ -83,7 +83,7 @@ const fn goal(absence: u64, duplicates: u64, wait: u64) -> Goal {
     }
 }
 
-/// Returns a goal for a scenario after which the nodes balance their items, so that their numbers
+/// Like `goal`, for scenarios after which the nodes rebalance: the numbers of items on the nodes
 /// may differ by only 1.
 const fn balanced(absence: u64, duplicates: u64, wait: u64) -> Goal {
     Goal {
@@ -92,7 +92,8 @@ const fn balanced(absence: u64, duplicates: u64, wait: u64) -> Goal {
     }
 }
 
-/// Each of 7 nodes gets at least 8 of the 60 items, so that one of them can have 12.
+/// The goal of the `chaos` scenario. It allows an imbalance of 4: each of the 7 nodes gets at least
+/// 8 of the 60 items, which leaves up to 12 for one node.
 const CHAOS: Goal = Goal {
     imbalance: 4,
     ..goal(8_500, 3_000, 5_500)
@@ -119,7 +120,7 @@ pub static SCENARIOS: &[Scenario] = &[
         plan.slow_clock(4);
         plan.add(0, Fault::Start(plan.sites[4]));
     }),
-    // The node starts alone, and claims all items.
+    // The new node is cut off when it starts, so it runs alone and claims all items.
     scenario("start-apart", 5, goal(600, 1_300, 150), |plan| {
         plan.unused = 1;
         plan.slow_clock(4);
@@ -143,7 +144,7 @@ pub static SCENARIOS: &[Scenario] = &[
     scenario("freeze-3", 5, goal(5_100, 1_130, 150), |plan| {
         plan.freeze(3.0);
     }),
-    // The only other node is lost while this one is frozen.
+    // One of two nodes is killed while the other is frozen.
     scenario("freeze-and-kill", 2, goal(2_100, 0, 150), |plan| {
         plan.add(0, Fault::Freeze(plan.sites[0], Duration::from_secs(2)));
         let later = plan.below(1_900);
@@ -161,8 +162,8 @@ pub static SCENARIOS: &[Scenario] = &[
     scenario("split-2-of-20", 20, goal(5_100, 1_300, 150), |plan| {
         plan.split(2);
     }),
-    // A node is killed while the nodes compare their claims. Those that had asked it for claims ask
-    // another one after a second.
+    // A node is killed while the nodes compare their claims after a split. Nodes that had asked it
+    // for claims ask another node after a second.
     scenario("split-and-kill", 5, goal(5_100, 2_300, 150), |plan| {
         let end = plan.split(2);
         let later = plan.below(1_200);
@@ -239,7 +240,7 @@ impl Plan {
         plan
     }
 
-    /// Adds a fault this many milliseconds after the beginning.
+    /// Adds a fault `at` milliseconds after the measurement begins.
     fn add(&mut self, at: u64, fault: Fault) {
         self.faults
             .push((self.begin + Duration::from_millis(at), fault));

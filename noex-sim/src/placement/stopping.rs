@@ -82,8 +82,8 @@ impl World {
         self.end(node, Some(&KILL_DELAY));
     }
 
-    /// Ends a process. The nodes that can reach it notice this after the time `closed`, if its
-    /// connections are closed.
+    /// Ends the process of a node. If `closed` is given, its connections are closed, and the nodes
+    /// that can reach it notice this after a random delay from that range.
     pub(crate) fn end(&mut self, node: usize, closed: Option<&Range<Duration>>) {
         let parts = self.parts();
         self.nodes[node].condition = Condition::Ended;
@@ -93,7 +93,8 @@ impl World {
                 self.copies.end(copy, self.now);
             }
         }
-        // Callers do not wait for a successor if there is another copy.
+        // Stop measuring the callers' wait for items that this node was handing over, if another
+        // copy of the item is already running.
         let Copies { all, running, .. } = &self.copies;
         let has_copy = |item: &ItemId| running.get(item).is_some_and(|copies| !copies.is_empty());
         self.waiting

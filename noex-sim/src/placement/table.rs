@@ -8,8 +8,8 @@ use std::time::Duration;
 use super::run::{Outcome, Run};
 use super::scenarios::{Goal, Scenario};
 
-/// Executes scenarios with this many seeds each, and prints the table. Returns `true` if all goals are
-/// met.
+/// Executes scenarios with this many seeds each, and prints the table. Returns `true` if all goals
+/// are met.
 #[must_use]
 pub fn print(scenarios: &'static [Scenario], seeds: u64) -> bool {
     println!(

@@ -18,7 +18,7 @@ use super::node::{Condition, Node, clocks};
 use crate::queue::Queue;
 use crate::time::At;
 
-/// The delay of a message to a registry, which can be busy.
+/// The delay of a message to a registry. It is long, to simulate a busy registry.
 const REGISTRY_DELAY: Range<Duration> = Duration::from_millis(2)..Duration::from_millis(60);
 
 /// The delay of a message from one distributed supervisor to another.
@@ -48,7 +48,7 @@ pub(crate) struct World {
     pub network: Network,
     pub copies: Copies,
     pub defect: Defect,
-    /// The clock errors of the sites.
+    /// How far the wall clock of each site is ahead of the slowest clocks.
     pub clock_errors: Vec<Duration>,
     /// The items that are being handed over, each with the start of the handover and the previous
     /// copy.
@@ -62,7 +62,7 @@ pub(crate) struct World {
     /// Whether to print what happens.
     pub is_traced: bool,
     queue: Queue<Event>,
-    /// The messages that a cut has stopped.
+    /// The messages that are held back because their path is cut.
     held: Vec<Event>,
     serial: u64,
 }
@@ -144,8 +144,7 @@ impl World {
         Pid::new(self.nodes[node].peer.creation, 1_000 + self.serial)
     }
 
-    /// Creates a request for confirmations. Returns its number, and the nodes that have to confirm
-    /// it.
+    /// Creates a request that other nodes have to confirm. Returns its number and those nodes.
     pub(crate) fn new_request(&mut self, node: usize) -> (u64, BTreeSet<Creation>) {
         self.serial += 1;
         let asked = self.network.connected(node);
@@ -174,7 +173,7 @@ impl World {
         self.queue.push(*last, message);
     }
 
-    /// Sends the messages again that were stopped by cuts.
+    /// Sends the messages again that were held back because their path was cut.
     pub(crate) fn retransmit(&mut self) {
         let held = std::mem::take(&mut self.held);
         let at = self.now + self.rng.random_range(RETRANSMISSION);

@@ -12,8 +12,8 @@ use crate::world::World;
 /// The maximum number of nodes that end in each way.
 const EACH: usize = 3;
 
-/// How many times several nodes lose power at once, and how long the cluster runs undisturbed
-/// before each time.
+/// How many times several nodes lose power at once (`ROUNDS`), and how long the cluster runs
+/// undisturbed before each round (`CALM`).
 const ROUNDS: usize = 3;
 const CALM: Duration = Duration::from_secs(20);
 
@@ -32,9 +32,9 @@ pub(super) fn run(rules: Rules, size: usize, seed: u64) -> Outcome {
     outcome.end(world)
 }
 
-/// Cuts the power of a few nodes at once, too few to look like a partition. The measured time
-/// depends on when each node sent its last heartbeat, which is random. The measurement therefore
-/// needs many nodes: even with forty, the median is only accurate to about 50 ms.
+/// Cuts the power of several nodes at once, but too few to look like a partition. This gives more
+/// samples of the detection time, which depends on the random moment of each node's last heartbeat.
+/// Even with forty samples, the median is only accurate to about 50 ms.
 fn power_off_many(world: &mut World, outcome: &mut Outcome) {
     let mut hosts: Vec<usize> = world.live_hosts().collect();
     hosts.shuffle(world.rng());

@@ -1,5 +1,5 @@
-//! What happens to a cluster, and what is measured. At the end of each scenario, all faults are
-//! repaired, and all nodes must have the same view.
+//! The scenarios of the membership simulation: which faults occur, and what is measured. At the end
+//! of each scenario, all faults are repaired, and all nodes must have the same view.
 
 mod outcome;
 mod scenario;

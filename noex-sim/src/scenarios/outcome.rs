@@ -42,7 +42,7 @@ impl Outcome {
         self.tally.merge(&other.tally);
     }
 
-    /// Adds for each live node how many seconds after `since` it reported an instance as
+    /// Adds one value for each live node: the seconds from `since` until it reported `about` as
     /// down.
     pub(crate) fn add_downs(
         &mut self,
@@ -64,8 +64,8 @@ impl Outcome {
         }
     }
 
-    /// Adds for each node how many seconds after the first node it reported an instance as
-    /// down.
+    /// Adds one value for each report that `about` is down: the seconds since the first such
+    /// report.
     pub(crate) fn add_spread(&mut self, name: &'static str, world: &World, about: InstanceIndex) {
         let is_down =
             |entry: &&LogEntry| entry.about == about && matches!(entry.kind, EventKind::Down(_));

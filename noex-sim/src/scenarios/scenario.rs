@@ -16,7 +16,7 @@ use crate::time::At;
 use crate::truth::EventKind;
 use crate::world::World;
 
-/// What happens to a cluster.
+/// A test scenario: the faults and other events that a cluster goes through.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Scenario {
@@ -265,7 +265,7 @@ fn loss(run: &Run, share: f64) -> Outcome {
 enum Direction {
     /// One direction.
     One,
-    /// Both.
+    /// Both directions.
     Both,
 }
 
@@ -357,8 +357,8 @@ fn pauses(run: &Run, share: f64) -> Outcome {
 fn suspension(run: &Run) -> Outcome {
     // How long the cluster is suspended.
     const LENGTH: Duration = Duration::from_secs(20);
-    // The time within which all nodes resume. A silence of this length does not yet make a node send
-    // indirect pings.
+    // The time within which all nodes resume. It is too short for a node to send indirect pings
+    // about those that are still suspended.
     const WAKING: Duration = Duration::from_secs(3);
     let mut outcome = Outcome::default();
     let mut world = World::formed(run.rules(), run.size, run.seed);
@@ -477,13 +477,14 @@ fn closing_idle(run: &Run) -> Outcome {
     while world.now < end {
         let user = world.rng().random_range(0..run.size);
         world.use_sessions(user);
-        // This time can be shorter or longer than a dial takes.
+        // The random pause is sometimes shorter and sometimes longer than a dial, to cover both
+        // cases.
         let pause = Duration::from_micros(world.rng().random_range(100..100_000));
         world.run_for(pause);
         let host = world.rng().random_range(0..run.size);
         world.close_idle_sessions(host);
     }
-    // The latest sessions carry updates for a while, so they do not count as idle yet.
+    // New sessions carry gossip for a while and don't count as idle, so wait until that has ended.
     world.run_for(Duration::from_secs(15));
     for host in 0..run.size {
         world.close_idle_sessions(host);

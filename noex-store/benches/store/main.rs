@@ -1,7 +1,8 @@
 //! Compares durable calls with equivalent hand-written writes, and measures how long outages last.
 //!
-//! Run `cargo bench -p noex-store --bench store`. Add `-- file`, `-- postgres` or `-- outages` for
-//! one part. The file and the database are in `TMPDIR`, which should be on a real disk.
+//! Run `cargo bench -p noex-store --bench store`. Add `-- file`, `-- postgres` or `-- outages` to
+//! run only that part. The store file and the database are created in `TMPDIR`, which should be on
+//! a real disk.
 #![expect(
     clippy::disallowed_methods,
     clippy::unwrap_used,

@@ -1,4 +1,5 @@
-//! The longest time for which an entity gives no answers, in a cluster of three processes.
+//! Measures the longest time for which an entity does not answer after a fault, in a cluster of
+//! three nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Throughput and latency. Both sides take turns, and each figure is the median of the rounds.
+//! Measures throughput and latency. noex and the hand-written code run alternately for several
+//! rounds, and each result is the median of these rounds.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -111,7 +112,8 @@ pub(crate) async fn postgres() {
         let sql = "INSERT INTO state VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET data = $2";
         pool.push(Arc::new((client.prepare(sql).await.unwrap(), client)));
     }
-    // This is an ideal pool: each connection is always busy, and a request is one round trip.
+    // The baseline is an ideal connection pool: each connection is always busy, and each request
+    // takes one round trip.
     let by_hand = |number: u64| {
         let connection = Arc::clone(&pool[number as usize]);
         repeat(move |count| {
@@ -153,7 +155,8 @@ async fn plain_calls(node: &Node) -> f64 {
     rate(1, |_| noex_core::task::within(node.local(), caller())).await
 }
 
-/// Returns the rows per second. noex commits in two phases; the default of redb is one.
+/// Writes batches directly to redb, and returns the rows written per second. noex uses two-phase
+/// commits, whereas redb defaults to one-phase commits.
 fn redb_writes(database: &Database, batch: u64, has_two_phases: bool) -> f64 {
     let (began, mut rows) = (Instant::now(), 0);
     while began.elapsed() < ROUND_TIME {
@@ -174,7 +177,7 @@ fn redb_writes(database: &Database, batch: u64, has_two_phases: bool) -> f64 {
     rows as f64 / began.elapsed().as_secs_f64()
 }
 
-/// Makes one request after the other for a round, and returns their number.
+/// Makes requests one after another for `ROUND_TIME`, and returns how many were made.
 async fn repeat<F: Future>(request: impl Fn(u64) -> F) -> u64 {
     let (began, mut count) = (Instant::now(), 0);
     while began.elapsed() < ROUND_TIME {
@@ -184,7 +187,7 @@ async fn repeat<F: Future>(request: impl Fn(u64) -> F) -> u64 {
     count
 }
 
-/// Returns the requests per second of all tasks together.
+/// Runs `tasks` tasks concurrently, and returns their total number of requests per second.
 async fn rate<F: Future<Output = u64> + Send + 'static>(
     tasks: u64,
     task: impl Fn(u64) -> F,

@@ -1,4 +1,4 @@
-//! `FileStore`: passes requests to the thread that has the file.
+//! `FileStore`: passes requests to the thread that owns the database file.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,10 +17,11 @@ use super::tables::Tables;
 
 const QUEUE_CAPACITY: usize = 64;
 
-/// A request fails after this time, so that a disk that hangs is reported.
+/// The time-out of a request. It ensures that a hanging disk is reported as an error.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The thread ends when this is closed or dropped.
+/// A backend that runs its requests on a dedicated thread, which owns the file. The thread ends
+/// when the `FileStore` is closed or dropped.
 #[derive(Debug)]
 pub(crate) struct FileStore {
     id: u64,
@@ -37,7 +38,8 @@ impl FileStore {
         tracing::info!(?path, "opening the store");
         let (requests, mut rx) = mpsc::channel(QUEUE_CAPACITY);
         let (opened, id) = oneshot::channel();
-        // `file` is dropped before `rx`, which `close` waits for.
+        // `close` waits until `rx` is dropped. `file` is dropped before `rx`, so the file is
+        // unlocked when `close` returns.
         let serve = move || match LockedFile::open(&path) {
             Ok((mut file, id)) => {
                 let _caller_has_ended = opened.send(Ok(id));

@@ -1,4 +1,4 @@
-//! `LockedFile`: creates, locks and checks the file, and opens it again after an error.
+//! `LockedFile`: creates, locks and verifies the database file, and reopens it after an error.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
@@ -13,7 +13,8 @@ use redb::{Database, Error};
 use super::staged_file::StagedFile;
 use super::tables::Tables;
 
-/// Running servers have their states in memory, so the cache is mostly for the index.
+/// The size of redb's cache, in bytes. It is mostly needed for the index, because running servers
+/// keep their states in memory.
 const CACHE_SIZE: usize = 64 << 20;
 
 /// The number of attempts to lock the file. A node that was just killed or dropped may still hold
@@ -21,10 +22,12 @@ const CACHE_SIZE: usize = 64 << 20;
 const LOCK_ATTEMPTS: u32 = 100;
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// The lock is not left to redb, so that no other node can take the file while it is opened again.
+/// The database file, with an exclusive lock. This type holds the lock instead of redb, so that no
+/// other node can lock the file while the database is reopened after an error.
 pub(super) struct LockedFile {
     file: File,
-    /// `None` after an error, because redb then refuses all requests.
+    /// The open database. It is dropped after an error, because redb then refuses all requests. The
+    /// next request reopens it.
     tables: Option<Tables>,
 }
 
@@ -46,7 +49,8 @@ impl LockedFile {
         &mut self,
         work: impl FnOnce(&Tables) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        // redb can panic on a page that was damaged after the check.
+        // Catch panics, because redb can panic on a page that was damaged after the file was
+        // verified.
         let outcome = catch_unwind(AssertUnwindSafe(|| {
             let tables = self.tables.take().map_or_else(|| self.check(), Ok)?;
             let answer = work(&tables)?;
@@ -77,7 +81,8 @@ impl LockedFile {
         self.open_tables(Tables::existing)
     }
 
-    /// Verifies all checksums. Nothing is written unless this and `accept` succeed.
+    /// Opens the database, verifies all its checksums, and passes it to `accept`. Nothing is
+    /// written to the file unless both the verification and `accept` succeed.
     fn open_tables(&self, accept: fn(Database) -> Result<Tables, Error>) -> Result<Tables, Error> {
         let staged = StagedFile::new(self.file.try_clone()?);
         let database = Database::builder()
@@ -93,7 +98,8 @@ impl LockedFile {
 impl Drop for LockedFile {
     fn drop(&mut self) {
         self.tables = None;
-        // Closing the file releases the lock too, but not while a forked process has a copy of it.
+        // Unlock explicitly. Closing the file does not release the lock while a forked process has
+        // a copy of the file descriptor.
         let _released_later = self.file.unlock();
     }
 }
@@ -102,7 +108,8 @@ fn is_missing(path: &Path) -> bool {
     fs::symlink_metadata(path).is_err_and(|error| error.kind() == ErrorKind::NotFound)
 }
 
-/// Creates the file under another name first, so that a crash leaves no file that looks damaged.
+/// Creates the database file under a temporary name and then renames it, so that a crash can't
+/// leave an incomplete file at `path`.
 fn create(path: &Path) -> Result<(), Error> {
     let draft_path = path.with_added_extension("noex-new");
     let mut options = File::options();
@@ -113,7 +120,7 @@ fn create(path: &Path) -> Result<(), Error> {
             .create(true)
             .open(&draft_path)?,
     )?;
-    // Another node may have had the lock first.
+    // Check again: another node may have created the file while this node waited for the lock.
     if is_missing(path) {
         draft.file.set_len(0)?;
         draft.open_tables(Tables::create)?;

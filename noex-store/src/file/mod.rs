@@ -1,4 +1,4 @@
-//! The store of one node: a redb file, which a thread of its own reads and writes.
+//! The store for a single node: a redb file that is read and written by a dedicated thread.
 
 mod file_store;
 mod locked_file;

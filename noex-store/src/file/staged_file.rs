@@ -1,6 +1,7 @@
-//! `StagedFile`: keeps the first changes to a file in memory.
+//! `StagedFile`: buffers the changes to a file in memory until `apply` is called.
 //!
-//! redb writes the header of a file while it opens it, even if it then finds the file damaged.
+//! redb writes to the header of a file while opening it, even if the file then turns out to be
+//! damaged. Buffering these writes leaves a damaged file unchanged.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -13,7 +14,7 @@ use redb::{BackendError, StorageBackend};
 #[derive(Debug, Clone)]
 pub(super) struct StagedFile {
     file: Arc<FileBackend>,
-    /// `None` after the changes were applied. Later ones go to the file directly.
+    /// The buffered changes. `None` after `apply`, when all changes go directly to the file.
     changes: Arc<Mutex<Option<Vec<Change>>>>,
 }
 
@@ -32,7 +33,8 @@ impl StagedFile {
         }
     }
 
-    /// Makes the changes in their original order, so that redb can recover from a crash in between.
+    /// Applies the buffered changes to the file. Their order is kept, so that redb can recover if
+    /// the program crashes partway through.
     pub(super) fn apply(&self) -> Result<(), BackendError> {
         let mut changes = self.changes.lock();
         for change in changes.iter().flatten() {

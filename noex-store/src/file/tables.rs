@@ -11,13 +11,15 @@ use redb::{Database, Error, ReadableDatabase, ReadableTable, TableDefinition, Wr
 /// The id of the store, and the number of its current lease.
 const STORE: TableDefinition<'_, (), (u64, u64)> = TableDefinition::new("noex_store");
 
-/// The states, by kind and key. Kinds are bytes, which redb compares without decoding.
+/// The states, indexed by kind (the server's protocol name) and key. The kind is stored as bytes,
+/// so that redb can compare it without decoding it.
 const STATES: TableDefinition<'_, (&[u8], &[u8]), State<'_>> = TableDefinition::new("noex_state");
 
-/// The kind, the time and the key of each alarm.
+/// An index of the alarms. The key of an entry is the kind of the state, the due time, and the key
+/// of the state.
 const ALARMS: TableDefinition<'_, (&[u8], u64, &[u8]), ()> = TableDefinition::new("noex_alarm");
 
-/// Version, lease, format, alarm, data and checksum.
+/// The fields of a stored state: version, lease, format number, alarm time, data and checksum.
 type State<'a> = (u64, u64, u32, Option<u64>, &'a [u8], u32);
 
 pub(super) struct Tables {
@@ -64,7 +66,8 @@ impl Tables {
         Ok(lease)
     }
 
-    /// Returns the refused keys, or `None` if `lease` is not the current one.
+    /// Writes `rows` in one transaction. Returns the keys of the rows that were refused because of
+    /// their version, or `None` if `lease` is not the current lease.
     pub(super) fn write(&self, lease: u64, rows: &[Row]) -> Result<Option<Vec<Key>>, Error> {
         if lease != self.lease.get() {
             return Ok(None);
@@ -75,7 +78,8 @@ impl Tables {
         let mut refused = Vec::new();
         for row in rows {
             let (kind, key) = key_of(&row.key);
-            // Refusals are rare, so undoing them is cheaper than a lookup before each write.
+            // Write the row first, and restore the old row if the version check fails. That is
+            // rare, so this is cheaper than a lookup before each write.
             let old = match &row.data {
                 Some(data) => states.insert(
                     (kind, key),
@@ -198,12 +202,13 @@ impl Tables {
 
 fn begin_write(database: &Database) -> Result<WriteTransaction, Error> {
     let mut transaction = database.begin_write()?;
-    // This costs a second fsync. Without it, redb takes damage to the last commit before a crash
-    // for an unfinished commit, and silently undoes changes that were answered.
+    // A two-phase commit costs a second fsync. Without it, redb can't tell a damaged last commit
+    // from an unfinished one after a crash, and would silently roll back acknowledged changes.
     transaction.set_two_phase_commit(true);
     Ok(transaction)
 }
 
+/// Returns the checksum that is stored with a row and verified on each read. It is needed because
 /// redb verifies its own checksums only when it opens the file.
 fn checksum(row: &Row) -> u32 {
     let mut sum = crc32fast::Hasher::new();

@@ -21,13 +21,15 @@ pub(super) struct Address {
 impl Address {
     pub(super) fn parse(url: &str) -> Result<Self, String> {
         let (base, query) = url.split_once('?').unwrap_or((url, ""));
-        // Otherwise a part of the password would be taken for a host, and appear in errors.
+        // Reject URLs in which a password may contain an unescaped `@` or `?`. A part of the
+        // password could be parsed as a host name, and appear in error messages.
         if base.matches('@').count() > 1 || query.contains('@') || base.contains("password=") {
             return Err(
                 "in a user name, password or option, write `@` as %40 and `?` as %3F".into(),
             );
         }
-        // tokio-postgres leaves the verification of certificates to its caller.
+        // Extract the TLS options, because tokio-postgres leaves certificate verification to its
+        // caller.
         let (mut tls, mut others) = (TlsOptions::default(), Vec::new());
         (tls.mode, tls.roots) = (env::var("PGSSLMODE").ok(), env::var("PGSSLROOTCERT").ok());
         for option in query.split('&') {
@@ -41,7 +43,8 @@ impl Address {
         }
         let url = format!("{base}?{}", others.join("&"));
         let mut config: Config = url.parse().map_err(|error| {
-            // The error could quote a part of the password.
+            // Hide the parse error if the options contain a password, because it could quote a part
+            // of the password.
             if query.contains("password=") {
                 "an option is not valid".into()
             } else {
@@ -50,9 +53,11 @@ impl Address {
         })?;
         let (mode, tls) = tls.build()?;
         config.ssl_mode(mode);
-        // A standby would answer reads with stale states.
+        // Connect only to a server that accepts writes, because a standby could return stale
+        // states.
         config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        // In a fixed order, a host that hangs during the login would hide the ones after it.
+        // Try the hosts in random order. With a fixed order, a host that hangs during the login
+        // would prevent the later hosts from ever being tried.
         config.load_balance_hosts(LoadBalanceHosts::Random);
         if config.get_application_name().is_none() {
             config.application_name("noex");
@@ -63,14 +68,15 @@ impl Address {
         Ok(Self { config, tls })
     }
 
-    /// Returns the sum of the connect time-outs. `default` is used unless the URL has its own.
+    /// Returns the sum of the connect time-outs of all hosts. The time-out for each host is
+    /// `default`, unless the URL sets `connect_timeout`.
     pub(super) fn time_for_all_hosts(&self, default: Duration) -> Duration {
         let each = self.config.get_connect_timeout().unwrap_or(&default);
         each.saturating_mul(self.config.get_hosts().len() as u32)
     }
 }
 
-/// Shows only the hosts and the database.
+/// Shows only the hosts, ports and database name, so that the password is never logged.
 impl fmt::Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hosts = self.config.get_hosts().iter().map(|host| match host {

@@ -1,4 +1,4 @@
-//! `Channel`: a connection that is replaced after a failure.
+//! `Channel`: a database connection that reconnects after a failure.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -12,11 +12,12 @@ use super::address::Address;
 use super::connection::{Connection, Parameters, within};
 use super::sql;
 
-/// The time for a TCP connection to one host, unless the URL has a `connect_timeout`. It is short,
-/// because the retries of the operating system would notice the end of an outage late.
+/// The time-out for opening a TCP connection to one host, unless the URL sets `connect_timeout`. It
+/// is short, because the operating system's own retries back off, and would be slow to notice that
+/// an outage has ended.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The additional time for DNS, TLS and the login.
+/// The time allowed for DNS, TLS and the login, in addition to the connect time-outs.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -28,7 +29,8 @@ pub(super) struct Channel {
     primary: Arc<Mutex<SystemTime>>,
     request_timeout: Duration,
     current: Mutex<Option<Arc<Connection>>>,
-    /// Lets one request connect at a time. It is closed with the channel.
+    /// Ensures that only one request reconnects at a time. `close` closes this semaphore to prevent
+    /// further reconnects.
     connecting: Semaphore,
 }
 
@@ -63,7 +65,9 @@ impl Channel {
                 within(limit, Box::pin(self.reconnect())).await?
             }
         };
-        // A former primary can't commit without its standby, but would answer with stale states.
+        // Run other statements only on the server where a lease statement last succeeded. A former
+        // primary can't commit a lease statement without its standby, but would still answer reads
+        // with stale states.
         let is_lease = [sql::BEGIN_LEASE, sql::RENEW, sql::END_LEASE].contains(&sql);
         let rows = if is_lease || connection.server_start == *self.primary.lock() {
             within(self.request_timeout, connection.query(sql, parameters)).await
@@ -75,7 +79,7 @@ impl Channel {
         if is_lease && rows.is_ok() {
             *self.primary.lock() = connection.server_start;
         }
-        // Even a server that answers may be the wrong one by now, for example a former primary.
+        // Drop the connection even if the server answered, because it may no longer be the primary.
         if let Err(BackendError::Unavailable(_)) = rows {
             self.current
                 .lock()
@@ -85,7 +89,7 @@ impl Channel {
         rows
     }
 
-    /// Like [`execute`](Self::execute), but only fails with [`BackendError::Unavailable`].
+    /// Like [`execute`](Self::execute), but converts every error to [`BackendError::Unavailable`].
     pub(super) async fn query(
         &self,
         sql: &'static str,
@@ -95,7 +99,7 @@ impl Channel {
         rows.map_err(|error| BackendError::Unavailable(error.to_string()))
     }
 
-    /// Fails the running statements. The next one connects again.
+    /// Aborts the connection, which fails the running statements. The next statement reconnects.
     pub(super) fn disconnect(&self) {
         if let Some(connection) = self.current.lock().take() {
             connection.abort();

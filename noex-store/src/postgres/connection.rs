@@ -17,7 +17,8 @@ use tokio_postgres::{AsyncMessage, Client, Error, Row, Statement};
 use super::address::Address;
 use super::sql;
 
-/// The classes of SQLSTATE that a row can cause: invalid data, a constraint, and a size limit.
+/// The SQLSTATE classes of errors that are caused by the content of a row: invalid data, a violated
+/// constraint, and an exceeded size limit.
 const BAD_DATA: [&str; 3] = ["22", "23", "54"];
 
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -29,16 +30,18 @@ pub(super) struct Connection {
     client: Client,
     statements: Mutex<BTreeMap<&'static str, Statement>>,
     driver: Driver,
-    /// Tells a primary from its former primary, which has the same store id.
+    /// The time at which the database server started. It distinguishes the current primary from a
+    /// former primary, because both have the same store id.
     pub(super) server_start: SystemTime,
 }
 
-/// The task that has the socket. If it fails, the requests of the client fail too.
+/// The task that drives the socket of the connection. If it ends, all requests on the connection
+/// fail.
 #[derive(Debug)]
 struct Driver(JoinHandle<()>);
 
 impl Connection {
-    /// `connect_timeout` is used unless the address has its own.
+    /// Opens a connection. `connect_timeout` applies unless the URL sets its own connect time-out.
     pub(super) async fn open(
         address: &Address,
         connect_timeout: Duration,
@@ -51,7 +54,8 @@ impl Connection {
         let (client, mut socket) = connected.map_err(|it| unavailable(&it))?;
         let driver = Driver(task::spawn_on(&Handle::current(), async move {
             while let Some(Ok(message)) = poll_fn(|cx| socket.poll_message(cx)).await {
-                // If the wait for the standby is cancelled, a commit succeeds with only a warning.
+                // If the server's wait for its standby is cancelled, the commit succeeds with only
+                // a warning, but may not be replicated. Close the connection to fail the request.
                 if matches!(message, AsyncMessage::Notice(it) if it.file() == Some("syncrep.c")) {
                     return;
                 }
@@ -70,7 +74,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Tells the server, which would otherwise log a lost connection.
+    /// Closes the connection gracefully, so that the server does not log a lost connection.
     pub(super) async fn close(mut self) {
         drop(self.client);
         let _closed_anyway = timeout(CLOSE_TIMEOUT, &mut self.driver.0).await;
@@ -138,7 +142,8 @@ pub(super) async fn within<T>(
     })?
 }
 
-/// Leaves out the details of a server's error, because they can contain a state.
+/// Formats an error. Omits the detail fields of a server error, because they can contain stored
+/// application data.
 pub(super) fn describe(error: &Error) -> String {
     match (error.as_db_error(), error.source()) {
         (Some(error), _) => error.message().into(),

@@ -1,4 +1,4 @@
-//! The store of a cluster: three tables in PostgreSQL, which `schema.sql` defines.
+//! The store for a cluster: three PostgreSQL tables, defined in `schema.sql`.
 
 mod postgres_store;
 mod sql;

@@ -1,4 +1,4 @@
-//! `PostgresStore`: translates requests into statements.
+//! `PostgresStore`: translates the requests of the `Backend` trait into SQL statements.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,19 +20,22 @@ use super::channel::Channel;
 use super::connection::{Connection, Parameters, within};
 use super::sql;
 
-/// The time for the first connections and the schema.
+/// The time-out for opening the initial connections and creating the schema.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// After this time, a renewal on a new connection can still save the lease.
+/// The time-out of lease statements. It is short, so that a failed renewal can be retried on a new
+/// connection before the lease expires.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Longer than the `statement_timeout`, so that the server's own error arrives first.
+/// The time-out of reads and writes. It is longer than the server's `statement_timeout`, so that
+/// the server's own error arrives first.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// How often a node removes the rows of states that were deleted more than a day ago.
 const PURGE_INTERVAL: Duration = Duration::from_mins(10);
 
-/// Has three connections, so that neither a renewal nor a read waits for a batch.
+/// The PostgreSQL backend. It has separate connections for leases, writes and reads, so that lease
+/// renewals and reads don't wait for a batch of writes.
 #[derive(Debug)]
 pub(crate) struct PostgresStore {
     id: i64,
@@ -91,7 +94,8 @@ impl Backend for PostgresStore {
 
     fn begin_lease(&self) -> Answer<'_, u64> {
         Box::pin(async {
-            // A sequence could repeat a number after a fail-over.
+            // The lease number is random, because a database sequence could repeat a number after a
+            // fail-over.
             let lease = Creation::random().bits();
             self.leases
                 .query(sql::BEGIN_LEASE, &[&lease.cast_signed()])
@@ -109,7 +113,8 @@ impl Backend for PostgresStore {
                 .query(sql::RENEW, &[&lease.cast_signed(), &ids, &beats])
                 .await;
             if rows.is_err() {
-                // The other connections are probably dead too, and would take longer to notice.
+                // Drop the other connections too. They are probably also dead, but their longer
+                // time-out would detect that later.
                 self.writes.disconnect();
                 self.reads.disconnect();
             }
@@ -178,7 +183,8 @@ impl Backend for PostgresStore {
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {
         Box::pin(async move {
             let (kind, limit, after) = (&*scan.kind, scan.limit as i64, scan.after.as_ref());
-            // Appending a zero gives the next possible key.
+            // Continue after the last key of the previous page. Appending a zero byte gives the
+            // smallest key that is greater.
             let key = after.map_or_else(Vec::new, |it| [&*it.key.0, &[0]].concat());
             let due = after.and_then(|it| it.due).unwrap_or(0).cast_signed();
             let rows = match scan.due_by.map(u64::cast_signed) {
@@ -213,8 +219,8 @@ impl Drop for PostgresStore {
     }
 }
 
-/// Returns the id of the new store. If several nodes do this at once, all but one wait for its
-/// transaction, fail, and find its id.
+/// Creates the tables, and returns the id of the new store. If several nodes try this at once, one
+/// succeeds. The others wait for its transaction, fail, and then read the id that it stored.
 async fn create_schema(connection: &Connection, address: &Address) -> Result<i64, BackendError> {
     match (
         connection.run_script(sql::SCHEMA).await,

@@ -1,4 +1,4 @@
-//! The statements. Each is a transaction of its own, so a node that is frozen holds no locks.
+//! The SQL statements. Each runs as its own transaction, so that a frozen node holds no locks.
 
 pub(super) const SCHEMA: &str = include_str!("schema.sql");
 
@@ -28,7 +28,8 @@ pub(super) const BEGIN_LEASE: &str = "INSERT INTO noex_lease VALUES ($1, 0)";
 
 pub(super) const END_LEASE: &str = "DELETE FROM noex_lease WHERE id = $1";
 
-/// An expired lease is skipped while one of its writes has locked it.
+/// Renews lease `$1`, deletes the expired leases `$2`, and returns all remaining leases. An expired
+/// lease is kept if it was renewed in the meantime, or is locked by a running write.
 pub(super) const RENEW: &str = "
     WITH own AS (
         UPDATE noex_lease SET beat = beat + 1 WHERE id = $1 RETURNING id, beat
@@ -42,7 +43,8 @@ pub(super) const RENEW: &str = "
     SELECT id, beat FROM own UNION ALL
     SELECT id, beat FROM noex_lease WHERE id <> $1 AND id NOT IN (SELECT id FROM removed)";
 
-/// Returns no row if the lease is gone. Otherwise it returns the positions of the refused rows.
+/// Writes a batch of states under lease `$1`. Returns an array with the indexes of the refused
+/// states in the batch, or no row if the lease no longer exists.
 pub(super) const WRITE: &str = "
     WITH own AS (
         SELECT id FROM noex_lease WHERE id = $1 FOR KEY SHARE
@@ -65,7 +67,8 @@ pub(super) const WRITE: &str = "
             AND (kind, key) NOT IN (SELECT kind, key FROM written)
     ) FROM own";
 
-/// `LIMIT 1` keeps the planner from turning the lookups into a join that reads the whole index.
+/// Reads the states with the given kinds and keys. `LIMIT 1` keeps the query planner from turning
+/// the lookups into a join that scans the whole index.
 pub(super) const READ: &str = "
     SELECT number - 1, version, format, due, data, (SELECT id FROM noex_lease WHERE id = lease)
     FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY wanted (kind, key, number),
@@ -80,7 +83,7 @@ pub(super) const ALARMS: &str = "
     WHERE kind = $1 AND (due, key) >= ($4, $2) AND due <= $5 AND data IS NOT NULL
     ORDER BY due, key LIMIT $3";
 
-/// Makes one lookup in the index for each kind.
+/// Lists the distinct kinds, with one index lookup per kind instead of a full scan.
 pub(super) const KINDS: &str = "
     WITH RECURSIVE kinds (kind) AS (
         (SELECT kind FROM noex_state ORDER BY kind LIMIT 1) UNION ALL

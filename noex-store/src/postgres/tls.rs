@@ -18,11 +18,12 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 #[derive(Default)]
 pub(super) struct TlsOptions {
     pub(super) mode: Option<String>,
-    /// A PEM file, or `system`.
+    /// The value of `sslrootcert`: the path of a PEM file, or `system` for the system's root
+    /// certificates.
     pub(super) roots: Option<String>,
 }
 
-/// What is checked of the server's certificate.
+/// Which checks are applied to the server's certificate.
 #[derive(Debug)]
 enum Check {
     Nothing,

@@ -1,4 +1,5 @@
-//! Compares a history with the guarantees, and with what the store has at the end.
+//! Checks the events that the nodes recorded against the guarantees of durable state, and against
+//! the final contents of the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +10,8 @@ use serde_json::Value;
 use crate::nodes::Nodes;
 use crate::protocol::{Changes, Entry, Event, Run};
 
-/// Kills all nodes, and checks their history. `frozen` has the nodes that were frozen at some time.
+/// Kills all nodes, and checks the events that they recorded. `frozen` lists the nodes that were
+/// frozen at some point in the test.
 pub(crate) async fn check(nodes: &mut Nodes, frozen: &[Run]) {
     nodes.running.clear();
     let stored = stored_changes(&nodes.url).await;
@@ -39,8 +41,8 @@ async fn stored_changes(url: &str) -> BTreeMap<String, Changes> {
     stored
 }
 
-/// All answers and the store must agree on which change of an item was the first, the second, and
-/// so on. No answer may have more changes than the store.
+/// Checks that all replies and the store agree on the sequence of changes of each item, and that no
+/// reply reports more changes than the store contains.
 fn check_changes(history: &[Entry], stored: &BTreeMap<String, Changes>) -> Result<(), String> {
     let mut seen = Vec::from_iter(stored);
     for entry in history {
@@ -66,8 +68,9 @@ fn check_changes(history: &[Entry], stored: &BTreeMap<String, Changes>) -> Resul
     Ok(())
 }
 
-/// After a copy has run a handler, no earlier copy may run one, except for the one handler that a
-/// freeze has caught. A copy on another node must have a higher epoch.
+/// Checks that two copies (processes) of an item never overlap: once a new copy has run a handler,
+/// earlier copies must not run any more. A copy on a frozen node may finish one interrupted
+/// handler. A new copy on another node must have a higher epoch.
 fn check_copies(history: &[Entry], frozen: &[Run]) -> Result<(), String> {
     let mut current = BTreeMap::new();
     let (mut replaced, mut excused) = (BTreeSet::new(), BTreeSet::new());

@@ -1,4 +1,4 @@
-//! Several nodes and PostgreSQL, under load and with faults.
+//! Tests a cluster of several nodes with PostgreSQL, under load and with injected faults.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use crate::protocol::{Event, Order, Plan, Run, Step};
 use crate::proxy::{Cut, Proxy};
 use crate::support::eventually;
 
-/// Records each write that clears an alarm.
+/// Creates a trigger that records each write that clears an alarm, which means that an auction has
+/// ended.
 const RECORD_ENDINGS: &str = "
     CREATE TABLE ending (room bytea);
     CREATE FUNCTION record_ending() RETURNS trigger LANGUAGE plpgsql
@@ -21,15 +22,15 @@ const RECORD_ENDINGS: &str = "
     CREATE TRIGGER ending AFTER UPDATE ON noex_state FOR EACH ROW
         WHEN (old.due IS NOT NULL AND new.due IS NULL) EXECUTE FUNCTION record_ending()";
 
-/// What happens to the node with the most accounts, or to the database.
+/// A fault that is injected into the node with the most accounts, or into the database.
 #[derive(Debug, Clone, Copy)]
 enum Fault {
     Restart,
     Kill,
     Crash(Step),
-    /// The node crashes during its orderly stop.
+    /// The node crashes during its graceful shutdown.
     CrashOfStopping(Step),
-    /// The node stops, and the others crash while they take over.
+    /// The node stops gracefully, and the other nodes crash while they take over its entities.
     CrashOfSuccessors(Step),
     Freeze,
     CutFromDatabase,
@@ -143,7 +144,7 @@ async fn survive(faults: &[Fault]) {
 struct Cluster {
     nodes: Nodes,
     server: PostgresServer,
-    /// The nodes reach the database through it.
+    /// The proxy through which the nodes reach the database.
     proxy: Proxy,
     frozen: Vec<Run>,
 }
@@ -164,7 +165,8 @@ impl Cluster {
         })
     }
 
-    /// Waits after each fault until all nodes get answers again.
+    /// Injects the faults one by one. After each fault, repairs the cluster and waits until the
+    /// calls of all nodes are answered again.
     async fn suffer(&mut self, faults: &[Fault]) {
         for &fault in faults {
             let (victim, began) = (self.nodes.busiest(), Instant::now());
@@ -227,7 +229,8 @@ impl Cluster {
                 self.proxy.cut(from_victim);
                 nodes.served(Some(victim)).await;
             }
-            // Both sides keep their leases, and try to start the items of the other side.
+            // Both sides of the partition still reach the database and keep their leases. Each
+            // tries to claim the items of the other side, which the store refuses.
             Fault::CutFromCluster => {
                 let before = nodes.logged("claim_taken");
                 eventually("a claim is refused", async || {

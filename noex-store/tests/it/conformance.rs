@@ -1,4 +1,4 @@
-//! What every backend has to do, including the store of the simulations.
+//! Tests that every backend must pass, including the simulated store.
 
 use std::sync::Arc;
 
@@ -91,7 +91,7 @@ async fn a_row_follows_the_stored_one_or_replaces_one_of_its_lease(store: &dyn B
         if kind == "other lease" {
             lease = store.begin_lease().await.unwrap();
         }
-        // A batch that is sent again has the same outcome.
+        // Write the batch twice, to check that a retry has the same outcome.
         for _ in 0..2 {
             let refused = store.write(lease, new.clone().into()).await.unwrap();
             for (old, new) in old.iter().zip(&new) {
@@ -201,7 +201,7 @@ async fn only_a_lease_that_stands_still_is_removed(store: &dyn Backend) {
     assert!(beats.contains(&beat(other, 1)) && beats.contains(&beat(own, 1)));
     let beats = store.renew(own, &[beat(other, 1)]).await.unwrap();
     assert!(beats.iter().all(|it| it.lease != other));
-    // A removed lease can't remove others.
+    // A renewal of a lease that was removed must fail, and must not remove other leases.
     assert_eq!(
         store.renew(other, &[beat(own, 2)]).await,
         Err(BackendError::LeaseLost)

@@ -1,4 +1,4 @@
-//! A node with a file: crashes, a full disk, damage, and a second node.
+//! Tests the file store with crashes, a full disk, a damaged file, and a second node.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -90,7 +90,8 @@ async fn contract_c65_calls_wait_while_the_disk_is_full_and_nothing_is_lost() {
     owner.wait().unwrap();
 }
 
-/// Returns a file system of 32 MB, which exists until the input of the returned process is closed.
+/// Mounts a file system of 32 MB. Returns a helper process and the path of the file system, which
+/// exists until the helper's standard input is closed.
 fn small_disk(mount_point: &Path) -> Option<(Child, PathBuf)> {
     let mount = |namespaces| {
         let script = "mount -t tmpfs -o size=32m tmpfs $0 && echo && exec cat";
@@ -148,7 +149,8 @@ async fn a_changed_byte_is_harmless_or_detected() {
             .filter(|it| intact[*it] != 0);
         for position in (0..320).step_by(9).chain(pages.map(|it| it + 2)) {
             let mut bytes = intact.clone();
-            // Bit 0 of byte 9 is the exception that `docs/design/durable-state.md` describes.
+            // Don't flip bit 0 of byte 9: it marks a commit as complete, and no checksum covers it.
+            // See `docs/design/durable-state.md`.
             bytes[position] ^= if position == 9 { 0xfe } else { 1 };
             fs::write(&path, &bytes).unwrap();
             match noex_store::open(&url_in(&folder)).await {
@@ -172,7 +174,8 @@ async fn a_changed_byte_is_harmless_or_detected() {
     }
 }
 
-/// Returns a file as a crash leaves it, and after it was closed. Its last commit wrote `version 2`.
+/// Returns the contents of a store file twice: as a crash would leave it, and after a clean close.
+/// The last commit in the file wrote the data `version 2`.
 async fn crashed_and_closed() -> [Vec<u8>; 2] {
     let folder = TempDir::new().unwrap();
     let store = noex_store::open(&url_in(&folder)).await.unwrap();
@@ -204,7 +207,8 @@ async fn contract_c65_a_second_node_can_use_neither_the_same_file_nor_another_on
     })
     .await;
     nodes.served(Some(third)).await;
-    // A handover to the other file would start the accounts from nothing.
+    // Node 1 must not hand its accounts over to the node with the other file, where they would
+    // start with empty states.
     nodes.stop(1).await;
     check(&mut nodes, &[]).await;
 }
@@ -250,7 +254,8 @@ async fn a_state_that_was_damaged_while_the_file_was_open_is_not_served() {
     );
     node.open_store(&url).await.unwrap();
     node.stop().await;
-    // The next write to a damaged page gives it a valid checksum of redb, like this one.
+    // Write a row with a wrong row checksum through redb. This simulates a damaged page that redb
+    // has since rewritten, so that redb's own checksum of the page is valid.
     let database = redb::Database::open(&path).unwrap();
     let transaction = database.begin_write().unwrap();
     let states =

@@ -1,4 +1,4 @@
-//! `Nodes`: the OS processes of one test, with their history and their logs.
+//! `Nodes`: the nodes of one test, each an OS process, with their recorded events and their logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -17,7 +17,7 @@ use crate::support::{eventually, free_port};
 
 pub(crate) struct Nodes {
     pub(crate) program: PathBuf,
-    /// The store and the plan of the next node.
+    /// The store URL and the settings for the next node that is started.
     pub(crate) url: String,
     pub(crate) plan: Plan,
     pub(crate) running: BTreeMap<Run, NodeProcess>,
@@ -83,7 +83,7 @@ impl Nodes {
         run
     }
 
-    /// Starts nodes until `min_hosts` are running, and waits until they get answers.
+    /// Starts nodes until `min_hosts` are running, and waits until their calls are answered.
     pub(crate) async fn fill(&mut self) {
         while self.running.len() < self.plan.min_hosts {
             self.start().await;

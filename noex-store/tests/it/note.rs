@@ -1,4 +1,4 @@
-//! `Note`: a durable server for the tests that need no second process.
+//! `Note`: a durable server for tests whose nodes run inside the test process.
 
 use noex::prelude::*;
 
@@ -11,7 +11,7 @@ impl Note {
         Self(String::new())
     }
 
-    /// Returns the previous text.
+    /// Replaces the text of the note, and returns the previous text.
     #[call]
     fn replace(&mut self, text: String) -> String {
         std::mem::replace(&mut self.0, text)

@@ -1,4 +1,4 @@
-//! One node with PostgreSQL: its schema, its connections, and TLS.
+//! Tests the PostgreSQL backend with a single node: the schema, connections, and TLS.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,8 @@ use crate::support::{TIMEOUT, eventually, run};
 
 const CONNECTIONS: &str = "pg_stat_activity WHERE application_name = 'noex'";
 
-/// Checks that `url` is refused for `reason`, without showing a password. Returns the error.
+/// Checks that opening `url` fails with an error that contains `reason`, but not the password.
+/// Returns the error message.
 async fn refused(url: &str, reason: &str) -> String {
     let error = noex_store::open(url).await.expect_err(url).to_string();
     assert!(
@@ -49,7 +50,8 @@ async fn an_invalid_url_is_refused_without_showing_its_password() {
     }
 }
 
-/// These checks share a server, because creating one takes longer than all of them.
+/// These checks share one database server, because creating a server takes longer than all the
+/// checks together.
 #[tokio::test]
 async fn the_schema_and_the_statements_work_on_a_real_server() {
     let Some(server) = PostgresServer::new().await else {
@@ -330,7 +332,8 @@ async fn tls_verifies_the_certificate_as_sslmode_says() {
     }
 }
 
-/// Creates two authorities. `ours` signs the certificate of the server.
+/// Creates two certificate authorities, `ours` and `other`, and a server certificate that is signed
+/// by `ours`.
 fn create_certificates(server: &PostgresServer) {
     let signed = "-CA ours.crt -CAkey ours.key -addext subjectAltName=DNS:localhost \
                   -addext basicConstraints=CA:FALSE";

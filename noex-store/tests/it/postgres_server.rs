@@ -12,7 +12,7 @@ use tokio_postgres::{Client, NoTls};
 
 use crate::support::{eventually, free_port, not_run, run};
 
-/// PostgreSQL does not run as root.
+/// The user id for the server if the tests run as root, because PostgreSQL refuses to run as root.
 const UNPRIVILEGED_USER: u32 = 65_534;
 
 pub(crate) struct PostgresServer {
@@ -28,7 +28,8 @@ pub(crate) fn url_of(port: u16) -> String {
 }
 
 impl PostgresServer {
-    /// Returns `None` if PostgreSQL is not installed.
+    /// Creates a database and starts a server for it. Returns `None` if PostgreSQL is not
+    /// installed.
     pub(crate) async fn new() -> Option<Self> {
         let mut server = Self {
             programs: find_programs().or_else(|| not_run("PostgreSQL", "NOEX_REQUIRE_POSTGRES"))?,
@@ -81,7 +82,8 @@ impl PostgresServer {
         .await;
     }
 
-    /// SIGINT is an orderly stop. After SIGQUIT, the server has to recover as after a crash.
+    /// Stops the server with `signal`. SIGINT shuts it down cleanly. SIGQUIT simulates a crash, so
+    /// the server has to recover on its next start.
     pub(crate) fn stop(&mut self, signal: Signal) {
         if let Some(mut process) = self.process.take() {
             let _already_ended = kill_process(Pid::from_child(&process), signal);
@@ -113,7 +115,7 @@ impl PostgresServer {
             .get(0)
     }
 
-    /// Returns a command that runs as the user of the server, in its folder.
+    /// Returns a command that runs `program` as the server's OS user, in the server's data folder.
     pub(crate) fn command(&self, program: &Path) -> Command {
         let mut command = Command::new(program);
         if geteuid().is_root() {

@@ -1,4 +1,5 @@
-//! `Proxy`: cuts TCP connections without closing them, as a broken network does. It needs no root.
+//! `Proxy`: a TCP proxy that simulates a network failure by stalling connections without closing
+//! them. It needs no root privileges.
 
 use std::pin::pin;
 use std::{fs, io};
@@ -9,7 +10,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
-/// The connections that are silent. Their bytes arrive late, when the cut ends.
+/// Selects the connections that the proxy stalls. Their data is delivered when the cut ends.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Cut {
     Nothing,
@@ -81,7 +82,8 @@ async fn forward(
 
 fn has_socket(pid: u32, (from, to): (u16, u16)) -> bool {
     let ends = format!(":{from:04X} 0100007F:{to:04X} ");
-    // A read of the table can miss a socket while others are opened or closed.
+    // Try three times, because a read of `/proc/net/tcp` can miss a socket while other sockets are
+    // being opened or closed.
     let socket = (0..3).find_map(|_| {
         let table = fs::read_to_string("/proc/net/tcp").unwrap();
         let inode = table.split_once(&ends)?.1.split_whitespace().nth(6)?;

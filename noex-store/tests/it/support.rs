@@ -18,7 +18,8 @@ pub(crate) async fn eventually(what: &str, mut is_done: impl AsyncFnMut() -> boo
     }
 }
 
-/// Returns a port below those that the system assigns, so that it stays free during a restart.
+/// Returns a free port below the ephemeral range, so that the operating system does not assign it
+/// to another socket while a server restarts.
 pub(crate) fn free_port() -> u16 {
     let mut ports = std::iter::repeat_with(|| rand::random_range(10_000..32_000));
     ports
@@ -31,11 +32,12 @@ pub(crate) fn run(command: &mut Command) {
     assert!(output.status.success(), "{command:?}: {output:?}");
 }
 
-/// Reports a test that can't run, or fails it if the variable `demand` is 1.
+/// Prints that a test is skipped because `needs` is missing. Panics instead if the environment
+/// variable named by `demand` is set to 1.
 pub(crate) fn not_run<T>(needs: &str, demand: &str) -> Option<T> {
     let is_required = std::env::var_os(demand).is_some_and(|it| it == "1");
     assert!(!is_required, "this test needs {needs}");
-    // The test harness would hide the output of `eprintln!`.
+    // Write to stderr directly, because the test harness would capture the output of `eprintln!`.
     let mut stderr = std::io::stderr();
     writeln!(stderr, "NOT RUN: this test needs {needs}").unwrap();
     None

@@ -56,14 +56,14 @@ pub trait Application: Send + 'static {
     ) -> impl Future<Output = Result<SupervisorBuilder, Box<dyn Error + Send + Sync>>> + Send;
 
     /// Runs when the application is asked to stop, while all its children are still running. Use it
-    /// to stop accepting new work. The hook can take up to 5 s. It does not run if the root
+    /// to stop accepting new work. The hook has a time limit of 5 s. It does not run if the root
     /// supervisor ended by itself.
     fn prep_stop(&mut self) -> impl Future<Output = ()> + Send {
         async {}
     }
 
     /// Runs after all children have ended, even if the root supervisor ended by itself. The hook
-    /// can take up to 5 s.
+    /// has a time limit of 5 s.
     fn stop(&mut self) -> impl Future<Output = ()> + Send {
         async {}
     }

@@ -21,14 +21,14 @@ const HOOK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs an [`Application`]. A node can have only one.
 ///
-/// The server has started when the root supervisor of the application has started with all its
-/// children. When the server is asked to stop, it runs `prep_stop`, stops the supervisor, and runs
+/// The server counts as started once the application's root supervisor and all its children have
+/// started. When the server is asked to stop, it runs `prep_stop`, stops the supervisor, and runs
 /// `stop`. The supervisor can take as long as it needs, unless [`prepare_stop`](Self::prepare_stop)
 /// set a limit. If the supervisor ends by itself, the server ends with the same reason.
 ///
 /// If a hook panics or takes longer than 5 s, no other hooks run. The children are still stopped.
 pub struct ApplicationServer {
-    /// `None` after a hook has failed.
+    /// The application, or `None` after one of its hooks has failed.
     application: Option<Box<dyn AnyApplication>>,
     /// The root supervisor, while it runs.
     root: Option<Pid>,
@@ -50,7 +50,8 @@ impl<A: Application> From<A> for ApplicationArgs {
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ApplicationCall {
-    /// Runs the `prep_stop` hook, unless it ran before, and limits the time of the later shutdown.
+    /// Runs the `prep_stop` hook unless it has already run, and sets the time limit for stopping
+    /// the root supervisor later.
     PrepareStop(Duration, ReplyTo<()>),
 }
 
@@ -177,8 +178,8 @@ impl GenServer for ApplicationServer {
         self.run("stop", |application| application.stop()).await;
     }
 
-    /// Without this, the protocol name would be the path of the type, which changes if the type is
-    /// moved to another module.
+    /// Returns a fixed protocol name. The default is the path of the type, which would change if
+    /// the type moved to another module.
     fn protocol() -> &'static str {
         "noex.application.1"
     }

@@ -43,22 +43,23 @@ impl DistributedSupervisorBuilder {
         self
     }
 
-    /// Waits until `hosts` nodes run this supervisor before any child is started, but at most 30 s.
+    /// Delays the start of the children until `hosts` nodes run this supervisor, but by at most
+    /// 30 s.
     ///
-    /// Running children stay where they are when nodes join. Without this setting, the first node of
-    /// a new cluster can therefore get most of them.
+    /// Running children stay where they are when nodes join. Without this setting, the first node
+    /// of a new cluster can therefore end up with most of the children.
     pub const fn min_hosts(mut self, hosts: usize) -> Self {
         self.min_hosts = hosts;
         self
     }
 
-    /// Moves children to nodes that have fewer of them, as soon as no node has joined or left for
-    /// 30 s.
+    /// Enables rebalancing of all children: they are moved to nodes that have fewer children, once
+    /// no node has joined or left for 30 s.
     ///
-    /// Without this setting, only children with a
-    /// [movable state](noex_gen_server::GenServer::STATE_CODEC) are moved. With it, the others are
-    /// stopped, and started again on the other node. Meanwhile, calls to them wait. Use this only
-    /// for children that can lose what they have in memory.
+    /// Without this setting, only children with a [movable
+    /// state](noex_gen_server::GenServer::STATE_CODEC) are moved. With this setting, other children
+    /// are moved too: they are stopped, and started again on the new node. Meanwhile, calls to them
+    /// wait. Use this only for children that can afford to lose their in-memory state.
     pub const fn rebalance(mut self) -> Self {
         self.moves_all = true;
         self
@@ -66,10 +67,10 @@ impl DistributedSupervisorBuilder {
 
     /// Starts the supervisor on the current node. Does not wait for its children.
     ///
-    /// # Errors
-    /// [`StartError::AlreadyStarted`](noex_gen_server::StartError::AlreadyStarted) if the node has a
-    /// supervisor with this name. [`StartError::Init`](noex_gen_server::StartError::Init) if two
-    /// children have the same id, or if the node has no registry.
+    /// # Errors [`StartError::AlreadyStarted`](noex_gen_server::StartError::AlreadyStarted) if the
+    /// node has a supervisor with this name.
+    /// [`StartError::Init`](noex_gen_server::StartError::Init) if two children have the same id, or
+    /// if the node has no registry.
     pub fn start(self) -> Start<DistributedSupervisor> {
         let settings = Settings {
             min_hosts: self.min_hosts,

@@ -20,11 +20,11 @@ use crate::supervisor::FailedStart;
 use crate::tasks::Tasks;
 use crate::{ChildSpec, Restart, Shutdown};
 
-/// How many ids of children a log line contains at most.
+/// The maximum number of child ids in one log line.
 const LOGGED_IDS_MAX: usize = 20;
 
-/// How long a movable child has to handle its last messages and to send its state, whatever its
-/// [`Shutdown`] is.
+/// The time limit for a movable child to handle its last messages and send its state. It applies
+/// instead of the child's [`Shutdown`].
 const MOVE_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The children of a distributed supervisor.
@@ -33,26 +33,26 @@ pub(super) struct Children {
     node: LocalNode,
     host: Pid,
     supervisor: Arc<str>,
-    /// Whether children that lose their state are moved to balance the load, too.
+    /// Whether rebalancing also moves children that lose their state in a move.
     moves_all: bool,
     specs: BTreeMap<ItemId, ChildSpec>,
     servers: BTreeMap<ItemId, Server>,
     items_by_pid: BTreeMap<Pid, ItemId>,
-    /// The latest processes that ended and are not in `items_by_pid`. The end of a server can be
-    /// reported before its start.
+    /// The exit reasons of recently ended processes that are not in `items_by_pid`. They are kept
+    /// because the exit of a server can be reported before its start.
     ended_early: BTreeMap<Pid, ExitReason>,
     tasks: Tasks,
-    /// The store of the node, if it is shared or a child is durable.
+    /// The node's store. `None` unless the store is shared between nodes or a child is durable.
     store: Option<Store>,
-    /// Dropping an entry ends the wait for the claim of this item in the store.
+    /// The items that are waiting for their claim in the store. Removing an entry cancels the wait.
     claiming: BTreeMap<ItemId, oneshot::Sender<()>>,
 }
 
 /// The server of an item that this node holds.
 #[derive(Debug)]
 enum Server {
-    /// The server is being started. If it has to be stopped before it has started, this contains
-    /// how.
+    /// The server is starting. If a stop was requested in the meantime, the value says how to stop
+    /// the server once it has started.
     Starting(Option<End>),
     Running(Pid),
     /// The server handles its last messages, and then sends its state.
@@ -104,7 +104,8 @@ impl Children {
         })
     }
 
-    /// Returns a future that waits for the claim of an item, if there is a store.
+    /// Returns a future that claims the item in the store. Without a store, the future returns
+    /// `Ok(None)` at once.
     fn claim(
         &mut self,
         item: &ItemId,
@@ -155,11 +156,12 @@ impl Children {
         }
     }
 
-    /// Handles the end of a process that is linked with the host.
+    /// Handles the end of a process that is linked to this supervisor.
     fn exited(&mut self, pid: Pid, reason: ExitReason) {
         let Some(item) = self.items_by_pid.remove(&pid) else {
             self.ended_early.insert(pid, reason);
-            // Each item has one server, and one task that starts it.
+            // Keep at most two early exits per item: one for its server, and one for the task that
+            // starts the server.
             if self.ended_early.len() > 2 * self.specs.len() {
                 self.ended_early.pop_first();
             }
@@ -191,8 +193,8 @@ impl Servers for Children {
         self.servers
             .insert(Arc::clone(&item), Server::Starting(None));
         let claim = self.claim(&item);
-        // The closure that starts the child must run in a process, because it may use the current
-        // node. It runs in a process of its own, so that a slow `init` does not delay the other
+        // Run the child's start closure in a process, because the closure may use the current node.
+        // Each child gets a separate process, so that a slow `init` does not delay the other
         // children.
         drop(Task::spawn_child(&self.node, host, None, async move {
             let has_moved = state.is_some();
@@ -320,7 +322,7 @@ impl Servers for Children {
     }
 }
 
-/// Lists the first ids for a log line, because there can be thousands.
+/// Formats the first `LOGGED_IDS_MAX` ids for a log line. The full list can have thousands of ids.
 fn first_ids(ids: &[&str]) -> String {
     match ids.get(..LOGGED_IDS_MAX) {
         Some(first) if ids.len() > first.len() => format!("{}, …", first.join(", ")),

@@ -30,7 +30,8 @@ pub enum DistributedSupervisorCall {
     WhichChildren(ReplyTo<Vec<DistributedChildInfo>>),
     /// Hands over the children of this node to other nodes, and replies when this is done.
     HandOver(ReplyTo<()>),
-    /// Another supervisor sends the state of a child. The reply says whether it was accepted.
+    /// Delivers a chunk of a child's state from the supervisor on another node. The reply says
+    /// whether the chunk was accepted.
     State(StateChunk, ReplyTo<bool>),
 }
 

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use noex_core::{Creation, NodeId};
 
-/// A number that is different for each item or node, and the same on all nodes.
+/// The hash of an item's name or of a node's id, used for rendezvous hashing. All nodes compute the
+/// same value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Seed(u64);
 
@@ -29,8 +30,8 @@ impl Seed {
         Self(hash)
     }
 
-    /// Returns the weight of a host for an item. The item is first offered to the host with the
-    /// highest weight (rendezvous hashing). If a host goes down, only its own items therefore move.
+    /// Returns the weight of a host for this item. The host with the highest weight is the first
+    /// choice for the item (rendezvous hashing), so if a host goes down, only its own items move.
     pub(crate) const fn weight(self, host: Self) -> u64 {
         // The finalizer of SplitMix64, in which each input bit affects all output bits.
         let bits = self.0 ^ host.0.rotate_left(32);

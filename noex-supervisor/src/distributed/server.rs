@@ -26,17 +26,19 @@ use crate::tasks::Tasks;
 /// The prefix of the local names of distributed supervisors.
 const LOCAL_NAMES: &str = "noex.distributed/";
 
-/// How long a handover waits until all nodes with a session to this one have confirmed that they
-/// hold back calls to the children.
+/// How long a handover waits for the connected nodes to confirm that they are holding back calls to
+/// the children that are about to move.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The children that are taken over within this time share a log line.
+/// The delay before a takeover is logged, so that one log line covers all children that are taken
+/// over within this time.
 const TAKEOVER_LOG_DELAY: Duration = Duration::from_millis(100);
 
-/// How often a host checks its store.
+/// How often a host checks whether its node can still reach the store.
 const STORE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How many other hosts are asked about an overdue lease in each check.
+/// The number of other hosts that each store check asks whether this node's overdue lease has been
+/// removed from the store.
 const ASKED_HOSTS: usize = 3;
 
 /// Runs children on many nodes. Each child runs on one node at a time.
@@ -48,17 +50,20 @@ const ASKED_HOSTS: usize = 3;
 /// - If a node is lost, the others start its children at once. All other children stay where they
 ///   are.
 /// - If a node is [stopped gracefully](crate::distributed::hand_over_children), its children are
-///   stopped and start on other nodes. Calls to them by a cluster-wide name wait meanwhile. A
-///   [movable](GenServer::STATE_CODEC) child takes its state along. A crash loses the state.
+///   stopped and start on other nodes. Meanwhile, calls to their cluster-wide names wait. A
+///   [movable](GenServer::STATE_CODEC) child keeps its state when it moves. A crash loses the
+///   state.
 /// - A child that ends is restarted on its node, as its [`Restart`](crate::Restart) says. The delay
 ///   doubles each time, from 0.1 s to 30 s. The other children are not affected.
 /// - During a network partition, a child can run on both sides. When the partition ends, the one on
 ///   the larger side stays, and the other ends with
 ///   [`ExitReason::NameConflict`](noex_core::ExitReason::NameConflict).
-/// - If the nodes share a [store](noex_gen_server::Store), a child never runs on two nodes. In
-///   return, it starts about 3 s after a crash, and pauses while the store is unavailable.
+/// - If the nodes share a [store](noex_gen_server::Store), a child never runs on two nodes. The
+///   cost is that the child only starts again about 3 s after its node crashes, and that it pauses
+///   while the store is unavailable.
 ///
-/// Each child has the cluster-wide name `supervisor/child`, besides those that it is started with.
+/// Each child has the cluster-wide name `supervisor/child`, in addition to any names that it is
+/// started with.
 ///
 /// # Examples
 /// ```
@@ -91,31 +96,31 @@ pub struct DistributedSupervisor {
     timer: MachineTimer,
     servers: Box<dyn Servers>,
     transfers: Transfers,
-    /// The states of the items that this host has claimed and not started yet.
+    /// The decoded states of the items that this host has taken over but not started yet.
     arrived: BTreeMap<ItemId, AnyState>,
     /// The supervisors with the same name on other nodes, including those that are stopping.
     hosts: BTreeMap<Creation, Pid>,
-    /// The items that the hosts can run. A list can arrive before the event that its sender has
-    /// joined.
+    /// The items that each of the other hosts can run. A host's list can arrive before the event
+    /// that reports that the host has joined.
     lists: BTreeMap<Creation, BTreeSet<ItemId>>,
     tasks: Tasks,
     /// The pending replies to callers that wait until all children of this node are handed over.
     handed_over: Vec<ReplyTo<()>>,
     /// The items that were taken over from other nodes, and are not logged yet.
     taken_over: Vec<ItemId>,
-    /// The stores of the other hosts that have durable servers.
+    /// The store that each of the other hosts uses. Only hosts with durable servers are listed.
     stores: BTreeMap<Creation, HostStore>,
     own_store: Option<HostStore>,
     role: Role,
 }
 
-/// Whether a host takes items.
+/// Whether a host currently accepts items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
     Active,
-    /// Not until its node can reach the store again.
+    /// The host accepts no items until its node can reach the store again.
     CutOff,
-    /// Never again, because its node stops.
+    /// The host will never accept items again, because its node is stopping.
     Stopping,
 }
 
@@ -123,7 +128,8 @@ enum Role {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct HostStore {
     id: u64,
-    /// If hosts have different stores, a shared one wins, and then that of the oldest host.
+    /// Whether the store is shared between nodes. If hosts use different stores, a shared store
+    /// wins over a local one. Otherwise the store of the oldest host wins.
     is_shared: bool,
     since: Duration,
     formats: BTreeMap<ItemId, u32>,
@@ -177,7 +183,8 @@ impl fmt::Debug for DistributedSupervisorArgs {
 #[non_exhaustive]
 pub struct HostMessage {
     from: Creation,
-    /// The sender. The receiver does not know it if it has left the group of hosts to stop.
+    /// The pid of the sender. The receiver may have no other way to learn it, because a stopping
+    /// host leaves the process group of the hosts.
     #[serde(default)]
     host: Option<Pid>,
     content: Content,
@@ -192,7 +199,7 @@ enum Content {
         item: ItemId,
         attempt: u32,
         history: ClaimHistory,
-        /// The size of the state that was sent before.
+        /// The size of the item's state, which was sent before this offer.
         #[serde(default)]
         state_size: usize,
         /// Whether the receiver has to take the item even if it can't decode the state.
@@ -201,26 +208,28 @@ enum Content {
     },
     /// The sender refuses an item that the receiver has offered to it.
     Refused { item: ItemId, attempt: u32 },
-    /// The sender can't decode the state of this item. `Refused` follows.
+    /// The sender can't decode the state of this item. A `Refused` message follows.
     StateRefused(ItemId),
     /// The sender has too few items, and asks the receiver to hand over some of these.
     Pull(Vec<ItemId>),
-    /// Sent to each new host before `Items`, if the sender has durable servers.
+    /// The sender's store. Sent to each new host before `Items`, if the sender has durable servers.
     Store(HostStore),
-    /// Asks for `Store` and `Items`. They were lost, or forgotten while only the sender considered
-    /// the receiver down.
+    /// Asks the receiver to send `Store` and `Items` again. The sender either never received them,
+    /// or discarded them while it considered the receiver down.
     Introduce,
     /// The sender could not renew this lease in the store.
     LeaseOverdue(u64),
-    /// The answer to `LeaseOverdue`, if the sender can reach the store and the lease is gone.
+    /// The reply to `LeaseOverdue`. Sent only if the sender can reach the store, and the lease has
+    /// been removed from it.
     LeaseRemoved(u64),
 }
 
-/// What the tasks of a supervisor post to it.
+/// A message that a background task posts to its supervisor.
 enum Posted {
-    /// The callers of these items wait for the next holder.
+    /// The handover of these items was announced, so their callers now wait for the next holder.
     HandoverAnnounced(Vec<ItemId>),
-    /// The state for an offer was sent. Contains its size, or `None` if it may not have arrived.
+    /// The transfer of the state for an offer has ended. Contains the size of the state, or `None`
+    /// if the state may not have arrived.
     StateSent(OwnOffer, Option<usize>),
     /// It is time to log the items that were taken over.
     LogTakeovers,
@@ -232,7 +241,8 @@ impl Posted {
     }
 }
 
-/// Starts a host on the current node. `servers` gets the node and the pid of the host.
+/// Starts a host on the current node. `servers` creates the host's `Servers`, given its node and
+/// pid.
 pub fn start_host(
     name: Arc<str>,
     settings: Settings,
@@ -274,7 +284,7 @@ impl DistributedSupervisor {
     /// Returns the distributed supervisors that run on `node`, by their names.
     #[must_use]
     pub fn all(node: &LocalNode) -> BTreeMap<String, ServerRef<Self>> {
-        // The caller can be outside of the node.
+        // Enter the node, because the caller may be running outside of it.
         let _inside = node.enter();
         let supervisors = node.names().into_iter().filter_map(|(name, pid)| {
             Some((
@@ -428,7 +438,8 @@ impl DistributedSupervisor {
     }
 
     fn handover_announced(&mut self, items: Vec<ItemId>, cx: &Context<Self>) {
-        // An entity can have started while the handover of its slot was announced.
+        // Check again for items that must not move: an entity may have started in a slot while the
+        // handover of that slot was being announced.
         let pinned = self.servers.pinned();
         for item in items.iter().filter(|item| pinned.contains(*item)).cloned() {
             self.handle(Input::Pinned { item }, cx);
@@ -499,7 +510,8 @@ impl DistributedSupervisor {
 
     fn take_back(&mut self, item: ItemId, attempts: u32, cx: &Context<Self>) {
         let (me, state) = (cx.node().creation(), self.transfers.take_kept(&item));
-        // If this fails, another node has taken the item, and the placement is about to learn that.
+        // Claim the item again. This fails if another node has taken it in the meantime. The
+        // placement then learns of that from an item event.
         let is_held = self.registry.claim_history(&item).is_some_and(|history| {
             let history = history.handed_over(attempts + 1);
             self.registry.take_over_item(&item, cx.pid(), me, history)
@@ -517,7 +529,8 @@ impl DistributedSupervisor {
         }
     }
 
-    /// Lets the placement start an item that this host has just claimed.
+    /// Tells the placement that this host has claimed an item, and keeps the decoded state for the
+    /// start of the item's server.
     fn start_with(&mut self, item: ItemId, decoded: Decoded, cx: &Context<Self>) {
         if let Some(error) = decoded.errors.first() {
             let servers = decoded.errors.len();
@@ -578,7 +591,8 @@ impl DistributedSupervisor {
         // If the message is lost, the placement tries again after a time-out.
         match Self::cast(*host, message) {
             Ok(()) => {}
-            // Other messages can use up all credit. The task ends at the time-out of the cast.
+            // The queue to that node is full of other messages, so wait for room in a separate
+            // task. The task ends when the cast times out, at the latest.
             Err(CastError::Full(message)) => {
                 drop(task::spawn(cx.node(), Self::cast_wait(*host, message)));
             }
@@ -690,8 +704,8 @@ impl DistributedSupervisor {
         mut holder: Option<ItemHolder>,
         cx: &Context<Self>,
     ) -> Input {
-        // A permanent child starts again when it moves here, even if it has finished on a node
-        // with another version of the program.
+        // Ignore the finished flag if the child is permanent on this node. The child may have
+        // finished on a node with another version of the program, and must start again here.
         if let Some(holder) = &mut holder {
             holder.is_finished &= self.servers.can_finish(&item);
         }
@@ -730,7 +744,8 @@ impl DistributedSupervisor {
         self.handle(input, cx);
     }
 
-    /// Handles a value that was posted to the host. Returns it if it is meant for the servers.
+    /// Handles a value that was posted to the host. If the host does not know its type, returns the
+    /// value as the error, so that it can be passed to `Servers`.
     fn handle_posted(
         &mut self,
         posted: Box<dyn Any + Send>,
@@ -810,8 +825,9 @@ impl DistributedSupervisor {
         }
     }
 
-    /// Leaves the items to the other hosts while only they can reach the store. If no host can reach
-    /// it, all items stay where they are.
+    /// Checks the connection to the store. If this node is cut off from the store while other hosts
+    /// can reach it, hands over the items to those hosts. If no host can reach the store, all items
+    /// stay where they are.
     fn check_store(&mut self, cx: &Context<Self>) -> Result<(), ExitReason> {
         let store = self
             .servers
@@ -900,8 +916,8 @@ impl GenServer for DistributedSupervisor {
         for host in hosts.map_err(ExitReason::error)? {
             supervisor.host_joined(host, cx);
         }
-        // Only nodes with children of their own join the group, because the children are
-        // distributed among its members.
+        // Join the group of hosts only if this supervisor has children, because the children are
+        // distributed among the members of that group.
         if has_items {
             let joined = registry.join(&group, cx.pid());
             joined.map_err(ExitReason::error)?;
@@ -910,8 +926,9 @@ impl GenServer for DistributedSupervisor {
             cx.send_interval(STORE_CHECK_INTERVAL, || CheckStore);
         }
         if settings.rebalances {
-            // A deployment can stop the next node as soon as this one has started. That node must
-            // know that it can hand over its states to this host.
+            // Wait until the other nodes know of this host. A rolling deployment may stop the next
+            // node as soon as this one has started, and that node must know that it can hand over
+            // its children here.
             let _unconfirmed = timeout(ANNOUNCE_TIMEOUT, registry.announce_entries()).await;
         }
         supervisor.perform(cx);
@@ -949,7 +966,8 @@ impl GenServer for DistributedSupervisor {
         if let Some(host) = host {
             self.hosts.entry(from).or_insert(host);
         }
-        // This can't wait: if the other host left meanwhile, this one would take its items.
+        // Stop at once if the other host's store wins. If this check were delayed and the other
+        // host left in the meantime, this host would run its items with the wrong store.
         let has_wrong_store = matches!(
             (&content, &self.own_store), (Content::Store(other), Some(own)) if other.wins_over(own)
         );

@@ -1,4 +1,5 @@
-//! `Servers`: runs the items of a host. This is not part of the public API.
+//! `Servers`: the trait through which a host starts and stops its items. This is not part of the
+//! public API.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -15,16 +16,18 @@ pub use super::server::start_host;
 pub use super::transfers::chunk_size;
 pub use crate::supervisor::AnyState;
 
-/// A future that does not borrow the servers.
+/// A boxed future that completes when an operation of `Servers` is done. It does not borrow the
+/// `Servers`.
 pub type Done = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Runs the items that a host holds: the children of a distributed supervisor, or the slots of an
-/// entity type. For each item that it has started, it posts one [`ItemEnded`] to the host.
+/// entity type. An implementation must post one [`ItemEnded`] to the host for each item that it
+/// starts.
 pub trait Servers: Debug + Send {
-    /// Returns the items that it can run.
+    /// Returns the items that this host can run.
     fn items(&self) -> Vec<ItemId>;
 
-    /// Starts an item, with the state that [`decode`](Self::decode) has returned, if there is one.
+    /// Starts an item. `state` is the result of [`decode`](Self::decode), if the item has a state.
     fn start(&mut self, item: ItemId, state: Option<AnyState>);
 
     /// Begins to stop an item.
@@ -33,13 +36,14 @@ pub trait Servers: Debug + Send {
     /// Stops all items, because the host ends.
     fn stop_all(&mut self) -> Done;
 
-    /// Decodes as much as possible of the state that an item had when it ended on any host.
+    /// Decodes the state that an item had when it was stopped for a handover. If the state has
+    /// several parts, decodes as many of them as possible.
     fn decode(&self, item: &str, state: &[u8]) -> Decoded;
 
-    /// Returns the items that should only move if the host stops, because they would lose a state.
+    /// Returns the items that would lose state in a move. They are only moved when the host stops.
     fn pinned(&self) -> BTreeSet<ItemId>;
 
-    /// Writes a change to the log.
+    /// Logs that `change` has happened to `items`.
     fn log(&self, change: Change, items: &[ItemId]);
 
     /// Returns `true` if the server of an item can end without being restarted.
@@ -50,16 +54,19 @@ pub trait Servers: Debug + Send {
     /// Returns the store, if the servers depend on it.
     fn store(&self) -> Option<&Store>;
 
-    /// Returns the format number of an item, if its servers are durable.
+    /// Returns the format number of the item's stored state, or `None` if its servers are not
+    /// durable.
     fn format(&self, item: &str) -> Option<u32>;
 
-    /// Handles a message that the host does not know.
+    /// Handles a message that the host itself does not handle.
     fn handle_info(&mut self, _info: Info) {}
 
-    /// Called if no host takes over the item that had this state.
+    /// Called with the encoded state of an item when that state is dropped, because no host has
+    /// taken it over.
     fn discard(&self, _state: &[u8]) {}
 
-    /// Waits until other hosts need nothing more from this one, after all items were handed over.
+    /// Called after all items were handed over. The future completes when the other hosts no longer
+    /// need anything from this host.
     fn finish_handover(&self) -> Done {
         Box::pin(ready(()))
     }
@@ -68,31 +75,31 @@ pub trait Servers: Debug + Send {
 /// How an item is stopped.
 #[derive(Debug, Clone, Copy)]
 pub enum End {
-    /// Gracefully, for a handover: servers first handle the messages in their mailboxes.
+    /// Stop gracefully, for a handover: the servers first handle the messages in their mailboxes.
     InOrder,
-    /// At once, because this process on another node now has the item's name.
+    /// Stop at once, because the given process on another node now has the item's name.
     Evicted(Pid),
 }
 
-/// What has happened to some items.
+/// A change in the ownership of some items, for the log.
 #[derive(Debug, Clone, Copy)]
 pub enum Change {
-    /// This host has claimed them, because they had no holder.
+    /// This host has claimed the items, because they had no holder.
     Claimed,
-    /// This host begins to hand them over.
+    /// This host begins to hand over the items.
     Leaving,
-    /// Another host has handed them over to this one.
+    /// Another host has handed over the items to this host.
     TakenOver,
-    /// This host has lost them to this process, without a handover.
+    /// This host has lost the items to the given process in a name conflict.
     Lost(Pid),
 }
 
 /// The result of [`Servers::decode`].
 #[derive(Debug, Default)]
 pub struct Decoded {
-    /// The states that were decoded.
+    /// The part of the item's state that could be decoded, if any.
     pub state: Option<AnyState>,
-    /// An error for each state that can't be decoded.
+    /// One error for each server whose state could not be decoded.
     pub errors: Vec<CallError>,
 }
 
@@ -105,21 +112,21 @@ pub struct ItemEnded {
     pub is_restarted: bool,
     /// The state for the next holder. Empty if there is none.
     pub state: Bytes,
-    /// What to write to the log.
+    /// Why the item has ended, or `None` if its end should not be logged.
     pub cause: Option<Cause>,
 }
 
 /// Why a child no longer runs.
 #[derive(Debug)]
 pub enum Cause {
-    /// It has failed to start, with this error.
+    /// The child has failed to start, with this error.
     NotStarted(String),
-    /// Its process has ended.
+    /// The child's process has ended, with this reason.
     Exited(Pid, ExitReason),
 }
 
 impl ItemEnded {
-    /// Posts this to the process `host`.
+    /// Posts this message to the process `host`.
     pub fn post(self, node: &LocalNode, host: Pid) {
         node.post(host, Info::Other(Box::new(self)));
     }

@@ -16,15 +16,16 @@ use super::placement::ItemId;
 use super::{DistributedSupervisor, DistributedSupervisorCall};
 use crate::tasks::Tasks;
 
-/// How many bytes can be on their way to one host.
+/// The maximum number of unconfirmed bytes in flight to one host.
 const IN_FLIGHT_MAX: usize = 4 << 20;
 
 const CHUNK_SIZE_MAX: usize = 256 << 10;
 
-/// How long a host has to confirm a chunk.
+/// The time limit for the receiving host to confirm a chunk.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The maximum size of all received states that wait for the offers of their items.
+/// The maximum total size, in bytes, of the states that were received for items that have not been
+/// offered yet.
 const RECEIVED_MAX: usize = 1 << 30;
 
 /// A part of the state of an item.
@@ -39,10 +40,11 @@ pub struct StateChunk {
 /// The encoded states of the items that are being handed over.
 #[derive(Debug, Default)]
 pub(super) struct Transfers {
-    /// The states of this host, each with the task that sends it. A state is kept until another
-    /// host has claimed its item.
+    /// The states of the items that this host is handing over, each with the task that sends it. A
+    /// state is kept until another host has claimed its item.
     kept: BTreeMap<ItemId, (Bytes, Tasks)>,
-    /// For each other host, one permit for each byte that can be sent to it.
+    /// The send window for each other host: a semaphore with one permit for each byte that may be
+    /// in flight.
     windows: BTreeMap<Pid, Arc<Semaphore>>,
     received: BTreeMap<ItemId, Vec<u8>>,
 }
@@ -56,7 +58,8 @@ impl Transfers {
         self.kept.len()
     }
 
-    /// Returns the kept state of an item, and stops sending it. It is empty if there is none.
+    /// Removes and returns the kept state of an item, and stops sending it. Returns empty bytes if
+    /// no state is kept.
     pub(super) fn take_kept(&mut self, item: &str) -> Bytes {
         self.kept.remove(item).unwrap_or_default().0
     }
@@ -95,7 +98,7 @@ impl Transfers {
         is_accepted
     }
 
-    /// Returns what has arrived of the state of an item.
+    /// Removes and returns the bytes of an item's state that have been received so far.
     pub(super) fn take_received(&mut self, item: &str) -> Vec<u8> {
         self.received.remove(item).unwrap_or_default()
     }
@@ -129,7 +132,8 @@ async fn send_chunks(
             .timeout(CHUNK_TIMEOUT)
             .await;
         if reply == Err(CallError::Timeout) {
-            // Otherwise, the states that wait for this host would time out one after the other.
+            // Fail all transfers that are waiting for this host. Otherwise they would time out one
+            // after the other.
             window.close();
         }
         if reply != Ok(true) {

@@ -1,4 +1,4 @@
-//! `Spawner`: starts servers on its node for other nodes.
+//! `Spawner`: starts servers on its own node at the request of other nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use crate::tasks::Tasks;
 /// The local name of a node's spawner.
 const NAME: &str = "noex.spawner";
 
-/// How long a caller waits for the reply of a spawner, which replies after [`INIT_TIMEOUT`] at the
-/// latest.
+/// How long a caller waits for the reply of a spawner. This is longer than [`INIT_TIMEOUT`], after
+/// which the spawner replies at the latest.
 const REPLY_TIMEOUT: Duration = INIT_TIMEOUT.saturating_add(Duration::from_secs(5));
 
 /// Starts servers on other nodes. Each node has one spawner.
@@ -61,7 +61,7 @@ pub enum SpawnerCall {
         protocol: String,
         /// The encoded `Args`.
         args: Vec<u8>,
-        /// Receives the process of the server.
+        /// Receives the pid of the new server, or the reason why it did not start.
         reply: ReplyTo<Result<Pid, StartError>>,
     },
 }
@@ -75,7 +75,7 @@ impl Spawner {
         <Self as GenServer>::start(()).on(node).name(NAME)
     }
 
-    /// Starts a server on the node `on`, and waits for its `init`, which may take 30 s.
+    /// Starts a server on the node `on`, and waits for its `init`, which has a time limit of 30 s.
     ///
     /// The server is not linked to the caller, and has no supervisor. To keep a server running
     /// somewhere in the cluster, use a [`DistributedSupervisor`](crate::DistributedSupervisor).
@@ -147,8 +147,8 @@ impl GenServer for Spawner {
         Flow::Continue
     }
 
-    /// Without this, the protocol name would be the path of the type, which changes if the type is
-    /// moved to another module.
+    /// Returns a fixed protocol name. The default is the path of the type, which would change if
+    /// the type moved to another module.
     fn protocol() -> &'static str {
         "noex.spawner.2"
     }
@@ -162,8 +162,8 @@ struct SpawnerOf {
 }
 
 impl Dest<Spawner> for SpawnerOf {
-    /// Returns a remote address even if `creation` is the caller's own node, because such calls
-    /// also work.
+    /// Always returns a remote address. Calls to a remote address also work if `creation` is the
+    /// caller's own node.
     fn resolve(&self) -> Result<Address<Spawner>, CallError> {
         Ok(Address::Remote {
             node: self.node.clone(),

@@ -9,7 +9,8 @@ use std::time::Duration;
 use noex_core::{CallError, LocalNode, Pid, Wire};
 use noex_gen_server::{GenServer, StartError};
 
-/// The maximum nesting depth of arguments. Deeper ones could overflow the stack of a worker thread.
+/// The maximum nesting depth of a server's arguments. Decoding more deeply nested arguments could
+/// overflow the stack of a worker thread.
 const DEPTH_MAX: usize = 64;
 
 /// How long the `init` of a server may take.
@@ -45,8 +46,8 @@ impl fmt::Debug for ServerType {
 
 fn start<S: GenServer<Args: Wire>>(node: &LocalNode, args: &[u8]) -> Starting {
     let args = {
-        // References to servers in the arguments are bound to the current node when they are
-        // decoded.
+        // Enter the node, because server references in the arguments are bound to the current node
+        // when they are decoded.
         let _inside = node.enter();
         decode_args(args)
     };
@@ -54,7 +55,7 @@ fn start<S: GenServer<Args: Wire>>(node: &LocalNode, args: &[u8]) -> Starting {
     Box::pin(async move { Ok(start.map_err(StartError::Node)?.await?.pid()) })
 }
 
-/// Encodes arguments like messages, with named fields.
+/// Encodes arguments in the same format as messages: MessagePack with named fields.
 pub(super) fn encode_args<T: Wire>(args: &T) -> Result<Vec<u8>, CallError> {
     rmp_serde::to_vec_named(args).map_err(codec_error)
 }

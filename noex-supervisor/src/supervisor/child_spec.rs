@@ -21,22 +21,23 @@ use crate::{Restart, Shutdown};
 /// The name of a child within its supervisor.
 pub(crate) type ChildId = Arc<str>;
 
-/// Starts a child and links it to the supervisor with this pid.
+/// A function that starts a child and links it to the supervisor with the given pid.
 type StartChild = dyn Fn(Pid, Option<Placed>) -> StartFuture + Send + Sync;
 
-/// What a distributed supervisor adds to the start of a child: the cluster-wide name that it holds
-/// for the child, the child's state if that has moved here, and its claim in a shared store.
+/// The extra start arguments for a child of a distributed supervisor: the child's cluster-wide
+/// name, its state if it has moved from another node, and its claim in a shared store.
 type Placed = (Item, Option<AnyState>, Option<Claim>);
 
-/// The decoded state of an item.
+/// The decoded state of a distributed supervisor's child or of an entity slot, with its type
+/// erased.
 pub type AnyState = Box<dyn Any + Send>;
 
-/// The functions that move the state of a child. They hide the type of its server.
+/// Type-erased functions for moving the state of a child to another node.
 pub(crate) struct Movable {
-    /// Asks the child to stop and send its state. Returns `None` if it has already ended.
+    /// Asks the child to stop and send its state. Returns `None` if the child has already ended.
     pub(crate) stop: fn(&LocalNode, Pid) -> Option<LastState>,
     pub(crate) decode: fn(&[u8]) -> Result<AnyState, CallError>,
-    /// The format number, if the child is durable.
+    /// The format number of the stored state, if the child is durable.
     pub(crate) format: Option<u32>,
 }
 
@@ -58,7 +59,7 @@ impl Movable {
     }
 }
 
-/// A child that is being started.
+/// The future of a child's start. It returns the pid of the child.
 pub(crate) type StartFuture = Pin<Box<dyn Future<Output = Result<Pid, FailedStart>> + Send>>;
 
 /// Whether a child is itself a supervisor.
@@ -75,7 +76,7 @@ pub enum ChildKind {
 ///
 /// If the child's `init` returns [`ExitReason::Normal`] as its error, the child has nothing to do,
 /// for example on this machine or with this configuration. This is not a failure (`ignore` in
-/// Erlang/OTP). The supervisor continues as if the child had been terminated by a request.
+/// Erlang/OTP). The supervisor continues as if the child had been stopped with `terminate_child`.
 ///
 /// # Examples
 /// ```
@@ -215,7 +216,7 @@ impl ChildSpec {
     /// Marks the child as significant. A supervisor can be configured to end when its significant
     /// children have ended; see
     /// [`auto_shutdown`](crate::supervisor::SupervisorBuilder::auto_shutdown). A child that is
-    /// restarted has not ended in this sense, so this has no effect on permanent children.
+    /// restarted does not count as ended, so this setting has no effect on permanent children.
     pub const fn significant(mut self) -> Self {
         self.is_significant = true;
         self
@@ -233,7 +234,8 @@ impl ChildSpec {
         start.expect("a temporary child is started once")(parent, None)
     }
 
-    /// Starts the child as the server of an item, linked to the item's host.
+    /// Starts the child for a distributed supervisor, and links the child to that supervisor,
+    /// `host`.
     pub(crate) fn start_item(&self, host: Pid, placed: Placed) -> StartFuture {
         let start = self.start.as_ref();
         start.expect("a host keeps the closures of its children")(host, Some(placed))
@@ -256,8 +258,8 @@ fn with_placement<S: GenServer>(start: Start<S>, (item, state, claim): Placed) -
     }
 }
 
-/// Calls a closure that starts a child. The closure is user code, which can panic. It can be called
-/// again after a panic, because it has only shared access to its captures.
+/// Calls the closure that starts a child, and converts a panic into an error. The closure can
+/// safely be called again after a panic, because it has only shared access to its captures.
 fn catch_panic<T>(make: &impl Fn() -> T) -> Result<T, StartError> {
     catch_unwind(AssertUnwindSafe(make)).map_err(|_payload| {
         let reason = ExitReason::error("the closure that starts the child panicked");

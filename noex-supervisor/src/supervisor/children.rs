@@ -58,7 +58,7 @@ pub struct ChildInfo {
     pub pid: Option<Pid>,
     /// The state of the child.
     pub state: ChildState,
-    /// When the child is restarted after it has ended.
+    /// The child's restart policy.
     pub restart: Restart,
     /// Whether the child is itself a supervisor.
     pub kind: ChildKind,
@@ -68,13 +68,13 @@ pub struct ChildInfo {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ChildCounts {
-    /// All children, running or not.
+    /// The number of all children, running or not.
     pub specs: usize,
-    /// Children that are running.
+    /// The number of children that are running.
     pub active: usize,
-    /// Children that are supervisors.
+    /// The number of children that are supervisors.
     pub supervisors: usize,
-    /// Children that are not supervisors.
+    /// The number of children that are not supervisors.
     pub workers: usize,
 }
 
@@ -86,8 +86,8 @@ pub(super) struct Child {
     /// The child's process. If the child is waiting for its next start, this is the process that
     /// ended.
     last_pid: Option<Pid>,
-    /// The number of restarts with a delay since the child last ran for at least
-    /// [`RestartDelay::max`].
+    /// The number of delayed restarts in a row, which determines the next delay. It is reset by a
+    /// run that lasts at least [`RestartDelay::max`].
     restarts: u32,
     /// When the child was last started.
     pub(super) started: Option<Instant>,
@@ -99,8 +99,7 @@ impl Child {
         self.restarts = 0;
     }
 
-    /// Returns the delay of the restart that is needed now, and doubles the delay of the next
-    /// restart.
+    /// Returns the delay for the upcoming restart, and doubles the delay for the restart after it.
     pub(super) fn next_delay(&mut self, delay: RestartDelay, now: Instant) -> Duration {
         let ran = self.started.take().map(|then| now.duration_since(then));
         if ran.is_some_and(|ran| ran >= delay.max) {
@@ -121,7 +120,8 @@ pub(super) struct Children {
     next_index: u64,
     by_index: BTreeMap<u64, Child>,
     by_id: BTreeMap<ChildId, u64>,
-    /// For each child that runs or waits for its next start: its current or last process.
+    /// The index of each child by its current pid, or by its last pid if the child is waiting for
+    /// its next start.
     by_pid: BTreeMap<Pid, u64>,
     active: usize,
     supervisors: usize,
@@ -130,7 +130,7 @@ pub(super) struct Children {
 }
 
 impl Children {
-    /// Adds a child after the others. Returns `false` if there already is a child with the same id.
+    /// Appends a child. Returns `false` if a child with the same id already exists.
     pub(super) fn add(&mut self, spec: ChildSpec) -> bool {
         if self.by_id.contains_key(&spec.id) {
             return false;
@@ -150,7 +150,7 @@ impl Children {
         true
     }
 
-    /// Adds a child after the others, with a number appended to its id. Returns the new id.
+    /// Appends a child, and makes its id unique by adding a number to it. Returns the new id.
     pub(super) fn add_numbered(&mut self, mut spec: ChildSpec) -> ChildId {
         spec.id = format!("{}.{}", spec.id, self.next_index).into();
         let id = Arc::clone(&spec.id);

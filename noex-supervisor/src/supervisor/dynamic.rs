@@ -201,8 +201,8 @@ pub trait DynamicSupervisorClient: Dest<DynamicSupervisor> + Sync {
     /// Starts a child. Several children can have the same id in their specification.
     ///
     /// # Errors
-    /// [`StartChildError`]. The child was not added. Only if the supervisor did not reply, the
-    /// child may have been added nevertheless.
+    /// [`StartChildError`]. After an error, the child was not added, unless the supervisor did not
+    /// reply. In that case the outcome is unknown.
     fn start_child(
         &self,
         spec: ChildSpec,

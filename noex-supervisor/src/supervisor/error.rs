@@ -1,4 +1,4 @@
-//! The errors of requests to a supervisor about its children.
+//! The errors of requests that start, stop, restart or delete a supervisor's child.
 
 use noex_core::{CallError, Pid};
 use noex_gen_server::StartError;
@@ -19,8 +19,9 @@ pub enum StartChildError {
     #[error("the limit of {0} children is reached")]
     MaxChildren(usize),
     /// The child has nothing to do: its `init` returned
-    /// [`ExitReason::Normal`](noex_core::ExitReason::Normal) as its error. It was added but does
-    /// not run. Temporary and numbered children were not added.
+    /// [`ExitReason::Normal`](noex_core::ExitReason::Normal) as its error. The supervisor keeps it
+    /// as a stopped child, unless the child is temporary or the supervisor is a
+    /// `DynamicSupervisor`.
     #[error("the child has nothing to do")]
     Ignored,
     /// The child did not start, and was not added.
@@ -53,7 +54,8 @@ pub enum RestartChildError {
     /// The child is running.
     #[error("the child runs as {0}")]
     Running(Pid),
-    /// The child will start by itself: it waits for a restart, or until its name is free.
+    /// The child will start automatically: it is waiting for a restart, or for its name to become
+    /// free.
     #[error("the child is already waiting for its next start")]
     Restarting,
     /// The child has nothing to do: its `init` returned
@@ -78,8 +80,8 @@ pub enum DeleteChildError {
     /// The child is running. Terminate it first.
     #[error("the child runs as {0}")]
     Running(Pid),
-    /// The child will start by itself: it waits for a restart, or until its name is free. Terminate
-    /// it first.
+    /// The child will start automatically: it is waiting for a restart, or for its name to become
+    /// free. Terminate it first.
     #[error("the child is waiting for its next start")]
     Restarting,
     /// The supervisor did not reply. It may have carried out the request.

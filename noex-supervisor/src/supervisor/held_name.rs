@@ -1,17 +1,17 @@
-//! `HeldName`: the name of a child that another process holds.
+//! `HeldName`: a cluster-wide name that a child needs, but that another process holds.
 
 use std::fmt;
 
 use noex_core::{Creation, LocalNode, Pid};
 use noex_gen_server::{HolderChange, Name, StartError};
 
-/// The cluster-wide name of a child that did not start, because another process holds it.
+/// A cluster-wide name that another process holds, which prevented a child from starting.
 pub(crate) struct HeldName {
     pub(super) name: Box<dyn Name>,
     pub(super) holder: Pid,
     /// The node on which the child should have started.
     pub(super) node: Creation,
-    /// Completes when the child can have the name.
+    /// A future that completes when the name is free for the child to take.
     pub(super) released: HolderChange,
 }
 
@@ -23,8 +23,8 @@ pub(crate) enum FailedStart {
 }
 
 impl FailedStart {
-    /// If the child did not start because its name could not be registered, `refused_name` is this
-    /// name, and the node that refused it.
+    /// Classifies the error of a child's start. If the start failed because a name could not be
+    /// registered, `refused_name` contains the node that refused the name, and the name itself.
     pub(super) fn new(error: StartError, refused_name: Option<(LocalNode, Box<dyn Name>)>) -> Self {
         if let (StartError::AlreadyStarted(holder), Some((node, name))) = (&error, refused_name)
             && let Some(released) = name.released(&node, *holder)

@@ -1,4 +1,4 @@
-//! Pure: which children are stopped and started when one of them exits, and on request.
+//! Pure: decides which children to stop and start, when a child exits or a request arrives.
 //!
 //! The rules are those of `supervisor` in Erlang/OTP, with one difference: if a supervisor ends
 //! because of a child, its exit reason names that child.
@@ -322,8 +322,9 @@ impl Machine {
         child.is_some_and(|child| child.spec.restart == Restart::Temporary)
     }
 
-    /// Schedules a restart for later, because it has a delay, has failed, or can't begin while
-    /// other work is in progress. Restarts that are already due come first.
+    /// Schedules a restart for later. This is needed if a restart delay applies, if the previous
+    /// attempt has failed, or if other work is in progress. Restarts that are already due run
+    /// first.
     fn postpone(&mut self, id: ChildId, now: Instant) {
         self.children.set_state(&id, ChildState::Restarting);
         let Some(child) = self.children.find_mut(&id) else {
@@ -422,7 +423,7 @@ impl Machine {
     }
 }
 
-/// An event for the machine. A request is always about one child.
+/// An event for the machine. The variants that are marked as requests each concern one child.
 #[derive(Debug)]
 pub(super) enum Input {
     /// The supervisor starts with these children.
@@ -433,7 +434,7 @@ pub(super) enum Input {
     StartIgnored,
     /// The start in progress has failed, because another process holds the child's name.
     NameHeld(HeldName),
-    /// The name of a child that waits for it is free.
+    /// The name that this child is waiting for has become free.
     NameReleased(ChildId),
     /// The start in progress has failed.
     StartFailed(StartError),
@@ -490,8 +491,8 @@ pub(super) struct Rules {
 /// Whether the supervisor has a fixed list of children, or starts them at run time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum SupervisorKind {
-    /// A `Supervisor`. Each child has its own id, and stays when it has ended. Children are stopped
-    /// in reverse order.
+    /// A `Supervisor`. Each child has its own id, and is kept after it has ended, unless it is
+    /// temporary. Children are stopped in reverse order.
     #[default]
     Static,
     /// A `DynamicSupervisor`. It has at most `children_max` children. A number is appended to the
@@ -523,8 +524,8 @@ pub(super) enum Step {
 pub(super) enum Work {
     Idle,
     Starting,
-    /// A restart that was caused by this child, or the start of this child after its name became
-    /// free.
+    /// The supervisor is performing a restart that this child caused, or is starting this child
+    /// because its name has become free.
     Restarting(ChildId),
     Requested(Request),
     Ending(ExitReason),
@@ -661,7 +662,8 @@ impl Machine {
     }
 }
 
-/// Returns `true` if a child has ended because it has lost its name, in the registry or in the store.
+/// Returns `true` if `reason` means that a child has lost its name: either in a conflict in the
+/// registry, or because its lease in the store was lost.
 fn is_name_lost(reason: &ExitReason) -> bool {
     matches!(reason, ExitReason::NameConflict(_)) || is_lease_lost(reason)
 }

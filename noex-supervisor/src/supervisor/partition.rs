@@ -125,8 +125,8 @@ impl PartitionSupervisor {
     /// Returns the least busy partition, which is the one with the fewest messages in its mailbox.
     /// Partitions that are being restarted are skipped, unless all of them are being restarted.
     ///
-    /// Like [`of`](Self::of), it returns an address, not a process, so it stays valid when the
-    /// partition is restarted.
+    /// Like [`of`](Self::of), this method returns an address, not a pid. The address stays valid
+    /// when the partition is restarted.
     #[must_use]
     pub fn any(&self) -> Partition {
         let node = LocalNode::current();

@@ -161,12 +161,13 @@ impl SupervisorBuilder {
         self
     }
 
-    /// Sets whether the supervisor ends when its [significant](ChildSpec::significant) children
-    /// have ended, with [`ExitReason::Shutdown`](noex_core::ExitReason::Shutdown). By default it
-    /// does not. Only children that end by themselves count, not those that the supervisor stops.
+    /// Sets whether the supervisor ends with
+    /// [`ExitReason::Shutdown`](noex_core::ExitReason::Shutdown) when its
+    /// [significant](ChildSpec::significant) children have ended. By default it does not. Only
+    /// children that end by themselves count, not those that the supervisor stops.
     ///
-    /// If the supervisor is a child itself, its parent then restarts it, unless it is
-    /// [transient](crate::Restart::Transient) or temporary there.
+    /// If the supervisor is itself a child, its parent then restarts it, unless its restart policy
+    /// is [transient](crate::Restart::Transient) or temporary.
     ///
     /// # Examples
     /// A cache that is only needed while a job runs:
@@ -217,8 +218,8 @@ impl SupervisorBuilder {
     /// Starts the supervisor. Completes when all its children have started.
     ///
     /// # Errors
-    /// [`StartError`](noex_gen_server::StartError), like any server. If a child does not start,
-    /// those before it are stopped.
+    /// [`StartError`](noex_gen_server::StartError), like any server. If a child does not start, the
+    /// children that were started before it are stopped.
     pub fn start(self) -> Start<Supervisor> {
         Supervisor::start(self.args)
     }
@@ -232,8 +233,8 @@ impl SupervisorBuilder {
     }
 }
 
-/// The time-out of calls that may wait for the `init` or the shutdown of a child. It is long,
-/// because `init` and shutdown have time limits of their own.
+/// The time-out of calls to a supervisor, which may have to wait for the `init` or the shutdown of
+/// a child. The time-out is long, because those steps have their own time limits.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The calls of a [`Supervisor`]. [`SupervisorClient`] has a method for each of them.

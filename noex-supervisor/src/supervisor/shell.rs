@@ -27,8 +27,8 @@ pub(super) struct Shell {
     pid: Pid,
     machine: Machine,
     timer: MachineTimer,
-    /// The children that wait until another process releases their name, each with the task that
-    /// waits for this.
+    /// The children that are waiting for another process to release their name, each with the task
+    /// that watches the name.
     standbys: BTreeMap<ChildId, Tasks>,
 }
 
@@ -44,8 +44,8 @@ struct Outcome {
 }
 
 impl Shell {
-    /// Starts the initial children of the supervisor `cx`. From now on, the supervisor receives the
-    /// exits of linked processes as messages.
+    /// Starts the initial children of the supervisor that runs in `cx`. Also enables `trap_exit`,
+    /// so that the supervisor receives the exits of linked processes as messages.
     pub(super) async fn begin<S: GenServer>(
         machine: Machine,
         specs: Vec<ChildSpec>,
@@ -268,8 +268,8 @@ fn log_exit(
     if reason.is_orderly() && next == AfterExit::NotRestarted {
         tracing::debug!(%supervisor, child, %pid, %reason, "child ended: {next}");
     } else {
-        // The message of a panic can have several lines. If it is logged as a string, the line
-        // breaks are escaped.
+        // Log the reason as a string, so that the line breaks in a multi-line panic message are
+        // escaped.
         let reason = reason.to_string();
         let kind = match next {
             AfterExit::Restarted { .. } => EventKind::ChildRestarted,

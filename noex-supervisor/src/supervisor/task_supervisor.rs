@@ -86,21 +86,23 @@ impl TaskSupervisor {
         self.builder.clone().start().name(self.name.to_string())
     }
 
-    /// Returns a specification for this supervisor as a child of another one. Its id is its name.
+    /// Returns a specification for running this supervisor as a child of another supervisor. The
+    /// child's id is this supervisor's name.
     pub fn child_spec(&self) -> ChildSpec {
         let this = self.clone();
         ChildSpec::supervisor(Arc::clone(&self.name), move || this.start())
     }
 
-    /// Spawns a task that is linked to the calling process, if there is one: if one of them fails,
-    /// the other ends too. The supervisor is not affected. Like `async` in Elixir.
+    /// Spawns a task that is linked to the calling process, if there is one. If either the task or
+    /// the caller fails, the other ends too. The supervisor is not affected. Like `async` in
+    /// Elixir.
     #[doc(alias = "async")]
     pub fn spawn<F>(&self, future: F) -> SpawnTask<'_, F> {
         self.spawn_linked_with(current_pid(), future)
     }
 
-    /// Spawns a task that is not linked to the calling process. If it fails, awaiting it returns an
-    /// error. Like `async_nolink` in Elixir.
+    /// Spawns a task that is not linked to the calling process. If the task fails, awaiting it
+    /// returns an error. Like `async_nolink` in Elixir.
     #[doc(alias = "async_nolink")]
     pub fn spawn_unlinked<F>(&self, future: F) -> SpawnTask<'_, F> {
         self.spawn_linked_with(None, future)
@@ -129,7 +131,7 @@ impl DynamicSupervisorClient for TaskSupervisor {}
 ///
 /// # Errors
 /// [`StartChildError::MaxChildren`] if there are too many tasks, [`StartChildError::Call`] if the
-/// supervisor can't be reached. The task does not run.
+/// supervisor can't be reached. In both cases, the task does not run.
 ///
 /// # Cancel safety
 /// If the future is dropped before the supervisor has spawned the task, the task never runs. A task

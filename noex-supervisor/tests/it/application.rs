@@ -61,7 +61,7 @@ impl GenServer for Part {
     }
 }
 
-/// An application with the children `parts`. `wrong` selects what fails.
+/// An application with one child for each name in `parts`. `wrong` names the failure to inject.
 struct Shop {
     parts: Vec<&'static str>,
     wrong: &'static str,

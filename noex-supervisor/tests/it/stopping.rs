@@ -18,7 +18,8 @@ use tokio::time::Instant;
 
 use crate::support::on_a_node;
 
-/// What the workers of a test did, and the gate that lets them continue.
+/// The shared state of a test: a log of what the workers did, and a gate at which they can be
+/// paused.
 #[derive(Clone)]
 struct World {
     node: LocalNode,
@@ -82,7 +83,8 @@ impl World {
         self.gate.add_permits(1);
     }
 
-    /// Returns a child with its local name as its id. Its shutdown has no time limit.
+    /// Returns a child that uses `name` as both its id and its local name. Its shutdown has no time
+    /// limit.
     fn spec(&self, name: &'static str) -> ChildSpec {
         let world = self.clone();
         let start = move || Worker::start((name, world.clone())).name(name);

@@ -79,7 +79,7 @@ impl World {
         Self { node, log }
     }
 
-    /// Returns a child with its local name as its id.
+    /// Returns a child that uses `id` as both its id and its local name.
     fn spec(&self, id: &'static str) -> ChildSpec {
         let log = Arc::clone(&self.log);
         ChildSpec::new(id, move || Worker::start((id, Arc::clone(&log))).name(id))

@@ -19,7 +19,7 @@ pub(crate) fn in_time(test: impl Future<Output = ()>) {
     });
 }
 
-/// Like [`in_time`], and runs the test in the context of a new node.
+/// Like [`in_time`], but also runs the test in the context of a new node.
 pub(crate) fn on_a_node<F: Future<Output = ()>>(test: impl FnOnce(LocalNode) -> F) {
     in_time(async {
         let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());

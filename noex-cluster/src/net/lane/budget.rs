@@ -9,7 +9,7 @@ pub(crate) struct Budget {
     total: usize,
     /// The number of open sessions.
     pub(super) sessions: AtomicUsize,
-    /// The bytes that messages of closed sessions may still hold.
+    /// The bytes that messages received over closed sessions may still occupy in mailboxes.
     pub(super) left_over: AtomicUsize,
 }
 

@@ -1,4 +1,5 @@
-//! `Inflow`: turns the frames of a lane into signals, and checks that they have credit.
+//! `Inflow`: turns the frames of a lane into signals, and checks that the peer stays within its
+//! flow control credit.
 
 use std::sync::Arc;
 
@@ -17,7 +18,8 @@ pub(crate) struct Inflow {
     /// Whether the peer has flow control.
     uses_credit: bool,
     reassembly: Reassembly,
-    /// The account of the last message. The next one often has the same receiver.
+    /// The credit account of the last message's receiver. It is cached because consecutive messages
+    /// often have the same receiver.
     last: Option<Arc<ReceiverAccount>>,
 }
 
@@ -51,8 +53,9 @@ impl Inflow {
         Ok(None)
     }
 
-    /// Copies a large message that did not come in chunks. It could otherwise keep a read buffer
-    /// alive that is much larger than its credit.
+    /// Copies the payload of a large message out of the read buffer, if it did not arrive in
+    /// chunks. Otherwise the message could keep a buffer alive that is much larger than the credit
+    /// that it is charged.
     #[inline(always)]
     pub(crate) fn detach(&self, mut signal: Signal) -> Signal {
         if let Signal::Message(message) = &mut signal
@@ -64,7 +67,8 @@ impl Inflow {
         signal
     }
 
-    /// Gives a message its credit, before it is delivered.
+    /// Charges a received message against the peer's window, and attaches the credit to the message
+    /// so that it is returned later. Must be called before the message is delivered.
     #[inline(always)]
     pub(crate) fn accept(&mut self, to: &Target, signal: &mut Signal) -> Result<(), FlowError> {
         let Signal::Message(message) = signal else {

@@ -1,4 +1,5 @@
-//! `LaneQueue`: the signals that wait to be written to one peer, and the credit for them.
+//! `LaneQueue`: the signals that wait to be written to one peer, and the flow control credit for
+//! sending them.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -17,21 +18,23 @@ use crate::SessionStats;
 use crate::proto::flow::{FlowError, Scheduler, Stream, WINDOW_MAX, Window, cost_of, is_registry};
 use crate::proto::wire::{Batch, EncodeError, Returned, SessionEnds, encode_head, message_size};
 
-/// Replies and signals that are never refused may take this multiple of the queue's limit. If they
-/// need more, the peer reads too slowly, and the session is closed.
+/// Replies and the signals that can't be refused may together take up to this many times
+/// `queue_size_max`. Beyond that, the peer is considered too slow, and the session is closed.
 const OTHERS_FACTOR: usize = 3;
 
-/// The largest reply that counts as small.
+/// The maximum size in bytes of a small reply. Small replies have more room in the queue.
 const SMALL_REPLY_SIZE_MAX: usize = 4 << 10;
 
-/// While more bytes of replies are queued, servers leave the calls of the peer in their mailboxes.
+/// The lane is congested if more than this many bytes of replies are queued. Servers then leave the
+/// peer's calls in their mailboxes, so that they produce no further replies.
 const CONGESTED_SIZE: usize = 4 << 20;
 
-/// Withdrawn messages are removed after at least this many others have begun to wait.
+/// The minimum number of messages that start to wait for credit between two sweeps. A sweep removes
+/// the waiting messages that their senders have withdrawn.
 const SWEEP_MIN: usize = 1_024;
 
-/// The signals that wait to be written to one peer. A message takes its credit before it is queued,
-/// so nothing in the queue waits for a receiver.
+/// The signals that wait to be written to one peer. A message is only queued once it has flow
+/// control credit, so a slow receiver never blocks the queue.
 #[derive(Debug)]
 pub(crate) struct LaneQueue {
     state: Mutex<State>,
@@ -58,21 +61,23 @@ pub(crate) struct Limits {
 #[derive(Debug)]
 struct State {
     scheduler: Scheduler,
-    /// The windows for small and for large messages. `None` if the peer has no flow control, and
-    /// when the lane ends.
+    /// The flow control windows for small and for large messages. `None` if the peer has no flow
+    /// control, or once the lane is ending.
     windows: Option<[Window<(Stream, Parked)>; 2]>,
-    /// How many more messages can begin to wait before the withdrawn ones are removed.
+    /// Counts down with each message that starts to wait for credit. At 0, the messages that their
+    /// senders have withdrawn are removed.
     until_sweep: usize,
     is_ending: bool,
     is_writer_waiting: bool,
     since_write: SinceWrite,
-    /// How often something was queued or received.
+    /// A counter that increases whenever something is queued or received. Used to detect idle
+    /// lanes.
     uses: u64,
     sent_bytes: u64,
     received_bytes: u64,
 }
 
-/// The signals since the last write.
+/// Counts the signals that were received and queued since the last write.
 #[derive(Debug, Default)]
 struct SinceWrite {
     received: u64,
@@ -81,7 +86,9 @@ struct SinceWrite {
 }
 
 impl SinceWrite {
-    /// Whether no more signals are expected. A call usually causes a reply, and a reply a call.
+    /// Whether the writer should stop waiting for more signals: a sender has paused, or at least as
+    /// many signals were queued as received. Each received call usually causes one reply, and each
+    /// received reply one new call.
     fn is_complete(&self) -> bool {
         self.has_paused || (1..=self.queued).contains(&self.received)
     }
@@ -90,11 +97,12 @@ impl SinceWrite {
 /// What the writer has to do next.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Work {
-    /// Write, after other tasks had the chance to queue more.
+    /// Yield first, so that other tasks can queue more signals, then write.
     Write,
-    /// Write, because no more signals are expected.
+    /// Write at once, because no more signals are expected.
     WriteNow,
-    /// There is only credit to return, which can wait a moment for other frames.
+    /// There is only credit to return. Wait briefly, so that it can share a write with other
+    /// frames.
     WriteSoon,
     Wait,
     /// Write the end of the lane.
@@ -124,8 +132,9 @@ impl LaneQueue {
         }
     }
 
-    /// Queues a signal. Returns a [`Waiting`] for a message that has to wait for credit, and
-    /// for a queued cast that can wait and is ahead of the writer.
+    /// Queues a signal. Returns a [`Waiting`] if the sender has to wait: either its message has no
+    /// credit yet, or it is a cast that was queued, but the sender is producing faster than the
+    /// writer sends.
     ///
     /// # Errors
     /// Messages and replies are refused if they are too large or if there is no room. If there are
@@ -140,7 +149,8 @@ impl LaneQueue {
             match windows[size as usize].admit(to, cost, push) {
                 Some(pushed) => pushed.map_err(route_error)?,
                 None if message.flow.can_wait => {
-                    // Later, the sender could not be told that the message can't be encoded.
+                    // Check now that the message can be encoded. Once it is parked, an error can no
+                    // longer be returned to the sender.
                     encode_head(to, signal, self.ends, &mut BytesMut::new())
                         .map_err(route_error)?;
                     let (waiting, parked) = park(message.clone());
@@ -151,8 +161,9 @@ impl LaneQueue {
                 None => return Err(RouteError::Full),
             }
             if message.flow.order == Order::Confirmation {
-                // These casts could arrive after their receiver has moved. Their senders look it up
-                // again. A call that arrives too late is refused, and sent again.
+                // This message confirms a handover. Drop the waiting casts to movable receivers,
+                // which could arrive after the receiver has moved; their senders then look it up
+                // again. Calls can stay: a call that arrives too late is refused and sent again.
                 state.retain_waiting(|it| {
                     it.flow.order != Order::ToMovable || it.remaining.is_some() || !it.flow.can_wait
                 });
@@ -173,7 +184,7 @@ impl LaneQueue {
         Ok(None)
     }
 
-    /// Takes back credit from the peer, and queues the messages that have waited for it.
+    /// Applies credit that the peer has returned, and queues the messages that were waiting for it.
     pub(super) fn release(&self, credit: &Returned) -> Result<(), FlowError> {
         let mut state = self.state.lock();
         if let Some(windows) = &mut state.windows {
@@ -193,7 +204,8 @@ impl LaneQueue {
         self.admit_waiting(state);
     }
 
-    /// Adapts the queue to a peer of an older version, before the first write.
+    /// Turns off flow control, for a peer of an older version that does not support it. Must be
+    /// called before the first write.
     pub(super) fn disable_flow_control(&self) {
         let mut state = self.state.lock();
         state.scheduler.uses_chunks = false;
@@ -205,7 +217,8 @@ impl LaneQueue {
         }
     }
 
-    /// Records a read of some `signals`, after which `total` bytes have been received.
+    /// Records that `signals` signals were received. `total` is the number of bytes received on the
+    /// lane so far.
     pub(super) fn received(&self, signals: usize, total: u64) {
         self.returns.check_window(self.limits.message_size_max);
         let mut state = self.state.lock();
@@ -228,14 +241,16 @@ impl LaneQueue {
         }
     }
 
-    /// Returns a number that only stays the same while the lane is idle.
+    /// Returns an activity counter. If two calls return the same value, the lane was idle in
+    /// between.
     pub(in crate::net) fn uses(&self) -> u64 {
         let mut state = self.state.lock();
         state.uses += u64::from(state.credit_in_use() + self.returns.used() > 0);
         state.uses
     }
 
-    /// Refuses further signals, and those that wait for credit. The queued ones are still written.
+    /// Refuses further signals, and drops the messages that wait for credit. Signals that are
+    /// already queued are still written.
     pub(crate) fn end(&self) {
         let mut state = self.state.lock();
         (state.is_ending, state.windows) = (true, None);
@@ -264,17 +279,19 @@ impl LaneQueue {
         self.state.lock().scheduler.clear()
     }
 
-    /// Waits until the end of the lane was written, or can't be. Only one task may wait.
+    /// Waits until the lane's end frame was written, or the lane has failed. Only one task may
+    /// wait.
     pub(crate) async fn ended(&self) {
         self.ended.notified().await;
     }
 
-    /// Waits until there is far too much to write. Only one task may wait.
+    /// Waits until the queue has overflowed because the peer reads too slowly. Only one task may
+    /// wait.
     pub(super) async fn overflowed(&self) {
         self.overflowed.notified().await;
     }
 
-    /// Records that the end of the lane was written, or can't be.
+    /// Records that the lane's end frame was written, or that the lane has failed.
     pub(super) fn set_ended(&self) {
         self.end();
         self.ended.notify_one();
@@ -340,7 +357,8 @@ impl LaneQueue {
                 ..
             },
         ) = (state.scheduler.load(), self.limits);
-        // Messages only exceed their windows if the peer returns credit without reading them.
+        // The windows normally limit the queued messages. This limit is only reached if the peer
+        // returns credit for messages that it has not read.
         let messages_max = message_size_max
             .saturating_add(WINDOW_MAX)
             .saturating_mul(3);
@@ -413,7 +431,8 @@ impl State {
     }
 }
 
-/// Queues a message that has waited. Returns its cost, or `None` if it was withdrawn.
+/// Queues a message that was waiting for credit. Returns its cost in credit, or `None` if its
+/// sender has withdrawn it.
 fn push_parked(
     scheduler: &mut Scheduler,
     to: &Target,
@@ -426,7 +445,8 @@ fn push_parked(
     Some(cost)
 }
 
-/// Returns the stream of a signal that the running code sends.
+/// Returns the stream to which a signal belongs, usually that of the sending process or task.
+/// Signals of the same stream keep their order.
 fn stream_of(to: &Target, signal: &Signal) -> Stream {
     let sender = match (to, signal) {
         _ if is_registry(to) => return Stream::Registry,

@@ -1,4 +1,4 @@
-//! `Returns`: the credit that the processes of this node return to one peer.
+//! `Returns`: the flow control credit that the processes of this node return to one peer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,23 +17,28 @@ use super::budget::Budget;
 use crate::proto::flow::{FlowError, WINDOW_MIN, excess_max, window_size};
 use crate::proto::wire::{FlowFrame, Returned, SessionEnds, Size, put_flow};
 
-/// A receiver that has returned this many bytes does not wait for the next write.
+/// Once a receiver has this many bytes of credit to return, the credit is written at once instead
+/// of waiting for other frames.
 const URGENT_BYTES: u64 = WINDOW_MIN as u64 / 8;
 
-/// The layout of [`ReceiverAccount::returned`]: bytes, messages, and a flag for a new capacity.
+/// The amount that one message adds to [`ReceiverAccount::returned`]. That value packs a byte count
+/// (low 36 bits), a message count (above them), and the flag `NEW_CAPACITY`.
 const ONE_MESSAGE: u64 = 1 << 36;
 const NEW_CAPACITY: u64 = 1 << 63;
 
-/// What the processes of this node share with the writer of one lane.
+/// The state for returning credit to one peer. It is shared between the receiving processes and the
+/// writer of the lane.
 #[derive(Debug)]
 pub(super) struct Returns {
     ends: SessionEnds,
     budget: Arc<Budget>,
     /// Wakes the writer.
     pub(super) wake: Notify,
-    /// For each window, the credit of received messages that was not returned.
+    /// The credit in bytes that was charged for received messages and not returned yet, for the
+    /// window of small messages and that of large ones.
     used: [AtomicUsize; 2],
-    /// The largest window that the peer was told. It may not know of a smaller one yet.
+    /// The largest window size ever announced to the peer. Received messages are checked against
+    /// it, because the peer may not have received a later, smaller size yet.
     window_max: AtomicUsize,
     is_urgent: AtomicBool,
     is_congested: AtomicBool,
@@ -43,11 +48,12 @@ pub(super) struct Returns {
 #[derive(Debug, Default)]
 struct State {
     is_open: bool,
-    /// The window that the peer was told last.
+    /// The window size that was last announced to the peer.
     window: usize,
-    /// The accounts that have something to return.
+    /// The accounts with credit or a new capacity to report in the next write.
     changed: Vec<Arc<ReceiverAccount>>,
-    /// The processes that wait for the end of a congestion, by the addresses of their wakers.
+    /// The wakers of the processes that wait until the lane is no longer congested, keyed by the
+    /// waker's address.
     waiting: BTreeMap<usize, Waker>,
     /// The credit that was in use when the lane was closed.
     left_over: usize,
@@ -59,7 +65,7 @@ pub(super) struct ReceiverAccount {
     pub(super) to: Target,
     pub(super) size: Size,
     returned: AtomicU64,
-    /// 0 for the default.
+    /// The capacity of the receiver's mailbox, or 0 if it has the default capacity.
     capacity: AtomicU32,
     returns: Arc<Returns>,
 }
@@ -78,14 +84,16 @@ impl Returns {
         })
     }
 
-    /// Takes a share of the budget. The next write tells the peer its window.
+    /// Adds this session to those that share the memory budget. The next write announces the window
+    /// size to the peer.
     pub(super) fn open(&self) {
         self.state.lock().is_open = true;
         self.budget.sessions.fetch_add(1, Relaxed);
         self.is_urgent.store(true, Release);
     }
 
-    /// Gives up the share of the budget, except for what is still in mailboxes.
+    /// Releases this session's share of the memory budget, except for the bytes that its messages
+    /// still occupy in mailboxes.
     pub(super) fn close(&self) {
         self.set_congested(false);
         let mut state = self.state.lock();
@@ -108,7 +116,7 @@ impl Returns {
         })
     }
 
-    /// Records the credit of a received message.
+    /// Charges a received message against its window. Fails if the peer has exceeded its credit.
     pub(super) fn charge(
         &self,
         size: Size,
@@ -122,7 +130,8 @@ impl Returns {
         Ok(())
     }
 
-    /// Wakes the writer if the share of this session has changed, because others have opened.
+    /// Wakes the writer to announce a smaller window if this session's share of the memory budget
+    /// has shrunk, for example because other sessions have opened.
     pub(super) fn check_window(&self, message_size_max: usize) {
         if self.window() > window_size(self.budget.share(), message_size_max) {
             self.is_urgent.store(true, Release);
@@ -154,7 +163,8 @@ impl Returns {
         }
     }
 
-    /// Sets whether so many replies are queued that processes should leave the peer's calls alone.
+    /// Sets whether the lane is congested with replies. While it is, processes don't handle calls
+    /// from this peer.
     #[inline]
     pub(super) fn set_congested(&self, is_congested: bool) {
         if self.is_congested.load(Relaxed) != is_congested {
@@ -182,7 +192,8 @@ impl Returns {
     }
 }
 
-/// The last message of the session has left its mailbox.
+/// Runs when the last message of the session has left its mailbox, and returns the remaining bytes
+/// to the budget.
 impl Drop for Returns {
     fn drop(&mut self) {
         self.budget
@@ -192,7 +203,7 @@ impl Drop for Returns {
 }
 
 impl ReceiverAccount {
-    /// Tells the writer of a change of `returned`, which was `before` until then.
+    /// Notifies the writer that `returned` has changed. `before` is its previous value.
     fn changed(self: Arc<Self>, before: u64, is_urgent: bool) {
         let returns = &self.returns;
         if before == 0 {
@@ -247,7 +258,7 @@ impl Account for ReceiverAccount {
             .lock()
             .waiting
             .insert(waker.data().addr(), waker.clone());
-        // The congestion can have ended before the waker was stored.
+        // Check again, because the congestion may have ended before the waker was stored.
         returns.is_congested.load(Acquire)
     }
 }

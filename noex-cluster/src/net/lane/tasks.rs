@@ -23,7 +23,7 @@ use crate::proto::wire::{Batch, Frame, SessionEnds, encode_frame};
 /// The reader lets other tasks run after it has read this many bytes.
 const READ_SLICE: u64 = 128 << 10;
 
-/// How long returned credit waits for other frames.
+/// How long the writer delays returned credit, so that it can share a write with other frames.
 const CREDIT_DELAY: Duration = Duration::from_millis(1);
 
 /// A lane that is being written and read. Dropping it closes the socket.
@@ -38,7 +38,7 @@ pub(in crate::net) struct Lane {
 pub(in crate::net) struct LaneContext {
     /// The node that signals are delivered to.
     pub(in crate::net) node: LocalNode,
-    /// The creations of the two nodes.
+    /// The creations (run identifiers) of this node and the peer.
     pub(in crate::net) ends: SessionEnds,
     /// The session that the lane belongs to.
     pub(in crate::net) session: SessionId,
@@ -125,7 +125,7 @@ async fn both(
     tokio::try_join!(reading, writing).map(drop)
 }
 
-/// The task that writes, stopped with the one that reads.
+/// The writer task of a lane. It is aborted when the reader task drops this handle.
 struct Writing(JoinHandle<io::Result<()>>);
 
 impl Writing {
@@ -164,7 +164,8 @@ async fn write(
             Work::WriteNow => {}
             Work::Write => yield_now().await,
             Work::WriteSoon => {
-                // The credit of a call is usually followed by its reply, which needs no timer.
+                // Yield before starting the timer: the credit of a call is usually followed at once
+                // by its reply, and then no timer is needed.
                 yield_now().await;
                 let _only_credit = timeout(CREDIT_DELAY, until_write(&queue)).await;
             }

@@ -22,7 +22,7 @@ use crate::proto::wire::{
 
 const MIB: usize = 1 << 20;
 
-/// With this budget, the windows keep their first size.
+/// Limits with a memory budget so small that the windows stay at their initial size.
 const LIMITS: Limits = Limits {
     message_size_max: 16 * MIB,
     queue_size_max: 16 * MIB,
@@ -59,7 +59,8 @@ impl End {
         }
     }
 
-    /// Returns a cast from the process `from`. Tests use its protocol as a sequence number.
+    /// Returns a cast from the process `from`. Its `protocol` field is set to `number`, which tests
+    /// use as a sequence number.
     fn message(&self, from: u64, number: u64, size: usize) -> Encoded {
         let from = Some(Pid::new(self.queue.ends.local, from));
         Encoded::new(from, number, None, Vec::new(), payload(size))
@@ -353,7 +354,7 @@ fn only_calls_that_were_not_written_completely_count_as_unsent() {
     send(&a, 3, MIB, timeout);
     assert_eq!(numbers(&b.receive(&mut a)), [1, 2]);
     send(&a, 4, 10, timeout);
-    // A cast with the handle of a call that a server has already handled.
+    // This is a cast that carries the reply handle of another call, so it is not an unsent call.
     send(&a, 5, 10, None);
     assert_eq!(a.queue.abandon(), [4, 3].map(address));
     assert_eq!(a.queue.work(), Work::End);
@@ -373,16 +374,17 @@ fn a_sender_that_can_wait_does_not_run_ahead_of_the_writer() {
     assert_eq!(paused.poll_sent(&cx), Poll::Ready(true));
 }
 
-/// A node in a random schedule.
+/// One of the two nodes in the randomized test.
 struct Node {
     end: End,
     budget: Arc<Budget>,
     mailboxes: BTreeMap<Target, VecDeque<Encoded>>,
-    /// The message that each sender waits with. Such a sender sends nothing else.
+    /// For each blocked sender, the number and the handle of its waiting message. The sender
+    /// withdraws that message before it sends another.
     waiting: BTreeMap<u64, (u64, Waiting)>,
-    /// The messages of the current session that have to arrive.
+    /// The numbers of the messages that were sent in the current session and have yet to arrive.
     expected: BTreeSet<u64>,
-    /// The last message that has arrived from each sender.
+    /// The number of the last message that has arrived from each sender.
     last: BTreeMap<Option<Pid>, u64>,
 }
 

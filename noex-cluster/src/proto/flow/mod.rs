@@ -1,4 +1,4 @@
-//! Pure: the flow control of a session. `docs/design/flow-control.md` has the reasons.
+//! Pure: the flow control of a session. `docs/design/flow-control.md` explains the design.
 //!
 //! ```text
 //!   message ─► Window ─► Scheduler ─► frames and chunks ─► Reassembly ─► mailbox

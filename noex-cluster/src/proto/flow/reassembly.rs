@@ -8,14 +8,15 @@ use noex_core::{Signal, Target};
 use super::rules::{CHUNK_SIZE, FlowError, UNFINISHED_MAX};
 use crate::proto::wire::{Chunk, Frame, FrameReader, SessionEnds, put_large};
 
-/// The large signals that have arrived in part.
+/// The large signals of which only some chunks have arrived.
 #[derive(Debug)]
 pub(crate) struct Reassembly {
     ends: SessionEnds,
     frame_size_max: usize,
-    /// The bytes of each transfer so far, and its full size.
+    /// For each unfinished transfer (the chunks of one signal), the bytes received so far and the
+    /// full size.
     transfers: BTreeMap<u64, (BytesMut, usize)>,
-    /// The sum of the full sizes.
+    /// The sum of the full sizes of all unfinished transfers.
     unfinished: usize,
 }
 
@@ -29,7 +30,7 @@ impl Reassembly {
         }
     }
 
-    /// Adds a chunk. Returns its signal if this is complete.
+    /// Adds a chunk. If it is the last chunk of a signal, returns the decoded signal.
     pub(crate) fn add(&mut self, chunk: &Chunk) -> Result<Option<(Target, Signal)>, FlowError> {
         let missing = chunk.bytes.len().saturating_add(chunk.rest);
         let (mut bytes, size) = match self.transfers.remove(&chunk.transfer) {

@@ -1,27 +1,31 @@
-//! Pure: the numbers on which both ends of a session agree.
+//! Pure: the limits and costs of flow control, which must be the same at both ends of a session.
 
 use noex_core::{Encoded, Target};
 use thiserror::Error;
 
 use crate::proto::wire::{Size, WireError};
 
-/// The size of each window until the receiver has told another one, and its largest size.
+/// The smallest and the largest size of a window, in bytes. Each window has the smallest size until
+/// the receiving node announces another size.
 pub(crate) const WINDOW_MIN: usize = 4 << 20;
 pub(crate) const WINDOW_MAX: usize = 120 << 20;
 
-/// The registry may exceed a window by this much, so that other messages can't lock it out.
+/// The number of bytes by which messages to the registry may exceed a window, so that other
+/// messages can't block them.
 pub(super) const RESERVE: usize = 256 << 10;
 
 /// A signal with a larger payload is sent in chunks of this size.
 pub(crate) const CHUNK_SIZE: usize = 32 << 10;
 
-/// No transfer of chunks may begin while the unfinished ones have this size.
+/// The limit for the total size of the signals that are being sent in chunks. Once it is reached,
+/// no further transfer may begin.
 pub(super) const UNFINISHED_MAX: usize = 48 << 20;
 
 /// The largest payload that uses the window for small messages.
 const SMALL_SIZE_MAX: usize = 64 << 10;
 
-/// What a message, and each reply handle in it, costs besides its bytes.
+/// The credit in bytes that is charged for each message and for each reply handle in it, in
+/// addition to the payload.
 const OVERHEAD: usize = 128;
 
 /// The peer has broken a rule of the flow control. The session must be closed.
@@ -37,7 +41,7 @@ pub(crate) enum FlowError {
     Wire(#[from] WireError),
 }
 
-/// Returns the window that a message uses, and how many bytes of it.
+/// Returns which window a message uses (small or large), and how many bytes of credit it costs.
 #[inline]
 pub(crate) fn cost_of(to: &Target, message: &Encoded) -> (Size, usize) {
     let address = match to {
@@ -57,14 +61,15 @@ pub(crate) fn cost_of(to: &Target, message: &Encoded) -> (Size, usize) {
     )
 }
 
-/// Returns by how much the messages of a correct peer can exceed a window. The message that has
-/// exceeded it need not be the last one to arrive.
+/// Returns the number of bytes by which a peer that follows the rules can exceed a window. Messages
+/// can be reordered, so the one that overdraws the window may arrive before others.
 pub(crate) const fn excess_max(size: Size, message_size_max: usize) -> usize {
     let payload = match size {
         Size::Small => SMALL_SIZE_MAX,
         Size::Large => message_size_max,
     };
-    // The second reserve covers what the message costs besides its payload.
+    // One `RESERVE` is for the registry. The other covers the cost of the message beyond its
+    // payload.
     payload.saturating_add(2 * RESERVE)
 }
 
@@ -72,8 +77,8 @@ pub(crate) fn is_registry(to: &Target) -> bool {
     matches!(to, Target::Named { name, .. } if &**name == "noex.registry")
 }
 
-/// Returns the size of the windows of a session that may use `memory` bytes. The last message can
-/// exceed a window.
+/// Returns the size of each of the two windows of a session that may use `memory` bytes. Room for
+/// one message is subtracted first, because the last message can exceed a window.
 pub(crate) fn window_size(memory: usize, message_size_max: usize) -> usize {
     (memory.saturating_sub(message_size_max) / 2).clamp(WINDOW_MIN, WINDOW_MAX)
 }

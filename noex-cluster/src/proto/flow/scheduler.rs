@@ -12,25 +12,28 @@ use crate::proto::wire::{
     Batch, Chunk, EncodeError, SessionEnds, encode_head, message_size, payload_of, put_chunk_head,
 };
 
-/// How many bytes can be queued without a look at their streams. They usually fit into one record.
+/// The size at which the `ready` buffer is full, so that further signals are queued in their
+/// streams. A full buffer usually fits into one encrypted record.
 const READY_SIZE_MAX: usize = 56 << 10;
 
 /// How many bytes are taken from the streams for one write.
 const WRITE_SIZE: usize = 128 << 10;
 
-/// Larger signals leave a part of [`UNFINISHED_MAX`] to the others. A larger reply counts as one of
-/// this size, so that a single one does not stop all calls.
+/// The size above which a signal counts as bulk data. Its transfer can only begin while less than
+/// half of [`UNFINISHED_MAX`] is in use, which leaves room for smaller signals. A reply also counts
+/// as at most this size, so that a single large reply does not pause all calls.
 const BULK_SIZE: usize = 1 << 20;
 
-/// Signals that keep their order.
+/// Identifies a sequence of signals that are sent in order. Signals of different streams can
+/// overtake each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stream {
     /// The signals of the process with this serial number.
     Process(u64),
-    /// The signals of a task outside of processes.
+    /// The signals of a tokio task that is not a process.
     Task(u64),
-    /// The messages from outside of processes for the entities of a slot. While the slot moves,
-    /// they are held, and another task sends them.
+    /// The messages to the entities of one slot that are not sent by a process. They share a stream
+    /// to keep their order, because another task holds and sends them while the slot moves.
     Slot(u16),
     /// The messages of the registry, which any task can send.
     Registry,
@@ -38,14 +41,14 @@ pub(crate) enum Stream {
     Shared,
 }
 
-/// The bytes of some queued signals, by the limits that apply to them.
+/// The size of queued signals in bytes, split into the categories that have separate limits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Load {
     pub(crate) messages: usize,
     pub(crate) floods: usize,
-    /// Replies, and signals that are never refused.
+    /// The size of the replies, and of the signals that are never refused.
     pub(crate) others: usize,
-    /// Replies, each with at most [`BULK_SIZE`].
+    /// The size of the replies alone. Each reply counts as at most [`BULK_SIZE`].
     pub(crate) replies: usize,
 }
 
@@ -74,18 +77,18 @@ impl Load {
     }
 }
 
-/// Some small signals of a stream, or one large signal.
+/// An entry in the queue of a stream: either several small signals, or one large signal.
 #[derive(Debug, Default)]
 struct Segment {
     frames: BytesMut,
-    /// What is not written yet of the payload of a large signal.
+    /// The part of a large signal's payload that has not been written yet.
     payload: VecDeque<Bytes>,
-    /// Set when the first chunk is written.
+    /// The id of the chunked transfer. Set when the first chunk is written.
     transfer: Option<u64>,
     load: Load,
-    /// A sender that pauses until the segment has its first turn.
+    /// A sender that is paused until the scheduler starts to write this segment.
     sender: Option<Parked>,
-    /// The calls among the signals.
+    /// The reply addresses of the calls in this segment.
     calls: Vec<ReplyAddress>,
     /// A clone of [`Scheduler::epoch`], if the segment has a message.
     epoch: Option<Arc<()>>,
@@ -107,28 +110,32 @@ impl Segment {
     }
 }
 
-/// The queued signals of a session. Next is the stream that will have sent least after its turn.
+/// The queued signals of a session. The streams take turns (fair queueing): the next one to write
+/// is the stream that will have sent the fewest bytes after its turn.
 #[derive(Debug)]
 pub(crate) struct Scheduler {
     ends: SessionEnds,
     /// Whether the peer understands chunks.
     pub(crate) uses_chunks: bool,
-    /// Small signals with nothing of their streams before them. They are written first. As long as
-    /// the connection keeps up, nothing else is used.
+    /// Small signals whose streams have no earlier signals queued. They are written first. As long
+    /// as the connection keeps up, all small signals take this path.
     ready: Segment,
     streams: BTreeMap<Stream, VecDeque<Segment>>,
-    /// The streams, by how much they will have sent after their next turns.
+    /// The streams, ordered by how many bytes each will have sent after its next turn.
     turns: BTreeSet<(u64, Stream)>,
-    /// How much a stream that was always busy has sent. New streams begin here.
+    /// The virtual clock: the number of bytes that a stream would have sent if it had always been
+    /// busy. A new stream starts counting from this value.
     clock: u64,
-    /// The streams that wait until a transfer is finished.
+    /// The streams that can't begin their chunked transfer until another transfer has finished.
     postponed: Vec<Stream>,
-    /// The size of the unfinished transfers.
+    /// The total size of the signals whose chunks are only partly written.
     unfinished: usize,
     transfers: u64,
-    /// Counts the segments with messages since the last confirmation.
+    /// Counts the unwritten segments with messages that were queued since the last handover
+    /// confirmation: each of them holds a clone of this `Arc`.
     epoch: Arc<()>,
-    /// Confirmations of handovers. Each waits until no segment has its epoch.
+    /// Messages that confirm a handover, each with the `epoch` that it ended. A confirmation is
+    /// written once no segment holds that epoch, so it follows all earlier messages.
     confirmations: VecDeque<(Arc<()>, Segment)>,
     load: Load,
 }
@@ -204,7 +211,8 @@ impl Scheduler {
                 .back()
                 .is_some_and(|it| it.frames.len() > CHUNK_SIZE / 2)
             {
-                // The sender has filled one segment, and probably fills this one too.
+                // The previous segment is more than half full, so the sender will probably fill the
+                // new one too.
                 new.frames.reserve(CHUNK_SIZE);
             }
             segments.push_back(new);
@@ -212,8 +220,8 @@ impl Scheduler {
         Ok(())
     }
 
-    /// If the last signal of a stream waits for its turn, returns the free place for a sender that
-    /// pauses until then.
+    /// Returns the `sender` field of the stream's last queued segment, unless it is taken. A sender
+    /// that is stored there is paused until the scheduler starts to write the segment.
     #[inline]
     pub(crate) fn place_to_pause(
         &mut self,
@@ -249,7 +257,8 @@ impl Scheduler {
         }
     }
 
-    /// Drops all signals. Returns the calls among them: none of these was written completely.
+    /// Drops all queued signals, and returns the reply addresses of the calls among them. None of
+    /// these calls was written completely.
     pub(crate) fn clear(&mut self) -> Vec<ReplyAddress> {
         let Self { ready, streams, .. } = std::mem::replace(self, Self::new(self.ends));
         let segments = std::iter::once(ready).chain(streams.into_values().flatten());
@@ -281,7 +290,8 @@ impl Scheduler {
             self.load.subtract(written.load);
         }
         if let Some(next) = segments.front() {
-            // A stream that has fallen behind does not get to catch up at the cost of the others.
+            // Move a stream that has fallen behind up to the clock. Otherwise it would get several
+            // turns in a row and delay the other streams.
             let sent = sent.max(self.clock.saturating_sub(size));
             self.turns.insert((sent + next.turn_size(), stream));
             self.streams.insert(stream, segments);
@@ -319,7 +329,8 @@ impl Scheduler {
         out.put_shared(chunk.bytes);
         if rest == 0 {
             self.unfinished -= size;
-            // The postponed streams try again first, in their order.
+            // The transfer is finished, so give the postponed streams the next turns, in the order
+            // in which they were postponed.
             self.turns.extend((0..).zip(self.postponed.drain(..)));
         }
         true

@@ -8,23 +8,27 @@ use noex_core::mailbox::CAPACITY_DEFAULT;
 use super::rules::{FlowError, RESERVE, WINDOW_MAX, WINDOW_MIN, is_registry};
 use crate::proto::wire::Returned;
 
-/// An unused account is kept for its capacity, unless there are more accounts than this.
+/// The number of accounts up to which unused ones are kept, to remember the mailbox capacity of
+/// their receivers.
 const KEPT_MAX: usize = 4_096;
 
-/// The credit for the small or the large messages of a session. `W` is a message that waits.
+/// The credit for the small or the large messages of a session. `W` is the type of a message that
+/// waits for credit.
 ///
-/// A receiver gets credit as long as it holds no more than is left. So one blocked receiver holds
-/// half of the window, the next one a quarter, and so on.
+/// A receiver gets more credit as long as it holds no more than what is still free in the window.
+/// So the first blocked receiver holds half of the window, the next one a quarter, and so on.
 #[derive(Debug)]
 pub(crate) struct Window<W> {
     size: usize,
     used: usize,
     accounts: BTreeMap<Target, Account<W>>,
-    /// The receivers with messages that only wait for bytes, by the bytes that they hold.
+    /// The receivers with messages that wait for credit, but not for room in the mailbox. Ordered
+    /// by how many bytes of credit each receiver holds.
     next: BTreeSet<(usize, Target)>,
 }
 
-/// The messages for one receiver that have not left its mailbox.
+/// The credit that one receiver holds for messages that have not left its mailbox yet, and the
+/// messages that wait for more credit.
 #[derive(Debug)]
 struct Account<W> {
     bytes: usize,
@@ -69,8 +73,8 @@ impl<W> Window<W> {
         self.size = size.clamp(WINDOW_MIN, WINDOW_MAX);
     }
 
-    /// If there is credit for another message to `to`, calls `send`, and takes `cost` if that
-    /// succeeds.
+    /// Calls `send` if there is credit for another message to `to`, and charges `cost` if `send`
+    /// succeeds. Returns `None` if there is no credit.
     #[inline]
     pub(crate) fn admit<E>(
         &mut self,
@@ -98,12 +102,13 @@ impl<W> Window<W> {
         Some(sent)
     }
 
-    /// Lets a message wait, after the others for the same receiver.
+    /// Queues a message until there is credit, after the other waiting messages for its receiver.
     pub(crate) fn wait(&mut self, to: &Target, message: W) {
         self.change(to, |account| account.waiting.push_back(message));
     }
 
-    /// Takes back credit. Call [`admit_waiting`](Self::admit_waiting) afterwards.
+    /// Frees the credit that the peer has returned. Call [`admit_waiting`](Self::admit_waiting)
+    /// afterwards.
     pub(crate) fn release(&mut self, credit: &Returned) -> Result<(), FlowError> {
         self.change(&credit.to, |account| {
             let bytes = account.bytes.checked_sub(credit.bytes)?;
@@ -122,8 +127,9 @@ impl<W> Window<W> {
         Ok(())
     }
 
-    /// Passes waiting messages to `send` while there is credit, first those for the receiver that
-    /// holds least. `send` returns the cost of the message, or `None` if it was withdrawn.
+    /// Passes waiting messages to `send` while there is credit, starting with the receiver that
+    /// holds the least credit. `send` returns the cost of the message, or `None` if it was
+    /// withdrawn.
     pub(crate) fn admit_waiting(&mut self, mut send: impl FnMut(&Target, W) -> Option<usize>) {
         while let Some((held, to)) = self.next.first()
             && self.left().is_some_and(|left| *held <= left)

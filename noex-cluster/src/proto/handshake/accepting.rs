@@ -33,7 +33,7 @@ pub(crate) struct Accepted {
     pub(crate) version: u16,
     /// The encrypted stream for all further data.
     pub(crate) channel: Channel,
-    /// The index of the peer's key in the keyring. 0 is the current one.
+    /// The index in the keyring of the pre-shared key that the peer used. 0 is the current key.
     pub(crate) key_index: usize,
 }
 
@@ -43,7 +43,7 @@ impl Accepting {
     ///
     /// # Errors
     /// * [`HandshakeError::WrongSecret`] if no key fits. The dialler must not get an answer then.
-    /// * [`HandshakeError::BadMessage`] if this can't be a first message.
+    /// * [`HandshakeError::BadMessage`] if the message is malformed.
     pub(crate) fn read_first(
         keys: &Keyring,
         own: &StaticKey,
@@ -54,8 +54,8 @@ impl Accepting {
         noise::check_size(&first.message)?;
         let prologue = noise::prologue(first.handshake, cluster_name);
         for (key_index, key) in keys.iter().enumerate() {
-            // A state keeps its cipher key after a failed read, so each key is tried with a new
-            // state.
+            // A failed read leaves its cipher key in the Noise state, so each key is tried with a
+            // new state.
             let mut state = noise::fresh_state(Side::Acceptor, key, own, &prologue);
             match noise::read(&mut state, &first.message) {
                 Ok(_nothing) => return Self::answer(state, hello, first.handshake, key_index),

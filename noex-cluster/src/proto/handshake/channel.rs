@@ -29,22 +29,22 @@ const PLAIN_SIZE_MAX: usize = 65_535 - TAG_SIZE;
 /// The size of a record's length field.
 const LENGTH_SIZE: usize = 2;
 
-/// The limits for the use of a key: bytes on the wire, and time.
+/// How many bytes a key may encrypt, and for how long it may be used, before it is replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct KeyLife {
     pub(super) size: u64,
     pub(super) time: Duration,
 }
 
-/// The limits of SSH (RFC 4253, section 9). A record has at least 18 bytes, so a key encrypts fewer
-/// than 2^26 of them. AES-GCM allows 2^32.
+/// The limits for the use of a key, as recommended for SSH (RFC 4253, section 9). A record has at
+/// least 18 bytes, so a key encrypts fewer than 2^26 records. AES-GCM allows 2^32.
 pub(super) const KEY_LIFE: KeyLife = KeyLife {
     size: 1 << 30,
     time: Duration::from_hours(1),
 };
 
-/// The receiver tolerates this multiple of a key's size limit, because the sender decides when to
-/// change the key.
+/// The factor by which the peer may exceed a key's size limit before its records are refused. The
+/// margin is needed because the sender decides when to change the key.
 const PEER_TOLERANCE: u64 = 2;
 
 /// Both directions of an encrypted stream. They are independent, so the reader and the writer can

@@ -1,5 +1,5 @@
-//! Pure: the cryptography for `snow`, the crate that implements the Noise protocol. X25519 with
-//! stored keys comes from `curve25519-dalek`, everything else from `ring`.
+//! Pure: the cryptography for `snow`, the crate that implements the Noise protocol. X25519 comes
+//! from `curve25519-dalek`, which supports static keys, and everything else from `ring`.
 
 use curve25519_dalek::MontgomeryPoint;
 use snow::Error;
@@ -13,7 +13,7 @@ pub(crate) const PATTERN: &str = "Noise_XXpsk0_25519_AESGCM_SHA256";
 
 const KEY_SIZE: usize = 32;
 
-/// The cryptography of [`PATTERN`].
+/// Provides snow with the cryptographic primitives of [`PATTERN`].
 pub(crate) struct Crypto;
 
 impl CryptoResolver for Crypto {
@@ -80,7 +80,8 @@ impl Dh for X25519 {
     }
 
     fn dh(&self, public: &[u8], out: &mut [u8]) -> Result<(), Error> {
-        // snow passes buffers that have room for the largest keys of all its functions.
+        // snow's buffers are sized for the largest key of any algorithm, so only use the first 32
+        // bytes.
         let public = public.first_chunk().ok_or(Error::Dh)?;
         let shared = MontgomeryPoint(*public).mul_clamped(*self.private);
         out[..KEY_SIZE].copy_from_slice(shared.as_bytes());

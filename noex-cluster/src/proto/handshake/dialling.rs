@@ -37,7 +37,7 @@ pub(crate) struct Dialled {
     pub(crate) channel: Channel,
 }
 
-/// The dialler can't continue after the second message.
+/// The error returned when the dialler rejects the second handshake message.
 #[derive(Debug)]
 pub(crate) struct InvalidSecondMessage {
     pub(crate) error: HandshakeError,

@@ -27,7 +27,7 @@ pub(crate) enum HandshakeError {
         "both nodes support a later handshake version than the one used: possible downgrade attack"
     )]
     Downgraded,
-    /// The first message was received before.
+    /// The same first handshake message was received before, so it is a replay.
     #[error("the first handshake message was received before: possible replay attack")]
     Replayed,
     /// The first message was made with another secret or for another cluster.

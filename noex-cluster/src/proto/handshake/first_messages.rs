@@ -1,19 +1,20 @@
-//! Pure: `FirstMessages`, which detects replayed first messages.
+//! Pure: `FirstMessages`, which detects replays of the first handshake message.
 
 use std::collections::{BTreeSet, VecDeque};
 
 /// The maximum number of first messages that are remembered. Members dial rarely, so this covers a
-/// long time. An older message gets an answer if it is replayed, but that does not authenticate its
-/// sender.
+/// long time. A replay of a forgotten message is answered, but its sender still can't complete the
+/// handshake.
 const REMEMBERED_MAX: usize = 4_096;
 
-/// The bytes that identify a first message: the start of its ephemeral key, which is random.
+/// The number of leading bytes by which a first message is identified. They are part of its
+/// ephemeral key, so they are random.
 const MARK_SIZE: usize = 16;
 
 /// Recent first messages that were answered, to refuse them if they are replayed. Without the
 /// secret, a peer can't create a message that gets an answer, but it can replay a recorded one.
-/// Each answer takes computing time: four multiplications on the elliptic curve, and one more for
-/// each secret that was tried.
+/// Answering replays would waste CPU time: each answer takes four multiplications on the elliptic
+/// curve, and one more for each secret that was tried.
 #[derive(Debug, Default)]
 pub(crate) struct FirstMessages {
     marks: BTreeSet<[u8; MARK_SIZE]>,

@@ -54,7 +54,7 @@ pub(crate) enum Purpose {
     Session,
     /// A lane of an existing session.
     Lane {
-        /// The session's number, from its verdict.
+        /// The session's number, which the acceptor sent when it accepted the session.
         session: u64,
     },
 }
@@ -83,7 +83,7 @@ impl Hello {
     /// # Errors
     /// * [`HandshakeError::Incompatible`] if there is no common version.
     /// * [`HandshakeError::Downgraded`] if both nodes support a later handshake. An attacker on the
-    ///   network may have prevented it.
+    ///   network may have forced them to use the older version.
     pub(super) fn agree(&self, peer: &Self, handshake: u8) -> Result<u16, HandshakeError> {
         if SupportedVersions::common_handshake(self.handshakes, peer.handshakes)? != handshake {
             return Err(HandshakeError::Downgraded);
@@ -92,7 +92,7 @@ impl Hello {
     }
 }
 
-/// A node that does not send its handshake versions only supports the first one.
+/// The default for a hello without handshake versions: such a node only supports version 1.
 const fn first_handshake() -> (u8, u8) {
     (1, 1)
 }

@@ -14,8 +14,8 @@ pub(super) enum Side {
     Acceptor,
 }
 
-/// Creates a state. The handshake succeeds only if both sides have the same key, version and
-/// cluster name.
+/// Creates the Noise state for a new handshake. The handshake succeeds only if both sides have the
+/// same key, version and cluster name.
 pub(super) fn fresh_state(
     side: Side,
     key: &LinkKey,
@@ -67,7 +67,7 @@ pub(super) fn prologue(version: u8, cluster_name: &str) -> Vec<u8> {
     .concat()
 }
 
-/// Wipes the pre-shared key from a state that does not need it after the first message.
+/// Wipes the pre-shared key from the state. The key is only needed for the first message.
 pub(super) fn forget_key(state: &mut HandshakeState) {
     state
         .set_psk(0, &[0; 32])

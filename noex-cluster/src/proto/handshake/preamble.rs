@@ -6,9 +6,9 @@ use bytes::{Buf, Bytes, BytesMut};
 use super::error::{ForeignProtocol, HandshakeError};
 use super::supported_versions::SupportedVersions;
 
-/// The maximum size of a handshake message, in bytes. A hello has two names of at most 253 bytes,
-/// and 200 bytes besides. Twice that leaves room for later fields, and limits the memory that an
-/// unauthenticated peer can use.
+/// The maximum size of a handshake message, in bytes. A hello has two names of at most 253 bytes
+/// each, plus 200 other bytes. The limit leaves room for future fields, and bounds the memory that
+/// an unauthenticated peer can use.
 pub(crate) const HANDSHAKE_MESSAGE_SIZE_MAX: usize = 1024;
 
 const MAGIC: [u8; 4] = *b"NOEX";
@@ -19,7 +19,7 @@ const PREAMBLE_SIZE: usize = MAGIC.len() + 1;
 /// The size of the refusal that replaces the second message: the magic and the supported versions.
 const REFUSAL_SIZE: usize = MAGIC.len() + 2;
 
-/// The start of a connection.
+/// The first data that the dialler sends on a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FirstMessage {
     /// The version of the handshake.
@@ -115,7 +115,8 @@ pub(crate) fn take_second(
     ours: (u8, u8),
 ) -> Result<Option<Bytes>, HandshakeError> {
     if !wire.starts_with(&MAGIC) {
-        // These bytes can still become a refusal, so they are not read as a length yet.
+        // A prefix of `MAGIC` may be the start of a version refusal, so wait for more bytes instead
+        // of reading it as a length.
         return if MAGIC.starts_with(wire) {
             Ok(None)
         } else {

@@ -10,7 +10,7 @@ const HANDSHAKES: (u8, u8) = (1, 1);
 /// The lowest and the highest version of the wire format that this code supports.
 const WIRES: (u16, u16) = (1, 1);
 
-/// The capability of a node that has credit and chunks.
+/// The capability bit for flow control: the node uses credit, and sends large signals in chunks.
 pub(crate) const FLOW_CONTROL: u64 = 1;
 
 /// The protocol versions and features that a node supports. A range consists of its lowest and its
@@ -23,7 +23,8 @@ pub(crate) struct SupportedVersions {
     pub(crate) wires: (u16, u16),
     /// Further features, one bit each.
     pub(crate) capabilities: u64,
-    /// The kind of an unknown frame that is sent first on each connection, for tests of upgrades.
+    /// Only set in upgrade tests: the node starts each connection with a frame of this kind, which
+    /// the current version does not know.
     pub(crate) unknown_frame_kind: Option<u8>,
 }
 
@@ -32,18 +33,18 @@ pub(crate) struct SupportedVersions {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NextVersion {
-    /// Also supports this version, and only adds things that this version can ignore.
+    /// The node also supports the current version, and only adds things that can be ignored.
     Compatible,
-    /// Also supports this version, but sends an unknown frame that this version must not skip.
+    /// The node also supports the current version, but sends an unknown frame that is not optional.
     Demanding,
-    /// Does not support this version any more.
+    /// The node no longer supports the current version.
     Alone,
-    /// Supports the same handshake, but not this version of the wire format.
+    /// The node supports the current handshake, but not the current wire format.
     AloneByWire,
 }
 
 impl SupportedVersions {
-    /// What this code supports.
+    /// The versions and features that this build of noex supports.
     pub(crate) const CURRENT: Self = Self {
         handshakes: HANDSHAKES,
         wires: WIRES,
@@ -51,7 +52,7 @@ impl SupportedVersions {
         unknown_frame_kind: None,
     };
 
-    /// What the next version of this code would support.
+    /// Returns the versions and features of a simulated next version, for upgrade tests.
     pub(crate) const fn next(next: NextVersion) -> Self {
         let (handshake, wire) = (HANDSHAKES.1 + 1, WIRES.1 + 1);
         let (handshakes, wires, unknown_frame_kind) = match next {

@@ -195,7 +195,7 @@ fn nodes_without_a_common_version_report_it() {
     let (old, new) = ((1, 1), (2, 3));
     let incompatible = |ours, theirs| HandshakeError::Incompatible { ours, theirs };
     assert_eq!(unfit.error, incompatible(old, new));
-    // The acceptor gets this error too.
+    // The acceptor reports the incompatibility too, once it has read the third message.
     let third = message(&unfit.third.unwrap());
     let error = accepting.read_third(&third).unwrap_err();
     assert_eq!(error, incompatible(new, old));
@@ -260,7 +260,7 @@ fn contract_c11_a_changed_repeated_lost_or_foreign_record_does_not_open() {
     assert_eq!(open(opener, &mut two).unwrap(), b"two");
 }
 
-/// The two ends of a connection with these limits for keys.
+/// Returns both ends of a connection that changes its keys at the limits in `life`.
 fn short_lived(life: KeyLife) -> (Channel, Channel) {
     let (dialled, accepted, _keys) = connect();
     (
@@ -321,7 +321,7 @@ fn contract_c11_what_was_sealed_with_a_former_key_does_not_open() {
     let opener = &mut other.opener;
     let mut former = seal(&mut one.sealer, b"one");
     assert_eq!(open(opener, &mut former.clone()).unwrap(), b"one");
-    // This record has the same number as the former one, but another key.
+    // The key has changed, so this record has the same number as `former`, but another key.
     let mut changed = seal(&mut one.sealer, b"two");
     assert_eq!(open(opener, &mut changed).unwrap(), b"two");
     let mut announced = seal(&mut one.sealer, b"three");

@@ -9,15 +9,14 @@ use super::network::Network;
 /// How long a failure is remembered.
 const MEMORY: Duration = Duration::from_mins(1);
 
-/// The number of failures that cause no delay. A member with several secrets tries one after the
-/// other, so some of its handshakes fail.
+/// The number of failed handshakes that a network may have before its connections are delayed. A
+/// member with several secrets tries one after the other, so some of its handshakes fail.
 const UNDELAYED_FAILURES_MAX: u32 = 8;
 
 /// The delay before the node reads from a new connection, if its network has more than
 /// [`UNDELAYED_FAILURES_MAX`] failures. It limits the network to four times
 /// [`PENDING_HANDSHAKES_MAX`](super::pending_handshakes::PENDING_HANDSHAKES_MAX) answers per
-/// second, and is short enough for a member that shares its address with the source of the
-/// failures.
+/// second, but is short enough that a real member in the same network can still connect.
 const DELAY: Duration = Duration::from_millis(250);
 
 /// The maximum number of networks that are remembered. Beyond that, the network with the oldest

@@ -1,6 +1,6 @@
-//! Pure: limits for connections that have not authenticated yet. Their number is bounded, a network
-//! that opens many displaces only its own, and a network with many failed handshakes is slowed
-//! down.
+//! Pure: limits for connections that have not authenticated yet. Their number is bounded. A source
+//! network that opens too many connections only evicts its own, and a network with many failed
+//! handshakes is slowed down.
 
 mod network;
 mod pending_handshakes;

@@ -17,7 +17,7 @@ pub(crate) struct HandshakeId(u64);
 ///
 /// A new connection is always admitted. If there are too many, the network with the most pending
 /// handshakes loses its oldest one. So a network that floods the node displaces its own
-/// connections, and a quick handshake is not displaced at all.
+/// connections, and a handshake that finishes quickly is not affected.
 #[derive(Debug, Default)]
 pub(crate) struct PendingHandshakes {
     by_network: BTreeMap<Network, BTreeSet<HandshakeId>>,

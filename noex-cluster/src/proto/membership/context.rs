@@ -1,4 +1,5 @@
-//! Pure: `Context`, which gives the parts the time and the rules, and collects what they send.
+//! Pure: `Context`, which gives the parts of the membership machine the time and the configuration,
+//! and collects their outputs.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -10,7 +11,7 @@ use super::output::{Notice, Output, SessionId};
 use super::rules::Rules;
 use super::status::Status;
 
-/// The environment in which a part handles an event.
+/// The state that each part of the membership machine gets while it handles an event.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub rules: Rules,
@@ -26,7 +27,7 @@ pub(crate) struct Context {
 #[derive(Debug)]
 pub(crate) struct QueuedUpdate {
     pub update: Update,
-    /// The session that the update came from. It is not sent back there.
+    /// The session that the update came from. The update is not sent back on that session.
     pub from: Option<SessionId>,
 }
 

@@ -1,4 +1,5 @@
-//! Values for the tests of the parts. Node 0 is tested. The session with node `n` has the id `n`.
+//! Fixtures for the unit tests of membership. Node 0 is the node under test. The session with node
+//! `n` has the id `n`.
 
 use noex_core::{Creation, NodeId, Peer};
 
@@ -30,7 +31,7 @@ pub(super) fn record(node: u16, incarnation: u64) -> Record {
     Record::up(peer(node), KEY, incarnation)
 }
 
-/// The record of a later life of a node. Each incarnation gives another life.
+/// Returns the record of a node after a restart. Each `incarnation` gives a different creation.
 pub(super) fn next_life(node: u16, incarnation: u64) -> Record {
     let creation = Creation::from_bits(100_000 + incarnation);
     Record::up(Peer::new(peer(node).id, creation), KEY, incarnation)

@@ -16,7 +16,8 @@ pub enum Input {
         seed: usize,
         addresses: Vec<SocketAddr>,
     },
-    /// The node that answered a dial has authenticated. It does not know the dialler yet.
+    /// The node that answered a dial has authenticated. This node has not identified itself to it
+    /// yet.
     Identified {
         dial: DialId,
         peer: Peer,
@@ -55,11 +56,11 @@ pub enum Input {
         session: SessionId,
         message: Message,
     },
-    /// A signal is queued for this life of a node and needs a session.
+    /// A signal is queued for this peer and needs a session.
     Wanted { peer: Creation },
     /// The session has been idle for a long time, and no local process depends on the peer.
     CloseIdle { session: SessionId },
-    /// This node has fetched what it needs to be running.
+    /// The initial sync with the cluster has completed, so this node can change to `Running`.
     Synced,
     /// The user asks for a session with this member, without delay.
     Reconnect { node: NodeId },

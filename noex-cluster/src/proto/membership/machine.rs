@@ -1,4 +1,5 @@
-//! Pure: `Machine`, which passes each input to a part, and the result on to the other parts.
+//! Pure: `Machine`, the membership state machine. It passes each input to the responsible part
+//! (such as gossip or the failure detector), and that part's result to the other parts.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +21,7 @@ use super::status::Status;
 use super::tables::Tables;
 use crate::proto::wire::Refusal;
 
-/// The time-out of a leave.
+/// How long this node waits for its sessions to close when it leaves the cluster.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Decides which nodes to dial, which sessions to keep, and which members are up.
@@ -33,7 +34,7 @@ pub struct Machine {
     gossiper: Gossiper,
     merger: Merger,
     detector: FailureDetector,
-    /// When to run without having joined a cluster.
+    /// When the status changes to `Running` even if this node has not joined a cluster.
     join_at: Option<Instant>,
     /// When to stop waiting for sessions to close after saying goodbye.
     stop_at: Option<Instant>,
@@ -190,7 +191,7 @@ impl Machine {
         open.is_some_and(|open| !open.is_closing() && !is_used(open.slot))
     }
 
-    /// The lives that receive this node's heartbeats.
+    /// The creations of the members that receive this node's heartbeats.
     #[must_use]
     pub fn observer_lives(&self) -> Vec<Creation> {
         let observers = self.tables.neighbours.observers();
@@ -216,7 +217,7 @@ impl Machine {
         self.tables.members.len()
     }
 
-    // The results of the parts.
+    // Passing the result of one part of the machine on to the other parts.
 
     fn handle_request(&mut self, request: Option<Request>) {
         match request {
@@ -377,9 +378,9 @@ impl Machine {
         self.handle_change(change);
     }
 
-    // Members come and go.
+    // Adding and removing members.
 
-    /// Adds an unknown life as up and gossips it, if there is room.
+    /// Adds a new member as up and gossips its record. Returns `None` if the member table is full.
     fn add_member(&mut self, record: &Record, from: Option<SessionId>) -> Option<Slot> {
         if let Some(slot) = self.tables.members.displaced_by(&record.identity.peer.id) {
             self.release(slot);
@@ -416,8 +417,8 @@ impl Machine {
         }
     }
 
-    /// Marks a member as down. If a later life of its node is up, this one has ended, so its
-    /// connection counts as closed.
+    /// Marks a member as down. If its node is known to have restarted, the reason is a closed
+    /// connection instead of a heartbeat time-out.
     fn mark_failed(&mut self, slot: Slot) {
         let Some(life) = self.tables.members.get(slot).map(Member::creation) else {
             return;
@@ -439,7 +440,7 @@ impl Machine {
         }
     }
 
-    /// Tells all parts that a member that was up has failed or left.
+    /// Tells all parts of the machine that a member that was up has failed or left.
     fn mark_down(&mut self, slot: Slot, reason: NodeDownReason) {
         let Self { tables, cx, .. } = self;
         let Some(member) = tables.members.get(slot).filter(|member| member.is_up()) else {
@@ -473,14 +474,15 @@ impl Machine {
         self.close_session(slot);
     }
 
-    /// Prepares the slot of a member that is not up for its reuse.
+    /// Removes all references to the slot of a member that is not up, so that the slot can be
+    /// reused.
     fn release(&mut self, slot: Slot) {
         self.report_down(slot, NodeDownReason::ConnectionClosed);
         self.dials.unschedule(slot);
         self.tables.neighbours.remove(slot, &self.tables.members);
     }
 
-    // Sessions open.
+    // Opening sessions.
 
     fn reconnect(&mut self, node: &NodeId) {
         if let Some(slot) = self.tables.members.slot_of(node)
@@ -498,7 +500,8 @@ impl Machine {
         match &target {
             DialTarget::Probe(expected) if expected != peer => return,
             DialTarget::Probe(_) => return self.detector.pong(peer.creation, &mut self.cx),
-            // Another life answers at the address of the member, so the member has probably ended.
+            // A different node, or a new run of the same node, answers at the member's address, so
+            // the member has probably ended.
             DialTarget::Member(expected) | DialTarget::Contact(expected) if expected != peer => {
                 let member = self.tables.up_without_session(expected.creation);
                 self.handle_evidence(member.map(|(slot, _)| Evidence::Refuses(slot)));
@@ -560,8 +563,9 @@ impl Machine {
             return self.cx.emit(Output::CloseSession { session });
         }
         self.dials.cancel(&record.identity.peer, &mut self.cx);
-        // If the peer's clock was set back, its previous life seems to be the later one. The peer
-        // is sent that life as down, and raises its own incarnation above it.
+        // If the peer's clock was set back, its previous life (run) has the higher incarnation, and
+        // seems to be the later one. In that case, send the peer that life as down, so that it
+        // raises its own incarnation above it.
         let mut previous = self.tables.members.later_life(&record);
         if let Some(previous) = &mut previous {
             previous.state = MemberState::Down;
@@ -592,7 +596,7 @@ impl Machine {
     }
 
     /// Finds or adds the peer of a new session. Returns its slot, and whether it was up before. The
-    /// peer is alive, so any other life of its node has ended, even if gossip says otherwise.
+    /// peer is alive, so any other life (run) of its node has ended, even if gossip says otherwise.
     fn member_of_session(&mut self, record: &Record) -> Option<(Slot, bool)> {
         let peer = &record.identity.peer;
         if let Some(slot) = self.tables.members.slot_of(&peer.id)
@@ -600,7 +604,8 @@ impl Machine {
         {
             self.finish_leave(slot);
         }
-        // When a life goes down, its successor comes up, which need not be the peer either.
+        // This is a loop because marking one life as down can bring up a later life of the same
+        // node, which may not be the peer's life either.
         while let Some((slot, member)) = self.tables.members.by_id(&peer.id)
             && member.is_up()
             && member.creation() != peer.creation
@@ -611,12 +616,13 @@ impl Machine {
             Some((slot, member)) => (slot, member.is_up()),
             None => (self.add_member(record, None)?, false),
         };
-        // A session with this life, but with another key, may have opened in the meantime.
+        // Check the key again: another session with the same creation but a different key may have
+        // opened since this one was admitted.
         let is_proved = self.tables.members.prove(slot, &record.identity);
         is_proved.then_some((slot, was_up))
     }
 
-    // Sessions end.
+    // Closing sessions.
 
     fn stream_closed(&mut self, session: SessionId, stream: Stream) {
         let (sessions, members) = (&self.tables.sessions, &self.tables.members);
@@ -632,7 +638,8 @@ impl Machine {
         sessions.begin_idle_close(session, members, &mut self.cx);
     }
 
-    /// Handles the goodbye of a peer. If it is still up, it only ends its session with this node.
+    /// Handles the goodbye of a peer. If the peer is still up, it is not leaving the cluster, but
+    /// only disconnecting from this node.
     fn goodbye(&mut self, session: SessionId) {
         let Some(open) = self.tables.sessions.get(session) else {
             return;

@@ -26,25 +26,25 @@ pub enum Message {
     Ping,
     /// Answers a [`Ping`](Message::Ping).
     Pong,
-    /// Asks the receiver to check whether this life of a node is alive.
+    /// Asks the receiver to check whether the member `about` is alive.
     #[serde(rename = "Ask")]
     IndirectPing {
-        /// The life to check.
+        /// The creation of the member to check.
         about: Creation,
     },
-    /// Answers an [`IndirectPing`](Message::IndirectPing): the sender has just heard from this
-    /// life of a node.
+    /// Answers an [`IndirectPing`](Message::IndirectPing): the sender has just heard from the
+    /// member.
     #[serde(rename = "Seen")]
     IndirectAck {
-        /// The life that was checked.
+        /// The creation of the member that was checked.
         #[serde(rename = "who")]
         about: Creation,
     },
-    /// Answers an [`IndirectPing`](Message::IndirectPing): the sender has not heard from this
-    /// life of a node either.
+    /// Answers an [`IndirectPing`](Message::IndirectPing): the sender has not heard from the member
+    /// either.
     #[serde(rename = "Unseen")]
     IndirectNack {
-        /// The life that was checked.
+        /// The creation of the member that was checked.
         #[serde(rename = "who")]
         about: Creation,
     },
@@ -65,10 +65,11 @@ pub enum Message {
     IdleCloseAck,
 }
 
-/// An update that is gossiped: every node that learns from it forwards it to its neighbours once.
+/// An update that is gossiped: each node forwards it to its neighbours once, if it was new to that
+/// node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Update {
-    /// A member is up. If the incarnation is new, the record comes from the member itself.
+    /// A member is up. A record with a new incarnation originates from the member itself.
     Up(Record),
     /// A member left the cluster.
     Left(Life),
@@ -80,11 +81,12 @@ pub enum Update {
     Vote(Vote),
     /// The sender has just heard from a member that is suspected because of its silence.
     Heard(Life),
-    /// In the current partition check, this life of a node is reachable.
+    /// The member with this creation announces that it is reachable and takes part in the current
+    /// partition check.
     Present(Creation),
 }
 
-/// One life of a node at one incarnation.
+/// Identifies one life (run) of a node, together with its incarnation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Life {
     pub creation: Creation,
@@ -93,9 +95,9 @@ pub struct Life {
 }
 
 impl Life {
-    /// Whether this is the later of two lives of one node. A life begins with its start time as
-    /// incarnation. If it learns of an earlier life with a higher incarnation, it raises its own
-    /// above that.
+    /// Whether this is the later of two lives (runs) of one node. Incarnations decide this, because
+    /// each life uses its start time as its first incarnation, and raises it if it learns of an
+    /// earlier life with a higher one.
     pub(crate) fn is_later_than(self, other: Self) -> bool {
         (self.incarnation, self.creation) > (other.incarnation, other.creation)
     }
@@ -120,7 +122,8 @@ pub struct Vote {
 pub enum Cause {
     /// No heartbeat or other data arrived.
     Silent,
-    /// The connection closed, and a new one was refused, reset, or answered by another life.
+    /// The connection closed, and a new one was refused, reset, or answered by another node or a
+    /// later run.
     Closed,
 }
 
@@ -136,21 +139,21 @@ pub struct NodeStats {
 /// Statistics of another node, as received earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// The life of the node.
+    /// The creation of the node that the statistics are about.
     pub creation: Creation,
-    /// Its statistics.
+    /// The statistics of that node.
     #[serde(rename = "facts")]
     pub stats: NodeStats,
     /// The age of the statistics.
     pub age: Duration,
 }
 
-/// The identity of one life of a node. It never changes.
+/// The identity of one life (run) of a node. It never changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberIdentity {
     /// The node id, which contains the advertised address, and the creation.
     pub peer: Peer,
-    /// The static key of this life.
+    /// The node's static public key, which changes with each restart.
     pub key: [u8; 32],
 }
 
@@ -160,8 +163,8 @@ pub struct Record {
     /// The member's identity.
     #[serde(rename = "who")]
     pub identity: Arc<MemberIdentity>,
-    /// Raised by the member to refute that it is down. The record with the higher incarnation is
-    /// newer.
+    /// A number that the member raises to refute a report that it is down. The record with the
+    /// higher incarnation is newer.
     pub incarnation: u64,
     /// The member's state, as the sender sees it.
     #[serde(rename = "standing")]
@@ -182,7 +185,7 @@ pub enum MemberState {
 /// The sender's view of all members, or a part of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
-    /// Some of the members.
+    /// The records of the members in this part of the view.
     pub records: Vec<Record>,
     /// Whether the receiver should answer with its own view.
     #[serde(rename = "is_question")]
@@ -210,7 +213,7 @@ impl Update {
 }
 
 impl Record {
-    /// Creates the record of a life that is up.
+    /// Creates the record of a member that is up.
     pub(crate) fn up(peer: Peer, key: [u8; 32], incarnation: u64) -> Self {
         Self {
             identity: Arc::new(MemberIdentity { peer, key }),
@@ -219,7 +222,7 @@ impl Record {
         }
     }
 
-    /// The life and incarnation that the record is about.
+    /// The creation and incarnation of the member that the record is about.
     pub(crate) fn life(&self) -> Life {
         Life {
             creation: self.identity.peer.creation,
@@ -258,7 +261,7 @@ pub(crate) const fn mix(bits: u64) -> u64 {
 mod tests {
     use super::*;
 
-    /// The names in an encoded message, in their order.
+    /// Returns the variant names, field names and strings in the encoded message, in order.
     fn names(message: &Message) -> String {
         let bytes = rmp_serde::to_vec_named(message).unwrap();
         let text = String::from_utf8_lossy(&bytes);

@@ -95,11 +95,11 @@ pub enum Notice {
     /// Another live node has this node's identity. `is_member`: this node has a session with at
     /// least one other node.
     IdentityInUse { is_member: bool },
-    /// A node presented another static key than the one known for its life.
+    /// A node presented another static key than the one that is known for its creation.
     KeyMismatch { peer: Peer },
-    /// Two live nodes have the same identity. This is the second one, which was refused.
+    /// Two live nodes have the same identity. `peer` is the second one, which was refused.
     DuplicatePeer { peer: Peer },
-    /// The member limit is reached, so this node was not recorded.
+    /// The member limit is reached, so `node` was not added to the member table.
     MemberLimitReached { node: NodeId },
     /// This process or its host was paused.
     Paused,

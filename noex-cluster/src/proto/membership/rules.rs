@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::injected_fault::InjectedFault;
 use crate::proto::backoff::BackoffPolicy;
 
-/// The number of observers of each node. Up to nine nodes all observe each other.
+/// The number of observers of each node. In a cluster of up to nine nodes, all observe each other.
 pub const OBSERVERS: usize = 8;
 
 /// The configuration of the machine.
@@ -13,9 +13,9 @@ pub const OBSERVERS: usize = 8;
 pub struct Rules {
     /// The interval of heartbeats. The actual gap is random, and up to a tenth shorter.
     pub heartbeat_interval: Duration,
-    /// A member is down after this many intervals of silence.
+    /// The number of heartbeat intervals of silence after which a member is down.
     pub miss_threshold: u32,
-    /// A node that has not joined a cluster within this time runs anyway.
+    /// How long a starting node tries to join a cluster before it changes to `Running` anyway.
     pub join_timeout: Duration,
     /// How often seeds are resolved again.
     pub discovery_interval: Duration,

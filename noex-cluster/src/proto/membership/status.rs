@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Status {
-    /// Looking for a cluster, or fetching what its nodes know.
+    /// Looking for a cluster, or waiting for the initial sync with its nodes.
     Starting,
     /// Part of a cluster, which may consist of this node alone. It keeps looking for other nodes.
     Running,

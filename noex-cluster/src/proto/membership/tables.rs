@@ -1,4 +1,5 @@
-//! Pure: `Tables`, the three parts that the other parts read.
+//! Pure: `Tables`, the member, session and neighbour tables, which the other parts of the
+//! membership machine read.
 
 use noex_core::Creation;
 
@@ -30,7 +31,7 @@ impl Tables {
         self.neighbours.contains(slot) && self.members.is_session_allowed(slot)
     }
 
-    /// The member with this life, if it is up and has no session.
+    /// The member with this creation, if it is up and has no session.
     pub(crate) fn up_without_session(&self, creation: Creation) -> Option<(Slot, &Member)> {
         let member = self.members.up(creation);
         member.filter(|(slot, _)| !self.sessions.is_open(*slot))

@@ -50,7 +50,7 @@ const fn reply(message: Message) -> Output {
 }
 
 /// The machine of node 0, which has had a session with node 1 for a while. It has just received the
-/// records of the other nodes, which do not exist.
+/// records of the other nodes, which are not simulated and never answer.
 fn machine(size: u16) -> (Machine, Instant) {
     let mut now = tokio::time::Instant::now().into_std();
     let mut machine = Machine::new(own(), RULES, Vec::new(), 0, now);
@@ -63,7 +63,7 @@ fn machine(size: u16) -> (Machine, Instant) {
     (machine, now)
 }
 
-/// Lets time pass, in which node 1 is heard from. Drops the outputs.
+/// Advances the time while node 1 keeps sending data. Drops the outputs.
 fn advance(machine: &mut Machine, mut now: Instant, by: Duration) -> Instant {
     let end = now + by;
     while now < end {
@@ -278,7 +278,7 @@ fn a_key_from_gossip_does_not_keep_out_a_node_that_proves_another_one() {
     assert_eq!(open(&mut machine, first, peer(2), proved, now), Ok(()));
     let is_closed = |output: &Output| matches!(output, Output::CloseSession { .. });
     assert!(!outputs(&mut machine).iter().any(is_closed));
-    // From now on, only the proved key counts.
+    // From now on, only the key with which the node has authenticated is accepted.
     let answer = ask(&mut machine, second, peer(2), KEY, now);
     assert_eq!(answer, Err(Refusal::WrongKey));
 }
@@ -291,7 +291,8 @@ fn contract_c45_the_next_life_of_a_disconnected_member_is_accepted_at_once() {
         let next = Peer::new(node.clone(), Creation::from_bits(1_000));
         ask(machine, SessionId(1), next, KEY, now).is_ok()
     };
-    // Neighbours are accepted, because this node would have noticed that the other life is alive.
+    // Find a member whose next life (run) is refused. For neighbours it is accepted, because this
+    // node would have a session with the previous life if that were still running.
     let mut nodes = (2..40).map(|index| peer(index).id);
     let node = nodes.find(|node| !is_accepted(&mut machine, node)).unwrap();
     machine.handle_input(Input::Disconnect { node: node.clone() }, now);
@@ -382,7 +383,7 @@ fn a_seed_is_dialled_again_after_a_disconnect_has_cancelled_its_dial() {
         now,
     );
     machine.handle_input(Input::Disconnect { node: peer(1).id }, now);
-    // The address of a seed is not dialled while its node is up.
+    // A seed's address is not dialled while its node is up, so make node 1 leave.
     open(&mut machine, SESSION, peer(2), KEY, now).unwrap();
     machine.handle_input(gossip(Update::Left(life(1))), now);
     assert!(dial_to_seed(&mut machine, now + RULES.backoff.max).is_some());

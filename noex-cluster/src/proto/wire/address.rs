@@ -147,7 +147,8 @@ pub(super) fn take_target(body: &mut Body<'_>, ends: SessionEnds) -> Result<Targ
     }
 }
 
-/// Appends a process of this node. Its creation is implied.
+/// Appends the pid of a local process. Only its serial number is written, because the reader knows
+/// this node's creation.
 pub(super) fn put_sender(
     out: &mut impl BufMut,
     pid: Pid,
@@ -160,7 +161,8 @@ pub(super) fn put_sender(
     Ok(())
 }
 
-/// Reads a process of the peer. The format can't express a process of another node here.
+/// Reads the pid of a process on the peer. Only its serial number is encoded, so the peer can't
+/// name a process of another node as the sender.
 pub(super) fn take_sender(body: &mut Body<'_>, ends: SessionEnds) -> Result<Pid, WireError> {
     Ok(Pid::new(ends.remote, body.take_varint()?))
 }

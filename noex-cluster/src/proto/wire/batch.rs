@@ -5,7 +5,7 @@ use bytes::{Buf, Bytes, BytesMut};
 /// The frames for one write. Large parts of them stay in their buffers until they are encrypted.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
-    /// Each large part, after the frames that were appended before it.
+    /// Pairs of the small frames that were appended before a large part, and that large part.
     pieces: Vec<(Bytes, Bytes)>,
     pieces_size: usize,
     /// The end of the batch, to which small frames are appended.
@@ -29,8 +29,8 @@ impl Batch {
         }
     }
 
-    /// Removes everything, in pieces that usually end with a frame. If each piece is a record, the
-    /// reader does not have to join records.
+    /// Empties the batch, and returns its bytes in pieces that usually end at a frame boundary.
+    /// Encrypting each piece separately saves the reader from joining records.
     pub(crate) fn drain(&mut self) -> impl Iterator<Item = impl Buf> {
         self.pieces_size = 0;
         let last = (self.tail.split().freeze(), Bytes::new());
@@ -43,8 +43,9 @@ impl Batch {
     }
 }
 
-/// Appends bytes in steps of 2 KiB. For more, glibc uses `rep movsb`, which is 20 times slower on
-/// some AMD processors if a short header is the only difference in the alignment of the buffers.
+/// Appends bytes in steps of 2 KiB. For larger copies, glibc uses `rep movsb`, which is 20 times
+/// slower on some AMD processors if the alignments of source and destination differ by only a few
+/// bytes, such as the size of a header.
 pub(crate) fn put_large(out: &mut BytesMut, mut bytes: impl Buf) {
     while bytes.has_remaining() {
         let size = bytes.chunk().len().min(2 << 10);

@@ -10,7 +10,7 @@ use super::varint::read_varint;
 #[derive(Debug)]
 pub(super) struct Body<'a> {
     unread: &'a [u8],
-    /// The whole body, if its payload is not to be copied.
+    /// The buffer with the whole body, if the payload should be a slice of it instead of a copy.
     shared: Option<&'a Bytes>,
 }
 

@@ -74,7 +74,7 @@ pub(super) fn decode_signal(
     Ok((to, signal))
 }
 
-/// Reads a signal without a field that extends to the end of the frame.
+/// Reads a signal that has no payload, exit reason or error, and checks that no bytes are left.
 fn take_short_signal(kind: u8, mut body: Body<'_>, ends: SessionEnds) -> Result<Signal, WireError> {
     let signal = match kind {
         kind::LINK => Signal::Link {

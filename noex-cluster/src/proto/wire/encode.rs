@@ -29,7 +29,7 @@ pub(super) mod kind {
 
 /// Flag of a message with a sender.
 pub(super) const HAS_SENDER: u8 = 1;
-/// Flag of a call. The remaining time of its caller follows, in microseconds.
+/// Flag of a call. If set, the message includes the caller's remaining time-out, in microseconds.
 pub(super) const IS_CALL: u8 = 2;
 
 /// Appends the frame of a signal from this node.
@@ -49,7 +49,8 @@ pub(crate) fn encode_signal(
     Ok(())
 }
 
-/// Returns the bytes of the user at the end of a signal's frame: copied ones, and shared ones.
+/// Returns the user's payload, which goes at the end of the signal's frame. It is either a plain
+/// slice or a list of shared buffers; the other one is empty.
 #[inline]
 pub(crate) fn payload_of(signal: &Signal) -> (&[u8], &[Bytes]) {
     match signal {
@@ -176,7 +177,7 @@ fn put_message(
         put_sender(out, from, ends)?;
     }
     if let Some(remaining) = message.remaining {
-        // If the time does not fit 64 bits of microseconds, the largest value stands for it.
+        // Saturate at `u64::MAX` microseconds.
         put_varint(
             out,
             u64::try_from(remaining.as_micros()).unwrap_or(u64::MAX),

@@ -1,4 +1,4 @@
-//! Pure: the frames of the flow control. They are only sent if both nodes have this capability.
+//! Pure: the frames of the flow control. They are only sent if both nodes support flow control.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use noex_core::Target;
@@ -22,17 +22,17 @@ pub(crate) enum FlowFrame {
     Chunk(Chunk),
 }
 
-/// The window that a message uses.
+/// Which of the two credit windows a message uses, depending on the size of its payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Size {
     Small = 0,
     Large = 1,
 }
 
-/// The credit of messages that have left the mailbox of one receiver.
+/// Credit that is returned to the sender, for messages that have left one receiver's mailbox.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Returned {
-    /// The receiver, as the messages have addressed it.
+    /// The receiver, in the form in which the messages addressed it.
     pub(crate) to: Target,
     pub(crate) size: Size,
     pub(crate) bytes: usize,
@@ -44,7 +44,7 @@ pub(crate) struct Returned {
 /// A part of the frames of one large signal.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Chunk {
-    /// The same for all chunks of the signal.
+    /// The id of the transfer, which is the same for all chunks of the signal.
     pub(crate) transfer: u64,
     /// How many bytes follow in later chunks.
     pub(crate) rest: usize,

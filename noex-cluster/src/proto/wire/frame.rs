@@ -46,7 +46,7 @@ pub(crate) enum Frame {
     Verdict(Verdict),
     /// An optional frame that this version does not know. It is never written.
     Unknown {
-        /// Its kind, from 128 on.
+        /// The kind of the frame, which is 128 or higher.
         kind: u8,
     },
 }
@@ -56,7 +56,7 @@ pub(crate) enum Frame {
 pub(crate) struct FrameReader {
     limit: usize,
     ends: SessionEnds,
-    /// The trace of the next frame.
+    /// The trace context from a `TRACE` frame, which applies to the frame that follows it.
     trace: Option<Box<TraceParent>>,
 }
 

@@ -5,7 +5,8 @@ use bytes::{BufMut, BytesMut};
 use super::error::EncodeError;
 use super::limits::LENGTH_SIZE;
 
-/// The kind of the frame that has the `traceparent` of the call in the next frame.
+/// The kind of the frame that carries a W3C `traceparent`. It applies to the call in the next
+/// frame.
 pub(super) const TRACE: u8 = 128;
 
 /// Appends a frame with the body that `put_body` appends, or nothing if that fails.
@@ -17,7 +18,7 @@ pub(super) fn put_frame(
     put_frame_head(kind, 0, out, put_body)
 }
 
-/// Like [`put_frame`], for a frame that has `rest` more bytes.
+/// Like [`put_frame`], but the length includes `rest` more bytes, which the caller appends later.
 pub(super) fn put_frame_head(
     kind: u8,
     rest: usize,

@@ -16,10 +16,12 @@ pub(super) const REPLIES_MAX: usize = 1024;
 /// instead of refused, because the reason must arrive.
 pub(super) const TEXT_SIZE_MAX: usize = 8 << 10;
 
-/// The maximum size of an encoded exit reason or error, in bytes. A panic has two texts.
+/// The maximum size of an encoded exit reason or error, in bytes. It has room for the two texts of
+/// a panic: the message and the location.
 pub(super) const MSGPACK_SIZE_MAX: usize = 3 * TEXT_SIZE_MAX;
 
-/// How deep an encoded exit reason or error can be nested. The deepest one has four levels.
+/// How deep an encoded exit reason or error can be nested. The current types need at most four
+/// levels.
 pub(super) const MSGPACK_DEPTH_MAX: usize = 16;
 
 /// The maximum size of the text that explains a refusal, in bytes.

@@ -2,7 +2,7 @@
 //!
 //! A frame consists of its length in four bytes, its kind in one byte, and a body. The length
 //! covers kind and body. Kinds from 128 on are optional: a reader skips those that it does not
-//! know. Signals have a hand-written binary layout, in which a common call takes 32 bytes and its
+//! know. Signals have a hand-written binary layout, in which a common call takes 32 bytes plus its
 //! payload. Numbers are LEB128 unless stated otherwise.
 //!
 //! The sender of a signal is always a process of the writing node, so the creation of this node is

@@ -13,12 +13,12 @@ use super::body::Body;
 use super::error::WireError;
 use super::limits::{MSGPACK_DEPTH_MAX, MSGPACK_SIZE_MAX, TEXT_SIZE_MAX};
 
-/// Appends an exit reason. It has no length, so it must be the last field of a frame.
+/// Appends an exit reason. It has no length prefix, so it must be the last field of a frame.
 pub(super) fn put_reason(out: &mut BytesMut, reason: &ExitReason) {
     put_msgpack(out, &*bound_reason(reason));
 }
 
-/// Appends a call error. It has no length, so it must be the last field of a frame.
+/// Appends a call error. It has no length prefix, so it must be the last field of a frame.
 pub(super) fn put_call_error(out: &mut BytesMut, error: &CallError) {
     match error {
         CallError::Exited(reason) => {
@@ -46,7 +46,8 @@ fn put_msgpack(out: &mut BytesMut, value: &impl Serialize) {
         .expect("encoding plain data into memory can't fail");
 }
 
-/// Reads a `T`. Other valid MessagePack comes from a later version, and is replaced by `unknown`.
+/// Reads a `T`. Valid MessagePack that is not a `T` is assumed to come from a later version of
+/// noex, and is replaced by the result of `unknown`.
 fn take_msgpack<T: DeserializeOwned>(
     body: Body<'_>,
     unknown: impl Fn() -> T,

@@ -199,7 +199,7 @@ fn a_sender_on_another_node_than_the_peer_is_refused() {
         Signal::Message(Encoded::new(Some(from), 1, None, Vec::new(), Bytes::new())),
     ] {
         assert_eq!(encode_error(&to, &signal), EncodeError::ForeignSender);
-        // Even a writer that gives its encoder a wrong creation can't pretend to be another node.
+        // A writer that encodes with another node's creation still can't impersonate that node.
         let mut plain = BytesMut::new();
         let liar = SessionEnds {
             local: from.creation(),
@@ -512,7 +512,7 @@ proptest! {
         }
         for frame in read_all(&mut plain) {
             if !matches!(frame, Frame::Unknown { .. }) {
-                // Reader and writer are the ends of one session, so the frame can be encoded again.
+                // Any known frame that was decoded must survive being encoded and decoded again.
                 prop_assert_eq!(read(&mut write(&frame)), Ok(Some(frame)));
             }
         }

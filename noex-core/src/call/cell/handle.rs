@@ -14,19 +14,19 @@ use crate::codec::Payload;
 use crate::id::CallRef;
 use crate::node::LocalNode;
 
-/// Answers one call of this node, independent of the type of its reply. Dropping it fails the call
-/// with [`CallError::ReplyDropped`].
+/// Answers one call that was made on this node, regardless of the type of its reply. Dropping it
+/// fails the call with [`CallError::ReplyDropped`].
 #[derive(Debug)]
 pub(crate) struct LocalReplier(&'static ReplyCell);
 
-/// Answers one call, of this node or another one. The content can be taken out once, also through a
-/// shared reference.
+/// Answers one call from this node or another one. Its content, a `Replier`, can be taken out once,
+/// even through a shared reference.
 ///
 /// A handle points to the reply cell of the caller, or to a cell that stores the route to a caller
 /// on another node. It is thus only one word, which keeps queued calls small.
 #[derive(Debug)]
 pub(in crate::call) struct Handle<R> {
-    /// Null after the content was taken.
+    /// The reply cell. Null after the `Replier` has been taken out of the handle.
     cell: AtomicPtr<ReplyCell>,
     reply: PhantomData<fn(R)>,
 }
@@ -34,9 +34,9 @@ pub(in crate::call) struct Handle<R> {
 /// The content of a handle.
 #[derive(Debug)]
 pub(in crate::call) enum Replier {
-    /// Answers a call of this node.
+    /// Answers a call that was made on this node.
     Local(LocalReplier),
-    /// Answers a call of another node.
+    /// Answers a call from another node.
     Remote(RemoteReplier),
 }
 
@@ -51,15 +51,15 @@ impl LocalReplier {
         unsafe { self.complete(ENCODED, body) };
     }
 
-    /// Records that the handle is sent to another node, and the number of the call. Returns `false`
-    /// if the caller no longer waits.
+    /// Records in the cell that the handle is being sent to another node, together with the
+    /// caller's `node` and the number of the call. Returns `false` if the caller no longer waits.
     pub(in crate::call) fn export(&self, node: &LocalNode, call: CallRef) -> bool {
         let to = Box::new((node.clone(), call));
         // SAFETY: this side has the handle, and `PendingCalls` exports it only once.
         unsafe { self.0.export(to) & CALLER_DONE == 0 }
     }
 
-    /// Returns the address of the calling process, or 0.
+    /// Returns the address of the calling process, or 0 if the caller is not a process.
     pub(in crate::call) fn caller(&self) -> usize {
         self.0.edge().get().caller()
     }
@@ -112,7 +112,7 @@ impl<R> Handle<R> {
         }
     }
 
-    /// Creates a handle for a call of another node.
+    /// Creates a handle for a call from another node.
     pub(in crate::call) fn remote(remote: RemoteReplier) -> Self {
         let cell = pool::take();
         // SAFETY: only the thread that took a free cell from the pool accesses it.
@@ -121,8 +121,8 @@ impl<R> Handle<R> {
         Self::of(cell)
     }
 
-    /// Sends the reply to a call of this node. For a call of another node, returns the reply and
-    /// the [`RemoteReplier`] to send it with.
+    /// Sends the reply if the caller is on this node. Otherwise returns the reply, and the
+    /// [`RemoteReplier`] to send it with.
     #[inline]
     pub(in crate::call) fn reply(&mut self, reply: R) -> Option<(RemoteReplier, R)> {
         match self.take_own()? {
@@ -143,7 +143,7 @@ impl<R> Handle<R> {
         cell.is_some_and(|cell| cell.word.load(Ordering::Relaxed) & CALLER_DONE == 0)
     }
 
-    /// Takes the content, unless it was taken before.
+    /// Takes the `Replier` out of the handle. Returns `None` if it was already taken.
     pub(in crate::call) fn take(&self) -> Option<Replier> {
         let cell = self.cell.swap(std::ptr::null_mut(), Ordering::Relaxed);
         Self::open(cell)

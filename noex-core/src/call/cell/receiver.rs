@@ -69,7 +69,7 @@ impl<R> ReplyReceiver<R> {
     #[cold]
     fn cancel(&mut self) -> Option<Outcome<R>> {
         let cell = self.cell?;
-        // Keep the waker until the end, because dropping it can drop its task.
+        // Keep the waker until this method returns, because dropping a waker can drop its task.
         let (mut word, _caller) = cell.settle();
         loop {
             if word & ANSWERED != 0 {
@@ -114,15 +114,16 @@ impl<R> ReplyReceiver<R> {
             cell.recycle();
         }
         match outcome {
-            // A server drops the handle of an expired call. Report the expiry, not the dropped
-            // handle.
+            // Servers drop the handle of an expired call, which fails the call. Report the expiry
+            // instead of that error.
             Outcome::Failed(_) if word & EXPIRED != 0 => over,
             outcome => outcome,
         }
     }
 }
 
-/// The outcome of an expired call.
+/// Returns the outcome of an expired call: a deadlock if it was marked as one, otherwise a
+/// time-out.
 fn expired_outcome<R>(cell: &ReplyCell) -> Outcome<R> {
     if cell.edge().is_deadlocked() {
         Outcome::Failed(CallError::Deadlock)
@@ -131,7 +132,7 @@ fn expired_outcome<R>(cell: &ReplyCell) -> Outcome<R> {
     }
 }
 
-/// Registers another task, or another waker of the same task.
+/// Replaces the stored waker, because the receiver was polled with a different one.
 #[cold]
 fn replace_waker(cell: &'static ReplyCell, word: u64, caller: &Waker) {
     if !cell.change_caller(word, caller.clone()) {
@@ -149,8 +150,8 @@ impl<R> Drop for ReplyReceiver<R> {
     }
 }
 
-/// Identifies the waiting task in the same way as [`Waker::will_wake`]. Used by the caller only,
-/// which can't read its waker while other threads may take it.
+/// Identifies the waiting task in the same way as [`Waker::will_wake`]. The caller compares this id
+/// instead of the stored waker, which another thread may take at any time.
 #[derive(Debug)]
 pub(super) struct WakerId([AtomicUsize; 2]);
 
@@ -164,7 +165,7 @@ impl WakerId {
         self.store(parts_of(waker));
     }
 
-    /// Forgets the task, so that no waker matches.
+    /// Clears the id, so that no waker matches it.
     pub(super) fn clear(&self) {
         self.store([0, 0]);
     }

@@ -30,15 +30,15 @@ const WAKER_LOCKED: u64 = 1 << 8;
 pub(super) const EXPORTED: u64 = 1 << 9;
 pub(super) const REMOTE: u64 = 1 << 10;
 
-/// The position of the generation, which is stored above the flags.
+/// The bit offset of the generation in `ReplyCell::word`. The flags use the bits below it.
 const GENERATION: u32 = 16;
 
-/// The size of a body in words. A larger reply is boxed.
+/// The size of the `body` field of a cell, in 64-bit words. A larger reply is boxed.
 const BODY: usize = 7;
 
 type Body = MaybeUninit<[u64; BODY]>;
 
-/// The node and the number of a call that waits for a reply from another node.
+/// The caller's node and the number of a call whose reply handle was sent to another node.
 pub(super) type Exported = (LocalNode, CallRef);
 
 /// A reusable oneshot channel for the reply to a call. The documentation of the parent module
@@ -53,7 +53,8 @@ pub(crate) struct ReplyCell {
     pub(in crate::call) chunk: &'static Chunk,
     caller: UnsafeCell<Option<Waker>>,
     pub(super) waker_id: WakerId,
-    /// Written by the handle before it sets `EXPORTED`.
+    /// Set if the reply handle was sent to another node. The handle writes this field before it
+    /// sets `EXPORTED`.
     exported: UnsafeCell<Option<Box<Exported>>>,
     body: UnsafeCell<Body>,
 }
@@ -117,8 +118,8 @@ impl ReplyCell {
         debug_assert_eq!(before & ((1 << GENERATION) - 1), 0, "the cell is free");
         let generation = Generation(before >> GENERATION);
         let expiry = at.map_or(Expiry::NotStarted(generation), Expiry::At);
-        // `Release`: a thread that reads one of these values, and then `word`, can't find an
-        // earlier call in `word`.
+        // `Release` ensures that a thread that reads one of these values and then `word` never sees
+        // the state of an earlier call in `word`.
         self.timeout_info
             .store(timeout_info.bits(), Ordering::Release);
         self.expiry.store(expiry.bits(), Ordering::Release);
@@ -160,8 +161,8 @@ impl ReplyCell {
         Expiry::from_bits(self.expiry.load(Ordering::Acquire))
     }
 
-    /// Sets the deadline of a call to `at`, unless it already has one. Returns the deadline, or
-    /// that of another call if the cell was reused.
+    /// Sets the deadline of a call to `at`, unless it already has one. Returns the stored deadline,
+    /// which belongs to another call if the cell was reused.
     pub(in crate::call) fn start(&self, generation: Generation, at: u64) -> Expiry {
         let (not_started, expiry) = (Expiry::NotStarted(generation), Expiry::At(at));
         let started = self.expiry.compare_exchange(
@@ -194,7 +195,8 @@ impl ReplyCell {
             let expired = word | SETTLED | EXPIRED | held;
             let (ok, err) = (Ordering::AcqRel, Ordering::Acquire);
             match self.word.compare_exchange_weak(word, expired, ok, err) {
-                // The caller is replacing its waker at this moment. It then polls again by itself.
+                // The caller is replacing its waker right now. It will see `SETTLED` and poll
+                // again, so it needs no wake-up.
                 Ok(_) if held == 0 => return true,
                 Ok(_) => break,
                 Err(now) => word = now,
@@ -213,8 +215,9 @@ impl ReplyCell {
         true
     }
 
-    /// Sets `SETTLED`, which ends the wait. Called by both sides. Returns the flags, and the
-    /// caller's waker, unless the wait was already over or the caller is replacing its waker.
+    /// Sets `SETTLED`, which ends the wait. Called by both the caller and the handle. Returns the
+    /// flags and the caller's waker. The waker is `None` if the wait was already over, or if the
+    /// caller is replacing it.
     pub(super) fn settle(&self) -> (u64, Option<Waker>) {
         let before = self.word.fetch_or(SETTLED, Ordering::AcqRel);
         let first = before & (SETTLED | WAKER_LOCKED) == 0;
@@ -249,9 +252,9 @@ impl ReplyCell {
         // SAFETY: `SETTLED` was set while the waker was locked, so the waker still belongs to the
         // caller.
         let missed = unsafe { self.swap_caller(None) };
-        // No other thread wakes the caller now, and the reply may not have arrived yet. Clear the
-        // id of its waker, so that each poll calls this method again. It returns `false` then, and
-        // the caller polls again, until the reply has arrived.
+        // No other thread will wake the caller now, but the reply may not have arrived yet. Clear
+        // the waker id, so that every poll calls this method, gets `false`, and schedules another
+        // poll until the reply arrives.
         self.waker_id.clear();
         drop((former, missed));
         false
@@ -297,7 +300,7 @@ impl ReplyCell {
         // SAFETY: both sides are done with the cell. Other threads only read its atomic fields.
         let exported = unsafe { self.exported.with_mut(|place| (*place).take()) };
         self.free(word);
-        // Drop it last, because this can drop the node.
+        // Drop `exported` last, because it may hold the last reference to the node.
         drop(exported);
     }
 
@@ -321,7 +324,7 @@ impl ReplyCell {
     /// # Safety
     /// The waker must belong to the calling thread.
     unsafe fn swap_caller(&self, caller: Option<Waker>) -> Option<Waker> {
-        // SAFETY: the caller of this function guarantees it.
+        // SAFETY: the caller of this function guarantees that the waker belongs to this thread.
         self.caller
             .with_mut(|place| unsafe { std::mem::replace(&mut *place, caller) })
     }

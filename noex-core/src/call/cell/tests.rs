@@ -56,7 +56,7 @@ fn assert_free(cell: &'static ReplyCell, generation: Generation) {
     drop(own(&mut handle));
 }
 
-/// Counts its wake-ups.
+/// A waker that counts how often it is woken.
 #[derive(Default)]
 struct Count(AtomicUsize);
 
@@ -219,7 +219,7 @@ fn on_drop(work: impl FnOnce() + Send + Sync + 'static) -> OnDrop {
     OnDrop(Some(Box::new(work)))
 }
 
-/// Makes a call and answers it, inside a waker or a destructor.
+/// Makes a call and answers it. The tests run this inside a waker or a destructor.
 fn call_and_reply() {
     let mut call = open::<u64>(Waker::noop().clone());
     assert!(call.handle.reply(7).is_none());
@@ -260,7 +260,7 @@ fn a_destructor_that_panics_leaves_the_cell_free() {
     assert_free(call.cell, call.generation);
 }
 
-/// Unparks a thread.
+/// A waker that unparks a thread.
 struct Unpark(OnceLock<thread::Thread>);
 
 impl Wake for Unpark {

@@ -8,11 +8,11 @@ use super::Generation;
 /// are the generation of a call that has no deadline yet.
 const RUNNING: u64 = 1 << 63;
 
-/// The number of bits for a time-out in milliseconds. They suffice for two years.
+/// The number of bits for a time-out in milliseconds. This is enough for two years.
 const WAIT_BITS: u32 = 36;
 
-/// The time-out of a call, rounded up to milliseconds, and the id of the `Deadlines` of the
-/// caller's node.
+/// The time-out of a call, rounded up to milliseconds, packed into one word with an id for the
+/// caller's node (the id of its `Deadlines`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeoutInfo(u64);
 
@@ -33,7 +33,8 @@ impl TimeoutInfo {
     }
 
     pub(crate) const fn is_of(self, owner: u32) -> bool {
-        // Only the lower 28 bits of the id are stored. No program starts that many nodes.
+        // Only the lower 28 bits of the id are stored. No program starts enough nodes for them to
+        // repeat.
         self.0 >> WAIT_BITS == owner as u64 & ((1 << (64 - WAIT_BITS)) - 1)
     }
 

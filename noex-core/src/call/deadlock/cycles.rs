@@ -33,7 +33,8 @@ pub(super) fn find<C: Copy + Ord>(mut edges: Vec<Edge<C>>) -> Vec<Cycle<C>> {
     walk.cycles
 }
 
-/// Removes most calls that can't be part of a cycle: most callers are not called themselves.
+/// Removes most of the calls that can't be part of a cycle: those whose caller is not being called,
+/// or whose callee is not making a call.
 fn prune<C>(edges: &mut Vec<Edge<C>>) {
     loop {
         let before = edges.len();
@@ -43,7 +44,8 @@ fn prune<C>(edges: &mut Vec<Edge<C>>) {
         let mut callees: Vec<usize> = edges.iter().map(|edge| edge.callee).collect();
         callees.sort_unstable();
         edges.retain(|edge| callees.binary_search(&edge.caller).is_ok());
-        // Repeat while this removes half of the edges. The search handles the rest.
+        // Repeat as long as a round removes at least half of the edges. The depth-first search
+        // handles the rest.
         if edges.is_empty() || edges.len() > before / 2 {
             return;
         }
@@ -52,7 +54,7 @@ fn prune<C>(edges: &mut Vec<Edge<C>>) {
 
 /// A depth-first search along the calls.
 struct Walk<C> {
-    /// How many calls of each process were followed. Contains only processes that were reached.
+    /// For each process that the search has reached, how many of its calls have been followed.
     seen: BTreeMap<usize, usize>,
     /// The calls from the start to the current process.
     path: Vec<Edge<C>>,
@@ -86,8 +88,7 @@ impl<C: Copy + Ord> Walk<C> {
         }
     }
 
-    /// Adds the cycle that ends with `last`, which calls the caller of the call at the index
-    /// `first` in the path.
+    /// Records a cycle that consists of the path from the index `first` on, followed by `last`.
     fn close(&mut self, first: usize, last: Edge<C>) {
         let mut cycle: Cycle<C> = self.path.iter().skip(first).copied().collect();
         cycle.push(last);
@@ -149,7 +150,7 @@ mod tests {
 
     #[test]
     fn a_cycle_is_found_if_one_of_its_processes_makes_other_calls_too() {
-        // 1 waits for 2 and 3 at the same time.
+        // Process 1 waits for processes 2 and 3 at the same time.
         assert_eq!(
             cycles_of(&[(1, 2), (1, 3), (3, 1), (2, 5), (5, 6)]),
             [[1, 2]]

@@ -87,7 +87,7 @@ impl Deadlocks {
     }
 }
 
-/// The subscribers, and whether a deadlock always fails a call.
+/// The channel to the deadlock subscribers, and the node's `fail_on_deadlock` setting.
 #[derive(Debug)]
 pub(crate) struct DeadlockReports(broadcast::Sender<Deadlock>, AtomicBool);
 
@@ -97,7 +97,7 @@ impl DeadlockReports {
     }
 
     pub(super) fn publish(&self, deadlock: Deadlock) {
-        // This fails if there are no subscribers.
+        // Sending only fails if there are no subscribers.
         drop(self.0.send(deadlock));
     }
 

@@ -1,4 +1,4 @@
-//! Pure: `Detector`, decides when to check for deadlocks, and which ones are real.
+//! Pure: `Detector` decides when to check for deadlocks, and which ones are real.
 //!
 //! Calls begin and end during a check, so a cycle that is found may never have existed. It is
 //! confirmed if the same calls still form it in a second check, at least `AGE` later. This proves
@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 
 use super::cycles::{self, Cycle, Edge};
 
-/// How long a call waits before it is checked, and the shortest time between two checks.
+/// The delay between the start of new calls and the next check. Also the minimum time between two
+/// checks.
 pub(super) const AGE: Duration = Duration::from_millis(100);
 
-/// Checks take at most `1 / SHARE` of the total time.
+/// Limits the cost of checks: they use at most `1 / SHARE` of the elapsed time.
 const SHARE: u32 = 50;
 
 #[derive(Debug)]
@@ -44,7 +45,7 @@ impl<C: Copy + Ord> Detector<C> {
         );
     }
 
-    /// Handles the result of a check that began at `now` and took the time `took`. `edges` are all
+    /// Handles the result of a check that began at `now` and lasted for `took`. `edges` are all
     /// waiting calls. Returns the deadlocks that this check has confirmed.
     pub(super) fn handle_edges(
         &mut self,

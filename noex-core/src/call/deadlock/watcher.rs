@@ -22,7 +22,7 @@ pub(in crate::call) struct DeadlockWatcher {
     detector: Detector<WaitingCall>,
 }
 
-/// A waiting call, as a check has seen it.
+/// A call that was waiting at the time of a deadlock check.
 #[derive(Debug, Clone, Copy)]
 struct WaitingCall {
     cell: &'static ReplyCell,
@@ -77,7 +77,8 @@ fn edge_of(cell: &'static ReplyCell, owner: u32) -> Option<Edge<WaitingCall>> {
     let generation = cell.waiting()?;
     let edge = cell.edge().get();
     let is_own = cell.timeout_info().is_of(owner);
-    // If the call is over by now, these values may belong to another call.
+    // Check the generation again: if the call has ended in the meantime, the values read above may
+    // belong to another call.
     let is_edge = is_own && edge.is_edge() && cell.waiting() == Some(generation);
     is_edge.then(|| Edge {
         call: WaitingCall {
@@ -106,7 +107,8 @@ fn report(node: &LocalNode, deadlocks: &[Cycle<WaitingCall>]) {
     }
     for cycle in deadlocks {
         let chain = cycle.iter().map(|edge| stuck.get(&edge.caller).cloned());
-        // If a process has ended in the meantime, so has its call.
+        // Skip the cycle if one of its processes has ended in the meantime, because that has ended
+        // its call too.
         let Some(chain) = chain.collect::<Option<Vec<_>>>() else {
             continue;
         };

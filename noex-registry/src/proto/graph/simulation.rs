@@ -18,7 +18,7 @@ pub(super) const DELAY_MAX: Duration = Duration::from_millis(2);
 pub(super) struct Graph {
     pub(super) now: Now,
     pub(super) machines: Vec<Machine>,
-    /// When each machine wants its next time-out.
+    /// The time of each machine's next time-out.
     timeouts: Vec<Option<Instant>>,
     neighbours: Vec<BTreeSet<usize>>,
     random: u64,
@@ -30,8 +30,8 @@ pub(super) struct Graph {
     pub(super) off_edge: usize,
     /// The percentage of messages that are lost.
     pub(super) loss: u64,
-    /// The nodes that have completed their initial synchronisation, and whether [`WANTED`] had a
-    /// holder then.
+    /// The nodes that have completed their initial synchronisation, each with whether it knew a
+    /// holder of [`WANTED`] at that moment.
     pub(super) synced: BTreeMap<usize, bool>,
 }
 
@@ -69,8 +69,8 @@ impl Graph {
         graph
     }
 
-    /// Creates machines in a number of rings, each in another random order. The machines next to
-    /// each other in a ring are neighbours.
+    /// Creates `size` machines and arranges them in `rings` rings, each in a different random
+    /// order. Machines that are adjacent in a ring are neighbours.
     pub(super) fn with_rings(seed: u64, size: usize, rings: usize, now: Instant) -> Self {
         let mut graph = Self::new(seed, size, now);
         for _ in 0..rings {
@@ -105,7 +105,8 @@ impl Graph {
         self.update_neighbours(at);
     }
 
-    /// Lets all nodes from `first` on start at the same time, with the same neighbours as before.
+    /// Makes the nodes with an index of `first` or higher start at the same time. They keep their
+    /// neighbours.
     pub(super) fn start_together(&mut self, first: usize) {
         let edges = self.neighbours.clone();
         for at in first..edges.len() {
@@ -130,7 +131,7 @@ impl Graph {
         self.perform(at);
     }
 
-    /// Lets this much virtual time pass.
+    /// Runs the simulation for `time` of virtual time.
     pub(super) fn run(&mut self, time: Duration) {
         let end = self.now.at + time;
         loop {

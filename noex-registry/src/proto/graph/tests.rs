@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::simulation::{DELAY_MAX, DELAY_MIN, Graph, WANTED, creation};
 use crate::proto::Input;
 
-/// Creates `size` nodes in this number of rings. See [`Graph::with_rings`].
+/// Creates `size` nodes that are connected in `rings` rings. See [`Graph::with_rings`].
 fn graph(seed: u64, size: usize, rings: usize) -> Graph {
     let now = tokio::time::Instant::now().into_std();
     Graph::with_rings(seed, size, rings, now)
@@ -85,7 +85,8 @@ fn a_newcomer_learns_all_from_its_neighbours_at_once() {
     graph.run(Duration::from_secs(1));
     assert!(!graph.agree(&names));
     graph.connect(newcomer, &[0, 10, 20]);
-    // The new node needs four messages: a checksum, the versions, a fetch and the entries.
+    // The new node is up to date after four messages: a checksum, the versions, a fetch and the
+    // entries.
     graph.run(4 * DELAY_MAX);
     assert!(graph.agree(&names));
     assert_eq!(graph.off_edge, 0);

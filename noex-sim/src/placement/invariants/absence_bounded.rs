@@ -5,9 +5,9 @@ use std::time::Duration;
 use super::{Invariant, Record};
 use crate::time::At;
 
-/// The maximum time without a copy. This is the time to detect a fault, which is longer for a node
-/// that can receive but not send, and one more second, because the host that should claim the item
-/// first can be lost too.
+/// The maximum time for which an item may have no running copy. It covers the failure detection,
+/// which is slowest for a node that can receive but not send, plus one second in case the host that
+/// should claim the item first is lost too.
 const ABSENCE_MAX: Duration = Duration::from_millis(8_500);
 
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! Two copies that can reach each other do not both run for long.
+//! An item does not run on two nodes for long if those nodes can reach each other.
 
 use std::time::Duration;
 

@@ -21,7 +21,7 @@ pub trait Invariant: fmt::Debug {
     fn check(&self, record: &Record<'_>) -> Result<(), (At, String)>;
 }
 
-/// Two copies met, and one of them was stopped.
+/// A conflict between two copies of the same item, in which one of them was stopped.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Conflict {
@@ -33,7 +33,8 @@ pub struct Conflict {
     pub winner: usize,
 }
 
-/// What happened in a run. All nodes could reach each other at the end.
+/// The record of a finished run, which the invariants check. At the end of a run, all nodes can
+/// reach each other.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Record<'a> {
@@ -41,7 +42,7 @@ pub struct Record<'a> {
     pub end: At,
     /// All copies of all items.
     pub copies: &'a [Copy],
-    /// The number of copies that run at the end.
+    /// The number of running copies of each item at the end.
     pub counts: BTreeMap<ItemId, usize>,
     /// The holders of items, as each registry knows them at the end.
     pub registries: Vec<(usize, Vec<(ItemId, ItemHolder)>)>,
@@ -54,7 +55,8 @@ pub struct Record<'a> {
 }
 
 impl Record<'_> {
-    /// Returns how long a span lasted after the last fault within it.
+    /// Returns how long a span lasted after the last fault within it, or its whole length if there
+    /// was no such fault.
     pub(super) fn undisturbed(&self, span: &Span) -> std::time::Duration {
         let faults = self.faults.iter().copied();
         let last = faults.filter(|fault| *fault <= span.until).max();

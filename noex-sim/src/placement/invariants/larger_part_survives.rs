@@ -1,5 +1,5 @@
-//! When parts of the cluster are connected again, the copy in the larger part survives. Between parts
-//! of the same size, the older copy does.
+//! When parts of the cluster are connected again, the copy in the larger part survives. If the
+//! parts have the same size, the older copy survives.
 //!
 //! There are two exceptions. A copy that was started shortly before the parts were connected can be
 //! lost, because the nodes did not know yet which others they had lost. And if nodes came or went
@@ -12,11 +12,11 @@ use std::time::Duration;
 use super::{Invariant, Record};
 use crate::time::At;
 
-/// The rule does not apply to a copy that ran for less than this time.
+/// The rule does not apply if the losing copy ran for less than this time.
 const AGE_MAX: Duration = Duration::from_secs(3);
 
-/// The rule only applies if there were at most two faults within this time before the conflict: the
-/// parts were separated, and connected again.
+/// How long before a conflict faults start to be counted. The rule only applies if there are at
+/// most two faults from then on: the separation of the parts, and its repair.
 const OVERLAP: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]

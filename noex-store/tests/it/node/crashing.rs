@@ -1,4 +1,4 @@
-//! `Crashing`: a real backend that kills its process at a chosen step.
+//! `Crashing`: wraps a real backend, and kills the node's OS process at a chosen step.
 
 use std::sync::Arc;
 use std::thread;

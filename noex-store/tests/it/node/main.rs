@@ -1,4 +1,4 @@
-//! The node that the tests start. The benchmark includes the same modules.
+//! The node program that the tests start as an OS process. The benchmark includes the same modules.
 #![expect(
     clippy::disallowed_methods,
     clippy::unwrap_used,

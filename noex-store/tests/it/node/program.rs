@@ -1,4 +1,5 @@
-//! Hosts accounts, tickers and the rooms of the auction example, calls them, and records it all.
+//! The test node: hosts accounts, tickers and the rooms of the auction example, calls the accounts
+//! and rooms, and records the events in the file `history`.
 
 use std::env::var;
 use std::error::Error;
@@ -21,7 +22,8 @@ use crate::room::{Room, RoomClient};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A room opens each second, and each bidder uses it for one second. So the last bids are too late.
+/// The duration of an auction. A new room opens every second, and the bidders take turns in it for
+/// one second each, so the last bidders arrive after the auction has ended.
 const AUCTION_DURATION: Duration = Duration::from_secs(2);
 const BIDDERS: u64 = 4;
 
@@ -70,7 +72,8 @@ impl Account {
         }
     }
 
-    /// If half of this were stored, the earlier amounts would get other numbers.
+    /// Records a deposit in two steps, with a possible crash in between. If only the first step
+    /// were stored, `count` would no longer match `latest`, and the checker would detect it.
     #[call]
     async fn deposit(&mut self, amount: u64, cx: &mut Context<Self>) -> Changes {
         record(Event::Handling {
@@ -88,7 +91,8 @@ impl Account {
     }
 }
 
-/// A child that is not durable, and works without being called.
+/// A child of a distributed supervisor that is not durable. It records an event on each tick of a
+/// timer, without being called.
 struct Ticker(usize);
 
 struct Tick;
@@ -162,7 +166,7 @@ async fn bid(bidder: u64) {
     }
 }
 
-/// Returns `false` if the node is stopping.
+/// Sleeps for a random time of up to `PLAN.pause`. Returns `false` if the node is stopping.
 async fn pause() -> bool {
     timeout(PLAN.pause.mul_f64(rand::random()), shutdown_signal())
         .await
@@ -172,7 +176,7 @@ async fn pause() -> bool {
 fn obey() {
     for line in stdin().lines() {
         let order = serde_json::from_str(&line.unwrap()).unwrap();
-        // The lock delays the crash until the order is confirmed.
+        // Hold the lock until `Obeyed` is recorded, so that the node can't crash before that.
         let mut crash_at = CRASH_AT.lock();
         match order {
             Order::CrashAt(step) => *crash_at = Some(step),
@@ -181,11 +185,12 @@ fn obey() {
         }
         record(Event::Obeyed);
     }
-    // Standard input is closed when the test ends, even if it is killed.
+    // Standard input was closed, so the test has ended or was killed. Don't outlive it.
     crash();
 }
 
-/// A line also begins with a line break, because SIGKILL can end another write in the middle.
+/// Appends an event to the history file. Each entry also starts with a line break, because SIGKILL
+/// may have left another node's entry incomplete.
 fn record(event: Event) {
     let entry = serde_json::to_string(&Entry {
         run: PLAN.run,

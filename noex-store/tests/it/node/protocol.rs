@@ -1,4 +1,4 @@
-//! What a test and its nodes tell each other.
+//! The data that a test exchanges with the nodes that it starts.
 
 use std::time::{Duration, SystemTime};
 
@@ -11,28 +11,29 @@ pub(crate) const TICKERS: usize = 3;
 /// Identifies one run of a node. A test numbers its nodes in the order in which it starts them.
 pub(crate) type Run = usize;
 
-/// The variable `TEST_PLAN`.
+/// The settings of a test node, passed as JSON in the environment variable `TEST_PLAN`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Plan {
     pub(crate) run: Run,
     pub(crate) min_hosts: usize,
-    /// The longest time between two calls of a node to one account.
+    /// The maximum pause that a node makes between two calls to the same account.
     pub(crate) pause: Duration,
     pub(crate) has_auctions: bool,
-    /// Opens the store in code instead of by `NOEX_STORE`, which [`Order::CrashAt`] needs.
+    /// Whether the node wraps its backend in `Crashing` instead of opening the store through
+    /// `NOEX_STORE`. [`Order::CrashAt`] requires this.
     pub(crate) can_crash: bool,
 }
 
-/// A line on standard input.
+/// A command that the test sends to a node, as a line of JSON on the node's standard input.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum Order {
     CrashAt(Step),
-    /// Gives the state of each account this size.
+    /// Pads the state of each account with this many bytes, from its next deposit on.
     Grow(usize),
     StopBidding,
 }
 
-/// Where a node sends SIGKILL to itself.
+/// A point at which a node can be told to crash, by sending SIGKILL to itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Step {
     InHandler,
@@ -47,18 +48,19 @@ pub(crate) enum Step {
     AfterLoad,
 }
 
-/// A line of the file `history`. All nodes append to it, so the events have one order, and a killed
-/// node loses none of them.
+/// An event that a node records in the file `history`. All nodes append to the same file, so the
+/// events are totally ordered, and none are lost when a node is killed.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Event {
     Obeyed,
-    /// A handler runs. `copy` is its process. Only durable servers have an epoch.
+    /// A handler of `item` is running. `copy` is the pid of the server. `epoch` is only set for
+    /// durable servers.
     Handling {
         item: String,
         copy: String,
         epoch: Option<u64>,
     },
-    /// A change was acknowledged.
+    /// A caller has received the reply to a deposit or an accepted bid.
     Answered {
         item: String,
         sent: Duration,
@@ -85,12 +87,12 @@ pub(crate) struct Entry {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Changes {
     pub(crate) count: u64,
-    /// The last amounts, the newest first.
+    /// The most recent amounts, newest first.
     pub(crate) latest: Vec<u64>,
 }
 
 impl Changes {
-    /// Reads an `Auction` or a `View`.
+    /// Extracts the bids from the JSON form of an `Auction` or a `View`.
     pub(crate) fn of_auction(auction: &Value) -> Self {
         let bids = auction["bids"].as_array().unwrap().iter();
         Self {
@@ -100,7 +102,7 @@ impl Changes {
     }
 }
 
-/// Returns a time that all processes share.
+/// Returns the wall-clock time since the Unix epoch, which is comparable between OS processes.
 pub(crate) fn now() -> Duration {
     SystemTime::UNIX_EPOCH.elapsed().unwrap()
 }

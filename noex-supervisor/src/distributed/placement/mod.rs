@@ -26,19 +26,21 @@ use crate::schedule::Schedule;
 /// The id of an item: its cluster-wide name.
 pub type ItemId = Arc<str>;
 
-/// Each item has an order of hosts, in which they can claim it when it is free. Each host waits for
-/// this long for each host before it, because that host may have failed without being considered
-/// down yet.
+/// The delay between the turns of two hosts to claim a free item. Each item has a fixed order of
+/// hosts. A host waits this long for each host ahead of it, and then claims the item itself,
+/// because those hosts may have failed without being considered down yet.
 const NEXT_HOST_DELAY: Duration = Duration::from_secs(1);
 
-/// How long an item that was released is not claimed by others. It may have been handed over, and
-/// the next holder's claim may not have arrived yet.
+/// How long hosts wait before they claim an item that was released. The item may have been handed
+/// over, and the new holder's claim may not have arrived yet.
 const RELEASED_DELAY: Duration = Duration::from_millis(200);
 
-/// How long a new host claims no items, so that hosts that start at the same time share the items.
+/// How long a new host waits before it claims items, so that hosts that start at the same time
+/// share the items.
 const START_DELAY: Duration = Duration::from_millis(500);
 
-/// Replaces [`START_DELAY`] if other hosts already hold items. They only have to learn of this one.
+/// The shorter delay that replaces [`START_DELAY`] if other hosts already hold items. It only has
+/// to be long enough for those hosts to learn of the new host.
 const JOIN_DELAY: Duration = Duration::from_millis(150);
 
 /// How long a host waits for the other hosts that [`Settings::min_hosts`] requires.
@@ -47,25 +49,26 @@ const MIN_HOSTS_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a host waits before it tries again, after a claim or a handover was refused.
 const REFUSED_DELAY: Duration = Duration::from_millis(100);
 
-/// How long a host has to claim an item that was offered to it.
+/// The time limit for another host to claim an item that was offered to it.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// If a batch of items is not handed over after this time, a stopping host begins the next batch
-/// anyway.
+/// How long a stopping host waits for one batch of items to be handed over before it begins the
+/// next batch anyway.
 const BATCH_TIMEOUT: Duration = Duration::from_millis(125);
 
-/// How long no host must have come or gone before items are moved to hosts with fewer items.
+/// How long the set of hosts must stay unchanged before items are moved to hosts with fewer items.
 const CALM: Duration = Duration::from_secs(30);
 
 /// How often a host checks whether it has too few items.
 const BALANCE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long a host waits for the items that it asked for, and how many it asks for at once.
+/// How long a host waits for the items that it has requested from other hosts. It requests at most
+/// `PULL_MAX` items at a time.
 const PULL_TIMEOUT: Duration = Duration::from_secs(3);
 const PULL_MAX: usize = 16;
 
 /// The minimum and maximum delay before a server is restarted. The delay doubles with each restart,
-/// until the server has run for `GOOD_RUN`.
+/// and is reset once the server has run for `GOOD_RUN`.
 const RESTART_DELAY_MIN: Duration = Duration::from_millis(100);
 const RESTART_DELAY_MAX: Duration = Duration::from_secs(30);
 const GOOD_RUN: Duration = Duration::from_secs(60);
@@ -73,15 +76,16 @@ const GOOD_RUN: Duration = Duration::from_secs(60);
 /// The settings of a host.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
-    /// Start the first server only when there are this many hosts.
+    /// The number of hosts to wait for before the first server is started.
     pub min_hosts: usize,
-    /// Move running servers to hosts that have fewer of them.
+    /// Whether running servers are moved to hosts that have fewer servers.
     pub rebalances: bool,
-    /// How many items a stopping host hands over at a time. Callers only wait for these.
+    /// How many items a stopping host hands over at a time. Only calls to the items of the current
+    /// batch have to wait.
     pub batch_size: usize,
 }
 
-/// An item that the node `from` offers to another one.
+/// An offer from the node `from` to hand over an item to this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Offer {
     pub from: Creation,
@@ -90,7 +94,8 @@ pub struct Offer {
     pub history: ClaimHistory,
     /// The size of the item's state, which was sent before the offer.
     pub state_size: usize,
-    /// See [`OwnOffer::is_forced`].
+    /// Whether this host has to take the item even if it can't decode the state. See
+    /// [`OwnOffer::is_forced`].
     pub is_forced: bool,
 }
 
@@ -100,7 +105,8 @@ pub struct OwnOffer {
     pub item: ItemId,
     pub to: Creation,
     pub attempt: u32,
-    /// No host can decode the item's state, so `to` has to take the item without it.
+    /// Whether `to` has to take the item even without its state, because no other host can decode
+    /// the state either.
     pub is_forced: bool,
 }
 
@@ -108,15 +114,15 @@ pub struct OwnOffer {
 pub enum Input {
     /// Another host is up.
     HostUp { node: Creation, seed: Seed },
-    /// The items that another host can run are known.
+    /// Another host has reported which items it can run.
     HostItems {
         node: Creation,
         items: BTreeSet<ItemId>,
     },
     /// Another host is gone or stopping.
     HostGone { node: Creation },
-    /// An item has another holder, or none. `was_lost` is `true` if the previous holder's node went
-    /// down.
+    /// An item has a new holder, or no longer has one. `was_lost` is `true` if the previous
+    /// holder's node went down.
     HolderChanged {
         item: ItemId,
         holder: Option<ItemHolder>,
@@ -128,11 +134,13 @@ pub enum Input {
     Claimed { item: ItemId, is_held: bool },
     /// The server of an item has ended, or has failed to start.
     ServerEnded { item: ItemId, is_restarted: bool },
-    /// All callers know that these items are about to move, and wait for the next holder.
+    /// Other nodes were told that these items are about to move, so callers now wait for the next
+    /// holder.
     HandoverAnnounced { items: Vec<ItemId> },
-    /// An item that is about to move would lose a state. It only moves if this host is stopping.
+    /// An item that is about to move would lose its state. The move is cancelled unless this host
+    /// is stopping.
     Pinned { item: ItemId },
-    /// The offer of [`Output::Offer`] was sent, after the item's state.
+    /// The offer requested by [`Output::Offer`] has been sent, following the item's state.
     OfferSent { item: ItemId, attempt: u32 },
     /// Another host offers an item to this one.
     Offered { item: ItemId, offer: Offer },
@@ -140,13 +148,14 @@ pub enum Input {
     OfferRefused { item: ItemId, attempt: u32 },
     /// The host `by` can't decode the state of an item.
     StateRefused { item: ItemId, by: Creation },
-    /// The host `by` has too few items, and asks for some of these. The `pinned` items must stay.
+    /// The host `by` has too few items, and asks this host to hand over some of `items`. The items
+    /// in `pinned` must not be moved.
     Pulled {
         items: Vec<ItemId>,
         by: Creation,
         pinned: BTreeSet<ItemId>,
     },
-    /// Hand over an item to the host `to`, because this host can't load its stored state.
+    /// This host can't load the stored state of an item. Hand the item over to the host `to`.
     Unloadable { item: ItemId, to: Creation },
     /// Hand over all items, because this host is about to stop, or can't reach the store.
     Stop,
@@ -165,7 +174,7 @@ pub enum Output {
     Refuse { item: ItemId, offer: Offer },
     /// Start the server of an item that this host holds.
     Start(ItemId),
-    /// Tell all nodes that the server of an item that this host holds is not restarted.
+    /// Tell all nodes that the server of this item has ended and will not be restarted.
     Finish(ItemId),
     /// Stop a server gracefully: it first handles the messages in its mailbox.
     StopInOrder(ItemId),
@@ -180,9 +189,10 @@ pub enum Output {
     TakeBack { item: ItemId, attempts: u32 },
     /// Release an item that no other host can run.
     Release(ItemId),
-    /// Ask another host to hand over some of these items.
+    /// Ask the host `from` to hand over some of these items.
     Pull { items: Vec<ItemId>, from: Creation },
-    /// Report that all items that other hosts can run are handed over.
+    /// Report that the handover is complete: this host has given away every item that another host
+    /// can run.
     HandedOver,
 }
 
@@ -194,13 +204,13 @@ struct Item {
     server: Server,
     /// The number of restarts in a row. It is reset by a run that lasts at least [`GOOD_RUN`].
     restarts: u32,
-    /// Whether the server has ended on the last holder, and is not restarted. The item keeps a
-    /// holder, so that hosts that join later learn of this.
+    /// Whether the item's server has ended on its last holder and will not be restarted. A finished
+    /// item still has a holder, so that hosts that join later learn that it is finished.
     is_finished: bool,
 }
 
-/// The server of an item on this host. A new server does not start before the previous one has
-/// ended.
+/// The state of an item's server on this host. A new server does not start until the previous one
+/// has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Server {
     Ended,
@@ -209,14 +219,14 @@ enum Server {
     Evicted,
 }
 
-/// What this host does with an item.
+/// The state of an item from the point of view of this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     /// The item is held by another host, or by none.
     Elsewhere,
     /// The server runs or is being started.
     Running { since: Instant },
-    /// The server has ended. It waits for its restart, if there will be one.
+    /// The server has ended, and is either waiting for its restart or will not be restarted.
     Waiting,
     /// Callers are being told that the item is about to move, and that they have to wait.
     Announced { to: Creation },
@@ -231,7 +241,7 @@ enum State {
 struct Host {
     seed: Seed,
     items: Option<BTreeSet<ItemId>>,
-    /// The items with a state that the host can't decode.
+    /// The items whose state this host has reported that it can't decode.
     refused: BTreeSet<ItemId>,
 }
 
@@ -256,22 +266,25 @@ pub struct Placement {
     settings: Settings,
     items: BTreeMap<ItemId, Item>,
     hosts: BTreeMap<Creation, Host>,
-    /// The items without a holder, each with the time from which the first host in its order can
+    /// The items without a holder, each with the earliest time at which its first-choice host may
     /// claim it.
     free: BTreeMap<ItemId, Instant>,
-    /// When this host looks again for free items that it can claim.
+    /// The time of the next check for free items that this host can claim.
     claims_at: Option<Instant>,
     /// When each ended server is restarted, and when each offer times out.
     schedule: Schedule,
     started: Instant,
     hosts_changed: Instant,
     balance_at: Option<Instant>,
-    /// The items that this host has asked other hosts for, each with the end of the wait.
+    /// The items that this host has requested from other hosts, each with the deadline of the
+    /// request.
     pulled: BTreeMap<ItemId, Instant>,
-    /// Whether any host has held an item, so that [`Settings::min_hosts`] does not matter any more.
+    /// Whether any host has held an item yet. From then on, [`Settings::min_hosts`] no longer
+    /// applies.
     has_begun: bool,
     is_stopping: bool,
-    /// When a stopping host begins to hand over the next batch of items, at the latest.
+    /// The time at which a stopping host begins to hand over the next batch of items, even if the
+    /// current batch is not finished.
     batch_at: Option<Instant>,
     outputs: VecDeque<Output>,
 }
@@ -425,7 +438,8 @@ impl Placement {
         self.state(item).and_then(State::next_holder).is_some()
     }
 
-    /// Returns `true` if this host waits for the answer to this attempt to offer an item.
+    /// Returns `true` if the item has been offered to another host, and `attempt` is the number of
+    /// the pending offer.
     pub fn is_offered(&self, item: &str, attempt: u32) -> bool {
         matches!(self.state(item), Some(State::Offered { attempt: it, .. }) if it == attempt)
     }
@@ -534,8 +548,9 @@ impl Placement {
         }
     }
 
-    /// Claims the free items for which it is this host's turn. Each item has an order of hosts,
-    /// which is the same on all nodes. Hosts that have more than their share come last.
+    /// Claims each free item for which it is this host's turn. Each item has an order of hosts,
+    /// which is the same on all nodes. Hosts that already hold more than their share of items come
+    /// last.
     fn claim_free_items(&mut self, now: Instant) {
         self.claims_at = None;
         let begin = self.waits_until();
@@ -546,7 +561,8 @@ impl Placement {
         let share = self.items.len().div_ceil(self.hosts.len());
         let full = share + share / 4;
         let (mut claimed, mut next) = (Vec::new(), None::<Instant>);
-        // The first choice can have changed with the hosts, and did nothing before `begin`.
+        // Count the turns of the hosts from `begin` or from the last change of hosts, whichever is
+        // later. Before that, the first-choice host could not claim, or was a different host.
         let turns_begin = begin.max(self.hosts_changed);
         for (id, since) in &self.free {
             let Some(item) = self.items.get(id).filter(|it| it.state == State::Elsewhere) else {
@@ -584,13 +600,14 @@ impl Placement {
         if is_held {
             self.free.remove(&item);
             if self.pulled.remove(&item).is_none() {
-                // The holder has sent this item instead of one that has to stay.
+                // This item was not requested. Assume that its previous holder sent it instead of a
+                // requested item that can't move, and drop one request.
                 self.pulled.pop_first();
             }
             self.start(item, now);
         } else if let Some(since) = self.free.get_mut(&item) {
-            // Another host has claimed the item and this node does not know it yet, or this node
-            // does not know all names at the moment. Try again later.
+            // The claim was refused: either another host has just claimed the item, or this node's
+            // view of the cluster's names is currently incomplete. Try again later.
             *since = now + REFUSED_DELAY;
             let since = *since;
             self.look_for_free_items(since);
@@ -599,8 +616,8 @@ impl Placement {
 
     // ---- servers of this host ----
 
-    /// Starts the server of an item, unless the item is finished or an earlier server of it is
-    /// still running.
+    /// Starts the server of an item, unless the item is finished or its previous server is still
+    /// running.
     fn start(&mut self, id: ItemId, now: Instant) {
         if let Some(item) = self.items.get_mut(&id) {
             if item.is_finished {
@@ -725,8 +742,8 @@ impl Placement {
         }
     }
 
-    /// Continues a handover after the callers were told to wait: stops the server. If the server
-    /// has crashed, there is nothing to stop.
+    /// Continues a handover after the callers were told to wait. Stops the server, or offers the
+    /// item at once if the server has already ended.
     fn handover_announced(&mut self, item: ItemId, now: Instant) {
         let Some(State::Announced { to }) = self.state(&item) else {
             return;
@@ -751,9 +768,10 @@ impl Placement {
         loads
     }
 
-    /// Returns the other host with the fewest items, which can be one that was restarted just now.
-    /// The host that has just `failed` to take the item comes after the others. Hosts that can't
-    /// decode the item's state come last.
+    /// Chooses a new host for an item: the other host with the fewest items, which may be a host
+    /// that has just restarted. The host `failed`, which did not take the previous offer, is only
+    /// chosen if there is no better one. Hosts that can't decode the item's state are the last
+    /// choice.
     fn emptiest_host(
         &self,
         item: &ItemId,
@@ -824,7 +842,8 @@ impl Placement {
         }
     }
 
-    /// If this host is stopping and no item is moving, begins the next batch or reports the end.
+    /// If this host is stopping and no item is moving, begins the next batch, or reports that the
+    /// handover is complete.
     fn check_handed_over(&mut self, now: Instant) {
         let is_moving = |item: &Item| item.state.next_holder().is_some();
         if !self.is_stopping || self.items.values().any(is_moving) {
@@ -838,7 +857,8 @@ impl Placement {
 
     // ---- balance ----
 
-    /// If this host has fewer items than its share, asks the hosts with the most items for some.
+    /// If this host has fewer items than its share, requests items from the hosts that have the
+    /// most.
     fn pull(&mut self, now: Instant) {
         self.pulled.retain(|_, until| *until > now);
         if !self.free.is_empty() || now < self.hosts_changed + CALM {
@@ -883,8 +903,9 @@ impl Placement {
         }
     }
 
-    /// Hands over items to the host `by`, which has too few, as long as this host has more than its
-    /// share. If an item that it asks for has to stay, it gets another one.
+    /// Handles a request for items from the host `by`. Hands over items only while this host has
+    /// more than its share. If a requested item can't be moved, another item is handed over
+    /// instead.
     fn pulled_by(&mut self, by: Creation, items: &[ItemId], pinned: &BTreeSet<ItemId>) {
         let Some(host) = self.hosts.get(&by).filter(|_| !self.is_stopping) else {
             return;

@@ -9,7 +9,7 @@ use noex_registry::{ClaimHistory, ItemHolder};
 use super::super::host_order::Seed;
 use super::{Input, ItemId, Offer, Output, OwnOffer, Placement, Settings};
 
-/// The number of this host. The others are 2, 3 and so on.
+/// The number of the host under test. The other hosts are numbered 2, 3 and so on.
 const ME: u64 = 1;
 
 const SETTINGS: Settings = Settings {
@@ -18,7 +18,7 @@ const SETTINGS: Settings = Settings {
     batch_size: usize::MAX,
 };
 
-/// A placement with a clock.
+/// The `Placement` under test, and its virtual clock.
 struct Rig {
     placement: Placement,
     now: Instant,

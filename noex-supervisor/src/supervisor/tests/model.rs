@@ -1,6 +1,6 @@
 //! Pure: `Model`, a reference implementation of a supervisor for the random tests. It is as simple
-//! as possible: it handles one child after the other, in a list that it searches from the start. It
-//! shares no code with the machine that is tested.
+//! as possible: it keeps its children in a plain list, and handles them one at a time. It shares no
+//! code with the machine under test.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -32,7 +32,7 @@ pub(super) enum Cause {
     NameLost,
 }
 
-/// The result that each child's starts will have.
+/// The result that future starts of each child will have, by child id.
 pub(super) type StartResults = BTreeMap<String, StartResult>;
 
 /// The settings of a supervisor.
@@ -43,7 +43,7 @@ pub(super) struct Settings {
     pub(super) restarts_max: usize,
     pub(super) period: Duration,
     pub(super) delay: RestartDelay,
-    /// For numbered children, their maximum number. `None` if the children are not numbered.
+    /// The maximum number of children of a dynamic supervisor, or `None` for a static supervisor.
     pub(super) numbered: Option<usize>,
 }
 
@@ -75,7 +75,8 @@ enum State {
 struct Child {
     spec: Spec,
     state: State,
-    /// When the child was started. `None` after this time was used to calculate a delay.
+    /// When the child was started. Reset to `None` once it has been used to calculate a restart
+    /// delay.
     started: Option<Instant>,
     waits: u32,
 }
@@ -110,13 +111,13 @@ impl Model {
         }
     }
 
-    /// Sets the time and the results of later starts.
+    /// Sets the current time, and the results that future starts will have.
     pub(super) fn set(&mut self, now: Instant, start_results: &StartResults) {
         self.now = now;
         self.start_results.clone_from(start_results);
     }
 
-    /// Returns the actions since the last call.
+    /// Returns the actions that the model has performed since this method was last called.
     pub(super) fn done(&mut self) -> Vec<String> {
         std::mem::take(&mut self.done)
     }
@@ -198,7 +199,7 @@ impl Model {
         }
     }
 
-    /// Handles that the name of a child is free.
+    /// Handles the event that a child's name has become free.
     pub(super) fn release(&mut self, id: &str) {
         if let State::Standby { .. } = self.child(id).state {
             self.stand_by(id, Some(self.now));
@@ -318,7 +319,8 @@ impl Model {
         child.state = State::Standby { was, at };
     }
 
-    /// Handles that a child was terminated, or has ended and is not restarted.
+    /// Marks a child as stopped after it was terminated, or has ended without a restart. Removes
+    /// the child if it is temporary or the supervisor is dynamic.
     fn mark_stopped(&mut self, id: &str) {
         let is_kept = self.settings.numbered.is_none();
         let child = self.child(id);
@@ -361,8 +363,8 @@ impl Model {
         start_result
     }
 
-    /// Restarts the child and the others that the strategy affects. Those that run are stopped
-    /// first.
+    /// Restarts the child and the other children that the strategy affects. Running children are
+    /// stopped first.
     fn restart(&mut self, id: &str) {
         let (now, period) = (self.now, self.settings.period);
         let recent = |then: &&Instant| now.duration_since(**then) <= period;
@@ -462,7 +464,7 @@ impl Child {
     }
 }
 
-/// Returns the process that was started as number `number`.
+/// Returns the pid of the `number`th process that was started.
 pub(super) fn pid(number: u64) -> Pid {
     Pid::new(Creation::from_bits(1), number)
 }

@@ -1,4 +1,4 @@
-//! Numbered children.
+//! Children of a dynamic supervisor, which have a number appended to their ids.
 
 use noex_core::ExitReason;
 

@@ -1,5 +1,5 @@
-//! Random tests: the machine does the same as the model, and never runs two processes for the same
-//! child.
+//! Random tests that check that the machine behaves like the model, and never runs two processes
+//! for the same child.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -40,8 +40,8 @@ struct ProcessExit {
     cause: Cause,
 }
 
-/// An event, and the processes that end while it is handled, each after a given number of starts
-/// and stops.
+/// One step of a test: an event, and the processes that exit while the event is being handled. Each
+/// exit happens after the given number of starts and stops.
 #[derive(Debug, Clone)]
 struct Step {
     event: Event,
@@ -172,7 +172,7 @@ impl Harness {
         }
     }
 
-    /// Ends the processes that are due to end by now.
+    /// Ends the processes whose exit is due after the starts and stops performed so far.
     fn end_due_processes(&mut self) {
         let steps_done = self.steps_done;
         let due: Vec<_> = self
@@ -298,7 +298,8 @@ impl Pair {
             }
             Event::SetStartResult(number, start_result) => {
                 self.harness.start_results.insert(id(number), start_result);
-                // Numbered children have a number after their id.
+                // Set the same result for the children of a dynamic supervisor, whose ids end in a
+                // number.
                 for place in 0..50 {
                     let numbered = format!("{}.{place}", id(number));
                     self.harness.start_results.insert(numbered, start_result);
@@ -318,7 +319,7 @@ impl Pair {
         self.settle();
     }
 
-    /// Terminates a child by id, or by pid if children are numbered. Sometimes the child does not
+    /// Terminates a child by id if `number` is even, and by pid otherwise. The chosen child may not
     /// exist.
     fn terminate(&mut self, number: usize) {
         let pids = self.model.pids();
@@ -394,7 +395,7 @@ fn settings(numbered: impl Strategy<Value = Option<usize>>) -> impl Strategy<Val
     let intensity = (0..8_usize, seconds(0..20));
     (strategy, auto_shutdown, intensity, delay, numbered).prop_map(
         |(strategy, auto_shutdown, (restarts_max, period), delay, numbered)| Settings {
-            // Numbered children only support this strategy.
+            // A dynamic supervisor only supports `OneForOne`.
             strategy: numbered.map_or(strategy, |_| Restarts::OneForOne),
             auto_shutdown,
             restarts_max,

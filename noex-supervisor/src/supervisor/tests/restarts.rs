@@ -1,4 +1,4 @@
-//! What stops and starts when a child exits, and on request.
+//! Tests of which children are stopped and started when a child exits or a request arrives.
 
 use std::time::Duration;
 
@@ -247,7 +247,8 @@ fn a_child_with_a_delayed_restart_can_be_started_by_hand() {
     assert_eq!(rig.exit("c", crash()), "-b -a !a");
     assert_eq!(rig.state("a"), Some(ChildState::Restarting));
     assert_eq!(rig.state("c"), Some(ChildState::Stopped));
-    // Only `a` waits for a restart, which would restart all children. Terminating `a` cancels it.
+    // Only `a` is waiting for a restart, and that restart would start all children. Terminating `a`
+    // cancels the restart.
     let stopped = rig.request(Input::TerminateChild("a".into()));
     assert_eq!(stopped, (String::new(), Answer::Done));
     assert_eq!(rig.machine.poll_timeout(), None);

@@ -1,4 +1,5 @@
-//! A test rig: a machine, and a shell that performs its outputs as a test wants.
+//! A test rig: a machine, and a fake shell that performs its outputs with results that the test
+//! chooses.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -33,7 +34,7 @@ pub(super) fn spec(id: &str) -> ChildSpec {
     ChildSpec::new(id, || Dummy::start(()))
 }
 
-/// Returns the refused name of a child. The process `holder` holds it.
+/// Returns a `HeldName` for a name that the process `holder` holds.
 pub(super) fn held_by(holder: Pid) -> HeldName {
     HeldName {
         name: Box::new("held"),
@@ -54,7 +55,7 @@ pub(super) struct Rig {
     pub(super) machine: Machine,
     pub(super) broken: BTreeSet<&'static str>,
     pub(super) idle: BTreeSet<&'static str>,
-    /// The children with a name that another process holds.
+    /// The children that can't start because another process holds their name.
     pub(super) held: BTreeSet<&'static str>,
     pids: u64,
     pub(super) now: Instant,

@@ -29,7 +29,8 @@ fn each_rule_ends_the_supervisor_after_the_children_that_it_names() {
     use AutoShutdown::{AllSignificant, AnySignificant, Never};
     use Restart::{Permanent, Temporary, Transient};
     let normal = || ExitReason::Normal;
-    // The actions when `a`, `b` and `c` exit in this order, until the supervisor ends.
+    // Each case ends with the expected actions after `a`, `b` and `c` exit, in this order. "over"
+    // means that the supervisor has ended.
     let cases = [
         (Never, Transient, normal(), ["", "", ""]),
         (Never, Temporary, crash(), ["", "", ""]),

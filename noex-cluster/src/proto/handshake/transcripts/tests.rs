@@ -1,4 +1,4 @@
-//! Tests that the recorded versions are still understood.
+//! Tests that this code can still read the recorded conversations of each protocol version.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -26,7 +26,7 @@ const DIALLER: Creation = Creation::from_bits(0x0102_0304_0506_0708);
 const ACCEPTOR: Creation = Creation::from_bits(0x1112_1314_1516_1718);
 const THIRD: Creation = Creation::from_bits(0x2122_2324_2526_2728);
 
-/// The fixed inputs: the two nodes, and the keys that are random otherwise.
+/// The fixed inputs of the recording: the two nodes, and the keys that are normally random.
 const CLUSTER: &str = "noex";
 const SECRET: &str = "the secret of the transcripts";
 const DIALLER_KEYS: Keys = Keys {

@@ -17,15 +17,16 @@ pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Refuses sessions, and detects that another live node has this node's identity.
 #[derive(Debug, Default)]
 pub(crate) struct AdmissionControl {
-    /// The first node that refused this one because another life of it is up, and when.
+    /// The first node that refused this node as a duplicate of another running node, and the time
+    /// of its first refusal.
     name_refused: Option<(Creation, Instant)>,
     /// Whether the operator was told that another live node has this node's identity.
     is_conflict_reported: bool,
 }
 
 impl AdmissionControl {
-    /// Decides about a request for a session. `is_crossing` says whether this node has asked the
-    /// peer for one too.
+    /// Accepts or refuses a peer's request for a session. `is_crossing` is `true` if this node has
+    /// asked the peer for a session at the same time.
     pub(crate) fn admit(
         &mut self,
         peer: &Peer,
@@ -83,7 +84,7 @@ impl AdmissionControl {
         Ok(())
     }
 
-    /// Handles a refusal by a node that considers another life of this node up.
+    /// Handles a refusal by the node `by`, which considers another life (run) of this node up.
     pub(crate) fn refused_as_duplicate(&mut self, by: Creation, tables: &Tables, cx: &mut Context) {
         let certain = cx.rules.detection_time() + 2 * cx.rules.heartbeat_interval;
         let memory = certain + 2 * cx.rules.backoff.max;
@@ -95,7 +96,8 @@ impl AdmissionControl {
         }
     }
 
-    /// The conflict is detected repeatedly, but reported once.
+    /// Tells the operator that another node has this node's identity. Only the first call has an
+    /// effect, because the conflict is detected repeatedly.
     fn report_conflict(&mut self, tables: &Tables, cx: &mut Context) {
         if !std::mem::replace(&mut self.is_conflict_reported, true) {
             let is_member = tables.sessions.len() > 0;
@@ -104,7 +106,7 @@ impl AdmissionControl {
     }
 }
 
-/// Whether another life of the same node is up, as far as this node can tell.
+/// Whether another life (run) of the peer's node is up, as far as this node can tell.
 ///
 /// If this node has a session with the other life, or should have one, the state of that session
 /// decides: it closes or falls silent when the life ends. Otherwise, this node waits until the

@@ -20,19 +20,20 @@ use crate::proto::membership::neighbours::NewNeighbours;
 use crate::proto::membership::output::SessionId;
 use crate::proto::membership::tables::Tables;
 
-/// The maximum number of votes of other nodes that are forwarded for one suspicion. They are enough
-/// for a verdict.
+/// The maximum number of votes of other nodes that are forwarded for one suspicion. This many votes
+/// are enough to declare the suspect down.
 const RELAYS_MAX: usize = QUORUM;
 
-/// How often all suspicions are judged. A verdict can become possible without a new vote, when an
-/// observer of the suspect fails too.
+/// How often all suspects are checked for a verdict. A verdict can become possible without a new
+/// vote, when an observer of the suspect fails too.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The local health score of Lifeguard (Dadgar et al., 2018): up to eight wrong votes of this node,
-/// of which one is forgotten every 5 s. Each extends all time-outs by half an interval.
+/// Counts this node's recent wrong votes, like the local health score of Lifeguard (Dadgar et al.,
+/// 2018). The count is at most eight, and drops by one every 5 s. Each wrong vote extends the
+/// time-outs of all monitored members by half a heartbeat interval.
 type WrongVotes = Penalty<8, 5>;
 
-/// With this many recent wrong votes, a node does not send further ones.
+/// The number of recent wrong votes at which a node stops sending its own votes.
 const UNHEALTHY_SCORE: u32 = 4;
 
 /// Decides which members are down.
@@ -45,17 +46,17 @@ pub(crate) struct FailureDetector {
     objections: Objections,
     partition_check: PartitionCheck,
     wrong_votes: WrongVotes,
-    /// When to judge all suspicions.
+    /// When to check all suspects for a verdict next.
     review_at: Option<Instant>,
 }
 
-/// What the failure detector needs from the machine.
+/// An action that the failure detector asks the membership machine to take.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Request {
-    /// A vote against this life was counted. Act on the [verdict](FailureDetector::verdict), then
+    /// A vote against this member was counted. Act on the [verdict](FailureDetector::verdict), then
     /// [consider a partition check](FailureDetector::consider_partition_check).
     Judge(Creation),
-    /// Open a session with a silent subject.
+    /// Open a session with a monitored member that is silent, so that it can be pinged.
     Dial(Slot),
     /// Check whether this member answers a dial.
     Probe(Peer),
@@ -77,13 +78,14 @@ impl FailureDetector {
         }
     }
 
-    // Subjects and pings.
+    // Monitoring and pinging the subjects (the members that send their heartbeats to this node).
 
     pub(crate) fn set_subjects(&mut self, new: &NewNeighbours, tables: &Tables, cx: &Context) {
         self.watches.set_subjects(new, &tables.members, cx);
     }
 
-    /// Whether this node monitors the member instead of observers that went down.
+    /// Whether this node has taken over monitoring the member from observers that went down, and
+    /// has not heard from the member yet.
     pub(crate) fn is_adopted(&self, slot: Slot) -> bool {
         self.watches.is_adopted(slot)
     }
@@ -92,7 +94,7 @@ impl FailureDetector {
         self.watches.due(cx)
     }
 
-    /// Pings a subject or votes against it, if it has been silent for long enough.
+    /// Pings a monitored member or votes against it, if it has been silent for long enough.
     pub(crate) fn check_subject(
         &mut self,
         slot: Slot,
@@ -120,8 +122,8 @@ impl FailureDetector {
         self.watches.clear(slot, now);
     }
 
-    /// Keeps the time of the last data on a session that is about to close. Otherwise the silence
-    /// of its peer would seem longer than it is.
+    /// Saves the time at which data last arrived on a session that is about to close. Otherwise the
+    /// peer would seem to have been silent for longer than it was.
     pub(crate) fn session_closing(&mut self, slot: Slot, tables: &Tables) {
         self.watches.catch_up(slot, &tables.sessions);
     }
@@ -138,7 +140,7 @@ impl FailureDetector {
         peer.map(Request::Probe)
     }
 
-    /// Handles a life's answer to a ping or a probe.
+    /// Handles a member's answer to a ping or to a probing dial.
     pub(crate) fn pong(&mut self, creation: Creation, cx: &mut Context) {
         self.indirect_pings.answered(creation, cx);
     }
@@ -164,16 +166,17 @@ impl FailureDetector {
 
     // Votes and objections.
 
-    /// The suspect of a vote, if the vote is valid: the voter and the suspect are up, and the
-    /// suspect has not refuted it yet.
+    /// Returns the slot of the vote's suspect if the vote is valid: the voter and the suspect are
+    /// up, and the suspect has not refuted the vote yet.
     pub(crate) fn suspect_of(vote: &Vote, members: &MemberTable) -> Option<Slot> {
         let (slot, suspect) = members.up(vote.suspect.creation)?;
         members.up(vote.voter)?;
         (vote.suspect.incarnation >= suspect.incarnation).then_some(slot)
     }
 
-    /// Handles a [valid](Self::suspect_of) vote of another node: objects to it, or counts it,
-    /// forwards it, and joins it if this node misses the suspect too.
+    /// Handles a [valid](Self::suspect_of) vote of another node. If this node still hears from the
+    /// suspect, it objects. Otherwise it counts and forwards the vote, and adds its own vote if it
+    /// has not heard from the suspect for long enough.
     pub(crate) fn vote_received(
         &mut self,
         slot: Slot,
@@ -211,8 +214,9 @@ impl FailureDetector {
         Some(Request::Judge(suspect))
     }
 
-    /// Handles the report that another node has just heard from a suspect. It is forwarded only if
-    /// votes were, so it reaches the same nodes as the votes.
+    /// Handles the report that another node has just heard from a suspect. The report is forwarded
+    /// only if this node has sent votes against the suspect, so it reaches the same nodes as the
+    /// votes.
     pub(crate) fn objection_received(
         &mut self,
         life: Life,
@@ -250,8 +254,8 @@ impl FailureDetector {
         }
     }
 
-    /// Sends the announcements and votes to the peer of a new session, which may have missed some.
-    /// This node's own vote is left out until it has been gossiped.
+    /// Sends the known votes and partition check announcements to the peer of a new session, which
+    /// may have missed some. This node's own vote is only included if it was already gossiped.
     pub(crate) fn send_open_votes(
         &mut self,
         session: SessionId,
@@ -271,9 +275,11 @@ impl FailureDetector {
         cx.send_updates(session, &updates);
     }
 
-    // Verdicts. The machine asks for one at a time, because each can change the next.
+    // Verdicts. The machine asks for one verdict at a time, because marking a member as down can
+    // change the verdict on the next suspect.
 
-    /// Takes the suspects with votes that have just become mature.
+    /// Takes the suspects with a vote that has just become mature, which means that the reported
+    /// silence has reached the detection time.
     pub(crate) fn take_matured(&mut self, cx: &Context) -> Vec<Creation> {
         if self.heartbeats.is_verdict_held(cx) {
             return Vec::new();
@@ -281,8 +287,8 @@ impl FailureDetector {
         self.suspicions.take_matured(cx.now)
     }
 
-    /// Returns all suspects, if it is time to judge them. Call [`end_review`](Self::end_review)
-    /// afterwards.
+    /// Returns all suspects without a verdict, if their periodic review is due. Call
+    /// [`end_review`](Self::end_review) afterwards.
     pub(crate) fn begin_review(&mut self, cx: &Context) -> Option<Vec<Creation>> {
         if !cx.is_due(self.review_at) || self.heartbeats.is_verdict_held(cx) {
             return None;
@@ -291,7 +297,7 @@ impl FailureDetector {
         Some(self.suspicions.undecided())
     }
 
-    /// Schedules the next review.
+    /// Schedules the next periodic review of the suspects.
     pub(crate) fn end_review(&mut self, cx: &Context) {
         self.review_at = if self.suspicions.has_undecided() {
             Some(cx.now + REVIEW_INTERVAL)
@@ -311,7 +317,8 @@ impl FailureDetector {
         is_down(suspicion, all, partition_check, tables, cx).then_some(suspicion.slot)
     }
 
-    /// Whether a mature vote says that the suspect refuses connections.
+    /// Whether the suspect refuses connections, according to a vote that already counts (is
+    /// mature).
     pub(crate) fn is_closed(&self, suspect: Creation, now: Instant) -> bool {
         let suspicion = self.suspicions.get(suspect);
         suspicion.is_some_and(|suspicion| suspicion.cause(now) == Cause::Closed)
@@ -340,8 +347,9 @@ impl FailureDetector {
         }
     }
 
-    /// Handles the announcement of a life. That node misses members too, so this node sends the
-    /// votes that it has kept back.
+    /// Handles a member's announcement that it takes part in a partition check. This shows that
+    /// other nodes have lost contact with members too, so this node sends the votes that it has
+    /// held back.
     pub(crate) fn present(
         &mut self,
         creation: Creation,
@@ -362,7 +370,8 @@ impl FailureDetector {
         self.partition_check.contact_answered(creation);
     }
 
-    /// Suspects the absent members once the check is valid, and asks for the dials that are due.
+    /// Advances the partition check. Once its result is valid, suspects the members that have not
+    /// announced themselves. Returns a request for the dials that are due.
     pub(crate) fn continue_partition_check(
         &mut self,
         tables: &Tables,
@@ -430,8 +439,8 @@ impl FailureDetector {
         }
     }
 
-    /// Votes against a subject. A vote for silence is sent only if another node misses a member
-    /// too, or if there is no other node to ask.
+    /// Votes against a monitored member. If the cause is silence, the vote is gossiped only once
+    /// another node has lost contact with a member too, or if there is no other node to ask.
     fn vote(
         &mut self,
         slot: Slot,
@@ -479,7 +488,8 @@ impl FailureDetector {
             if self.suspicions.is_shared(member.creation()) {
                 self.objections.forward(vote, None, cx);
             } else {
-                // The first vote is never delayed: no node can object before it is sent.
+                // The first vote against a member is not delayed. A delay gives objections time to
+                // arrive, but no node can object before it has seen a vote.
                 cx.gossip(Update::Vote(vote), None);
             }
         }
@@ -518,7 +528,7 @@ impl FailureDetector {
     }
 
     /// Drops the votes against a suspect that was heard from. Returns whether this node has already
-    /// sent one of them.
+    /// sent any of these votes to other nodes.
     fn confirm_alive(
         &mut self,
         slot: Slot,

@@ -9,7 +9,8 @@ use crate::proto::membership::injected_fault::InjectedFault;
 use crate::proto::membership::output::{Notice, Output};
 use crate::proto::membership::tables::Tables;
 
-/// Sends heartbeats, and suspends verdicts after a pause.
+/// Sends heartbeats, and briefly prevents members from being declared down after this process was
+/// paused.
 #[derive(Debug)]
 pub(super) struct Heartbeats {
     due: Instant,
@@ -25,8 +26,8 @@ impl Heartbeats {
         }
     }
 
-    /// Sends all heartbeats at once, so that all observers count from the same moment. The gap is
-    /// never longer than an interval, so that none counts as missed.
+    /// Sends the heartbeats to all observers at once, so that they all measure silence from the
+    /// same moment. The next heartbeats are due within one interval, so that none counts as missed.
     pub(super) fn send(&mut self, tables: &Tables, cx: &mut Context) {
         let interval = cx.rules.heartbeat_interval;
         if self.is_resuming(cx) {

@@ -13,7 +13,7 @@ use crate::proto::membership::tables::Tables;
 /// one is dropped.
 const REQUESTS_MAX: usize = 64;
 
-/// The requests of other nodes to ping a member that have not been answered.
+/// The unanswered requests of other nodes to ping a member.
 #[derive(Debug, Default)]
 pub(super) struct IndirectPings(Vec<IndirectPing>);
 
@@ -54,14 +54,14 @@ impl IndirectPings {
         None
     }
 
-    /// Tells the peers that asked about a life that it has answered.
+    /// Sends an `IndirectAck` to each peer that asked about this member, which has now answered.
     pub(super) fn answered(&mut self, about: Creation, cx: &mut Context) {
         for ping in self.0.extract_if(.., |ping| ping.about == about) {
             cx.send(ping.session, Message::IndirectAck { about });
         }
     }
 
-    /// Tells the peers that asked about a life that it has not answered in time.
+    /// Sends an `IndirectNack` for each request whose member has not answered in time.
     pub(super) fn expire(&mut self, cx: &mut Context) {
         let now = cx.now;
         for ping in self.0.extract_if(.., |ping| ping.until <= now) {

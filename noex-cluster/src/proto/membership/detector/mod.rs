@@ -9,7 +9,7 @@
 //!    because the member may have failed with them.
 //! 2. **It refuses connections** (`Evidence` in `dialling/`): its port is closed, another life
 //!    answers there, or it declines every session. Waiting would not help, so an observer votes at
-//!    once, unless it has suspected the member wrongly.
+//!    once, unless it has recently suspected the member wrongly.
 //! 3. **It is absent from a partition check** (`partition_check.rs`). This needs no vote, because
 //!    all its observers may be on the other side.
 //!
@@ -18,17 +18,17 @@
 //! `Machine::vote_received` refutes the votes against this node. The other steps are in
 //! `failure_detector.rs`. Members are trusted to name the voter truthfully.
 //!
-//! 1. **The voter keeps a vote for silence to itself until another node misses a member too**,
-//!    because a problem that only one node sees is probably its own.
+//! 1. **The voter keeps a vote for silence to itself until another node has lost contact with a
+//!    member too**, because a problem that only one node sees is probably its own.
 //! 2. **Every node counts the vote** (`suspicion.rs`), and forwards as many votes as a verdict
 //!    needs. The verdict of another node is only a report, which the suspect can refute (see
 //!    `gossip/`), so that one mistaken node can't take others down.
 //! 3. **The suspect refutes it** by raising its incarnation. A node that still hears from the
-//!    suspect objects with `Heard`, because a suspect that receives nothing can't refute. Either
-//!    drops all votes against the suspect.
-//! 4. **Otherwise it becomes *mature*** when the silence has lasted for T. The vote spreads before
-//!    that, so all nodes decide at the same time. A vote for a refused connection is mature at
-//!    once.
+//!    suspect objects with `Heard`, because a suspect that receives nothing can't refute. Both a
+//!    refutation and an objection drop all votes against the suspect.
+//! 4. **Otherwise the vote becomes *mature*** when the silence has lasted for T. The vote spreads
+//!    before that, so all nodes decide at the same time. A vote for a refused connection is mature
+//!    at once.
 //! 5. **[`QUORUM`](verdict::QUORUM) mature votes take the member down** (`verdict.rs`). Fewer are
 //!    enough if no observer can add one, so that small clusters decide too.
 //!
@@ -38,13 +38,13 @@
 //! # Protection against wrong votes
 //!
 //! 1. **A wrong vote makes its voter slower** (`penalty.rs`), and after several it sends none. A
-//!    node that often suspects healthy members is probably the one with the problem. It also
-//!    doubles the time-out of that member, which may have a slow connection.
+//!    node that often suspects healthy members is probably the one with the problem. The voter also
+//!    doubles its time-out for the wrongly suspected member, which may have a slow connection.
 //! 2. **After wrong votes, further ones against that member are forwarded with a delay**
 //!    (`objections.rs`), so that an objection overtakes them before they flood the cluster.
 //! 3. **A node that was paused reaches no verdict until it has read its sockets**
-//!    (`heartbeats.rs`), because the silence was its own, and votes arrive before their
-//!    refutations.
+//!    (`heartbeats.rs`), because its own pause caused the silence, and the refutations of the votes
+//!    that it reads first may still be unread.
 
 mod heartbeats;
 mod penalty;

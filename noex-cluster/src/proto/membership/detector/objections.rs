@@ -9,17 +9,19 @@ use crate::proto::membership::context::Context;
 use crate::proto::membership::message::{Cause, Update, Vote};
 use crate::proto::membership::output::SessionId;
 
-/// After votes against a member proved wrong, further votes because of its silence are forwarded
-/// with a delay for this long.
+/// For how long after a member was wrongly suspected new votes about its silence are forwarded with
+/// a delay.
 const DELAYED_VOTES_TIME: Duration = Duration::from_mins(5);
 
-/// Slows down votes that are probably wrong again.
+/// Delays votes against members that were wrongly suspected before, so that an objection can stop
+/// these votes before they spread.
 #[derive(Debug, Default)]
 pub(super) struct Objections {
-    /// Until when votes because of the silence of each member are ignored. An entry is kept for
-    /// [`DELAYED_VOTES_TIME`] after that.
+    /// For each wrongly suspected member, the time until which votes about its silence are ignored.
+    /// An entry is kept for [`DELAYED_VOTES_TIME`] after that.
     alive_until: BTreeMap<Creation, Instant>,
-    /// Delayed votes with their sources, ordered by when each is due.
+    /// The delayed votes in the order in which they are due, each with the session that it came
+    /// from.
     delayed: VecDeque<(Instant, Vote, Option<SessionId>)>,
 }
 
@@ -30,13 +32,14 @@ impl Objections {
         self.alive_until.insert(suspect, until);
     }
 
-    /// Records that votes against a member proved wrong. Further ones are delayed, but count.
+    /// Records that votes against a member proved wrong. Later votes against it are still counted,
+    /// but are forwarded with a delay.
     pub(super) fn refuted(&mut self, suspect: Creation, now: Instant) {
         self.alive_until.entry(suspect).or_insert(now);
     }
 
-    /// Gossips a vote, with a delay if it is doubtful. This does not delay the verdict, because a
-    /// vote for silence has to mature anyway.
+    /// Gossips a vote. A vote about silence is delayed if its suspect was wrongly suspected before.
+    /// The verdict is not delayed, because such a vote only counts after the detection time anyway.
     pub(super) fn forward(&mut self, mut vote: Vote, from: Option<SessionId>, cx: &mut Context) {
         if vote.cause == Cause::Closed || !self.alive_until.contains_key(&vote.suspect.creation) {
             return cx.gossip(Update::Vote(vote), from);

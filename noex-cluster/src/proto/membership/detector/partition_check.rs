@@ -19,11 +19,11 @@ use crate::proto::membership::context::Context;
 use crate::proto::membership::message::Update;
 use crate::proto::membership::tables::Tables;
 
-/// With fewer live neighbours than this, a node may be cut off from others on its side of the
-/// partition.
+/// A node with fewer live neighbours than this dials other members during a check, because gossip
+/// may not reach all nodes on its side of the partition.
 const FEW_NEIGHBOURS: usize = 6;
 
-/// How often the check is evaluated again, because members that see a reason for it later can still
+/// How often a running check is evaluated again. Members that start their own check later can still
 /// announce themselves.
 const EVALUATION_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -37,13 +37,14 @@ const ROUNDS: u32 = 6;
 #[derive(Debug, Default)]
 pub(super) struct PartitionCheck {
     running: Option<Running>,
-    /// Lives that recently announced themselves while this node was not running a check.
+    /// The members that recently announced themselves while this node was not running a check, each
+    /// with the time of its announcement.
     early: BTreeMap<Creation, Instant>,
 }
 
 #[derive(Debug)]
 struct Running {
-    /// When it began.
+    /// When the check began.
     began_at: Instant,
     /// How many rounds of dials have begun.
     rounds: u32,
@@ -53,15 +54,15 @@ struct Running {
     evaluate_at: Instant,
     /// Whether members that have not announced themselves count as unreachable.
     is_valid: bool,
-    /// The lives that announced themselves.
+    /// The members that have announced themselves as reachable during this check.
     present: BTreeSet<Creation>,
-    /// The lives that answered a dial.
+    /// The members that have answered a dial of this check.
     answered: BTreeSet<Creation>,
 }
 
 impl PartitionCheck {
-    /// Starts a check and announces this node. Returns the lives that announced themselves shortly
-    /// before.
+    /// Starts a check and announces this node. Returns the members that announced themselves
+    /// shortly before.
     pub(super) fn begin(&mut self, own: Creation, cx: &mut Context) -> Vec<Creation> {
         self.running = Some(Running {
             began_at: cx.now,
@@ -77,7 +78,8 @@ impl PartitionCheck {
         std::mem::take(&mut self.early).into_keys().collect()
     }
 
-    /// Records that a life announced itself. Returns whether that is new to a running check.
+    /// Records that a member announced itself. Returns `true` if a check is running and had not
+    /// seen this announcement yet.
     pub(super) fn add(&mut self, creation: Creation, cx: &Context) -> bool {
         if let Some(check) = &mut self.running {
             return check.present.insert(creation);
@@ -99,8 +101,8 @@ impl PartitionCheck {
             .take_if(|check| cx.elapsed(check.began_at) >= length);
     }
 
-    /// Returns the members to dial, if a round is due. There are none if the neighbours are enough
-    /// to carry the announcements.
+    /// Returns the members to dial, if a round is due. The list is empty if enough neighbours are
+    /// alive to spread the announcements.
     pub(super) fn take_round(
         &mut self,
         watches: &Watches,
@@ -127,7 +129,8 @@ impl PartitionCheck {
         Some(peers.sample(&mut cx.rng, CONTACTS))
     }
 
-    /// Evaluates the check if that is due. Returns whether it has just become valid.
+    /// Evaluates the check if that is due. Returns `true` if the check has just become valid, so
+    /// that members that have not announced themselves now count as unreachable.
     pub(super) fn evaluate(&mut self, tables: &Tables, cx: &Context) -> bool {
         let check = self.running.as_mut();
         let Some(check) = check.filter(|check| check.evaluate_at <= cx.now) else {
@@ -140,8 +143,8 @@ impl PartitionCheck {
         check.is_valid && !was_valid
     }
 
-    /// Whether this life is unreachable: it has neither announced itself nor been heard from since
-    /// a valid check began.
+    /// Whether this member is unreachable: it has neither announced itself nor been heard from
+    /// since a valid check began.
     pub(super) fn is_absent(&self, creation: Creation, tables: &Tables) -> bool {
         let Some(check) = &self.running else {
             return false;
@@ -158,7 +161,7 @@ impl PartitionCheck {
         self.running.is_some()
     }
 
-    /// Whether another node than this one takes part.
+    /// Whether any other node has announced itself in the current check.
     pub(super) fn has_others(&self) -> bool {
         self.present().nth(1).is_some()
     }

@@ -11,14 +11,14 @@ use crate::proto::membership::context::Context;
 use crate::proto::membership::members::Slot;
 use crate::proto::membership::message::{Cause, Life, Vote};
 
-/// The maximum number of votes that are kept against one member: those of its observers, and of
-/// nodes that became its observers later.
+/// The maximum number of votes that are kept against one member. This leaves room for the votes of
+/// its observers, and of nodes that became its observers later.
 const BALLOTS_MAX: usize = 32;
 
 /// A vote, as it is counted by this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Ballot {
-    /// The life that votes.
+    /// The creation of the node that cast the vote.
     pub voter: Creation,
     /// When the reported silence reaches the detection time.
     pub mature_at: Instant,
@@ -29,11 +29,11 @@ pub(super) struct Ballot {
 /// The votes against one member at one incarnation.
 #[derive(Debug, Clone)]
 pub(super) struct Suspicion {
-    /// The suspected life.
+    /// The creation and incarnation of the suspect.
     pub life: Life,
-    /// The slot of the suspected life in the table of members.
+    /// The suspect's slot in the member table.
     pub slot: Slot,
-    /// The observers of the suspected life. Those that went down recently are included.
+    /// The members that monitor the suspect, including those that went down recently.
     pub observers: Vec<Slot>,
     /// How many votes, including this node's own, were sent to others, or are about to be.
     pub sent: usize,
@@ -72,24 +72,24 @@ impl Suspicion {
         self.is_decided
     }
 
-    /// Whether any vote is mature.
+    /// Whether any vote is mature: the silence that it reports has reached the detection time.
     pub(super) fn has_mature(&self, now: Instant) -> bool {
         self.ballots.iter().any(|ballot| ballot.mature_at <= now)
     }
 
-    /// Whether this voter's vote is mature.
+    /// Whether `voter` has cast a vote that is mature, and so counts towards a verdict.
     pub(super) fn is_mature_from(&self, voter: Creation, now: Instant) -> bool {
         self.ballot_of(voter)
             .is_some_and(|ballot| ballot.mature_at <= now)
     }
 
-    /// The number of mature votes.
+    /// The number of mature votes. Only these count towards a verdict.
     pub(super) fn mature_count(&self, now: Instant) -> usize {
         let mature = self.ballots.iter().filter(|ballot| ballot.mature_at <= now);
         mature.count()
     }
 
-    /// The reason for a verdict: a closed connection if any mature vote says so.
+    /// Why the suspect is down: `Closed` if any mature vote has that cause, otherwise `Silent`.
     pub(super) fn cause(&self, now: Instant) -> Cause {
         let is_closed = |b: &Ballot| b.mature_at <= now && b.cause == Cause::Closed;
         if self.ballots.iter().any(is_closed) {
@@ -250,7 +250,7 @@ impl SuspicionTable {
         self.shared
     }
 
-    /// When the next vote becomes mature.
+    /// When the next vote becomes mature, and so starts to count towards a verdict.
     pub(super) fn timeout(&self) -> Option<Instant> {
         self.maturities.first().map(|(at, _)| *at)
     }

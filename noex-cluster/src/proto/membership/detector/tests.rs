@@ -23,7 +23,7 @@ struct Observer {
     detector: FailureDetector,
     tables: Tables,
     cx: Context,
-    /// The nodes from 1 to this one are silent.
+    /// The highest number of a silent node. Nodes `1..=last_silent` are silent.
     last_silent: u64,
 }
 
@@ -62,7 +62,7 @@ impl Observer {
         }
     }
 
-    /// Receives a vote after a silence of 4 s, which is one less than the detection time.
+    /// Receives a vote that reports 4 s of silence, one second less than the detection time.
     fn receive(&mut self, voter: u16, cause: Cause) {
         let vote = Vote {
             suspect: life(1),

@@ -7,11 +7,13 @@ use crate::proto::membership::injected_fault::InjectedFault;
 use crate::proto::membership::members::Slot;
 use crate::proto::membership::tables::Tables;
 
-/// A member is down if this many votes against it are mature, whichever nodes they come from.
+/// The number of mature votes that take a member down, whichever nodes they come from. A vote is
+/// mature once the silence that it reports has reached the detection time.
 pub(super) const QUORUM: usize = 3;
 
-/// Whether the suspect is down. That needs [`QUORUM`] mature votes. If none of its observers can
-/// add another one, a single vote is enough, or none if it is absent from the partition check.
+/// Whether the suspect is down. This normally takes [`QUORUM`] mature votes. If no observer of the
+/// suspect is left to vote, a single mature vote is enough, and so is the suspect's absence from
+/// the partition check.
 pub(super) fn is_down(
     suspicion: &Suspicion,
     suspicions: &SuspicionTable,

@@ -1,4 +1,5 @@
-//! Pure: `Watches`, which monitor the subjects of this node and decide when to vote against one.
+//! Pure: `Watches`, which monitors the subjects of this node (the members that send it their
+//! heartbeats), and decides when to vote against one.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,14 +16,14 @@ use crate::proto::membership::output::{Notice, SessionId};
 use crate::proto::membership::sessions::SessionTable;
 use crate::proto::membership::tables::Tables;
 
-/// The number of other nodes that are asked to ping a silent subject.
+/// The number of other nodes that are asked to ping a monitored member that is silent.
 const HELPERS: usize = 3;
 
-/// How many times the time-out of a subject has doubled after wrong suspicions: at most three
-/// times, and it halves again every 30 s.
+/// Counts how often the time-out for a member was doubled because it was wrongly suspected. The
+/// count is at most three, and drops by one every 30 s.
 type Doublings = Penalty<3, 30>;
 
-/// The subjects of this node.
+/// The monitoring state of each subject (a member that sends its heartbeats to this node).
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     watches: BTreeMap<Slot, Watch>,
@@ -31,7 +32,7 @@ pub(super) struct Watches {
     is_due_outdated: bool,
 }
 
-/// What has to be done about a subject that does not answer.
+/// What has to be done about a monitored member (subject) that does not answer.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Action {
     /// Open a session, to ping the subject.
@@ -40,7 +41,8 @@ pub(super) enum Action {
     Vote(Cause),
 }
 
-/// Monitors a subject. `I` is the heartbeat interval, and `M` the miss threshold.
+/// The state of one monitored member (subject). `I` is the heartbeat interval, and `M` the miss
+/// threshold.
 ///
 /// ```text
 /// Healthy ──silent for (M−1)·I──▶ Pinging ──still silent 0.3·I later──▶ Voted
@@ -49,14 +51,15 @@ pub(super) enum Action {
 /// ```
 #[derive(Debug, Clone)]
 struct Watch {
-    /// The time from which the silence of the subject is measured, unless data arrived on its
-    /// session later.
+    /// When the subject was last known to be alive. Its silence is measured from this time, or from
+    /// the last data on its session if that is later.
     since: Instant,
     phase: Phase,
     /// When to check the subject again.
     due: Instant,
-    /// Whether this node replaces observers that went down, and has not heard from the subject yet.
-    /// The subject may have failed with them, so it is pinged at once and has a shorter time-out.
+    /// Whether this node took over the subject from observers that went down, and has not heard
+    /// from the subject yet. The subject may have failed with them, so it is pinged at once and has
+    /// a shorter time-out.
     is_adopted: bool,
     /// Whether the operator was told that the subject is silent.
     is_silence_reported: bool,
@@ -66,7 +69,7 @@ struct Watch {
 /// The phases of monitoring a subject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// The subject is heard from.
+    /// The subject has not been silent for longer than its time-out.
     Healthy,
     /// The subject was pinged, directly and by other nodes.
     Pinging {
@@ -88,7 +91,7 @@ enum Phase {
 }
 
 impl Watches {
-    /// Starts to monitor the new subjects, and stops monitoring the former ones.
+    /// Updates the set of monitored members (subjects) after the neighbours have changed.
     pub(super) fn set_subjects(
         &mut self,
         new: &NewNeighbours,
@@ -99,7 +102,7 @@ impl Watches {
         self.is_due_outdated = true;
         self.watches.retain(|slot, _| new.subjects.contains(slot));
         for &slot in &new.subjects {
-            // A member that came up recently has been heard from.
+            // A member that came up recently is known to be alive, so it gets the normal time-out.
             let is_old = |member: &Member| cx.elapsed(member.since) >= timeout;
             let is_adopted = new.is_adoption && members.get(slot).is_some_and(is_old);
             self.watches.entry(slot).or_insert_with(|| Watch {
@@ -113,7 +116,8 @@ impl Watches {
         }
     }
 
-    /// Checks a subject that is [due](Self::due). `delay` extends its time-out.
+    /// Checks whether a monitored member that is [due](Self::due) needs a ping or a vote against
+    /// it. `delay` extends its time-out.
     pub(super) fn check(
         &mut self,
         slot: Slot,
@@ -206,7 +210,8 @@ impl Watches {
         }
     }
 
-    /// Records that another node has heard from the subject, and pauses the checks.
+    /// Records that another node has heard from the subject, and postpones the next check by the
+    /// ping time-out.
     pub(super) fn heard_indirectly(&mut self, slot: Slot, cx: &Context) {
         if let Some(watch) = self.get_mut(slot) {
             watch.clear(cx.now);
@@ -214,7 +219,8 @@ impl Watches {
         }
     }
 
-    /// Takes over from the session when the subject was last heard from.
+    /// Resets the watch if the subject's session has received data since the watch was last
+    /// updated.
     pub(super) fn catch_up(&mut self, slot: Slot, sessions: &SessionTable) {
         if let Some(watch) = self.get_mut(slot)
             && let Some(heard_at) = sessions.heard_at(slot).filter(|at| *at > watch.since)
@@ -229,7 +235,8 @@ impl Watches {
         }
     }
 
-    /// Handles a pause of this process. Silence until now counts for at most one interval.
+    /// Resets all watches after this process was paused. The silence of each member until now
+    /// counts as at most one heartbeat interval.
     pub(super) fn resume(&mut self, cx: &Context) {
         let interval = cx.rules.heartbeat_interval;
         let since = cx.now.checked_sub(interval).unwrap_or(cx.now);
@@ -251,7 +258,7 @@ impl Watches {
         self.due
     }
 
-    /// The subjects to check now.
+    /// The monitored members that are due for a check.
     pub(super) fn due(&self, cx: &Context) -> Vec<Slot> {
         if cx.is_leaving() || !cx.is_due(self.due) {
             return Vec::new();
@@ -260,7 +267,7 @@ impl Watches {
         due.map(|(slot, _)| *slot).collect()
     }
 
-    /// How long a member has been silent, if it is a subject.
+    /// How long a member has been silent, or `None` if this node does not monitor it.
     pub(super) fn silence(&self, slot: Slot, tables: &Tables, cx: &Context) -> Option<Duration> {
         let since = self.watches.get(&slot)?.since;
         let heard_at = tables.sessions.heard_at(slot);
@@ -281,7 +288,7 @@ impl Watches {
         matches!(self.phase(slot), Some(Phase::Voted { is_sent: true, .. }))
     }
 
-    /// Whether this node votes against most of its subjects.
+    /// Whether this node votes against most of the members that it monitors.
     pub(super) fn suspects_most(&self) -> bool {
         let is_suspect = |watch: &&Watch| matches!(watch.phase, Phase::Voted { .. });
         2 * self.watches.values().filter(is_suspect).count() > self.watches.len()
@@ -367,7 +374,8 @@ fn ping(slot: Slot, tables: &Tables, cx: &mut Context) {
     }
 }
 
-/// The sessions with the nodes to ask about a member. Its other observers come first.
+/// Chooses the sessions on which to request indirect pings of a member. The member's other
+/// observers are preferred.
 fn helpers(about: Place, tables: &Tables, cx: &mut Context) -> Vec<SessionId> {
     let is_up = |slot| tables.members.is_up(slot);
     let mut observers = tables.neighbours.observers_of(about, is_up);

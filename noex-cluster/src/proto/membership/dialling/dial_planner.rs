@@ -21,12 +21,12 @@ use crate::proto::wire::Refusal;
 /// peer.
 const REDIAL_DELAY: Duration = Duration::from_millis(200);
 
-/// With this many dials in progress, further dials to seeds and lost members have to wait. Each
-/// dial uses a socket.
+/// The number of dials in progress at which further dials to seeds and lost members are postponed.
+/// The limit exists because each dial uses a socket.
 const DIALS_MAX: usize = 64;
 
-/// With this many dials in progress, even dials that users wait for are postponed. A program that
-/// sends to all members at once has to wait a little, but does not run out of sockets.
+/// The number of dials in progress at which even dials that users wait for are postponed. A program
+/// that sends to all members at once has to wait a little, but does not run out of sockets.
 pub(crate) const WANTED_DIALS_MAX: usize = 256;
 
 /// The minimum time before an unanswered dial to a neighbour that is up is replaced by a new dial.
@@ -36,11 +36,11 @@ const DIAL_AGE_MIN: Duration = Duration::from_secs(1);
 /// usual back-off applies. If a partition heals within this time, the member is found at once.
 const FAST_REDIAL_TIME: Duration = Duration::from_mins(10);
 
-/// If a session breaks before this age, it is not redialled at once, because a new one would
-/// probably break for the same reason.
+/// The minimum age of a broken session for its peer to be redialled at once. If a younger session
+/// breaks, a new one would probably break for the same reason.
 const SESSION_AGE_MIN: Duration = Duration::from_secs(1);
 
-/// The dials in progress, and those to come.
+/// Tracks the dials in progress, and schedules future ones.
 #[derive(Debug)]
 pub(crate) struct DialPlanner {
     discovery: Discovery,
@@ -58,7 +58,7 @@ pub(crate) enum Evidence {
 }
 
 impl DialPlanner {
-    /// `seeds` has the expected node name of each seed.
+    /// Creates the planner. `seeds` contains the expected node name of each seed, if there is one.
     pub(crate) fn new(seeds: Vec<Option<String>>, cx: &Context) -> Self {
         let rules = &cx.rules;
         Self {
@@ -68,7 +68,7 @@ impl DialPlanner {
         }
     }
 
-    // The reasons to dial.
+    // Events that start or schedule dials.
 
     /// Updates the addresses of a seed.
     pub(crate) fn resolved(&mut self, seed: usize, addresses: &[SocketAddr], cx: &mut Context) {
@@ -76,8 +76,8 @@ impl DialPlanner {
             .resolved(seed, addresses, cx.now, &mut cx.rng);
     }
 
-    /// Schedules a dial to a new neighbour. `is_urgent` skips the wait for the neighbour's own
-    /// dial.
+    /// Schedules a dial to a new neighbour. Unless `is_urgent` is set, the node with the greater id
+    /// first waits for the other node to dial.
     pub(crate) fn neighbour_added(
         &mut self,
         slot: Slot,
@@ -99,7 +99,7 @@ impl DialPlanner {
         self.schedule.schedule(slot, cx.rules.backoff, due);
     }
 
-    /// Schedules a dial without delay. It takes place if the member still needs a session then.
+    /// Schedules a dial for now. The dial is skipped if the member no longer needs a session.
     pub(crate) fn schedule_now(&mut self, slot: Slot, cx: &Context) {
         self.schedule.schedule(slot, cx.rules.backoff, cx.now);
     }
@@ -149,7 +149,8 @@ impl DialPlanner {
         self.dial_members(tables, cx);
     }
 
-    /// Dials a member that still needs a session, after its own attempt to open one has failed.
+    /// Schedules a dial to a member whose incoming session failed to open, if a session with it is
+    /// still needed.
     pub(crate) fn accept_failed(&mut self, peer: Creation, tables: &Tables, cx: &Context) {
         if let Some(slot) = tables.members.slot_of_life(peer)
             && !tables.sessions.is_open(slot)
@@ -159,7 +160,8 @@ impl DialPlanner {
         }
     }
 
-    /// Starts to search for a member, if it is lost and this node is responsible for it.
+    /// Starts to redial a member that went down without leaving, if this node is one of the nodes
+    /// responsible for finding it again.
     pub(crate) fn search(&mut self, slot: Slot, tables: &Tables, cx: &mut Context) {
         if self.schedule.get(slot).is_some() || cx.is_leaving() || !is_sought(slot, tables, cx) {
             return;
@@ -176,7 +178,8 @@ impl DialPlanner {
         }
     }
 
-    /// Dials the contacts of a partition check, instead of earlier ones that have not answered.
+    /// Dials the members that a partition check wants to contact. Cancels the check's earlier dials
+    /// that have not been answered.
     pub(crate) fn contact(&mut self, peers: Vec<Peer>, cx: &mut Context) {
         let is_earlier =
             |dial: &Dial| dial.found.is_none() && matches!(dial.target, DialTarget::Contact(_));
@@ -188,22 +191,22 @@ impl DialPlanner {
         }
     }
 
-    // The reasons to stop.
+    // Events that cancel dials.
 
     /// Drops the future dials to a member.
     pub(crate) fn unschedule(&mut self, slot: Slot) {
         self.schedule.remove(slot);
     }
 
-    /// Cancels the dials to a life that has a session now, or was disconnected.
+    /// Cancels the dials to a peer that now has a session, or that the user has disconnected.
     pub(crate) fn cancel(&mut self, peer: &Peer, cx: &mut Context) {
         for target in self.dials.cancel_all(|dial| dial.is_to(peer), cx) {
             self.settle(&target, cx.now);
         }
     }
 
-    /// Stops dialling a life that went down. If it was a seed, its address is dialled soon, to find
-    /// the next life.
+    /// Stops dialling a member that went down. If it was a seed, its address is dialled again soon,
+    /// to find the node after a restart.
     pub(crate) fn member_down(
         &mut self,
         slot: Slot,
@@ -218,8 +221,8 @@ impl DialPlanner {
         self.discovery.lost(peer.creation, cx.now, &mut cx.rng);
     }
 
-    /// Cancels the dials on which this node has not asked for a session. The others continue,
-    /// because their peers have to be told that this node leaves.
+    /// Called when this node leaves. Cancels the dials that have not asked for a session yet. The
+    /// others continue, because their peers have to be told that this node leaves.
     pub(crate) fn leave(&mut self, cx: &mut Context) {
         self.dials.cancel_all(|dial| dial.found.is_none(), cx);
     }
@@ -262,8 +265,8 @@ impl DialPlanner {
         target
     }
 
-    /// Asks the node that answered for a session, unless one is open or being opened. A member that
-    /// left or was disconnected gets no session just because it is a seed.
+    /// Asks the node that answered for a session, unless one is open or being opened. A dial to a
+    /// seed's address is also cancelled if the node there has left or was disconnected.
     pub(crate) fn proceed(
         &mut self,
         dial: DialId,
@@ -367,12 +370,12 @@ impl DialPlanner {
         self.dials.len()
     }
 
-    /// Whether this node has asked this life for a session.
+    /// Whether this node has asked this peer for a session.
     pub(crate) fn is_proceeding_to(&self, creation: Creation) -> bool {
         self.dials.is_proceeding_to(creation)
     }
 
-    /// Whether a seed has answered that is not up yet.
+    /// Whether a seed has answered a dial, but is not up yet.
     pub(crate) fn is_waiting_for_seed(&self, members: &MemberTable) -> bool {
         let is_missing = |peer: &Peer| members.up(peer.creation).is_none();
         self.dials.is_proceeding_to_seed() || self.discovery.postponed().any(is_missing)
@@ -442,7 +445,8 @@ impl DialPlanner {
         let Some((slot, member)) = tables.members.by_life(peer.creation) else {
             return;
         };
-        // If the other attempt fails, the member is dialled again.
+        // No redial is needed if a session is open or being opened. If opening it fails, the member
+        // is dialled again then.
         if tables.sessions.is_open(slot) || self.is_opening(peer, tables) {
             return;
         }
@@ -488,7 +492,8 @@ impl DialPlanner {
         }
     }
 
-    /// Delays the next dial to the address of a seed, because the node there needs none.
+    /// If the target is a seed's address, delays the next dial to it by the maximum back-off,
+    /// because the node there already has a session or needs none.
     fn settle(&mut self, target: &DialTarget, now: Instant) {
         if let DialTarget::Address(at) = target {
             self.discovery.settle(*at, now);
@@ -524,7 +529,7 @@ impl Evidence {
     }
 }
 
-/// Whether the member is lost, and this node is responsible for finding it.
+/// Whether the member went down without leaving, and this node is responsible for redialling it.
 fn is_sought(slot: Slot, tables: &Tables, cx: &Context) -> bool {
     let is_lost = |member: &Member| {
         member.state == MemberState::Down && member.reported == ReportedState::NotUp

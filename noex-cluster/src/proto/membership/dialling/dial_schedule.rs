@@ -11,7 +11,7 @@ use crate::proto::membership::members::Slot;
 pub(super) struct ScheduledDial {
     /// The back-off between attempts.
     pub backoff: Backoff,
-    /// Whether users wait for the session.
+    /// Whether a queued signal or a reconnect request is waiting for the session.
     pub is_wanted: bool,
     /// When the first attempt was due.
     pub since: Instant,
@@ -91,7 +91,8 @@ impl DialSchedule {
         self.dials.get_mut(&slot)
     }
 
-    /// The members that users wait for and that have no next attempt.
+    /// The members for which a signal or a reconnect request is waiting, but no attempt is
+    /// scheduled.
     pub(super) fn waiting(&self) -> Vec<Slot> {
         let waiting = self
             .dials

@@ -14,12 +14,12 @@ use crate::proto::membership::output::{DialId, Endpoint, Output};
 pub(crate) enum DialTarget {
     /// Any node at an address of a seed.
     Address(SocketAddr),
-    /// A specific life of a node. The dial opens a session with it.
+    /// A specific life (run) of a node. The dial opens a session with it.
     Member(Peer),
-    /// A specific life of a node. The dial opens a session for gossip, because few neighbours are
-    /// reachable.
+    /// A member that is dialled during a partition check. The dial opens a session for gossip,
+    /// because few neighbours are reachable.
     Contact(Peer),
-    /// A specific life of a node. The dial only checks whether it answers.
+    /// A member that is dialled only to check whether it answers. No session is opened.
     Probe(Peer),
 }
 
@@ -41,7 +41,7 @@ pub(super) struct DialTable {
 }
 
 impl DialTarget {
-    /// The targeted life, unless the target is an address.
+    /// The peer that is dialled, or `None` if the target is an address.
     pub(super) const fn peer(&self) -> Option<&Peer> {
         match self {
             Self::Address(_) => None,
@@ -51,7 +51,7 @@ impl DialTarget {
 }
 
 impl Dial {
-    /// Whether this life is the target, or was asked for a session.
+    /// Whether `peer` is the target of this dial, or has answered it and was asked for a session.
     pub(super) fn is_to(&self, peer: &Peer) -> bool {
         self.found.as_ref() == Some(peer) || self.target.peer() == Some(peer)
     }
@@ -120,7 +120,7 @@ impl DialTable {
         }
     }
 
-    /// Changes the target of a dial to `peer`, which answered instead of the expected life.
+    /// Changes the target of a dial to `peer`, which answered instead of the expected peer.
     pub(super) fn retarget(&mut self, dial: DialId, peer: Peer) {
         if let Some(dial) = self.dials.get_mut(&dial) {
             dial.target = DialTarget::Member(peer);
@@ -135,7 +135,7 @@ impl DialTable {
         self.dials.len()
     }
 
-    /// Whether a dial to open a session with this life is in progress.
+    /// Whether a dial to open a session with `peer` is in progress.
     pub(super) fn is_dialling(&self, peer: &Peer) -> bool {
         let is_to_peer = |dial: &Dial| match &dial.target {
             DialTarget::Member(target) | DialTarget::Contact(target) => target == peer,
@@ -144,7 +144,7 @@ impl DialTable {
         self.dials.values().any(is_to_peer)
     }
 
-    /// Whether a dial to check whether this life answers is in progress.
+    /// Whether a dial to check whether `peer` answers is in progress.
     pub(super) fn is_probing(&self, peer: &Peer) -> bool {
         let is_probe =
             |dial: &Dial| matches!(&dial.target, DialTarget::Probe(target) if target == peer);
@@ -158,7 +158,7 @@ impl DialTable {
         self.dials.values().any(is_proceeding_to_seed)
     }
 
-    /// Whether a session with this life of a node is being opened by a dial.
+    /// Whether a dial has reached the node with this creation, and has asked it for a session.
     pub(super) fn is_proceeding_to(&self, creation: Creation) -> bool {
         let mut found = self.dials.values().filter_map(|dial| dial.found.as_ref());
         found.any(|peer| peer.creation == creation)

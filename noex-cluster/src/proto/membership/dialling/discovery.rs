@@ -10,8 +10,8 @@ use rand::seq::SliceRandom;
 
 use crate::proto::backoff::{Backoff, BackoffPolicy};
 
-/// The maximum number of addresses of one seed that are dialled. One that answers is enough to find
-/// all members.
+/// The maximum number of addresses of one seed that are dialled. A single address that answers is
+/// enough to find all members.
 pub(super) const ADDRESSES_MAX: usize = 256;
 
 /// The delay before an address is due again, if too many dials were in progress or a session with
@@ -118,7 +118,7 @@ impl Discovery {
             return;
         }
         entry.backoff.reset();
-        // Random, so that nodes that started together do not keep resolving together.
+        // Add jitter, so that nodes that started together do not always resolve at the same time.
         let interval = self.interval.mul_f64(rng.random_range(0.9..=1.0));
         entry.resolve_at = Some(now + interval);
         self.addresses
@@ -130,8 +130,8 @@ impl Discovery {
         new.sort_unstable();
         new.dedup();
         if new.len() > room {
-            // Keep a random part of the addresses. Nodes that keep different parts still find each
-            // other.
+            // Keep a random subset of the addresses. Nodes that keep different subsets still find
+            // each other.
             new.shuffle(rng);
             new.truncate(room);
         }
@@ -203,8 +203,8 @@ impl Discovery {
         }
     }
 
-    /// Schedules dials to the addresses of a life that went down, to find the next life of the
-    /// node.
+    /// Schedules dials to the addresses of a member that went down, to find the node again after a
+    /// restart.
     pub(super) fn lost(&mut self, creation: Creation, now: Instant, rng: &mut impl RngExt) {
         let is_there = |address: &&mut Address| {
             address

@@ -13,18 +13,18 @@
 //! 1. **Only neighbours always have a session**, so that the number of sockets does not grow with
 //!    the cluster.
 //! 2. **Of two new neighbours, the one with the smaller identity dials first**, so that dials
-//!    rarely cross. The other one waits for half an interval, unless it replaces observers that
-//!    went down.
+//!    rarely cross. The other one waits for half a heartbeat interval, unless it replaces observers
+//!    that went down.
 //! 3. **A neighbour is redialled at once when its session is lost.** If the process was killed, the
 //!    host refuses the connection, and this [`Evidence`] detects the failure without a time-out.
 //!    If the session was younger than a second, the dial waits 200 ms.
 //! 4. **An unanswered dial to a neighbour or a lost member is replaced after about an interval.**
 //!    When the network is back, a new socket connects sooner than one that waits to retransmit.
 //! 5. **Seeds are dialled for as long as the node runs**, so that parts of a cluster that were
-//!    started separately merge. One is asked for a session at a time, because it reveals all
-//!    members. Seeds that are up are skipped.
-//! 6. **The number of dials is limited**, because each uses a socket. Dials to neighbours and
-//!    contacts don't wait for room, because the detection time depends on them.
+//!    started separately merge. Only one seed at a time is asked for a session, because a single
+//!    session reveals all members. Seeds that are up are skipped.
+//! 6. **The number of dials is limited**, because each uses a socket. Dials to neighbours and for a
+//!    partition check are exempt, because the detection time depends on them.
 
 mod discovery;
 mod dial_table;

@@ -15,29 +15,31 @@ use crate::proto::membership::message::{
 use crate::proto::membership::output::{Output, SessionId};
 use crate::proto::membership::tables::Tables;
 
-/// The minimum time between two sends. Updates in between are sent together.
+/// The minimum time between two batches of updates. Updates that arise in between are collected for
+/// the next batch.
 const BATCH: Duration = Duration::from_millis(20);
 
-/// How often a digest is sent to a random neighbour.
+/// How often a digest (a hash of this node's view of the members) is sent to a random neighbour.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often a digest is sent while two parts of the cluster merge.
 const MERGE_INTERVAL: Duration = Duration::from_millis(300);
 
-/// How long two parts of the cluster are assumed to merge.
+/// For how long after a member returns from being down two parts of the cluster are assumed to be
+/// merging.
 const MERGE_TIME: Duration = Duration::from_secs(3);
 
-/// A view is settled if it has not changed for this long.
+/// How long the view of the members must be unchanged to count as settled. Only settled views are
+/// compared.
 const SETTLED_AFTER: Duration = Duration::from_secs(1);
 
-/// A peer that asks for the whole view does not receive it twice within this time.
+/// The minimum time before the whole view of the members is sent again to a peer that asks for it.
 const STATE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A digest does not cause this node to send its whole view to the same peer twice within this
-/// time.
+/// The minimum time before the whole view is sent to a peer again because its digest differs.
 const SHORT_STATE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long every new session carries gossip.
+/// How long a new session carries gossip even if its peer is not a neighbour.
 const NEW_SESSION_GOSSIP_TIME: Duration = Duration::from_secs(5);
 
 /// Decides what is gossiped on which session, and when.
@@ -48,9 +50,10 @@ pub(crate) struct Gossiper {
     /// The earliest time for the next batch.
     batch_at: Instant,
     digest_at: Instant,
-    /// Until when two parts of the cluster are assumed to merge.
+    /// Until when two parts of the cluster are assumed to be merging. Digests are sent more often
+    /// until then.
     merging_until: Instant,
-    /// New sessions, and until when they carry gossip even if the peer is no neighbour.
+    /// New sessions, and until when they carry gossip even if the peer is not a neighbour.
     new_sessions: BTreeMap<SessionId, Instant>,
     /// When the whole view was last sent on each session.
     view_sent_at: BTreeMap<SessionId, Instant>,
@@ -80,7 +83,7 @@ impl Gossiper {
         self.view_sent_at.remove(&session);
     }
 
-    /// Stops using the sessions that are not new any more.
+    /// Stops gossiping on sessions that only carried gossip because they were new.
     pub(crate) fn expire(&mut self, now: Instant) {
         self.new_sessions.retain(|_, until| *until > now);
     }
@@ -91,7 +94,7 @@ impl Gossiper {
         self.digest_at = self.digest_at.min(now + MERGE_INTERVAL);
     }
 
-    /// Collects the updates that the parts have queued, and sends them if a batch is due.
+    /// Collects the updates that were queued in `cx`, and sends them if a batch is due.
     pub(crate) fn flush(&mut self, tables: &Tables, cx: &mut Context) {
         self.outbox.extend(cx.take_updates());
         if self.outbox.is_empty() || cx.now < self.batch_at {
@@ -140,7 +143,7 @@ impl Gossiper {
         cx.send(chosen, Message::Digest(digest));
     }
 
-    /// Reports the statistics of a member, and keeps them for digests.
+    /// Reports the statistics of a member to the driver, and keeps them to pass them on in digests.
     pub(crate) fn stats_received(
         &mut self,
         peer: &Peer,
@@ -158,7 +161,8 @@ impl Gossiper {
         self.stats.add(report, cx.now);
     }
 
-    /// Starts an exchange of views if the peer's view and this node's are settled and differ.
+    /// Handles a peer's digest. Exchanges the whole views of the members if their hashes differ and
+    /// neither view has changed recently.
     pub(crate) fn digest_received(
         &mut self,
         session: SessionId,
@@ -232,7 +236,8 @@ impl Gossiper {
         sent_at.is_some_and(|at| cx.elapsed(*at) < within)
     }
 
-    /// While parts of the cluster merge, the view always counts as settled.
+    /// Whether the view has been unchanged for long enough to compare it with a peer's view. Always
+    /// `true` while parts of the cluster merge.
     fn is_settled(&self, members: &MemberTable, cx: &Context) -> bool {
         cx.elapsed(members.view().changed_at) >= SETTLED_AFTER || cx.now < self.merging_until
     }

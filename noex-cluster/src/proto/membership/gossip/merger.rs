@@ -11,25 +11,29 @@ use crate::proto::membership::members::{MemberTable, Slot};
 use crate::proto::membership::message::{Life, MemberState, Record, Update};
 use crate::proto::membership::output::SessionId;
 
-/// The maximum difference by which a reported incarnation can exceed the known one. In
-/// milliseconds, this is almost nine thousand years.
+/// The maximum difference by which a reported incarnation can exceed the known one. Incarnations
+/// start as timestamps in milliseconds, so this is almost nine thousand years.
 const INCARNATION_STEP_MAX: u64 = 1 << 48;
 
-/// Turns statements about members into changes, and keeps those that can't take effect yet.
+/// Turns gossip about members into changes of the member table, and stores the gossip that can't
+/// take effect yet.
 #[derive(Debug, Default)]
 pub(crate) struct Merger {
     /// Members that others reported as down, and until when each can refute it.
     reports: BTreeMap<Creation, Instant>,
-    /// Lives that are up, and the later life that replaces each once it is down.
+    /// The records of restarted nodes, keyed by the creation of the previous run, which is still
+    /// considered up. Each record is merged once that run is down.
     successors: BTreeMap<Creation, Record>,
-    /// The last other life of this node that this life has raised its incarnation above.
+    /// The creation of the last other run of this node that was seen in gossip. This node has
+    /// already raised its incarnation above that run's.
     outranked_life: Option<Creation>,
 }
 
-/// A change of the member table that a statement requires.
+/// A change of the member table that follows from received gossip.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// An unknown life is up. The record is forwarded only if there is room for it.
+    /// An unknown life (run) of a node is up. Its record is forwarded only if the member table has
+    /// room for it.
     Joined(Record, Option<SessionId>),
     /// A member that was not up is up at this incarnation.
     Returned(Slot, u64),
@@ -123,20 +127,21 @@ impl Merger {
         self.reports.remove(&creation);
     }
 
-    /// Forgets a life that went down. Returns its successor, which can be merged now.
+    /// Drops the state for a member that went down. Returns the record of a later run of the same
+    /// node, if there is one, so that the caller can merge it now.
     pub(crate) fn member_down(&mut self, creation: Creation) -> Option<Record> {
         self.reports.remove(&creation);
         self.successors.remove(&creation)
     }
 
-    /// Whether a later life of the same node is reported as up.
+    /// Whether a later life (run) of the same node is reported as up.
     pub(crate) fn has_successor(&self, creation: Creation) -> bool {
         self.successors.contains_key(&creation)
     }
 
-    /// Refutes a record that reports this node as down or left, or that is about another life of
-    /// it. This is done only once for each other life: if that is a live node with the same
-    /// identity, it raises its incarnation too, and the two would never stop.
+    /// Refutes a record that reports this node as down or left, or that is about another life (run)
+    /// of this node. Each other life is refuted only once: if it is a running node with the same
+    /// identity, the two would otherwise raise their incarnations forever.
     fn own_record(&mut self, record: &Record, members: &MemberTable) -> Option<Change> {
         let life = record.life();
         let is_new = if life.creation == members.own_peer().creation {
@@ -194,8 +199,8 @@ impl Merger {
             return None;
         }
         self.successors.insert(known.creation, record.clone());
-        // If this update reaches the known life, that life raises its incarnation above the
-        // reported one.
+        // If the known life is still running, it receives this update, and raises its incarnation
+        // above the reported one.
         cx.gossip(Update::Up(record.clone()), from);
         if successor.is_some_and(|successor| successor.creation == reported.creation) {
             return None;
@@ -204,8 +209,8 @@ impl Merger {
     }
 }
 
-/// Whether this incarnation is plausible. A life starts with the time of its clock as incarnation,
-/// and only raises it in small steps.
+/// Whether this incarnation is plausible. A node uses its start time as its first incarnation, and
+/// only raises it in small steps.
 pub(crate) fn is_credible(life: Life, members: &MemberTable) -> bool {
     is_step_credible(life, known_incarnation(life, members))
 }

@@ -7,8 +7,8 @@
 //!    reaches every node in a few hops, and the flood ends by itself.
 //! 2. **The first update is sent at once, and later ones in batches.** A single failure spreads
 //!    without delay, and many failures don't multiply the messages.
-//! 3. **A new session carries gossip for a while, even if the peer is no neighbour.** It may be the
-//!    only connection between two parts of the cluster that are merging.
+//! 3. **A new session carries gossip for a while, even if the peer is not a neighbour.** It may be
+//!    the only connection between two parts of the cluster that are merging.
 //! 4. **Nodes compare hashes of their views, and exchange the views if they differ**
 //!    (anti-entropy), because updates are lost with their session. A view that has just changed is
 //!    not compared, except while parts of the cluster merge: the updates are probably on their way.

@@ -12,22 +12,23 @@ use crate::proto::membership::message::{Life, MemberIdentity, MemberState, Recor
 pub(crate) struct Slot(pub u32);
 
 impl Slot {
-    /// Stands for this node, which is not in the table.
+    /// A placeholder for this node, which has no entry in the member table.
     pub(crate) const OWN: Self = Self(u32::MAX);
 }
 
-/// A node on the rings.
+/// Identifies a node on the rings, from which the observers of each node are chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Place {
     pub creation: Creation,
     pub slot: Slot,
 }
 
-/// One member, in its latest known life. Only the table has a mutable reference to it.
+/// One member, in its latest known life (run). Only the table has a mutable reference to it.
 #[derive(Debug)]
 pub(crate) struct Member {
     identity: Arc<MemberIdentity>,
-    /// Whether the member proved its key to this node. Otherwise the key comes from gossip.
+    /// Whether the member has authenticated to this node with its key. Otherwise the key is only
+    /// known from gossip.
     is_proved: bool,
     /// The highest known incarnation.
     pub incarnation: u64,
@@ -78,7 +79,7 @@ impl Member {
         }
     }
 
-    /// Records an identity that the member proved, with its key.
+    /// Stores the identity and key with which the member has authenticated.
     pub(super) fn prove(&mut self, identity: &Arc<MemberIdentity>) {
         self.identity = Arc::clone(identity);
         self.is_proved = true;
@@ -88,7 +89,7 @@ impl Member {
         self.state == MemberState::Up
     }
 
-    /// Whether this node should have a session with the member if it is a neighbour.
+    /// Whether this node may open a session with the member: it is up, and users know it as up.
     pub(crate) fn is_session_allowed(&self) -> bool {
         self.is_up() && self.reported == ReportedState::Up
     }
@@ -115,12 +116,12 @@ impl Member {
         self.identity.peer.creation
     }
 
-    /// Whether `key` differs from the key that the member proved to have.
+    /// Whether the member has authenticated with a key other than `key`.
     pub(crate) fn contradicts(&self, key: [u8; 32]) -> bool {
         self.is_proved && self.identity.key != key
     }
 
-    /// The member's life and incarnation.
+    /// The member's creation and incarnation.
     pub(crate) fn life(&self) -> Life {
         Life {
             creation: self.creation(),

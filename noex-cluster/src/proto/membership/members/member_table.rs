@@ -21,7 +21,7 @@ pub(super) const MEMORY: Duration = Duration::from_hours(24);
 /// How often the table is searched for members that can be forgotten.
 const FORGET_INTERVAL: Duration = Duration::from_mins(1);
 
-/// After a member said goodbye, the time-out for reading its lane to the end. The peer has written
+/// How long to wait for the remaining signals of a member that said goodbye. The member has written
 /// everything by then, but a busy node may need a while to read it.
 const LANE_END_TIMEOUT: Duration = Duration::from_millis(1_500);
 
@@ -37,7 +37,7 @@ pub struct OwnIdentity {
     pub incarnation: u64,
 }
 
-/// This node and the other members, indexed by identity and by life.
+/// This node and the other members, indexed by node id and by creation.
 #[derive(Debug)]
 pub(crate) struct MemberTable {
     own: Record,
@@ -54,10 +54,10 @@ pub(crate) struct MemberTable {
     forget_at: Instant,
 }
 
-/// A summary of the lives that are up, including this node.
+/// A summary of the members that are up, including this node.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct View {
-    /// A hash of the lives and their incarnations, which does not depend on their order.
+    /// A hash of the members' creations and incarnations, which does not depend on their order.
     pub hash: u64,
     pub changed_at: Instant,
 }
@@ -83,8 +83,8 @@ impl MemberTable {
         }
     }
 
-    /// Adds a life that is not up yet, instead of the one that it [displaces](Self::displaced_by).
-    /// Returns `None` if the table is full of members that are up.
+    /// Adds a member without marking it as up, and removes the member that it
+    /// [displaces](Self::displaced_by). Returns `None` if the table is full of members that are up.
     pub(crate) fn insert(&mut self, record: &Record, cx: &mut Context) -> Option<Slot> {
         let peer = &record.identity.peer;
         match self.displaced_by(&peer.id) {
@@ -116,7 +116,8 @@ impl MemberTable {
         }
     }
 
-    /// Records the key that a member proved. Returns `false` if it has proved another one before.
+    /// Records the key with which a member has authenticated. Returns `false` if it has
+    /// authenticated with another key before.
     pub(crate) fn prove(&mut self, slot: Slot, identity: &Arc<MemberIdentity>) -> bool {
         match self.get_mut(slot) {
             Some(member) if !member.contradicts(identity.key) => {
@@ -161,7 +162,8 @@ impl MemberTable {
         true
     }
 
-    /// Refutes a statement against this node at `incarnation`, by gossiping a higher one.
+    /// Refutes a vote or a report against this node at `incarnation`, by raising this node's
+    /// incarnation above it and gossiping the new one.
     pub(crate) fn refute(&mut self, incarnation: u64, cx: &mut Context) {
         if incarnation < self.own.incarnation || cx.is_leaving() {
             return;
@@ -192,7 +194,8 @@ impl MemberTable {
         }
     }
 
-    /// Tells users about a new session, if its peer is up. The session ends a disconnection.
+    /// Tells users about a new session, if its peer is up. A peer that was disconnected is reported
+    /// as up again.
     pub(crate) fn report_session(&mut self, slot: Slot, session: SessionId, cx: &mut Context) {
         self.end_disconnection(slot);
         self.report_up(slot, None, cx);
@@ -294,8 +297,8 @@ impl MemberTable {
         self.view
     }
 
-    /// The member that has to make room for a new life of this node: its previous life, or in a
-    /// full table the member that has been gone longest.
+    /// Returns the member that must be removed before the node `id` is added: the previous run of
+    /// that node or, if the table is full, the member that has been gone longest.
     pub(crate) fn displaced_by(&self, id: &NodeId) -> Option<Slot> {
         let previous = self.slot_of(id);
         if previous.is_some() || self.len() < MEMBERS_MAX {
@@ -306,7 +309,8 @@ impl MemberTable {
             .map(|(slot, _)| slot)
     }
 
-    /// The record of another life of the same node, if that seems to be the later one.
+    /// Returns the table's record of another life (run) of the same node, if that life seems to be
+    /// later than the one in `record`.
     pub(crate) fn later_life(&self, record: &Record) -> Option<Record> {
         let peer = &record.identity.peer;
         let (_, member) = self.by_id(&peer.id)?;
@@ -343,7 +347,7 @@ impl MemberTable {
         self.by_id.get(id).copied()
     }
 
-    /// The slot of this life, if it is the latest known life of its node.
+    /// The slot of the member with this creation. Only the latest known run of each node is found.
     pub(crate) fn slot_of_life(&self, creation: Creation) -> Option<Slot> {
         self.by_life.get(&creation).copied()
     }
@@ -354,18 +358,18 @@ impl MemberTable {
         Some((slot, self.get(slot)?))
     }
 
-    /// The member with this life, if it is the latest known life of its node.
+    /// The member with this creation. Only the latest known run of each node is found.
     pub(crate) fn by_life(&self, creation: Creation) -> Option<(Slot, &Member)> {
         let slot = self.slot_of_life(creation)?;
         Some((slot, self.get(slot)?))
     }
 
-    /// The member with this life, if it is up.
+    /// The member with this creation, if it is up.
     pub(crate) fn up(&self, creation: Creation) -> Option<(Slot, &Member)> {
         self.by_life(creation).filter(|(_, member)| member.is_up())
     }
 
-    /// The position of a member on the rings.
+    /// The creation and slot by which a member is found on the rings.
     pub(crate) fn place(&self, slot: Slot) -> Option<Place> {
         let creation = self.get(slot)?.creation();
         Some(Place { creation, slot })
@@ -411,7 +415,7 @@ impl MemberTable {
 }
 
 impl View {
-    /// Adds a life at its incarnation, or removes it.
+    /// Adds a member at this incarnation to the hash, or removes it if it was added before.
     const fn toggle(&mut self, life: Life, now: Instant) {
         self.hash ^= mix(life.creation.bits() ^ mix(life.incarnation));
         self.changed_at = now;

@@ -1,4 +1,5 @@
-//! Pure: `NeighbourTable`, which follows the members and finds the neighbours on the rings.
+//! Pure: `NeighbourTable`, which keeps the rings in sync with the member table, and computes this
+//! node's neighbours from them.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -23,7 +24,7 @@ pub(crate) struct NeighbourTable {
     /// Members that went down recently, and when they are removed from the rings.
     recently_down: VecDeque<(Instant, Place)>,
     observers: BTreeSet<Slot>,
-    /// The observers and the subjects.
+    /// All neighbours: the members that monitor this node, and the members that it monitors.
     all: BTreeSet<Slot>,
     /// When to recompute the neighbours.
     update_at: Option<Instant>,
@@ -37,9 +38,10 @@ pub(crate) struct NeighbourTable {
 pub(crate) struct NewNeighbours {
     /// All members that send their heartbeats to this node.
     pub subjects: BTreeSet<Slot>,
-    /// The observers and subjects that were no neighbours before.
+    /// The members that have just become neighbours.
     pub added: Vec<Slot>,
-    /// Whether members went down recently. All former observers of a new subject may be among them.
+    /// Whether members went down recently. If so, a new subject may have lost all its former
+    /// observers, and has to be checked at once.
     pub is_adoption: bool,
 }
 
@@ -83,7 +85,7 @@ impl NeighbourTable {
         self.update_at.get_or_insert(at);
     }
 
-    /// Removes a life that is about to lose its slot.
+    /// Removes a member from the rings, before its slot in the member table is reused.
     pub(crate) fn remove(&mut self, slot: Slot, members: &MemberTable) {
         if let Some(place) = members.place(slot) {
             self.rings.remove(place);
@@ -167,7 +169,7 @@ impl NeighbourTable {
         self.rings.observers(place, is_eligible)
     }
 
-    /// Whether this node has to search for the member if it is lost.
+    /// Whether this node is responsible for redialling the member if it goes down without leaving.
     pub(crate) fn is_searcher(&self, slot: Slot, members: &MemberTable) -> bool {
         let is_live = |slot| slot == Slot::OWN || members.is_up(slot);
         members.place(slot).is_some_and(|place| {

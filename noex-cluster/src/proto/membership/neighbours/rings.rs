@@ -12,7 +12,7 @@ use noex_core::Creation;
 use crate::proto::membership::members::{Place, Slot};
 use crate::proto::membership::message::mix;
 
-/// The rings.
+/// Several circular orderings of the members. Each ring provides one observer for each node.
 #[derive(Debug)]
 pub(super) struct Rings {
     rings: Vec<Vec<RingEntry>>,
@@ -25,7 +25,7 @@ struct RingEntry {
 }
 
 impl Rings {
-    /// Creates empty rings, but at least one.
+    /// Creates `count` empty rings, or one if `count` is 0.
     pub(super) fn new(count: usize) -> Self {
         Self {
             rings: vec![Vec::new(); count.max(1)],
@@ -77,7 +77,8 @@ impl Rings {
         chosen
     }
 
-    /// The nodes that come shortly before a node on the rings. Its subjects are among them.
+    /// The nodes that come shortly before `of` on any ring. They include all nodes that `of`
+    /// observes.
     pub(super) fn candidates(&self, of: Place, is_eligible: impl Fn(Slot) -> bool) -> Vec<Slot> {
         let mut found: Vec<Slot> = Vec::new();
         for number in 0..self.rings.len() {
@@ -89,8 +90,8 @@ impl Rings {
         found
     }
 
-    /// The nodes that have to look for `of` if it is down: the next ones on the first two rings
-    /// that `is_eligible` accepts.
+    /// The nodes that have to redial `of` if it is down: on each of the first two rings, the next
+    /// node that `is_eligible` accepts.
     pub(super) fn searchers(
         &self,
         of: Place,
@@ -131,8 +132,8 @@ impl RingEntry {
     }
 }
 
-/// The position of a life on a ring: its random creation, mixed with the number of the ring by
-/// `SplitMix64` (Steele et al., 2014). No two lives have the same position.
+/// The position of a member on a ring: its random creation, mixed with the number of the ring by
+/// `SplitMix64` (Steele et al., 2014). No two creations have the same position.
 fn position(ring: u64, creation: Creation) -> u64 {
     let mixed = mix(creation.bits() ^ mix(ring.wrapping_add(0x9e37_79b9_7f4a_7c15)));
     mix(mixed)

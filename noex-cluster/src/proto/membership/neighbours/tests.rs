@@ -1,4 +1,4 @@
-//! Tests of the table of neighbours. The rings have their own.
+//! Tests of the table of neighbours. The tests of the rings are in `rings.rs`.
 
 use crate::proto::membership::context::Context;
 use crate::proto::membership::fixtures::{cluster, connect, find_neighbours, outputs, peer, slot};

@@ -44,7 +44,7 @@ pub(crate) struct Session {
     idle_close: Option<IdleClose>,
 }
 
-/// The progress of an idle close.
+/// The progress of closing an idle session.
 #[derive(Debug, Clone, Copy)]
 struct IdleClose {
     /// When the session counts as lost if it is still open.
@@ -54,7 +54,8 @@ struct IdleClose {
 }
 
 impl SessionTable {
-    /// Records an accepted request. It replaces an earlier one of the same life.
+    /// Records an accepted request for a session. Closes any earlier session of the same peer that
+    /// was accepted but is not open yet.
     pub(crate) fn accept(&mut self, session: SessionId, peer: Creation, cx: &mut Context) {
         for (session, _) in self.accepting.extract_if(.., |_, other| *other == peer) {
             cx.emit(Output::CloseSession { session });
@@ -114,7 +115,7 @@ impl SessionTable {
         idle_close.is_confirmed.then_some(Ending::Idle(open.slot))
     }
 
-    /// Starts the idle close of a session, for this node or at the request of the peer.
+    /// Starts to close an idle session, on this node's initiative or at the request of the peer.
     pub(crate) fn begin_idle_close(
         &mut self,
         session: SessionId,
@@ -172,7 +173,7 @@ impl SessionTable {
         }
     }
 
-    /// The sessions with an idle close that has timed out.
+    /// Returns `Ending::Lost` for each idle session that did not finish closing in time.
     pub(crate) fn overdue_idle_closes(&self, cx: &Context) -> Vec<Ending> {
         let is_overdue = |open: &&Session| cx.is_due(open.idle_close.map(|close| close.until));
         let overdue = self.open.values().filter(is_overdue);
@@ -207,7 +208,7 @@ impl SessionTable {
         heard_at.is_some_and(|at| cx.elapsed(at) < cx.rules.heartbeat_interval)
     }
 
-    /// Whether a session with this life was accepted and is not open yet.
+    /// Whether a session with this peer was accepted and is not open yet.
     pub(crate) fn is_accepting(&self, creation: Creation) -> bool {
         self.accepting.values().any(|peer| *peer == creation)
     }

@@ -42,7 +42,7 @@ fn an_idle_session_stays_open_until_this_node_has_read_everything() {
 #[test]
 fn an_idle_session_stays_open_until_the_peer_has_read_everything() {
     let (mut sessions, members, mut cx) = connected();
-    // The end of the lane overtakes the peer's request.
+    // The end of the lane arrives before the peer's request to close the idle session.
     assert_eq!(sessions.lane_ended(SESSION, &members, &mut cx), None);
     sessions.begin_idle_close(SESSION, &members, &mut cx);
     assert!(sent(&mut cx).contains(&(1, Message::IdleCloseAck)));

@@ -32,8 +32,8 @@ pub(super) fn task() -> Arc<Task> {
     Arc::new(Task(Notify::new()))
 }
 
-/// A reply that counts its clones. If each of them is dropped exactly once, one reference is left
-/// at the end of the model.
+/// A reply whose reference count tracks its clones. If each clone is dropped exactly once, one
+/// reference is left at the end of the model.
 pub(super) type Reply = Arc<()>;
 
 /// A call in a model, with everything that is needed to check its result.
@@ -66,7 +66,7 @@ impl Call {
         spawn(move || assert!(handle.reply(reply).is_none(), "the caller is on this node"))
     }
 
-    /// Ends the call from another thread because it timed out, as the sweep or a server does.
+    /// Times the call out from another thread, as the deadline sweep or a server would.
     pub(super) fn expire(&self) -> thread::JoinHandle<()> {
         let (cell, generation) = (self.cell, self.generation);
         spawn(move || {

@@ -86,7 +86,7 @@ fn loom_two_threads_expire_the_same_call() {
 fn loom_an_expired_call_reports_its_expiry_if_its_handle_is_dropped() {
     loom::model(|| {
         let (call, mut waiting, mut handle) = Call::open();
-        // A server drops the handle of an expired call.
+        // Act like a server that finds an expired call and drops its handle.
         let (cell, generation) = (call.cell, call.generation);
         let server = spawn(move || {
             cell.expire(generation);

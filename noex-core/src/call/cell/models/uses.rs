@@ -9,8 +9,8 @@ use super::call::{Call, OTHER, OWNER, Reply, join, timeout_info, wait};
 use crate::call::cell::{CallStatus, Expiry, Generation, Handle, Outcome, ReplyReceiver};
 use crate::call::pool;
 
-/// Ends the call, and begins one with other `Deadlines` in the same cell. Returns the two sides of
-/// the new call.
+/// Completes `call`, and starts a second call in the same cell, as if from another node. Returns
+/// the receiver, the handle and the generation of the second call.
 fn use_again(
     call: &Call,
     (mut waiting, mut handle): (ReplyReceiver<Reply>, Handle<Reply>),
@@ -24,7 +24,7 @@ fn use_again(
     cell.open(timeout_info(OTHER), at, caller)
 }
 
-/// Answers the second call, which must not be affected by what the sweep did.
+/// Answers the second call, and checks that the other thread has not affected it.
 fn finish(call: Call, sides: (ReplyReceiver<Reply>, Handle<Reply>)) {
     let (mut waiting, mut handle) = sides;
     handle.reply(Arc::clone(&call.reply));
