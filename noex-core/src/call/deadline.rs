@@ -134,7 +134,7 @@ impl Deadlines {
         // Clone the waker first, because cloning can run arbitrary code, which may panic.
         let caller = caller.clone();
         let (at, timeout) = match wait {
-            Wait::For(timeout) if timeout > EXACT_UP_TO => (None, timeout.min(WAIT_MAX)),
+            Wait::For(timeout) if timeout > EXACT_UP_TO => (None, timeout),
             Wait::For(timeout) => (Some(self.nanos(Instant::now() + timeout)), timeout),
             Wait::Until(deadline) => (Some(self.nanos(deadline)), Duration::ZERO),
         };

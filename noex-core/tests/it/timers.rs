@@ -104,3 +104,13 @@ async fn a_timer_that_is_started_for_an_owner_that_has_ended_is_removed() {
         assert_eq!(node.read_timer(owner.pid(), timer), None);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_wait_for_the_end_of_a_process_lasts_for_years() {
+    let node = LocalNode::start(id(1));
+    let process = run(&node, |_mailbox| async {
+        sleep(Duration::from_hours(3 * 365 * 24)).await;
+        ExitReason::Normal
+    });
+    assert_eq!(node.ended(process.pid()).await, ExitReason::Normal);
+}

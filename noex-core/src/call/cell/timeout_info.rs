@@ -10,6 +10,11 @@ const RUNNING: u64 = 1 << 63;
 
 /// The number of bits for a time-out in milliseconds. This is enough for two years.
 const WAIT_BITS: u32 = 36;
+const MILLIS_MAX: u64 = (1 << WAIT_BITS) - 1;
+
+/// Stands for any time-out that needs more bits. Waiting for the end of a process has such a
+/// time-out, and must not fail while the program runs.
+const FOREVER: Duration = Duration::from_hours(30 * 365 * 24);
 
 /// The time-out of a call, rounded up to milliseconds, packed into one word with an id for the
 /// caller's node (the id of its `Deadlines`).
@@ -21,7 +26,7 @@ impl TimeoutInfo {
     pub(crate) fn new(owner: u32, wait: Duration) -> Self {
         let rest = u64::from(wait.subsec_nanos().div_ceil(1_000_000));
         let millis = wait.as_secs().saturating_mul(1000).saturating_add(rest);
-        Self(u64::from(owner) << WAIT_BITS | millis.min((1 << WAIT_BITS) - 1))
+        Self(u64::from(owner) << WAIT_BITS | millis.min(MILLIS_MAX))
     }
 
     pub(super) const fn from_bits(bits: u64) -> Self {
@@ -39,7 +44,10 @@ impl TimeoutInfo {
     }
 
     pub(crate) const fn wait(self) -> Duration {
-        Duration::from_millis(self.0 & ((1 << WAIT_BITS) - 1))
+        match self.0 & MILLIS_MAX {
+            MILLIS_MAX => FOREVER,
+            millis => Duration::from_millis(millis),
+        }
     }
 }
 
