@@ -128,19 +128,14 @@ impl<S: GenServer> Context<S> {
     }
 
     /// Restores the `deadline` of an earlier call. A state machine does this before it handles an
-    /// event that the call has caused. Returns `false`, and counts the call as skipped, if its
-    /// caller has stopped waiting.
-    pub(crate) fn restore_deadline(&mut self, deadline: Deadline) -> bool {
+    /// event that the call has caused. Returns the reason if its caller has stopped waiting.
+    pub(crate) fn restore_deadline(&mut self, deadline: Deadline) -> Option<SkipReason> {
         self.deadline = deadline;
         let is_over = |at: &Instant| Instant::now() >= *at;
-        let skip_reason = match deadline {
+        match deadline {
             Deadline::At(_) => self.deadline().filter(is_over).map(|_| SkipReason::Expired),
             Deadline::OfCall(guard) => guard.skip_reason(self.node()),
-        };
-        if let Some(why) = skip_reason {
-            self.count_skipped(why);
         }
-        skip_reason.is_none()
     }
 
     /// Counts the current call as skipped.

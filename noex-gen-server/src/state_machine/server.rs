@@ -132,13 +132,14 @@ impl<M: GenStateMachine> StateMachine<M> {
                     Input::Entered { from, step }
                 }
                 Output::Handle(EventWithDeadline { event, deadline }) => {
-                    let is_wanted = cx.restore_deadline(deadline);
-                    if is_wanted || !matches!(event, Event::Call(_)) {
+                    let skip_reason = cx.restore_deadline(deadline);
+                    if let (Some(reason), Event::Call(_)) = (skip_reason, &event) {
+                        cx.count_skipped(reason);
+                        Input::Handled(Step::new(Next::Keep))
+                    } else {
                         let transition = self.data.handle_event(state, event, cx).await;
                         let with_deadline = |event| EventWithDeadline { event, deadline };
                         Input::Handled(transition.into_step().map(with_deadline))
-                    } else {
-                        Input::Handled(Step::new(Next::Keep))
                     }
                 }
                 Output::Stop(reason) => return Flow::Stop(reason),
