@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::{fmt, marker::PhantomData};
 
+use noex_core::flow::Order;
 use noex_core::id::EntityId;
 use noex_core::process::Process;
 use noex_core::{CallError, Pid, ReplyTo};
@@ -93,6 +94,10 @@ impl<S: GenServer, D: Dest<S>> Dest<S> for At<S, D> {
 
     fn can_move(&self) -> bool {
         self.to.can_move()
+    }
+
+    fn order(&self) -> Order {
+        self.to.order()
     }
 
     fn to_boxed(&self) -> Option<Box<dyn Dest<S> + Send + Sync>> {

@@ -152,6 +152,10 @@ impl<S: GenServer, D: Dest<S> + ?Sized> Dest<S> for &D {
         (**self).can_move()
     }
 
+    fn order(&self) -> Order {
+        (**self).order()
+    }
+
     fn to_boxed(&self) -> Option<Box<dyn Dest<S> + Send + Sync>> {
         (**self).to_boxed()
     }
