@@ -34,7 +34,8 @@ pub(crate) fn run(client: Client) -> Result<(), Box<dyn Error>> {
     if !stdin().is_terminal() || !stdout().is_terminal() {
         return Err("`top` needs a terminal; in a script, use `noex status --json`".into());
     }
-    let mut screen = Screen::new(client.fetch("moment")?);
+    let moment = client.fetch::<Option<_>>("moment")?;
+    let mut screen = Screen::new(moment.ok_or("the node is still starting")?);
     // Dropping `terminal`, which owns `output`, restores the terminal's original mode and screen,
     // even after an error or a panic.
     let output = stdout().into_raw_mode()?.into_alternate_screen()?;
