@@ -412,3 +412,19 @@ async fn a_child_that_is_killed_because_of_its_backlog_is_reported() {
     supervisor.stop().await.unwrap();
     assert_eq!(node.local().event_count(EventKind::ChildFailed), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_task_has_the_name_of_its_child_and_moves_when_its_node_stops() {
+    let net = cluster(2).await;
+    for node in ["a", "b"] {
+        let task = ChildSpec::task("poller", std::future::pending::<()>);
+        let supervisor = DistributedSupervisor::builder("jobs").child(task);
+        net.run_on(node, supervisor.start()).await.unwrap();
+        sleep(Duration::from_secs(5)).await;
+    }
+    let holder = || net.node("b").registry().whereis("jobs/poller").unwrap();
+    assert!(net.node("a").local().is_alive(holder()));
+    net.stop("a").await;
+    net.settle().await;
+    assert!(net.node("b").local().is_alive(holder()));
+}

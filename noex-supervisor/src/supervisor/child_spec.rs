@@ -11,7 +11,7 @@ use noex_core::{CallError, ExitReason, LocalNode, Pid};
 use noex_gen_server::moving::{LastState, decode_state, seal_and_stop};
 use noex_gen_server::store::{Claim, format_of};
 use noex_gen_server::task::Task;
-use noex_gen_server::{GenServer, Start, StartError};
+use noex_gen_server::{GenServer, Name, Start, StartError};
 use noex_registry::Item;
 use serde::{Deserialize, Serialize};
 
@@ -162,8 +162,13 @@ impl ChildSpec {
             let spawned = catch_panic(&make).and_then(|future| {
                 let node = LocalNode::current().ok_or(StartError::NoNode)?;
                 let pid = Task::spawn_child(&node, parent, None, future).pid();
-                if let Some((_, _, Some(claim))) = placed {
-                    claim.bind(pid);
+                if let Some((item, _, claim)) = placed {
+                    // This fails if the task has ended already, or if the host has lost the item
+                    // and is about to stop it.
+                    drop(item.register(&node, pid));
+                    if let Some(claim) = claim {
+                        claim.bind(pid);
+                    }
                 }
                 Ok(pid)
             });
