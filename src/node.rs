@@ -32,10 +32,13 @@ const NAMES_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a stopping node waits for its application's `prep_stop` and for calls in flight.
 const CALLS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a stopping node waits for the children of its application, for the application as a
-/// whole, and for each process that does not belong to the application.
+/// How long a stopping node waits for the children of its application.
 const CHILDREN_TIMEOUT: Duration = Duration::from_secs(9);
+
+/// How long a stopping node waits for its application as a whole.
 const APPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a stopping node waits for each process that does not belong to its application.
 const PROCESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long after it begins [`Node::stop`] kills the remaining processes. If the earlier steps

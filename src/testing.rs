@@ -303,8 +303,8 @@ impl TestCluster {
         self.store.database().failure_rate = rate;
     }
 
-    /// Replaces the store with a replica that lacks the writes of the last `lag`, 10 s at most.
-    /// Requests in flight fail.
+    /// Simulates a fail-over to a replica that is `lag` behind: the writes made during that time
+    /// are lost, and requests in flight fail. `lag` is capped at 10 s.
     pub fn fail_over_store(&self, lag: Duration) {
         self.store.database().fail_over(lag);
     }

@@ -24,7 +24,7 @@ pub(crate) enum FetchError {
     Unreachable(String, io::Error),
     #[error("access denied: set NOEX_HTTP_TOKEN to the token of the node")]
     Denied,
-    #[error("{0} does not answer like a node of this version of noex")]
+    #[error("unexpected response from {0}: it may not be a noex node, or may run another version")]
     Unexpected(String),
 }
 

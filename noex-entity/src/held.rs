@@ -9,8 +9,8 @@ use noex_core::{Creation, Encoded};
 /// The maximum total size, in bytes, of the held messages of one entity type on this node.
 pub(crate) const HELD_BYTES_MAX: usize = 8 << 20;
 
-/// The number of bytes added to the size of each held message. It limits the number of held
-/// messages, so that they all fit into one mailbox.
+/// A fixed number of bytes that each held message counts for, in addition to its size. This makes
+/// `HELD_BYTES_MAX` limit the number of held messages too, so that they all fit into one mailbox.
 const OVERHEAD: usize = 128;
 
 /// The maximum time for which a cast is held. It is longer than the 30 s for which starting hosts

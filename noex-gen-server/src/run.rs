@@ -422,8 +422,8 @@ impl<C, T, I, V, D> HandlerFuture<C, T, I, V, D> {
         Self::Call { call }
     }
 
-    // Always inlined: if any constructor is not, all handler futures are built on the stack and
-    // then copied, which doubles the cost of a cast.
+    // This constructor must be inlined, like the others. Otherwise every handler future is built on
+    // the stack and then copied, which doubles the cost of a cast.
     #[inline(always)]
     fn traced(call: C, trace: TraceParent) -> Self
     where

@@ -105,8 +105,8 @@ pub enum ConfigError {
     PreviousWithoutCurrent,
     /// There is no secret, and other machines can reach the address to listen on.
     #[error(
-        "listen `{0}`: other machines can reach it, and there is no secret; set one, listen on \
-         127.0.0.1, or set insecure"
+        "listen `{0}`: other machines can reach this address, but no secret is set; set a secret, \
+         listen on 127.0.0.1, or set `insecure = true`"
     )]
     NoSecret(String),
     /// There are too many older secrets.

@@ -97,8 +97,8 @@ fn contract_c14_without_a_secret_a_node_listens_on_loopback_only() {
         assert_eq!(
             error(ClusterConfig::new("a").listen(listen)),
             format!(
-                "listen `{listen}`: other machines can reach it, and there is no secret; set one, \
-                 listen on 127.0.0.1, or set insecure"
+                "listen `{listen}`: other machines can reach this address, but no secret is set; \
+                 set a secret, listen on 127.0.0.1, or set `insecure = true`"
             )
         );
         let insecure = ClusterConfig::new("a").listen(listen).insecure();

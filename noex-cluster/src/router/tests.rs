@@ -145,7 +145,7 @@ async fn the_first_signal_after_an_idle_close_opens_a_session() {
 }
 
 #[test]
-fn a_sender_with_the_queue_of_an_idle_closed_session_uses_the_next_one() {
+fn a_queue_that_has_ended_refuses_signals_until_it_is_replaced() {
     let (router, peer, to) = router();
     router.up(peer);
     // End the queue while it is still in the route. Signals are refused until `close_idle` replaces

@@ -47,7 +47,7 @@ const EXACT_UP_TO: Duration = Duration::from_secs(1);
 /// with similar deadlines.
 const SLACK: Duration = Duration::from_millis(1);
 
-/// The longest time-out. Longer ones are shortened, so that every clock can represent the deadline.
+/// The longest time-out of `deadline_after`, so that every clock can represent the deadline.
 const WAIT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// The value of the earliest deadline if no call has a deadline.

@@ -243,8 +243,9 @@ impl LocalNode {
         self.0.inbound.len()
     }
 
-    /// Returns the number of casts from other nodes, and of floods, that were dropped because the
-    /// process did not exist or its mailbox was full.
+    /// Returns the number of messages that were dropped because the target process did not exist or
+    /// its mailbox was full. Only casts from other nodes and messages sent with `flood` are
+    /// counted.
     #[must_use]
     pub fn dead_letters(&self) -> u64 {
         self.0.dead_letters.load(Ordering::Relaxed)

@@ -94,7 +94,8 @@ async fn unread_floods_are_bounded_and_counted() {
     assert_eq!(node.dead_letters(), 12);
 }
 
-/// Sends floods of 1 MiB to `process` until its mailbox is full. Returns how many it accepted.
+/// Sends `Signal::Flood` messages of 1 MiB each to `process` until its mailbox is full. Returns how
+/// many were accepted.
 fn fill<M>(node: &LocalNode, process: &Process<M>) -> usize {
     let (to, from, dropped) = (
         Target::Process(process.pid()),

@@ -1,5 +1,5 @@
-//! The carrier: a macro with the name of the trait, which passes the trait to the servers that
-//! implement it.
+//! Generates the carrier: a helper macro with the same name as the protocol trait. A server that
+//! implements the protocol invokes it to pass the trait's definition to `implement!`.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 

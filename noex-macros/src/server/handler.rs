@@ -165,7 +165,8 @@ impl Handler {
         Shape::of(self).fill(&quote! { #enumeration::#variant }, &fields, &values)
     }
 
-    /// Returns the field of the reply handle, if the handler has no parameter for it.
+    /// Returns the name of the field that is added to the message for the reply handle. Returns
+    /// `None` if the handler does not reply, or takes the handle as a parameter.
     pub(crate) fn added_reply_field(&self) -> Option<Ident> {
         match self.outcome {
             Outcome::Reply(_) | Outcome::ReplyAndFlow(_) => Some(self.reply_field()),

@@ -170,8 +170,9 @@ pub(crate) fn derives<'a>(
     }
 }
 
-/// Returns `false` for types with a parameter of the server, because they depend on the bounds of
-/// the block, and for paths that begin with `$crate`, which can't be written in a string.
+/// Returns whether a serde bound can be generated for `ty`. It can't if `ty` uses a type parameter
+/// of the server, because such a type depends on the bounds of the impl block. Nor can it if `ty`
+/// contains `$crate`, because serde bounds are strings, in which `$crate` is not valid.
 fn can_be_bounded(ty: &str, generics: &Generics) -> bool {
     let mut words = ty.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
     let is_parameter = |word| generics.type_params().any(|known| known.ident == word);

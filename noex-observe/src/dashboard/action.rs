@@ -32,7 +32,7 @@ pub(crate) enum Action {
 pub(crate) enum ActionError {
     #[error("the process does not run")]
     NoProcess,
-    #[error("the node needs this process of noex")]
+    #[error("this process is protected, because the node needs it to run")]
     Protected,
     #[error("no supervisor would start this process again")]
     NotRestartable,

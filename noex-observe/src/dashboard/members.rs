@@ -71,7 +71,7 @@ impl Members {
     /// Returns the nodes to show, sorted by name. Nodes that have left or were replaced are omitted
     /// after `GONE_TIME`.
     pub(super) fn list(&mut self, own: Member, peers: &[NodeInfo], now: Millis) -> Vec<Member> {
-        // Take all entries out. `member` inserts those again that still apply.
+        // Clear the recorded entries. `Self::member` puts back the ones that still apply.
         let known = std::mem::take(self);
         let peers = peers.iter().map(|peer| self.member(&known, peer, now));
         let mut members: Vec<Member> = peers.chain([own]).collect();

@@ -33,7 +33,7 @@ pub(super) struct Placement {
     pub(super) unplaced: usize,
     /// For each child, its id. Empty for slots, which are numbered.
     ids: Vec<String>,
-    /// For each slot, the number of its entities. Empty for children.
+    /// The number of entities in each slot. Empty if the items are children rather than slots.
     pub(super) sizes: Vec<u32>,
     /// The indices of the items that have moved recently.
     moved: Vec<usize>,

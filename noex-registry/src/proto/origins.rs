@@ -27,7 +27,7 @@ const ARRIVAL_MAX: Duration = Duration::from_millis(500);
 #[derive(Debug, Default)]
 pub(crate) struct Origins {
     known: BTreeMap<Creation, Origin>,
-    /// The pending fetches of all entries of a node, by node. A request is sent at the fetch's
+    /// The nodes whose entries must be fetched in full. The request is sent at the fetch's
     /// deadline, unless the entries or the missing delta arrive first.
     fetches: BTreeMap<Creation, PendingFetch>,
 }

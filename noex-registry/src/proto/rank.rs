@@ -81,8 +81,8 @@ impl Rank {
     }
 
     /// Records that another node has timed out while this node was running and up to date. If this
-    /// node is on the larger side, its rank is raised, even if it is still recovering from a pause,
-    /// so that its claims win when the other node returns.
+    /// node is on the larger side of the partition, raises its rank, so that its claims win when
+    /// the other node returns. This applies even while this node is still recovering from a pause.
     pub(crate) fn other_timed_out(&mut self) {
         let seen = self.up.len() + 1;
         if seen > self.lost.len() {

@@ -17,7 +17,7 @@ pub(crate) struct Table {
     /// The keys of each node's entries. Group memberships are stored only here, because the key of
     /// a membership already contains its group and its pid.
     origins: BTreeMap<Creation, BTreeSet<Key>>,
-    /// The ranks of the nodes that are below `RANK_MAX`.
+    /// The rank of each node. Nodes with the rank `RANK_MAX` are omitted.
     ranks: BTreeMap<Creation, u32>,
 }
 

@@ -32,7 +32,7 @@ pub struct Copy {
 pub struct Span {
     /// The item.
     pub item: ItemId,
-    /// The number of copies: 0, or 2 if there were several.
+    /// The number of copies, capped at 2: 0 means none, and 2 means two or more.
     pub count: usize,
     /// When the period began.
     pub since: At,

@@ -53,7 +53,7 @@ pub(crate) enum Event {
         item: ItemId,
         pid: Pid,
     },
-    /// A request that other nodes should confirm has timed out.
+    /// A node has timed out waiting for the other nodes to confirm its request.
     Unconfirmed {
         node: usize,
         request: u64,

@@ -18,7 +18,7 @@ pub struct DistributedChildInfo {
     pub id: Arc<str>,
     /// The node that runs the child. `None` while no node does.
     pub node: Option<NodeId>,
-    /// The child's process. `None` while the child is started, restarted or moved.
+    /// The child's process. `None` while the child is starting, restarting or moving.
     pub pid: Option<Pid>,
 }
 

@@ -41,7 +41,7 @@ pub(crate) struct Returned {
     pub(crate) capacity: usize,
 }
 
-/// A part of the frames of one large signal.
+/// One piece of a large signal, whose encoded frames are split up for sending.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Chunk {
     /// The id of the transfer, which is the same for all chunks of the signal.

@@ -15,8 +15,8 @@ use crate::time::At;
 /// The rule does not apply if the losing copy ran for less than this time.
 const AGE_MAX: Duration = Duration::from_secs(3);
 
-/// How long before a conflict faults start to be counted. The rule only applies if there are at
-/// most two faults from then on: the separation of the parts, and its repair.
+/// Faults are counted from this long before a conflict. The rule only applies if there are at most
+/// two of them: the partition and its repair.
 const OVERLAP: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]

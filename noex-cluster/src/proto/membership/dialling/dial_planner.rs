@@ -193,7 +193,7 @@ impl DialPlanner {
 
     // Events that cancel dials.
 
-    /// Drops the future dials to a member.
+    /// Removes a member from the dial schedule.
     pub(crate) fn unschedule(&mut self, slot: Slot) {
         self.schedule.remove(slot);
     }

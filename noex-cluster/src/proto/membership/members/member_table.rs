@@ -415,7 +415,8 @@ impl MemberTable {
 }
 
 impl View {
-    /// Adds a member at this incarnation to the hash, or removes it if it was added before.
+    /// Adds a member's creation and incarnation to the hash. The hash uses XOR, so a second call
+    /// with the same `life` removes them again.
     const fn toggle(&mut self, life: Life, now: Instant) {
         self.hash ^= mix(life.creation.bits() ^ mix(life.incarnation));
         self.changed_at = now;
