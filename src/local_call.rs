@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 /// A call to a [`#[noex::server(local)]`](macro@crate::server).
 ///
-/// This is a [`Call`] for replies of any `Send` type, because they never leave the node.
+/// Like [`Call`], but the reply can be of any `Send` type, because it never leaves the node.
 #[must_use = "a call does nothing unless it is awaited"]
 pub struct LocalCall<S: GenServer, R: Send + 'static, D, F>(Call<S, NodeLocal<R>, D, F>);
 

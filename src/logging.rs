@@ -49,8 +49,8 @@ pub(crate) fn init(node: Arc<OnceLock<LocalNode>>) {
 /// Returns the layer with which [`#[noex::main]`](crate::main) logs, for programs that set up
 /// `tracing` themselves.
 ///
-/// It writes to standard error: JSON if `NOEX_LOG=json` is set, and text otherwise. Each line has
-/// the current node. A line of a process also has its pid and the type of its server.
+/// It writes to standard error: JSON if `NOEX_LOG=json` is set, and text otherwise. Each line
+/// includes the current node. Lines logged by a process also include its pid and server type.
 #[must_use]
 pub fn layer<S: Subscriber + for<'a> LookupSpan<'a>>() -> impl Layer<S> {
     layer_of(Arc::default())
@@ -80,8 +80,8 @@ fn layer_of<S: Subscriber + for<'a> LookupSpan<'a>>(
 
 /// Finds the node and the process that write a log line.
 struct Origin {
-    /// The node to log on threads without a current node, such as those that the program starts
-    /// itself.
+    /// The node to name in log lines from threads without a current node, such as those that the
+    /// program starts itself.
     default_node: Arc<OnceLock<LocalNode>>,
 }
 

@@ -41,8 +41,8 @@ const APPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stopping node waits for each process that does not belong to its application.
 const PROCESS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long after it begins [`Node::stop`] kills the remaining processes. If the earlier steps
-/// finish quickly, the processes have more time to end.
+/// The time from the start of [`Node::stop`] until it kills the remaining processes. If the earlier
+/// steps finish quickly, the processes have more time to end.
 const PROCESSES_DEADLINE: Duration = Duration::from_secs(16);
 
 /// How long a stopping node waits to deliver the messages that it holds for moving entities.
@@ -68,7 +68,7 @@ const _: () = assert!(
 /// of a cluster.
 ///
 /// This is a cheap handle. The node runs until it is [stopped](Self::stop) or its last handle is
-/// dropped. Without a stop it does not shut down gracefully: its processes are killed, its
+/// dropped. Dropping it does not shut it down gracefully: its processes are killed, its
 /// connections close, and the other nodes see a crash (`connection_closed`).
 ///
 /// The node is the [current](Self::current) one for all code on the tokio runtime that started it.

@@ -40,8 +40,8 @@ impl<R: Send + 'static> NoMessage<R> for ReplyTo<R> {
     }
 }
 
-/// Makes generated code use the prelude, if it is imported. Otherwise the compiler would report
-/// `use noex::prelude::*` as unused in a module that contains only a server or a protocol.
+/// Lets generated code mark the prelude import as used. Otherwise the compiler would report `use
+/// noex::prelude::*` as unused in a module that contains only a server or a protocol.
 ///
 /// Generated code calls `Module.uses_prelude()`. With the prelude, this is the method of
 /// [`InPrelude`], which takes precedence because it takes `self` by value.
@@ -54,7 +54,8 @@ impl Module {
     pub const fn uses_prelude(&self) {}
 }
 
-/// Tells whether the prelude is imported, see [`Module`]. The prelude exports this trait as `_`.
+/// Provides the method that marks the prelude import as used; see [`Module`]. The prelude exports
+/// this trait as `_`.
 pub trait InPrelude {
     /// Called if the prelude is imported.
     fn uses_prelude(self);

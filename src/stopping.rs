@@ -114,7 +114,7 @@ pub(crate) fn exit_after(limit: Duration, root_failure: Arc<RootFailure>) -> std
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let exit = async move {
         let Ok(mut signals) = StopSignals::listen() else {
-            // The main task fails in the same way and reports the error.
+            // The main task gets the same error when it listens for signals, and reports it.
             return;
         };
         tokio::select! {
@@ -131,8 +131,8 @@ pub(crate) fn exit_after(limit: Duration, root_failure: Arc<RootFailure>) -> std
         tracing::error!(
             ?limit,
             "shutdown did not finish in time: exiting now, which other nodes see as closed \
-             connections; look for code that blocks `main` or the runtime's worker threads, and run \
-             it on a thread of its own"
+             connections; look for code that blocks `main` or the runtime's worker threads, and \
+             run it on a thread of its own"
         );
         exit_now();
     };

@@ -1,7 +1,8 @@
 //! State that survives crashes and restarts.
 //!
 //! A server with `#[noex::server(durable, protocol = "…")]` keeps its state in the *store* of its
-//! node. Its replies and casts leave only when the state is stored, so no answered change is lost.
+//! node. Its replies and casts are sent only after the state is stored, so a change that a reply
+//! has confirmed is never lost.
 //!
 //! | store | feature | for |
 //! |---|---|---|

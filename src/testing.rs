@@ -2,8 +2,8 @@
 //!
 //! [`cluster`] starts several nodes in the tokio runtime of a test. They are ordinary nodes, with
 //! their registries, supervisors and names. Only the network between them is simulated, so a test
-//! can cut connections, and freeze or kill nodes. With tokio's [paused clock], a test that simulates
-//! minutes takes milliseconds.
+//! can cut connections, and freeze or kill nodes. With tokio's [paused clock], a test that
+//! simulates minutes takes milliseconds.
 //!
 //! This module needs the feature `testing`, which belongs in the `[dev-dependencies]`:
 //!
@@ -67,8 +67,8 @@
 //! # Limits
 //!
 //! - In a real cluster, the time to detect a failure depends on the configuration.
-//! - A full mailbox slows down its senders on other nodes, as in a real cluster, but only the number
-//!   of messages counts. Their sizes are not limited.
+//! - A full mailbox slows down its senders on other nodes, as in a real cluster, but only the
+//!   number of messages counts. Their sizes are not limited.
 //! - Freezing or killing a node does not stop threads, such as those of
 //!   [blocking servers](crate::blocking), or tasks started with `tokio::spawn`, because they do not
 //!   belong to a node. Start tasks with [`noex::spawn`](crate::spawn) instead.
@@ -113,7 +113,7 @@ const REST_TIME: Duration = Duration::from_millis(500);
 /// The names and groups that a node knows, with their processes.
 type Known = Vec<(Arc<str>, Vec<Pid>)>;
 
-/// Starts a cluster of `size` nodes, which know each other. Their names are "a", "b", "c" and so on.
+/// Starts a cluster of `size` nodes, which know each other. They are named "a", "b", "c" and so on.
 pub async fn cluster(size: usize) -> TestCluster {
     cluster_with_seed(size, SEED_DEFAULT).await
 }
@@ -321,7 +321,7 @@ impl TestCluster {
         while last.1.is_none() || last.0.elapsed() < REST_TIME {
             assert!(
                 began.elapsed() < SETTLE_TIMEOUT,
-                "the cluster does not come to rest: {self:?}"
+                "the cluster did not settle: {self:?}"
             );
             sleep(SETTLE_INTERVAL).await;
             let known = self.common_knowledge();

@@ -22,8 +22,8 @@ use parking_lot::Mutex;
 use crate::process::{AnyProcess, Process, Scope, catch};
 use crate::{CallError, ExitReason, task};
 
-/// The limit for effects (such as replies and casts) that are waiting to be sent. While it is
-/// reached, the server takes no further message.
+/// The limit on effects (such as replies and casts) that are waiting to be sent. At this limit, the
+/// server stops taking messages until some of them have been sent.
 const QUEUED_MAX: usize = 1_024;
 
 /// The number of effects that one handler can hold before its further casts are refused.
@@ -108,8 +108,8 @@ struct State {
     current: Vec<Effect>,
     /// The effects of earlier handlers, each with the version of the state that it waits for.
     queue: VecDeque<(u64, Effect)>,
-    /// The latest version of the state that was passed to `seal`. `stored` is the latest version
-    /// that has been stored.
+    /// `sealed` is the latest version of the state that was passed to `seal`, and `stored` is the
+    /// latest version that has been stored.
     sealed: u64,
     stored: u64,
     /// Whether a thread is sending effects. Only one thread sends at a time, which keeps them in

@@ -105,9 +105,9 @@ impl PartialEq for MessageFlow {
 pub enum Order {
     /// The message only keeps its order relative to other messages of the same sender.
     Plain,
-    /// The receiver may move to another node. If the message is a cast that waits for credit, it is
-    /// withdrawn when the confirmation of any handover is queued, so that its sender looks the
-    /// receiver up again.
+    /// The receiver may move to another node. A cast with this order that is waiting for credit is
+    /// withdrawn as soon as any `Confirmation` message is queued. Its sender then looks up the
+    /// receiver again.
     ToMovable,
     /// The message confirms a handover, so it is sent after the queued messages of all senders.
     Confirmation,

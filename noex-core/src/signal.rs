@@ -225,7 +225,7 @@ impl Encoded {
     }
 }
 
-/// The calls that are answered by the reply handles in a message.
+/// The calls whose reply handles a message contains.
 #[derive(Debug)]
 #[expect(clippy::exhaustive_enums, reason = "complete by nature")]
 pub enum Calls {

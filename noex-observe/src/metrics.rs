@@ -70,7 +70,7 @@ fn node(out: &mut Exposition, state: &State) {
     }
     out.metric(
         "noex_entity_held_bytes",
-        "Messages that wait until their entity has a node.",
+        "Bytes of messages that are held until the node of their entity is known.",
     );
     for table in node.entity_tables() {
         out.sample(&[("entity", table.name())], table.held_bytes());
@@ -160,17 +160,17 @@ fn sessions(out: &mut Exposition, mut sessions: Vec<Session>) {
     );
     each(
         "noex_session_unhandled_sent_bytes",
-        "Messages for the peer that its processes have not taken.",
+        "Bytes of messages to the peer that its processes have not handled yet.",
         |it| Some(it.stats.unhandled_sent_bytes as f64),
     );
     each(
         "noex_session_unhandled_received_bytes",
-        "Messages from the peer that wait in mailboxes.",
+        "Bytes of messages from the peer that are waiting in mailboxes.",
         |it| Some(it.stats.unhandled_received_bytes as f64),
     );
     each(
         "noex_session_window_bytes",
-        "The credit of the peer for small messages, and for large ones.",
+        "Flow control window of the peer. Applies separately to small and large messages.",
         |it| Some(it.stats.window_bytes as f64),
     );
     each(
@@ -206,7 +206,7 @@ fn processes(out: &mut Exposition, state: &State) {
     );
     each(
         "noex_mailbox_high_water_messages",
-        "The most messages that have waited for one running process.",
+        "Highest mailbox length that any running process has reached.",
         |it| it.high_water,
     );
     each(
@@ -242,7 +242,7 @@ fn calls(out: &mut Exposition) {
     }
     out.histogram(
         "noex_call_duration_seconds",
-        "Duration of calls for the caller, estimated from samples.",
+        "Duration of calls as seen by the caller, estimated from samples.",
     );
     let bounds = DURATION_BOUNDS.map(|bound| bound.as_secs_f64().to_string());
     for (server, message, stats) in calls() {
@@ -283,7 +283,7 @@ fn open_and_lost_messages(out: &mut Exposition, node: &LocalNode) {
     let skipped = node.skipped_calls();
     out.metric(
         "noex_skipped_calls_total",
-        "Calls that servers skipped because the caller no longer waited.",
+        "Calls that servers skipped because the caller had stopped waiting.",
     );
     out.sample(&[("reason", "expired")], skipped.expired);
     out.sample(&[("reason", "cancelled")], skipped.cancelled);

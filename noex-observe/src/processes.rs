@@ -92,8 +92,7 @@ pub(crate) async fn page(node: &LocalNode, sort: SortBy, rows: Range<usize>) -> 
         SortBy::Mailbox => process.mailbox.len as u64,
         SortBy::Rate => rate(process, &before),
         SortBy::Memory => process.memory as u64,
-        // Ties are sorted by pid, which is the start order. A constant value therefore sorts by
-        // age.
+        // Give every process the same value: ties are broken by pid, and pids are in start order.
         SortBy::Age => 0,
     };
     unblock(node, move |node| {

@@ -105,9 +105,9 @@ pub(crate) struct CallCounts {
 }
 
 impl CallCounts {
-    /// Returns the number of time-outs between the totals in `self` and `now`, if it is high enough
-    /// to report. Sets `self` to `now`, unless the share of time-outs is high but their number is
-    /// still too low to report. In that case they count towards the next check.
+    /// Returns the number of time-outs since the baseline `self`, if they should be reported, and
+    /// makes `now` the new baseline. If the time-outs reach `TIMEOUTS_PERCENT` but not
+    /// `TIMEOUTS_MIN`, the baseline is kept, so that they count towards the next check.
     pub(crate) fn check(&mut self, now: Self) -> Option<u64> {
         let (calls, timeouts) = (now.calls - self.calls, now.timeouts - self.timeouts);
         let is_frequent = timeouts * 100 >= calls * TIMEOUTS_PERCENT;

@@ -80,9 +80,9 @@ impl Driver {
         self.renew_lease(node, uptime);
     }
 
-    /// Renews the node's lease, without which the servers of items (names that a distributed
-    /// supervisor holds) handle no messages. `uptime` must be read before the replica checks for a
-    /// pause, because the node can be paused between that check and this call.
+    /// Renews the node's lease. Servers that a distributed supervisor runs only handle messages
+    /// while the lease is valid. `uptime` must be read before the replica checks for a pause,
+    /// because the node can be paused between that check and this call.
     fn renew_lease(&self, node: &LocalNode, uptime: Duration) {
         if let Some(lease) = self.replica.lease() {
             node.renew_lease(uptime + lease);

@@ -286,7 +286,7 @@ impl Registry {
         {
             tracing::warn!(
                 name, %holder, timeout = ?END_TIMEOUT,
-                "previous holder of the name is still running: no longer waiting for its end"
+                "timed out waiting for the previous holder of the name to end"
             );
         }
         if self.driver.lock().is_draining() {
@@ -386,9 +386,9 @@ impl Registry {
         self.handle_locked(&mut self.driver.lock(), node, input);
     }
 
-    /// Handles an input that other nodes have to confirm, and waits until all nodes that have a
-    /// session with this node have confirmed it. `input` builds the input from these nodes and a
-    /// request number.
+    /// Handles an input, and waits until all nodes that have a session with this node have
+    /// confirmed it. The closure `input` gets the set of these nodes and a request number, and
+    /// returns the input to handle.
     pub(crate) async fn confirmed(&self, input: impl FnOnce(BTreeSet<Creation>, u64) -> Input) {
         let Some(node) = self.node.upgrade() else {
             return;

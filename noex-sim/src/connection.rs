@@ -8,7 +8,7 @@ use crate::truth::InstanceIndex;
 /// A connection that carries a session.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    /// The end of the node that dialled, and the end of the other node.
+    /// The two ends of the connection. The first belongs to the node that dialled.
     pub ends: [End; 2],
 }
 
@@ -46,7 +46,8 @@ pub(crate) struct Batch {
 }
 
 impl End {
-    /// Returns when a packet sent now leaves, and the batch that it joins, if there is one.
+    /// Returns the departure time of a packet that is sent at `now`, and the batch that the packet
+    /// joins, if any.
     pub(crate) fn departure(&mut self, now: At) -> (At, Option<Batch>) {
         if let Some(batch) = self.batch.take_if(|batch| batch.sent_at <= now)
             && batch.is_resent

@@ -117,7 +117,8 @@ impl World {
                 let peer = target.peer.clone();
                 let key = key_of(peer.creation);
                 let input = Input::Identified { dial, peer, key };
-                // The connection takes one round trip, and the handshake takes another.
+                // Connecting and the handshake take one round trip each. The first of these four
+                // one-way trips is already over.
                 self.deliver(found.to, from, 3, input);
             }
         }
@@ -233,8 +234,8 @@ impl World {
         self.dials.remove(&(from, dial));
     }
 
-    /// Schedules a step after this number of one-way trips between two hosts. Does nothing if a
-    /// path is blocked.
+    /// Schedules `step` after the time of `count` one-way trips between two hosts. Does nothing if
+    /// a path is blocked.
     fn trip(&mut self, from: usize, to: usize, count: u32, step: Step) {
         if let Some(delay) = self.delay(from, to, count) {
             self.queue.push(self.now + delay, Event::Dial(step));

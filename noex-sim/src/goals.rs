@@ -154,7 +154,7 @@ pub(crate) fn deaf(figures: &Figures) -> Measured {
     let (downs, messages) = (figures.sum("false"), figures.at("messages", 1.0));
     let most = figures.at("messages of one", 1.0);
     Measured {
-        text: format!("{downs} downs, {messages:.1} messages/s, {most:.1} of one"),
+        text: format!("{downs} downs, {messages:.1} messages/s, max {most:.1}/s"),
         is_met: downs == 0.0 && messages <= 2.0 * 9.5,
     }
 }

@@ -110,7 +110,7 @@ impl Invariant for OneDownPerUp {
                 entry.to, entry.about
             )),
             (EventKind::Down(_), false) => Err(format!(
-                "{:?} received an event that {:?} is down, which was not up",
+                "{:?} received a down event for {:?}, which it did not consider up",
                 entry.to, entry.about
             )),
             _ => Ok(()),
@@ -162,8 +162,8 @@ impl Invariant for NeverEarly {
             let is_silent = instance.is_silent(entry.at, truth.silence_min);
             instance.silent_since.filter(|_| is_silent)
         };
-        // A node that can't send also gets no answers from the other node. So the silence of the
-        // reporting node (`to`) is a valid reason too.
+        // If the reporting node (`to`) can't send, it gets no answers either. So it may also report
+        // another node down when it is the silent one itself.
         let reasons = [silent(about), about.ended_at, silent(to)];
         let Some(since) = reasons.into_iter().flatten().min() else {
             return Err(format!(
@@ -178,7 +178,7 @@ impl Invariant for NeverEarly {
             return Ok(());
         }
         Err(format!(
-            "{:?} considers {:?} down after {after:?}",
+            "{:?} considers {:?} down after only {after:?} of silence",
             entry.to, entry.about
         ))
     }

@@ -19,7 +19,7 @@ use crate::tally::{Sent, Tally};
 use crate::time::At;
 use crate::truth::{Instance, InstanceIndex, Load, LogEntry, Truth};
 
-/// The maximum time by which a node's wall clock can be slow when the node starts.
+/// How far a node's wall clock can be behind when the node starts.
 const CLOCK_ERROR: Duration = Duration::from_secs(30);
 
 /// The maximum number of violations that a run reports.
@@ -338,7 +338,7 @@ impl World {
             .collect()
     }
 
-    /// Returns `true` if each live node considers exactly the live nodes on its own side up. The
+    /// Returns `true` if each live node's view consists of exactly the live nodes on its side. The
     /// hosts in `apart` are one side, and all others are the other side.
     #[must_use]
     pub fn holds_sides(&self, apart: &[usize]) -> bool {

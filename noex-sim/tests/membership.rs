@@ -111,8 +111,8 @@ fn changes(world: &World) -> usize {
     world.traffic().iter().map(|sent| sent.changes).sum()
 }
 
-/// Returns the hosts that were notified that another node uses their identity, each with whether it
-/// was a member of the cluster at that time.
+/// Returns the hosts that were notified that another node uses their identity. The flag is `true`
+/// if the notified node was a member of the cluster at that time.
 fn duplicates(world: &World) -> Vec<(usize, bool)> {
     let notices = world.notices.iter();
     let found = notices.filter_map(|(host, notice)| match notice {

@@ -24,8 +24,8 @@ use crate::proto::handshake_limits::Network;
 use crate::proto::membership::{NodeStats, SessionId};
 use crate::proto::wire::{Frame, FrameReader, Refusal, Verdict, encode_frame};
 
-/// How long to wait before a failed handshake is logged. A dialler that has several secrets, or
-/// that assumes an older version of this node, can succeed with its next attempt.
+/// How long to wait before a failed handshake is logged. The dialler's next attempt may succeed, if
+/// it tries another secret or another version of the handshake.
 const OTHER_SECRETS_TIME: Duration = Duration::from_secs(2);
 
 /// Accepts connections. Each connection has its own task, and all these tasks share one `Acceptor`.

@@ -73,8 +73,9 @@ impl Dialer {
         }
     }
 
-    /// Logs a member that is up, because other nodes reach it, but does not answer this node. A
-    /// refused connection is not logged here, because it is the normal sign of a crashed node.
+    /// Logs that a member does not answer this node's dials, although it is up because other nodes
+    /// can reach it. A refused connection is not logged here, because it is the normal sign of a
+    /// crashed node.
     fn log_unreachable_member(&self, node: &NodeId, how: &DialFailure) {
         let own = &self.identity.local;
         let is_up = || own.peers().iter().any(|peer| peer.id == *node);

@@ -66,7 +66,7 @@ pub(super) struct Driver {
     pub(super) without_session: BTreeSet<Creation>,
 }
 
-/// The runtime of the lanes, and the time-outs of sessions.
+/// The tokio runtime on which the lanes run, and the time-outs of sessions.
 #[derive(Debug)]
 pub(super) struct LaneSettings {
     pub(super) runtime: Handle,

@@ -199,7 +199,7 @@ pub(super) fn log_join_timeout(own: &NodeId, sessions: usize) {
         tracing::warn!(
             node = %own,
             "no seed has accepted this node: running alone, still trying to join; unless this \
-             is the first node of its cluster, the lines before this one have the cause"
+             is the first node of its cluster, see the earlier log lines for the cause"
         );
     }
 }

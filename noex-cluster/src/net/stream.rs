@@ -330,7 +330,7 @@ impl Origin {
             tracing::warn!(
                 %node, %address, %error,
                 "closing connection: received data failed authentication; look for an attacker or \
-                 a faulty proxy that changes it on the way"
+                 a faulty proxy that modifies the traffic"
             );
         }
         error.into()

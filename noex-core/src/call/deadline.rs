@@ -47,10 +47,11 @@ const EXACT_UP_TO: Duration = Duration::from_secs(1);
 /// with similar deadlines.
 const SLACK: Duration = Duration::from_millis(1);
 
-/// The longest time-out of `deadline_after`, so that every clock can represent the deadline.
+/// The upper limit for time-outs in `deadline_after`. It keeps the deadline within the range of
+/// `Instant` on every platform.
 const WAIT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// The value of the earliest deadline if no call has a deadline.
+/// Used in place of the earliest deadline when no call has a deadline.
 const NEVER: u64 = Expiry::MAX;
 
 /// The fallback bit in `Chunk::touched`, shared by all sweeps that find the other 63 bits in use.

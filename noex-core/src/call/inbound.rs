@@ -256,8 +256,8 @@ impl RemoteReplier {
             let node = self.address.node;
             tracing::debug!(
                 %node, %error,
-                "caller's node not told that a reply handle moved: the call fails when that node \
-                 notices that the connection is lost"
+                "failed to notify the caller's node that a reply handle moved: the call fails when \
+                 that node notices that the connection is lost"
             );
         }
         self.address
@@ -293,8 +293,8 @@ impl InboundCalls {
 
     fn close(&self, address: ReplyAddress) {
         self.open.remove(&address);
-        // `Relaxed` is enough: if `drained` has seen this call in `open`, the locks of that set
-        // make its earlier store to `is_awaited` visible here.
+        // `Relaxed` is enough. `drained` sets `is_awaited` before it looks at `open`. If it saw
+        // this call there, the locks inside `open` make that store visible here.
         if self.is_awaited.load(Ordering::Relaxed) {
             self.closed.notify_waiters();
         }

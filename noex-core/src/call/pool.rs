@@ -22,8 +22,7 @@ const LOCAL_CACHE_MAX: usize = 256;
 /// A group of cells that were allocated together. The sweep, which ends the calls of a node that
 /// time out, skips the whole group if no call began in it.
 pub(super) struct Chunk {
-    /// A bit for the sweep of each node, which tells the sweep that a call began in one of the
-    /// cells.
+    /// One bit for each node's sweep. A set bit tells that sweep that a call began in this chunk.
     touched: AtomicU64,
     edge: EdgeTable,
 }

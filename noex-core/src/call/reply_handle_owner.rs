@@ -127,8 +127,9 @@ impl ReplyHandleOwner {
         self.holder = to;
     }
 
-    /// Whether a report is valid. Only the holder can pass the handle on. Former holders can still
-    /// answer the call, because they fail it if the handle does not arrive.
+    /// Whether a report is valid. Only the holder can pass the handle on. Answers from former
+    /// holders are valid too, because a former holder must be able to fail the call if the handle
+    /// is lost in transit.
     fn counts(&self, from: Creation, step: &Step) -> bool {
         match step {
             Step::Moved(_) => from == self.holder,

@@ -159,8 +159,8 @@ impl PayloadWriter {
             self.has_stopped = true;
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        // Grow to a power of two. `LARGE_SIZE` is one too, so a write that exceeds it finds the
-        // buffer full and reaches the check above.
+        // Grow the capacity to a power of two. `LARGE_SIZE` is also a power of two, so a write that
+        // crosses it never fits into the buffer, and always reaches the size check above.
         self.last
             .reserve_exact(size.next_power_of_two() - self.last.len());
         self.last.extend_from_slice(bytes);

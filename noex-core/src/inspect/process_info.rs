@@ -42,8 +42,8 @@ pub struct ProcessInfo {
     pub monitored_by: Vec<Pid>,
     /// Whether the process receives exit signals as messages.
     pub trap_exit: bool,
-    /// The process with which this one was linked when it was started. Without such a link, the
-    /// process of the same node that started this one.
+    /// The process that this one was linked with at start. If it was started without a link, this
+    /// is the process that started it, provided that both are on the same node.
     pub parent: Option<Pid>,
     /// Whether the process was started with a link. If not, the node itself stops the process when
     /// it shuts down.
@@ -323,8 +323,8 @@ impl Future for ProcessState {
     }
 }
 
-/// What all processes of a type have in common, for inspection: the type of the server, and how to
-/// find the kind of a message. It is set when the process is spawned.
+/// Inspection data shared by all processes of one type: the server's type name, and functions that
+/// return the kind and the name of a message. It is set when the process is spawned.
 #[derive(Debug, Clone, Copy)]
 pub struct ProcessType {
     server: Option<fn() -> &'static str>,

@@ -14,8 +14,7 @@ pub(super) struct Congestion {
     nodes: Vec<Creation>,
     /// A flow control account for each of `nodes`, used to check whether it is still congested.
     accounts: Vec<Weak<dyn Account>>,
-    /// The position up to which items were handled or examined, counted from the start of the
-    /// process.
+    /// The number of items that have been handled or examined since the process started.
     seen: u64,
 }
 

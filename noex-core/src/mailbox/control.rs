@@ -78,8 +78,9 @@ pub(super) struct MailboxExtras {
     senders: VecDeque<Waker>,
     /// Number of messages that were dropped because the mailbox was full.
     pub(super) dropped: u64,
-    /// The state of the overdraft, by which local senders may exceed the capacity: the count of
-    /// handled messages at which it is renewed, and how much of it has been used.
+    /// Tracks the overdraft, which lets local senders exceed the capacity. The first value is the
+    /// number of handled messages at which the overdraft is renewed. The second is how much of it
+    /// has been used.
     pub(super) overdraft: (u64, u32),
     pub(super) congestion: Option<Box<Congestion>>,
     /// Calls that were skipped instead of handled.
@@ -135,8 +136,8 @@ impl Control {
         }
     }
 
-    /// Returns the part of the state that is kept after the process has ended with `reason`: the
-    /// reason, unless it is `Normal`, and the counters, unless they are zero.
+    /// Returns the state to keep after the process has ended with `reason`. Only an exit reason
+    /// other than `Normal` and non-zero counters are kept. Returns `None` if there is neither.
     fn remains(&self, reason: &ExitReason) -> Option<Box<Self>> {
         let exit = (*reason != ExitReason::Normal).then(|| reason.clone());
         let counted = |extras: &&MailboxExtras| {

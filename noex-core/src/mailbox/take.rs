@@ -9,7 +9,7 @@ use crate::sync::{MutexGuard, Ordering};
 /// The number of messages after which the receiver of a large mailbox updates `taken`.
 const UPDATE_INTERVAL: usize = 64;
 
-/// An empty buffer with a larger capacity than this is freed.
+/// The largest capacity that an empty buffer may keep. Larger buffers are freed when empty.
 const KEPT_MAX: usize = 256;
 
 impl<M> Mailbox<M> {

@@ -61,8 +61,8 @@ impl LocalNode {
         }
     }
 
-    /// Sends a message to another node, although it was [encoded](crate::codec::encode) with this
-    /// node as its destination. The calls in the message then fail if the new node is lost.
+    /// Forwards a message that was [encoded](crate::codec::encode) for this node to another node.
+    /// From then on, the calls in the message fail if that node is lost.
     ///
     /// # Errors
     /// [`RouteError`] if the message was not sent. Its calls are still open.

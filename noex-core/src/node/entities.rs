@@ -10,8 +10,8 @@ use crate::flow::Waiting;
 use crate::id::{Creation, EncodedKey, EntityId, Pid};
 use crate::signal::{Encoded, Target};
 
-/// Knows where the entities of one type run. The node passes every message to this table whose
-/// [`Target::Entity`] names the node itself. No method may block.
+/// Tracks where the entities of one type run. If a message is addressed to a [`Target::Entity`] on
+/// this node, the node passes it to the table for that entity type. No method may block.
 pub trait EntityTable: Any + Send + Sync {
     /// Sends a message from this node to the entity, either now or as soon as the entity's node is
     /// known.

@@ -180,9 +180,9 @@ impl LocalNode {
         enter_node(self.clone())
     }
 
-    /// Makes the node that `cell` contains, now or later, the default for the
-    /// [current](Self::current) node of the calling thread. Call this on each thread of a runtime,
-    /// so that tasks outside of processes have a current node.
+    /// Binds the calling thread to the node in `cell`, which becomes the thread's default
+    /// [current](Self::current) node. `cell` may be filled later. Call this on each thread of a
+    /// runtime, so that tasks outside of processes have a current node.
     pub fn bind_thread(cell: Arc<OnceLock<Self>>) {
         bind_thread(cell);
     }

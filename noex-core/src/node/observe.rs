@@ -173,8 +173,8 @@ impl Drop for Ended {
         };
         let waiting = node.inner().observers.waiting.lock().remove(monitor);
         if waiting.is_some() {
-            // If `target` is a name that another process holds by now, the monitor on the first
-            // process is not removed. Its `Down` is ignored.
+            // If `target` is a name that has since passed to another process, this does not remove
+            // the monitor from the original process. That is harmless: its `Down` is ignored.
             node.send_demonitor(node.pid(), *monitor, target.clone());
         }
     }

@@ -19,8 +19,8 @@ impl LocalNode {
         let set = process.map(|process| process.relations().lock().monitor(monitor, target));
         if matches!(set, Some(Ok(()))) {
             self.send_monitor(watcher, monitor, target);
-            // If the watcher ended in between, it may have sent `Demonitor` before this `Monitor`.
-            // Send `Demonitor` again.
+            // If the watcher has just ended, its cleanup may have sent `Demonitor` before the
+            // `Monitor` above, which would leave the monitor set. Send `Demonitor` again.
             if self.process(watcher).is_none() {
                 self.send_demonitor(watcher, monitor, target);
             }

@@ -318,8 +318,9 @@ fn poll_control<M: Send + 'static>(
     }
     if flags & MARKED != 0 {
         mailbox.clear_mark();
-        // Publish the exact length for the observer. It is normally updated only after many
-        // messages, so a slow process would seem to make no progress for a long time.
+        // Publish the exact mailbox length for the slow-handler check. The length is normally
+        // updated only after many messages, so a slow process would seem to make no progress for a
+        // long time.
         mailbox.publish_batch_len(batch.len());
     }
     if flags & UNANSWERED != 0 {

@@ -195,8 +195,7 @@ pub(crate) fn current_node() -> Option<LocalNode> {
         .or_else(node_of_runtime)
 }
 
-/// Makes the node that `cell` contains, now or later, the default for the current node of this
-/// thread.
+/// Makes the node in `cell` the default current node of this thread. `cell` may be filled later.
 pub(crate) fn bind_thread(cell: Arc<OnceLock<LocalNode>>) {
     BOUND.with_borrow_mut(|bound| *bound = Some(cell));
 }

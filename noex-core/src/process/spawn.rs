@@ -240,9 +240,9 @@ pub enum FindError {
     OtherMessages,
 }
 
-/// The maximum nesting of initializations on one thread. They are nested if a process starts
-/// another one while it is initialized. The nesting is limited because each level uses a part of
-/// the stack.
+/// The maximum depth of nested initializations on one thread. Nesting occurs when a process starts
+/// another one during its own initialization. The depth is limited because each level uses stack
+/// space.
 const DEPTH_MAX: u8 = 8;
 
 thread_local! {

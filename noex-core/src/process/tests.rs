@@ -289,8 +289,9 @@ enum Fate {
     Ends,
 }
 
-/// The effects of an exit signal: over an existing link, over a link that does not exist, and sent
-/// directly. The first row is for a process that does not trap exits, the second for one that does.
+/// The effects of an exit signal with `reason`. Row 0 is for a process that does not trap exits,
+/// and row 1 for one that does. The columns are for a signal that came over an existing link, over
+/// a link that does not exist, and directly.
 fn fates(reason: &ExitReason) -> [[Fate; 3]; 2] {
     use Fate::{Ends, Ignored, Trapped};
     match reason {

@@ -42,8 +42,9 @@ pub fn run_as<T>(
     (outcome, DroppedReplies(unanswered.map(Box::new)))
 }
 
-/// Reply handles that were dropped without a reply. Dropping this fails their calls: inside a
-/// process when it receives its next message or the current poll is over, elsewhere at once.
+/// Reply handles that were dropped without a reply. Dropping this value fails their calls. Inside a
+/// process, the calls fail at its next receive or at the end of the current poll. Outside of a
+/// process, they fail at once.
 #[must_use = "drop it in the process whose code dropped the handles"]
 #[expect(
     clippy::box_collection,

@@ -17,9 +17,9 @@ const FIRST_CHECK: std::ops::RangeInclusive<u8> = 2..=32;
 /// long, the stride is reset to one message.
 const STRIDE_TIME: u32 = 20;
 
-/// The time slice of a process. Checking the clock costs more than handling many messages, so it is
-/// not checked for the first message of a slice, which is usually the only one. After that it is
-/// checked rarely while messages are fast, and after each one while they are slow.
+/// The time slice of a process. Reading the clock is expensive compared with handling a message, so
+/// the clock is not read for the first message of a slice, which is usually the only one. After
+/// that, it is read rarely if handlers are fast, and after every message if they are slow.
 ///
 /// Kept small, because every process has one.
 #[derive(Debug)]

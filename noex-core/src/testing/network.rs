@@ -107,7 +107,8 @@ impl Network {
         }
     }
 
-    /// Sets how long signals take from now on. Each one takes a random time within this range.
+    /// Sets the network delay for signals sent from now on. Each signal is delayed by a random time
+    /// within this range.
     pub fn set_delay(&self, delay: RangeInclusive<Duration>) {
         self.shared.state.lock().links.delay = delay;
     }

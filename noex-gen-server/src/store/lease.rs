@@ -22,8 +22,8 @@ use super::write_queue::WriteQueue;
 /// The maximum number of keys in one read.
 const READ_KEYS_MAX: usize = 64;
 
-/// Returns `true` if a server has ended only because its node has lost its lease. Supervisors do not
-/// count this as a failure of the server.
+/// Returns `true` if a server has ended only because its node has lost its lease. Supervisors do
+/// not count this as a failure of the server.
 #[must_use]
 pub fn is_lease_lost(reason: &ExitReason) -> bool {
     matches!(reason, ExitReason::Error(_)) && *reason == ExitReason::error(BackendError::LeaseLost)

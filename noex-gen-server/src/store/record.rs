@@ -36,7 +36,8 @@ pub struct Place {
     pub key: EncodedKey,
 }
 
-/// Posted to the parent of a server that did not start, because a newer program has stored its state.
+/// Posted to the parent of a server that did not start, because a newer program has stored its
+/// state.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct NewerFormat {

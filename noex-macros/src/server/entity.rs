@@ -7,8 +7,9 @@ use syn::Error;
 use super::block::Server;
 use super::reserved_names;
 
-/// Generates `impl Entity for Room`, and gives the typed calls to its `EntityRef`. The first
-/// parameter of `init` is the key. The others are what the entities of a node share.
+/// Generates `impl Entity for Room`, and implements the client trait for its `EntityRef`. The first
+/// parameter of `init` is the key. The other parameters are values that all entities of this type
+/// on a node share.
 pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
     let Some(keyword) = &server.entity else {
         let Some(timeout) = &server.idle_timeout else {

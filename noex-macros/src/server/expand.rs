@@ -41,8 +41,8 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
     quote! { #block #generated #module }
 }
 
-/// Generates code that uses the prelude if it is imported. Otherwise the import would be reported as
-/// unused in a module that contains nothing but this item.
+/// Generates a dummy use of the prelude. Without it, a module that contains only the annotated item
+/// would get an unused-import warning for the prelude.
 pub(crate) fn uses_prelude() -> TokenStream {
     quote! { const _: fn() = || ::noex::__private::Module.uses_prelude(); }
 }

@@ -60,8 +60,8 @@ fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
         _ if server.local => Some(impl_local_serde(generics, &name)),
         _ => Some(impl_serde(generics, &name)),
     };
-    // Written as a raw identifier, so that serde does not recognise `non_exhaustive`. Otherwise the
-    // code that it derives for a `remote` enum would need `Debug`.
+    // `non_exhaustive` is written as a raw identifier, so that serde does not recognise it.
+    // Otherwise the code that serde derives for a `remote` enum would need `Debug`.
     quote! {
         #[doc = #doc]
         #derives
@@ -141,7 +141,7 @@ pub(crate) fn checks(handlers: &[Handler]) -> TokenStream {
         .collect()
 }
 
-/// Derives the functions with which [`impl_serde`] implements the serde traits.
+/// Generates the serde derives, which produce the functions that [`impl_serde`] calls.
 ///
 /// They have bounds for the types of the parameters. If a type can't be serialized, the functions
 /// don't exist, so the derived code causes no errors. The error for this type comes from the code
@@ -179,9 +179,10 @@ fn can_be_bounded(ty: &str, generics: &Generics) -> bool {
     !ty.contains('$') && !words.any(is_parameter)
 }
 
-/// Implements the serde traits by calling the functions that [`derives`] generates. If these don't
-/// exist, the generated methods call themselves. The program does not compile then, but the
-/// compiler reports no errors about these methods.
+/// Implements the serde traits by calling the functions that [`derives`] generates. If a type is
+/// not serializable, those functions don't exist, and each call resolves to the trait method
+/// itself. That avoids follow-up errors. The recursion never runs, because the type already causes
+/// a compile error elsewhere.
 pub(crate) fn impl_serde(generics: &Generics, name: &Ident) -> TokenStream {
     let serialize = quote! {
         use ::noex::__private::serde::Serialize as _;

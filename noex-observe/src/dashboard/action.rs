@@ -30,7 +30,7 @@ pub(crate) enum Action {
 /// the other variants, it had none.
 #[derive(Debug, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum ActionError {
-    #[error("the process does not run")]
+    #[error("the process is not running")]
     NoProcess,
     #[error("this process is protected, because the node needs it to run")]
     Protected,

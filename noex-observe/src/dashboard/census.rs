@@ -186,8 +186,8 @@ pub(super) struct Top([BinaryHeap<(Reverse<u64>, Pid)>; 4]);
 
 impl Top {
     pub(super) fn add(&mut self, process: &ProcessSummary, rate: f32) {
-        // Positive floats sort in the same order as their bit patterns. Ties are sorted by pid,
-        // which is the start order, so the constant 0 sorts by age.
+        // Positive floats sort in the same order as their bit patterns. The age ranking gives every
+        // process the value 0: ties are broken by pid, and pids are in start order.
         let values = [
             process.mailbox.len as u64,
             rate.to_bits().into(),

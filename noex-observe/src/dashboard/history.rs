@@ -16,8 +16,8 @@ const SIZE_MAX: usize = 16 << 20;
 /// minutes are kept at about the same resolution.
 const AGE_OFFSET: Millis = 5 * MINUTE;
 
-/// When choosing an entry to drop, the gap that it would leave is multiplied by this factor if a
-/// problem began or ended at that entry. Such entries are therefore kept longer.
+/// Keeps entries at which a problem began or ended for longer. When choosing an entry to drop, the
+/// gap that such an entry would leave is multiplied by this factor.
 const CHANGE_WEIGHT: f32 = 64.0;
 
 #[derive(Debug)]

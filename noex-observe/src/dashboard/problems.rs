@@ -281,7 +281,7 @@ fn of_event(event: &EventRow) -> Option<Problem> {
         EventKind::EntityUnavailable => "Entities were unavailable",
         EventKind::NodeUnreachable => "A node is unreachable",
         EventKind::DuplicateNode => "Two nodes have the same id",
-        EventKind::WrongSecret => "A peer has another secret",
+        EventKind::WrongSecret => "A peer has a different secret",
         _ => return None,
     };
     let text = event.fields.get("chain").unwrap_or(&event.message).clone();

@@ -33,8 +33,8 @@ const CHANGE_DELAY: Duration = Duration::from_millis(200);
 /// How often a report is added to the history while no problem begins or ends.
 const HISTORY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The pause between two inventories of a large node is multiplied by this factor while no client
-/// is watching and nothing changes.
+/// The factor by which the pause between inventory rebuilds grows while no client is watching and
+/// nothing changes. It only matters on nodes with many names or children.
 const UNWATCHED_FACTOR: u32 = 6;
 
 const BRIEF_INTERVAL: Duration = Duration::from_secs(4);

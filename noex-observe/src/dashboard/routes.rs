@@ -55,7 +55,7 @@ struct Port {
     access: Access,
     streams: Arc<Semaphore>,
     /// Caches the JSON snapshots for the latest report, so that streams with the same selection
-    /// compute theirs only once.
+    /// share one snapshot.
     moments: Mutex<BTreeMap<(Millis, Selection), SharedMoment>>,
 }
 

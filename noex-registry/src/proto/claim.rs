@@ -46,8 +46,8 @@ impl Stamp {
 }
 
 /// A hybrid logical clock. A new stamp is never behind the wall clock, and is later than all stamps
-/// that this node has made or seen. So if a node knows a claim, its next claim has a later stamp,
-/// even if its wall clock is behind.
+/// that this node has made or seen. A new claim is therefore younger than every claim that this
+/// node knows, even if this node's wall clock is slow.
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
     last: Stamp,

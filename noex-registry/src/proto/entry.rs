@@ -55,7 +55,7 @@ impl Entry {
         self.owner().creation()
     }
 
-    /// Returns `true` if all processes of the entry are on `node`.
+    /// Returns `true` if all pids in the entry belong to `node`.
     pub(crate) fn is_of(&self, node: Creation) -> bool {
         let is_process_there = match self {
             Self::Claim { claim, .. } => claim.origin() == node,

@@ -36,8 +36,8 @@ pub enum Input {
         asked: BTreeSet<Creation>,
         request: u64,
     },
-    /// A host of this node claims an item, which is free or is handed over by another node. Items
-    /// and hosts are explained in `items.rs`.
+    /// A host of this node claims an item that either has no holder or is being handed over by
+    /// another node. Items and hosts are explained in `items.rs`.
     ClaimItem {
         item: Arc<str>,
         host: Pid,

@@ -16,9 +16,8 @@ pub struct ItemHolder {
     pub node: Creation,
     /// Whether the node is handing the item over to another one.
     pub is_draining: bool,
-    /// Whether the previous holder has not released the item yet. Until then, the previous holder
-    /// can take back the item and the state that it has sent, so the new server must not receive
-    /// messages.
+    /// Whether the previous holder still has its claim to the item. While it does, it can take back
+    /// the item and the state that it has sent, so the new server must not receive messages.
     pub is_arriving: bool,
     /// Whether the item's server has ended and will not be restarted.
     pub is_finished: bool,

@@ -17,9 +17,9 @@ use super::item_table::{HandedOver, ItemEvent, ItemHolder};
 use super::machine::Machine;
 
 impl Machine {
-    /// Claims an item for a host of this node. Has no effect if the item has a holder that is not
-    /// handing it over to this node, or if the item has no holder and `can_claim_free_items`
-    /// returns `false`.
+    /// Claims an item for a host of this node. An item that has a holder is only claimed if the
+    /// holder is handing it over to this node. A free item is only claimed if
+    /// `can_claim_free_items` returns `true`.
     pub(super) fn claim_item(
         &mut self,
         item: Arc<str>,

@@ -26,9 +26,9 @@ use super::watchers::Watchers;
 /// How often versions are compared with a neighbour.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The delay between another node coming up and the next comparison of versions with a neighbour,
-/// which may already know the new node's entries. One comparison covers all nodes that come up
-/// within this delay. While this node is starting, this is also the interval between comparisons.
+/// How long after another node comes up this node compares versions with a neighbour. By then, the
+/// neighbour may know the new node's entries. One comparison covers all nodes that come up within
+/// this delay. While this node is starting, this is also the interval between comparisons.
 const COMPARE_DELAY: Duration = Duration::from_millis(100);
 
 /// The holders of names and the members of groups, as seen by this node.

@@ -16,8 +16,8 @@ pub(crate) struct Neighbours {
     nodes: BTreeSet<Creation>,
     /// The neighbour with which versions were compared last.
     last: Option<Creation>,
-    /// The versions that this node has received in a full state and has not announced to its
-    /// neighbours yet. Maps the owner of the entries to the version and to the node that sent them.
+    /// The versions of received snapshots that have not been announced to the neighbours yet. The
+    /// key is the node that owns the entries. The value is the version and the snapshot's sender.
     unannounced: BTreeMap<Creation, (u64, Creation)>,
     announce_at: Option<Instant>,
 }

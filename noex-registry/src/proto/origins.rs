@@ -197,8 +197,8 @@ impl Origins {
         }
     }
 
-    /// Returns the known version of the entries of `origin` if `origin` is waiting for a
-    /// confirmation and the requested version has been reached. The request is then removed.
+    /// Removes the confirmation request of `origin` if this node knows the requested version of its
+    /// entries, or a newer one. In that case, returns the known version.
     pub(crate) fn take_confirmed(&mut self, origin: Creation) -> Option<u64> {
         let origin = self.known.get_mut(&origin)?;
         let version = origin.version;

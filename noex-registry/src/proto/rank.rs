@@ -8,12 +8,13 @@ use noex_core::{Creation, NodeId, Peer};
 /// The highest rank. A node has it while it can reach a majority of the cluster.
 pub(crate) const RANK_MAX: u32 = u32::MAX;
 
-/// How long after a lost node returns, or after a pause, the rank stays low. During this time, the
+/// How long the rank stays low after a lost node returns or after a pause. During this time, the
 /// other nodes may still be comparing their claims with those of this node.
 const RECOVERY: Duration = Duration::from_secs(3);
 
-/// How long a lost node is remembered. After this time, it is forgotten when the next node comes
-/// up. Even after a longer partition, the rank stays low for [`RECOVERY`].
+/// The minimum time for which a node that stays down counts as lost. Older records are removed
+/// whenever any node comes up. A node that returns after a longer partition is recognised before
+/// its record is removed, so the rank still stays low for [`RECOVERY`].
 const LOST_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// The rank of this node. In a name conflict, the claim from the node with the higher rank wins.

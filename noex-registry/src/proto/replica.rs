@@ -12,7 +12,7 @@ use super::item_table::ItemHolder;
 use super::machine::Machine;
 use super::rank::{RANK_MAX, Rank};
 
-/// A gap between two events that is longer than this counts as a pause, during which this node may
+/// If more than this time passes between two events, this node assumes that it was paused and may
 /// have missed changes. A lower limit applies if other nodes are configured to consider a silent
 /// node down after less than 4 s.
 const PAUSE_MAX: Duration = Duration::from_secs(1);

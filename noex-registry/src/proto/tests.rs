@@ -1141,7 +1141,7 @@ fn any_node_that_knows_the_entries_answers_a_fetch() {
 fn a_new_delta_is_forwarded_once_but_not_to_its_sender() {
     let mut node = Node::with_peers(1, &[2]);
     let (first, second) = (released(2, 0, "a"), released(2, 1, "a"));
-    // The second delta arrives before it can be applied.
+    // The second delta arrives before the first, so it can't be applied yet.
     for part in [&second, &second, &first, &first] {
         node.message_from(7, part.clone());
     }

@@ -3,8 +3,8 @@
 use noex_core::Creation;
 
 /// Returns a checksum over versions that does not depend on their order. If two nodes know
-/// different versions, their checksums collide with a probability of 2⁻⁶⁴, and the next change ends
-/// such a collision.
+/// different versions, their checksums collide with a probability of 2⁻⁶⁴, and only until one of
+/// the versions changes.
 ///
 /// Version 0 means that the entries of a node are unknown. Such nodes are skipped, so the checksum
 /// is the same whether or not they are listed.

@@ -15,14 +15,14 @@ pub struct Copy {
     pub item: ItemId,
     /// The index of its node.
     pub node: usize,
-    /// When the copy was started. If the item was handed over by another host, this and the
-    /// following fields are those of the previous copy.
+    /// When the copy was started. After a handover, `started`, `part_size` and `rivals` are
+    /// inherited from the previous copy.
     pub started: At,
     /// The number of nodes in the copy's part of the cluster. It is set when the copy starts, and
     /// updated whenever nodes are cut off or frozen. It is 0 if the copy's node was frozen.
     pub part_size: usize,
-    /// The indices of other copies of the item that were running when this copy started, on nodes
-    /// that its node considered up.
+    /// The indices of the item's other copies that were running when this copy started. Includes
+    /// only copies in the same part of the cluster, on nodes that this copy's node considered up.
     pub rivals: Vec<usize>,
 }
 

@@ -40,7 +40,7 @@ const START_DELAY: Duration = Duration::from_millis(500);
 
 pub(crate) fn before_start_delay(now: Instant) -> Instant {
     let before = now.checked_sub(START_DELAY);
-    before.expect("the clock did not start just now")
+    before.expect("the clock's origin is at least `START_DELAY` in the past")
 }
 
 impl World {

@@ -20,7 +20,7 @@ use super::world::{DETECTION_MAX, DETECTION_MIN, World};
 const SPREAD: Duration = Duration::from_millis(20);
 const CONNECT_SPREAD: Duration = Duration::from_millis(60);
 
-/// How much later a node notices that others are down if it can receive but not send.
+/// The maximum extra time that a node which can receive but not send takes to consider others down.
 const MUTE_DELAY: Duration = Duration::from_secs(2);
 
 /// The number of neighbours that a node has in each direction on the ring. The real membership
@@ -206,7 +206,8 @@ impl World {
         self.input(here, input);
     }
 
-    /// Returns the nodes near this one on a ring. In a small cluster, these are all others.
+    /// Returns the nodes that are at most `OBSERVERS` positions away from `here`, on a ring of the
+    /// nodes connected to it. In a small cluster, all connected nodes are neighbours.
     fn neighbours(&self, here: usize) -> BTreeSet<Creation> {
         let mut ring: Vec<usize> = self.network.connected(here).chain([here]).collect();
         ring.sort_unstable();

@@ -261,7 +261,8 @@ impl Plan {
         self.add(0, Fault::Freeze(self.sites[0], DETECTION.mul_f64(times)));
     }
 
-    /// Cuts off this many nodes. Returns when the cut ends, in milliseconds after the beginning.
+    /// Cuts off `count` nodes from the others. Returns the time at which the network is repaired,
+    /// in milliseconds after the measurement begins.
     fn split(&mut self, count: usize) -> u64 {
         self.add(0, Fault::Split(self.sites[..count].to_vec()));
         let end = 15_000 + self.below(1_000);

@@ -206,8 +206,8 @@ impl World {
         self.check_paths(Duration::from_millis(50)..Duration::from_millis(contact));
     }
 
-    /// Makes all messages that are sent from now on arrive at this time or later, so that they do
-    /// not overtake those that were delayed until then.
+    /// Makes `at` the earliest arrival time of new messages, so that they do not overtake older
+    /// messages that were delayed.
     fn delay_arrivals(&mut self, at: At) {
         for side in self.network.sides.values_mut() {
             side.last_arrivals = side.last_arrivals.map(|last| last.max(at));

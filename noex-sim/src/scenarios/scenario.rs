@@ -269,8 +269,8 @@ enum Direction {
     Both,
 }
 
-/// Some pairs of nodes can't reach each other, or only in one direction, but all others can. This
-/// must not take any node down.
+/// The paths between a few pairs of nodes are blocked, in one or both directions. All other paths
+/// work. This must not take any node down.
 fn bad_pairs(run: &Run, direction: Direction) -> Outcome {
     // The number of pairs.
     const PAIRS: usize = 5;

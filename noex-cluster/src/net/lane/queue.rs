@@ -29,8 +29,8 @@ const SMALL_REPLY_SIZE_MAX: usize = 4 << 10;
 /// peer's calls in their mailboxes, so that they produce no further replies.
 const CONGESTED_SIZE: usize = 4 << 20;
 
-/// The minimum number of messages that start to wait for credit between two sweeps. A sweep removes
-/// the waiting messages that their senders have withdrawn.
+/// A sweep removes the waiting messages that their senders have withdrawn. Between two sweeps, at
+/// least this many messages must start to wait for credit.
 const SWEEP_MIN: usize = 1_024;
 
 /// The signals that wait to be written to one peer. A message is only queued once it has flow
@@ -465,7 +465,7 @@ fn stream_of(to: &Target, signal: &Signal) -> Stream {
         ) => Some(*pid),
         _ => None,
     };
-    // The serial number 0 stands for code outside of processes.
+    // The serial number 0 means that the sender is not a process.
     if let Some(pid) = sender.filter(|pid| pid.serial() > 0).or_else(current_pid) {
         return Stream::Process(pid.serial());
     }

@@ -117,7 +117,7 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
     .await;
 }
 
-/// Waits until both have ended, or one has failed.
+/// Waits until both reading and writing have ended, or one of them has failed.
 async fn both(
     reading: impl Future<Output = Result<(), StreamError>>,
     writing: impl Future<Output = Result<(), StreamError>>,

@@ -20,8 +20,9 @@ const READY_SIZE_MAX: usize = 56 << 10;
 const WRITE_SIZE: usize = 128 << 10;
 
 /// The size above which a signal counts as bulk data. Its transfer can only begin while less than
-/// half of [`UNFINISHED_MAX`] is in use, which leaves room for smaller signals. A reply also counts
-/// as at most this size, so that a single large reply does not pause all calls.
+/// half of [`UNFINISHED_MAX`] is in use, which leaves room for smaller signals. This is also the
+/// most that one reply adds to `Load::replies`, so that a single large reply does not pause all
+/// calls.
 const BULK_SIZE: usize = 1 << 20;
 
 /// Identifies a sequence of signals that are sent in order. Signals of different streams can
@@ -32,8 +33,9 @@ pub(crate) enum Stream {
     Process(u64),
     /// The signals of a tokio task that is not a process.
     Task(u64),
-    /// The messages to the entities of one slot that are not sent by a process. They share a stream
-    /// to keep their order, because another task holds and sends them while the slot moves.
+    /// The messages that code outside of a process sends to the entities of one slot. While the
+    /// slot moves, a different task holds them and sends them later, so they need a shared stream
+    /// to keep their order.
     Slot(u16),
     /// The messages of the registry, which any task can send.
     Registry,
@@ -220,8 +222,8 @@ impl Scheduler {
         Ok(())
     }
 
-    /// Returns the `sender` field of the stream's last queued segment, unless it is taken. A sender
-    /// that is stored there is paused until the scheduler starts to write the segment.
+    /// Returns the `sender` field of the stream's last queued segment, if that field is empty. A
+    /// sender that is stored there is paused until the scheduler starts to write the segment.
     #[inline]
     pub(crate) fn place_to_pause(
         &mut self,

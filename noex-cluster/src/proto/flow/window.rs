@@ -8,8 +8,8 @@ use noex_core::mailbox::CAPACITY_DEFAULT;
 use super::rules::{FlowError, RESERVE, WINDOW_MAX, WINDOW_MIN, is_registry};
 use crate::proto::wire::Returned;
 
-/// The number of accounts up to which unused ones are kept, to remember the mailbox capacity of
-/// their receivers.
+/// Unused accounts are kept to remember the mailbox capacity of their receivers, but only while
+/// there are at most about this many accounts.
 const KEPT_MAX: usize = 4_096;
 
 /// The credit for the small or the large messages of a session. `W` is the type of a message that
@@ -22,8 +22,8 @@ pub(crate) struct Window<W> {
     size: usize,
     used: usize,
     accounts: BTreeMap<Target, Account<W>>,
-    /// The receivers with messages that wait for credit, but not for room in the mailbox. Ordered
-    /// by how many bytes of credit each receiver holds.
+    /// The receivers whose waiting messages only need credit, because there is room in the mailbox.
+    /// Ordered by how many bytes of credit each receiver holds.
     next: BTreeSet<(usize, Target)>,
 }
 
@@ -169,7 +169,8 @@ impl<W> Window<W> {
         self.size.checked_sub(self.used)
     }
 
-    /// Changes an account, which is created and removed as needed, and updates `next`.
+    /// Applies `change` to the account of `to`, and updates `next`. Creates the account if it is
+    /// missing, and removes it if it is no longer needed.
     fn change<T>(&mut self, to: &Target, change: impl FnOnce(&mut Account<W>) -> T) -> T {
         let can_keep = self.accounts.len() <= KEPT_MAX + 1;
         let account = self.accounts.entry(to.clone()).or_insert(Account::NEW);

@@ -564,8 +564,8 @@ impl Machine {
         }
         self.dials.cancel(&record.identity.peer, &mut self.cx);
         // If the peer's clock was set back, its previous life (run) has the higher incarnation, and
-        // seems to be the later one. In that case, send the peer that life as down, so that it
-        // raises its own incarnation above it.
+        // seems to be the later one. In that case, tell the peer that its previous life is down, so
+        // that it raises its incarnation above that life's.
         let mut previous = self.tables.members.later_life(&record);
         if let Some(previous) = &mut previous {
             previous.state = MemberState::Down;

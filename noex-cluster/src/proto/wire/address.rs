@@ -20,8 +20,8 @@ pub(crate) struct SessionEnds {
     pub(crate) remote: Creation,
 }
 
-/// The tags of a creation. For the two connected nodes, the tag is enough. Any other creation
-/// follows its tag in full.
+/// The tags of a creation. For the two connected nodes, only the tag is written. For any other
+/// node, the tag is followed by the full creation.
 const OF_READER: u8 = 0;
 const OF_WRITER: u8 = 1;
 const IN_FULL: u8 = 2;

@@ -5,7 +5,7 @@ use bytes::{Buf, Bytes, BytesMut};
 /// The frames for one write. Large parts of them stay in their buffers until they are encrypted.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
-    /// Pairs of the small frames that were appended before a large part, and that large part.
+    /// One pair for each large part: the small frames that precede it, and the part itself.
     pieces: Vec<(Bytes, Bytes)>,
     pieces_size: usize,
     /// The end of the batch, to which small frames are appended.

@@ -32,7 +32,7 @@ pub(crate) enum Size {
 /// Credit that is returned to the sender, for messages that have left one receiver's mailbox.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Returned {
-    /// The receiver, in the form in which the messages addressed it.
+    /// The target that the messages were sent to, such as a pid or a name.
     pub(crate) to: Target,
     pub(crate) size: Size,
     pub(crate) bytes: usize,

@@ -18,7 +18,7 @@ const VERDICT: u8 = 1;
 const CONTROL: u8 = 2;
 const LANE_END: u8 = 3;
 const GOODBYE: u8 = 4;
-/// The first optional kind. A reader skips unknown optional kinds.
+/// Frames of this kind or a higher one are optional: a reader skips those that it does not know.
 const OPTIONAL: u8 = 128;
 
 /// The payloads of frames up to this size are copied, because a slice would keep the whole read

@@ -38,7 +38,8 @@ const BODY: usize = 7;
 
 type Body = MaybeUninit<[u64; BODY]>;
 
-/// The caller's node and the number of a call whose reply handle was sent to another node.
+/// Identifies a call whose reply handle was sent to another node: the caller's node, and the call's
+/// number on that node.
 pub(super) type Exported = (LocalNode, CallRef);
 
 /// A reusable oneshot channel for the reply to a call. The documentation of the parent module

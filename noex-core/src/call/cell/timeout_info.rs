@@ -12,8 +12,8 @@ const RUNNING: u64 = 1 << 63;
 const WAIT_BITS: u32 = 36;
 const MILLIS_MAX: u64 = (1 << WAIT_BITS) - 1;
 
-/// Stands for any time-out that needs more bits. Waiting for the end of a process has such a
-/// time-out, and must not fail while the program runs.
+/// The duration used for any time-out that does not fit into `WAIT_BITS` bits. It is very long
+/// because waiting for a process to end uses such a time-out, which must never expire.
 const FOREVER: Duration = Duration::from_hours(30 * 365 * 24);
 
 /// The time-out of a call, rounded up to milliseconds, packed into one word with an id for the

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::cycles::{self, Cycle, Edge};
 
-/// The delay between the start of new calls and the next check. Also the minimum time between two
+/// How long after a new call the next deadlock check runs. Also the minimum time between two
 /// checks.
 pub(super) const AGE: Duration = Duration::from_millis(100);
 

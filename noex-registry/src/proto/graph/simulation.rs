@@ -30,8 +30,8 @@ pub(super) struct Graph {
     pub(super) off_edge: usize,
     /// The percentage of messages that are lost.
     pub(super) loss: u64,
-    /// The nodes that have completed their initial synchronisation, each with whether it knew a
-    /// holder of [`WANTED`] at that moment.
+    /// The nodes that have completed their initial synchronisation. The value is `true` if the node
+    /// knew a holder of [`WANTED`] at that moment.
     pub(super) synced: BTreeMap<usize, bool>,
 }
 

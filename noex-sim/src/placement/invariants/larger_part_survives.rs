@@ -1,10 +1,10 @@
 //! When parts of the cluster are connected again, the copy in the larger part survives. If the
 //! parts have the same size, the older copy survives.
 //!
-//! There are two exceptions. A copy that was started shortly before the parts were connected can be
-//! lost, because the nodes did not know yet which others they had lost. And if nodes came or went
-//! in the meantime, or if the cluster was cut again at another place, there is no single larger
-//! part.
+//! There are two exceptions. A copy that was started shortly before the parts were connected may be
+//! stopped, because the nodes had not yet detected which others were unreachable. And if nodes came
+//! or went in the meantime, or if the cluster was cut again at another place, there is no single
+//! larger part.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,8 +15,8 @@ use crate::time::At;
 /// The rule does not apply if the losing copy ran for less than this time.
 const AGE_MAX: Duration = Duration::from_secs(3);
 
-/// Faults are counted from this long before a conflict. The rule only applies if there are at most
-/// two of them: the partition and its repair.
+/// The rule only applies if there are at most two faults (the partition and its repair) from this
+/// long before the conflict until the end of the run.
 const OVERLAP: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]

@@ -7,8 +7,9 @@
 //! 2. **Of two live nodes with the same identity, the first one keeps it.** Otherwise each would
 //!    keep replacing the other. A new life is accepted once the previous one is silent, down or
 //!    disconnected, or is a neighbour without a session.
-//! 3. **A refusal as a duplicate is reported only if it outlasts the detection time.** Until then,
-//!    the supposed duplicate may be an earlier run of this node that is not yet known to be down.
+//! 3. **If peers refuse this node as a duplicate, that is reported only after the detection time.**
+//!    Until then, the supposed duplicate may be an earlier run of this node that is not yet known
+//!    to be down.
 //! 4. **If two nodes dial each other at once (the dials cross), the dial of the node with the
 //!    smaller identity wins.** A dialler learns which node answers before it asks for a session,
 //!    and does not ask if one is open or being opened. So two requests cross only if each was sent

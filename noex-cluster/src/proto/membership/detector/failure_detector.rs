@@ -439,8 +439,8 @@ impl FailureDetector {
         }
     }
 
-    /// Votes against a monitored member. If the cause is silence, the vote is gossiped only once
-    /// another node has lost contact with a member too, or if there is no other node to ask.
+    /// Casts a vote against a monitored member. If the cause is silence, the vote is not gossiped
+    /// until another node also reports a silent member, unless there is no other node to ask.
     fn vote(
         &mut self,
         slot: Slot,

@@ -18,8 +18,8 @@
 //! `Machine::vote_received` refutes the votes against this node. The other steps are in
 //! `failure_detector.rs`. Members are trusted to name the voter truthfully.
 //!
-//! 1. **The voter keeps a vote for silence to itself until another node has lost contact with a
-//!    member too**, because a problem that only one node sees is probably its own.
+//! 1. **A vote about silence is not gossiped until another node also reports a silent member**,
+//!    because a problem that only one node sees is probably its own.
 //! 2. **Every node counts the vote** (`suspicion.rs`), and forwards as many votes as a verdict
 //!    needs. The verdict of another node is only a report, which the suspect can refute (see
 //!    `gossip/`), so that one mistaken node can't take others down.
@@ -43,8 +43,8 @@
 //! 2. **After wrong votes, further ones against that member are forwarded with a delay**
 //!    (`objections.rs`), so that an objection overtakes them before they flood the cluster.
 //! 3. **A node that was paused reaches no verdict until it has read its sockets**
-//!    (`heartbeats.rs`), because its own pause caused the silence, and the refutations of the votes
-//!    that it reads first may still be unread.
+//!    (`heartbeats.rs`). Its own pause caused the silence, and it may have read a vote but not yet
+//!    the refutation.
 
 mod heartbeats;
 mod penalty;

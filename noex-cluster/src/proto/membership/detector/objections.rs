@@ -9,8 +9,8 @@ use crate::proto::membership::context::Context;
 use crate::proto::membership::message::{Cause, Update, Vote};
 use crate::proto::membership::output::SessionId;
 
-/// For how long after a member was wrongly suspected new votes about its silence are forwarded with
-/// a delay.
+/// After a member was wrongly suspected, new votes about its silence are forwarded with a delay for
+/// this long.
 const DELAYED_VOTES_TIME: Duration = Duration::from_mins(5);
 
 /// Delays votes against members that were wrongly suspected before, so that an objection can stop

@@ -77,8 +77,8 @@ enum Phase {
         vote_at: Instant,
         /// The reason for the vote.
         cause: Cause,
-        /// Whether another node has not heard from the subject either, or there is no other node to
-        /// ask.
+        /// Whether another node has confirmed that the subject is silent. Also `true` if there is
+        /// no other node to ask.
         is_confirmed: bool,
     },
     /// This node voted against the subject.

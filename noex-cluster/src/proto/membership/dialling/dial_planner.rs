@@ -21,12 +21,12 @@ use crate::proto::wire::Refusal;
 /// peer.
 const REDIAL_DELAY: Duration = Duration::from_millis(200);
 
-/// The number of dials in progress at which further dials to seeds and lost members are postponed.
+/// While this many dials are in progress, further dials to seeds and lost members are postponed.
 /// The limit exists because each dial uses a socket.
 const DIALS_MAX: usize = 64;
 
-/// The number of dials in progress at which even dials that users wait for are postponed. A program
-/// that sends to all members at once has to wait a little, but does not run out of sockets.
+/// While this many dials are in progress, even the dials that users wait for are postponed. A
+/// program that sends to all members at once has to wait a little, but does not run out of sockets.
 pub(crate) const WANTED_DIALS_MAX: usize = 256;
 
 /// The minimum time before an unanswered dial to a neighbour that is up is replaced by a new dial.
@@ -36,8 +36,8 @@ const DIAL_AGE_MIN: Duration = Duration::from_secs(1);
 /// usual back-off applies. If a partition heals within this time, the member is found at once.
 const FAST_REDIAL_TIME: Duration = Duration::from_mins(10);
 
-/// The minimum age of a broken session for its peer to be redialled at once. If a younger session
-/// breaks, a new one would probably break for the same reason.
+/// When a session breaks, its peer is redialled at once only if the session was open for at least
+/// this long. Otherwise a new one would probably break for the same reason.
 const SESSION_AGE_MIN: Duration = Duration::from_secs(1);
 
 /// Tracks the dials in progress, and schedules future ones.
@@ -99,7 +99,7 @@ impl DialPlanner {
         self.schedule.schedule(slot, cx.rules.backoff, due);
     }
 
-    /// Schedules a dial for now. The dial is skipped if the member no longer needs a session.
+    /// Schedules an immediate dial. It is skipped if the member no longer needs a session.
     pub(crate) fn schedule_now(&mut self, slot: Slot, cx: &Context) {
         self.schedule.schedule(slot, cx.rules.backoff, cx.now);
     }

@@ -14,8 +14,8 @@ use crate::proto::backoff::{Backoff, BackoffPolicy};
 /// enough to find all members.
 pub(super) const ADDRESSES_MAX: usize = 256;
 
-/// The delay before an address is due again, if too many dials were in progress or a session with
-/// the node at another address was being opened.
+/// How long a dial to an address is postponed if too many dials are in progress, or if a session is
+/// being opened through another address.
 const POSTPONE_DELAY: Duration = Duration::from_millis(200);
 
 /// The seeds and their addresses. They are tried for as long as the node runs.

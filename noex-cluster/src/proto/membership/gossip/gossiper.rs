@@ -25,8 +25,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// How often a digest is sent while two parts of the cluster merge.
 const MERGE_INTERVAL: Duration = Duration::from_millis(300);
 
-/// For how long after a member returns from being down two parts of the cluster are assumed to be
-/// merging.
+/// When a member that was down comes up again, this node assumes for this long that two parts of
+/// the cluster are merging.
 const MERGE_TIME: Duration = Duration::from_secs(3);
 
 /// How long the view of the members must be unchanged to count as settled. Only settled views are

@@ -24,8 +24,8 @@ pub(crate) struct Merger {
     /// The records of restarted nodes, keyed by the creation of the previous run, which is still
     /// considered up. Each record is merged once that run is down.
     successors: BTreeMap<Creation, Record>,
-    /// The creation of the last other run of this node that was seen in gossip. This node has
-    /// already raised its incarnation above that run's.
+    /// Gossip can mention other runs of this node. This is the creation of the last one seen. This
+    /// node has already raised its incarnation above that run's.
     outranked_life: Option<Creation>,
 }
 

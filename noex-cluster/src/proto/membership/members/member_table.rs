@@ -229,9 +229,9 @@ impl MemberTable {
         cx.emit(Output::PeerDown { peer, reason });
     }
 
-    /// Starts to wait for the last signals of a member. If it `is_disconnected`, only its session
-    /// with this node ends. Returns `false` if there is nothing to wait for, because users were not
-    /// told that it is up.
+    /// Starts to wait for the last signals of a member. `is_disconnected` means that the member
+    /// stays in the cluster, and only its session with this node ends. Returns `false` if there is
+    /// nothing to wait for, because users were not told that the member is up.
     pub(crate) fn begin_leave(&mut self, slot: Slot, is_disconnected: bool, now: Instant) -> bool {
         let Some(member) = self.get_mut(slot) else {
             return false;
@@ -275,7 +275,8 @@ impl MemberTable {
         self.select(|member| cx.is_due(member.leave_deadline()))
     }
 
-    /// The members that have not been up for [`MEMORY`], if it is time to look for them.
+    /// Returns the members that went down or left at least [`MEMORY`] ago. Returns an empty list if
+    /// the next search is not due yet.
     pub(crate) fn take_expired(&mut self, cx: &Context) -> Vec<Slot> {
         if cx.now < self.forget_at {
             return Vec::new();
