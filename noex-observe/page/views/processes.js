@@ -87,8 +87,8 @@ function useRows() {
   };
 }
 
-// The row under the pointer or with the focus keeps its position, so that it can be opened while
-// the others move. Returns a ref for the body of the table, and the rows to show.
+// Keeps the hovered or focused row in place while the others are reordered, so that the user can
+// open it. Returns a ref for the body of the table, and the rows to show.
 function useSteadyRows(sorted) {
   const body = useRef();
   const held = body.current?.querySelector('tr:hover, tr:has(:focus-visible)');

@@ -80,8 +80,8 @@ function flatten(item, opened, route) {
 
 function Row(row) {
   const { name, to, depth, below, size, process, state, isOpen, isPartial, onToggle } = row;
-  // If some children of a supervisor have no visible restart count of their own, the supervisor's
-  // row shows the restarts of its children.
+  // A supervisor's row shows the total restarts of its children if some of them have no visible
+  // count, unless the supervisor itself has been restarted.
   const isSummary = size != null && (!isOpen || isPartial || below.some(({ id }) => !id));
   const restarts = isSummary && !row.restarts.count ? row.child_restarts : row.restarts;
   const listed = isPartial && isOpen ? `${below.length} of ` : '';
