@@ -22,7 +22,7 @@ pub(crate) fn run(
 }
 
 pub(crate) fn json(moment: &Moment) -> String {
-    serde_json::to_string_pretty(moment).expect("a moment is plain data")
+    serde_json::to_string_pretty(moment).expect("serializing a `Moment` can't fail")
 }
 
 pub(crate) fn text(moment: &Moment) -> String {

@@ -96,7 +96,7 @@ kinds! {
     ChildRestarted = "child_restarted",
     /// A child has ended, and is restarted after a delay.
     ChildBacksOff = "child_backs_off",
-    /// A child has failed to start, or has failed and is not restarted.
+    /// A child has failed to start, has failed and is not restarted, or did not stop in time.
     ChildFailed = "child_failed",
     /// This node has taken over a child that another node has handed over.
     ChildMoved = "child_moved",

@@ -67,7 +67,7 @@ impl<E: Entity> NewEntity<E> {
             Ok(FirstState::New(E::init_args(key, hosting.shared.clone())))
         };
         if const { is_durable::<E>() } {
-            let place = place.expect("a durable entity has a place");
+            let place = place.expect("`place` is always set for a durable entity");
             start_durable(process, place, first, guard);
         } else {
             start(process, first, guard);
@@ -95,7 +95,7 @@ impl<E: Entity> EntryGuard<E> {
     /// Calls `work` with the table, the slot, and the number of the process.
     fn with_table<T>(&self, work: impl FnOnce(&Table<E>, u16, u32) -> T) -> T {
         let node = LocalNode::current().expect("a guard is only used inside a process");
-        let table = Table::of(&node).expect("the table has created the guard");
+        let table = Table::of(&node).expect("the table that created this guard still exists");
         work(table, self.slot(), self.place / u32::from(SLOTS))
     }
 

@@ -31,9 +31,9 @@ pub(crate) struct Slot<P> {
     /// The processes that have not ended, with their keys. The index in the slab is the *number* of
     /// a process.
     processes: Slab<(EncodedKey, P)>,
-    /// The number of each key's current process, which receives new messages, indexed by the hash
-    /// of the key. Only numbers are stored here to save memory, because up to half of a hash table
-    /// is unused.
+    /// Maps each key to the process that receives its new messages, as an index into `processes`.
+    /// The table stores only the indices, not the keys. This saves memory, because up to half of
+    /// its buckets are empty.
     current: HashTable<u32>,
     hasher: RandomState,
 }

@@ -1,4 +1,4 @@
-//! The part of the world that performs the outputs of machines, as the driver of a real node does.
+//! The `World` methods that carry out the state machines' outputs, like a real node's driver.
 
 use noex_cluster::sim::{Message, Output, SessionId};
 

@@ -65,7 +65,8 @@ static BITS: Mutex<u64> = Mutex::new(0);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(clippy::exhaustive_enums, reason = "a wait has a length or an end")]
 pub enum Wait {
-    /// Waits for this long. A time-out of more than a second can be up to 10 ms late.
+    /// Waits for this long. A time-out of more than a second can be up to 10 ms late. One of more
+    /// than two years lasts for 30 years.
     For(Duration),
     /// Waits until this instant, however far away it is.
     Until(Instant),
@@ -81,7 +82,8 @@ pub fn deadline_after(now: Instant, timeout: Duration) -> Instant {
 pub(crate) struct Deadlines {
     /// A unique id, stored in each reply cell that holds a call of this node.
     id: u32,
-    /// The bit in each chunk that tells this sweep about new calls.
+    /// This node's bit in `Chunk::touched`. It is set when a call begins in that chunk of reply
+    /// cells, so that the sweep (the task that times out calls) knows which chunks to check.
     bit: u64,
     /// When the node was started. Deadlines are stored in nanoseconds since this time.
     epoch: Instant,

@@ -19,7 +19,7 @@ pub(super) fn take() -> &'static ReplyCell {
         .unwrap_or_else(|| Box::leak(Box::new(ReplyCell::new(&Chunk))))
 }
 
-/// Returns a free cell. Loom fails the model if another thread may still access it.
+/// Puts a cell back into the pool. Loom fails the model if another thread may still access it.
 pub(super) fn release(cell: &'static ReplyCell) {
     cell.assert_free();
     FREE.with_borrow_mut(|released| {

@@ -45,7 +45,7 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
                 Self(::noex::gen_server::ProtocolRef::from_pid(pid))
             }
 
-            /// Creates a reference to the server that has the name now. Fails with
+            /// Creates a reference to the server that is currently registered as `name`. Fails with
             /// `CallError::NoProcess` if no process has the name. Like `from_pid`, this does not
             /// check the protocol.
             pub fn named(

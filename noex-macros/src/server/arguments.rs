@@ -7,7 +7,7 @@ use syn::{Error, Expr, Ident, LitStr, Path, Token, Visibility, parenthesized, pa
 
 /// The arguments of the attribute.
 pub(crate) struct Arguments {
-    /// Whether the messages can't be sent to other nodes. They need not be serializable then.
+    /// The keyword `local`: messages stay on this node, so they don't have to be serializable.
     pub(crate) local: bool,
     /// The keyword `debug`, which makes `describe` return the `Debug` output of the state.
     pub(crate) debug: Option<Ident>,

@@ -83,7 +83,7 @@ impl Census {
         }
     }
 
-    /// Returns the messages that a process has handled per second.
+    /// Returns the number of messages per second that a process has handled.
     pub(super) fn rate(&self, pid: Pid) -> f32 {
         let index = self
             .activity

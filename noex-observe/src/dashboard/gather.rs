@@ -76,7 +76,8 @@ pub(super) async fn moment(recording: &Recording, selection: &Selection) -> Stri
     });
     let mut parts: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
     parts.insert(node.id().clone(), own.select(view));
-    serde_json::to_string(&Moment::new(node.id(), &own, &parts)).expect("a moment is plain data")
+    serde_json::to_string(&Moment::new(node.id(), &own, &parts))
+        .expect("serializing a `Moment` can't fail")
 }
 
 pub(super) async fn search(

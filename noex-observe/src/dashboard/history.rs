@@ -12,8 +12,8 @@ const DAY: Millis = 24 * 60 * MINUTE;
 const ENTRIES_MAX: usize = 2_048;
 const SIZE_MAX: usize = 16 << 20;
 
-/// Added to the age of each entry when choosing one to drop, so that all entries of the last few
-/// minutes are kept at about the same resolution.
+/// A full history drops the entry that leaves the smallest gap relative to its age. This offset is
+/// added to each age, so that the entries of the last few minutes stay about evenly spaced.
 const AGE_OFFSET: Millis = 5 * MINUTE;
 
 /// Keeps entries at which a problem began or ended for longer. When choosing an entry to drop, the

@@ -1,5 +1,5 @@
-//! Pure: `Placement`, which node holds each child or slot of a distributed supervisor, and which of
-//! them have moved.
+//! Pure: `Placement` records which node holds each child or slot of a distributed supervisor, and
+//! which children or slots have moved.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

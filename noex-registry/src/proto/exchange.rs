@@ -73,8 +73,8 @@ impl Machine {
         self.outputs.push_back(Output::Send { to, message });
     }
 
-    /// Sends a list of versions to the node `to`. If the list is the complete reply to a `Summary`,
-    /// `pauses` is the pause count from that summary. Otherwise it is `None`.
+    /// Sends a list of versions to the node `to`. When replying to a `Summary` with all known
+    /// versions, pass that summary's `pauses` field, which the reply echoes. Otherwise pass `None`.
     pub(super) fn send_versions(
         &mut self,
         to: Creation,

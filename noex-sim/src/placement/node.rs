@@ -77,7 +77,7 @@ pub(crate) enum Request {
 
 impl Node {
     pub(crate) fn new(site: usize, creation: Creation, now: Now, clock_error: Duration) -> Self {
-        let port = 1_000 + u16::try_from(site).expect("there are few sites");
+        let port = 1_000 + u16::try_from(site).expect("the site index fits in a u16");
         let id = NodeId::new("n", "127.0.0.1", port).expect("the id is valid");
         Self {
             site,

@@ -10,7 +10,7 @@ use super::event::Fault;
 /// The time-out after which a silent node is down.
 const DETECTION: Duration = Duration::from_secs(5);
 
-/// A cluster has formed and has balanced its items after this time.
+/// The time allowed for a new cluster to form and to balance its items.
 const FORMED: Duration = Duration::from_secs(40);
 
 /// After the last fault, the nodes balance their items within this time.
@@ -72,8 +72,8 @@ const fn scenario(name: &'static str, size: usize, goal: Goal, faults: fn(&mut P
     }
 }
 
-/// Returns a goal. Times are in milliseconds. At the end, the numbers of items on the nodes may
-/// differ by 3.
+/// Creates a `Goal` with the given time limits, in milliseconds. At the end of the run, the item
+/// counts of any two nodes may differ by at most 3.
 const fn goal(absence: u64, duplicates: u64, wait: u64) -> Goal {
     Goal {
         absence,

@@ -22,7 +22,7 @@ pub enum StartChildError {
     /// [`ExitReason::Normal`](noex_core::ExitReason::Normal) as its error. The supervisor keeps it
     /// as a stopped child, unless the child is temporary or the supervisor is a
     /// `DynamicSupervisor`.
-    #[error("the child has nothing to do")]
+    #[error("the child was not started: its `init` returned `ExitReason::Normal`")]
     Ignored,
     /// The child did not start, and was not added.
     #[error(transparent)]
@@ -60,7 +60,7 @@ pub enum RestartChildError {
     Restarting,
     /// The child has nothing to do: its `init` returned
     /// [`ExitReason::Normal`](noex_core::ExitReason::Normal) as its error. It is still stopped.
-    #[error("the child has nothing to do")]
+    #[error("the child was not started: its `init` returned `ExitReason::Normal`")]
     Ignored,
     /// The child did not start, and is still stopped.
     #[error(transparent)]

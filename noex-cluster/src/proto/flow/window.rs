@@ -1,4 +1,4 @@
-//! Pure: `Window`, divides the credit of a session among the receivers.
+//! Pure: `Window` divides the flow control credit of a session among the receivers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -5,8 +5,8 @@
 //! know. Signals have a hand-written binary layout, in which a common call takes 32 bytes plus its
 //! payload. Numbers are LEB128 unless stated otherwise.
 //!
-//! The sender of a signal is always a process of the writing node, so the creation of this node is
-//! not part of the frame. A frame can't claim to come from a process of another node.
+//! A signal always comes from a process on the node that writes the frame, so the frame omits the
+//! `Creation` part of the sender's pid. A frame can't claim to come from a process on another node.
 
 mod limits;
 mod varint;

@@ -561,8 +561,9 @@ impl Placement {
         let share = self.items.len().div_ceil(self.hosts.len());
         let full = share + share / 4;
         let (mut claimed, mut next) = (Vec::new(), None::<Instant>);
-        // Count the turns of the hosts from `begin` or from the last change of hosts, whichever is
-        // later. Before that, the first-choice host could not claim, or was a different host.
+        // The first host in an item's order may claim it at once; the others wait for their turn.
+        // Their wait starts no earlier than `begin` and the last change to the set of hosts, so
+        // that the host that is now first has time to claim the item.
         let turns_begin = begin.max(self.hosts_changed);
         for (id, since) in &self.free {
             let Some(item) = self.items.get(id).filter(|it| it.state == State::Elsewhere) else {

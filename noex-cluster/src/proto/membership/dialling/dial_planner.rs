@@ -345,7 +345,8 @@ impl DialPlanner {
         }
     }
 
-    /// Replaces unanswered dials, and restarts those that users still wait for. Called once per
+    /// Cancels and retries overdue dials. Also schedules a dial to each member for which a signal
+    /// or a reconnect request is waiting, unless a session is already being opened. Called once per
     /// heartbeat interval.
     pub(crate) fn tick(&mut self, tables: &Tables, cx: &mut Context) {
         for (dial, target) in self.dials.end_all(|dial| is_overdue(dial, tables, cx)) {
