@@ -14,6 +14,7 @@ use noex_gen_server::task::Task;
 use noex_gen_server::{GenServer, Name, Start, StartError};
 use noex_registry::Item;
 use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
 
 use super::held_name::FailedStart;
 use crate::{Restart, Shutdown};
@@ -159,19 +160,7 @@ impl ChildSpec {
         F: Future<Output: Send> + Send + 'static,
     {
         let begin = move |parent, placed: Option<Placed>| -> StartFuture {
-            let spawned = catch_panic(&make).and_then(|future| {
-                let node = LocalNode::current().ok_or(StartError::NoNode)?;
-                let pid = Task::spawn_child(&node, parent, None, future).pid();
-                if let Some((item, _, claim)) = placed {
-                    // This fails if the task has ended already, or if the host has lost the item
-                    // and is about to stop it.
-                    drop(item.register(&node, pid));
-                    if let Some(claim) = claim {
-                        claim.bind(pid);
-                    }
-                }
-                Ok(pid)
-            });
+            let spawned = catch_panic(&make).and_then(|future| spawn_task(future, parent, placed));
             Box::pin(ready(spawned.map_err(FailedStart::Other)))
         };
         Self::with_start(id.into(), begin).restart(Restart::Temporary)
@@ -253,6 +242,32 @@ impl ChildSpec {
             self.start = None;
         }
     }
+}
+
+/// Starts a task as a child. Its future only runs after the task has its name and its claim.
+fn spawn_task(
+    future: impl Future<Output: Send> + Send + 'static,
+    parent: Pid,
+    placed: Option<Placed>,
+) -> Result<Pid, StartError> {
+    let node = LocalNode::current().ok_or(StartError::NoNode)?;
+    let Some((item, _, claim)) = placed else {
+        return Ok(Task::spawn_child(&node, parent, None, future).pid());
+    };
+    let (go, gate) = oneshot::channel();
+    let gated = async move {
+        if gate.await.is_ok() {
+            future.await;
+        }
+    };
+    let pid = Task::spawn_child(&node, parent, None, gated).pid();
+    let registered = item.register(&node, pid);
+    registered.map_err(|error| StartError::Init(ExitReason::error(error)))?;
+    if let Some(claim) = claim {
+        claim.bind(pid);
+    }
+    let _task_has_ended = go.send(());
+    Ok(pid)
 }
 
 fn with_placement<S: GenServer>(start: Start<S>, (item, state, claim): Placed) -> Start<S> {
