@@ -70,6 +70,13 @@ impl Credits {
             .retain(|(from, to), _| is_connected(*from, to.creation()));
     }
 
+    /// Forgets a session that was lost, so that the next one begins with all of its credit.
+    pub(super) fn reset(&mut self, from: Creation, to: Creation) {
+        let is_other = |(sender, receiver): &Pair| (*sender, receiver.creation()) != (from, to);
+        self.accounts.retain(|pair, _| is_other(pair));
+        self.waiting.retain(|pair, _| is_other(pair));
+    }
+
     /// Passes the waiting messages to `send`, as long as there is credit.
     pub(super) fn admit_waiting(&mut self, mut send: impl FnMut(&Pair, Encoded)) {
         self.waiting.retain(|pair, queue| {

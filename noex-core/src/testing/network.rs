@@ -253,6 +253,9 @@ impl Shared {
         let mut state = self.state.lock();
         loop {
             let Output { at, news } = state.links.poll_output()?;
+            if let News::SessionLost(peer) | News::Down(peer, _) = &news {
+                state.credits.reset(at, peer.creation);
+            }
             if let Some(member) = state.members.get(&at) {
                 return Some((Arc::clone(member), news));
             }
