@@ -197,6 +197,7 @@ async fn contract_c11_a_handshake_that_was_edited_on_the_way_is_refused_once_and
             "b" => (scene.b(), &scene.c),
             _ => (&scene.c, scene.b()),
         };
+        refuser.logged(words).await;
         assert_eq!(refuser.logged_times(words), 1, "{:?}", refuser.log());
         // Only one of the two nodes notices the change. To the other one it is a failed dial.
         let times = other.logged_times(&["WARN", "address="]);
@@ -209,6 +210,7 @@ async fn contract_c11_a_message_that_is_reflected_to_its_sender_is_refused() {
     let mesh = Mesh::start_with_log("info", ["b"]).await;
     let proxy = Proxy::start_with(mesh.others[0].address(), From::Client, 0, Fault::Reflect);
     let scene = Scene::set_with(mesh, proxy).await;
+    scene.c.logged(NO_NODE).await;
     assert_eq!(scene.c.logged_times(NO_NODE), 1, "{:?}", scene.c.log());
 }
 

@@ -190,6 +190,7 @@ async fn contract_c03_a_seed_that_led_to_the_node_itself_can_lead_to_others_late
     let seed = balancer.address.to_string();
     let process = eager("a").port(port).seed(&seed).start();
     assert!(balancer.connection_count() > 0);
+    process.logged(&["running alone"]).await;
     assert_eq!(
         process.log().len(),
         1,
@@ -366,5 +367,6 @@ async fn contract_c04_a_node_whose_only_seed_is_itself_runs_alone_after_the_join
     assert!(took >= JOIN_TIMEOUT && took < TIMEOUT, "{took:?}");
     let other = Plan::new("b").seed(&process.id).start();
     process.wait_up(&other.id);
+    process.logged(&["running alone"]).await;
     assert_eq!(process.log().len(), 1, "it runs alone: {:?}", process.log());
 }
