@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use crate::table::Table;
 use crate::{Entity, key};
 
-/// How often a host scans the store for alarms that are due. An alarm whose handler fails is
+/// How often a host scans the store for alarms that are due. If a handler fails, its alarm is
 /// retried at this interval.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -23,7 +23,7 @@ const LEAD_TIME: Duration = Duration::from_millis(1_500);
 /// The pause after each page of scan results, so that a burst of alarms does not delay calls.
 const PAGE_DELAY: Duration = Duration::from_millis(50);
 
-/// Scans the store periodically, and starts the entities in this node's slots whose alarms are due
+/// Scans the store periodically, and starts each entity of this node's slots that has an alarm due
 /// soon. Runs until its task is aborted.
 pub(crate) async fn start_due<E: Entity>(node: LocalNode, table: Arc<Table<E>>, store: Store) {
     let (mut after, mut due_by) = (None, None);

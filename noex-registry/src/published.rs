@@ -106,7 +106,7 @@ impl Published {
         self.name_waiters.wait_for(name, find).await
     }
 
-    /// Waits until the name belongs to an item whose server has ended and will not be restarted.
+    /// Waits until the server of the item with this name has ended, and will not be restarted.
     pub(crate) async fn finished(&self, name: &str) {
         let find = || self.find(name).is_finished().then_some(());
         self.name_waiters.wait_for(name, find).await;

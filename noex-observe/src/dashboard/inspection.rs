@@ -90,7 +90,7 @@ pub(super) async fn inspect(recording: &Recording, pid: Pid) -> Option<Inspectio
     Some(inspection)
 }
 
-/// Finds the processes whose name or type contains `text`, or whose pid is `text`.
+/// Finds the processes that have `text` in their name or type, or as their pid.
 pub(super) async fn search(recording: &Recording, text: &str) -> Matches {
     let text = text.to_lowercase();
     scan(recording, move |scan| scan.search(&text)).await
