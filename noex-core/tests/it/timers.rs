@@ -6,7 +6,7 @@ use std::time::Duration;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::{Process, Receiver, SpawnOptions};
 use noex_core::{ExitReason, LocalNode, TimerRef};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, advance, sleep, timeout};
 
 use crate::support::{Net, id, soon};
 
@@ -108,9 +108,10 @@ async fn a_timer_that_is_started_for_an_owner_that_has_ended_is_removed() {
 #[tokio::test(start_paused = true)]
 async fn the_wait_for_the_end_of_a_process_lasts_for_years() {
     let node = LocalNode::start(id(1));
-    let process = run(&node, |_mailbox| async {
-        sleep(Duration::from_hours(3 * 365 * 24)).await;
-        ExitReason::Normal
-    });
-    assert_eq!(node.ended(process.pid()).await, ExitReason::Normal);
+    let process = run(&node, |_mailbox| std::future::pending());
+    let mut ended = node.ended(process.pid());
+    for _ in 0..2 {
+        assert!(timeout(SECOND, &mut ended).await.is_err());
+        advance(Duration::from_hours(3 * 365 * 24)).await;
+    }
 }
