@@ -222,7 +222,11 @@ impl Machine {
     fn handle_request(&mut self, request: Option<Request>) {
         match request {
             Some(Request::Judge(suspect)) => {
-                self.judge(suspect);
+                // Silence is only judged in `handle_timeout`, after the sockets were read. After a
+                // pause of this node, the refutation may be waiting there.
+                if self.detector.is_closed(suspect, self.cx.now) {
+                    self.judge(suspect);
+                }
                 self.detector
                     .consider_partition_check(&self.tables, &mut self.cx);
             }
@@ -248,7 +252,11 @@ impl Machine {
                 self.detector.clear_suspicion(slot, &self.tables, &self.cx);
             }
             Some(Change::Down(slot)) => self.mark_failed(slot),
-            Some(Change::Left(slot)) => self.mark_left(slot),
+            Some(Change::Left(slot, incarnation)) => {
+                // The member's `Up` with this incarnation may still be on its way.
+                self.raise(slot, incarnation);
+                self.mark_left(slot);
+            }
             Some(Change::Refute(above)) => self.tables.members.refute(above, &mut self.cx),
             None => {}
         }

@@ -443,3 +443,39 @@ fn a_new_session_starts_with_the_open_votes() {
     open(&mut machine, session, peer(3), KEY, now).unwrap();
     assert!(outputs(&mut machine).contains(&Output::Send { session, message }));
 }
+
+#[test]
+fn a_late_refutation_does_not_bring_back_a_member_that_has_left() {
+    let (mut machine, now) = machine(3);
+    let refutation = record(2, 1);
+    machine.handle_input(gossip(Update::Left(refutation.life())), now);
+    assert!(is_told_down(&mut machine));
+    machine.handle_input(gossip(Update::Up(refutation)), now);
+    let is_up = |output: &Output| matches!(output, Output::PeerUp { .. });
+    assert!(!outputs(&mut machine).iter().any(is_up));
+}
+
+#[test]
+fn a_refutation_that_arrived_during_a_short_pause_is_read_before_the_verdict() {
+    for is_refuted in [false, true] {
+        let (mut machine, now) = machine(9);
+        let vote = |voter| {
+            gossip(Update::Vote(Vote {
+                suspect: life(2),
+                voter: peer(voter).creation,
+                age: RULES.detection_time() - Duration::from_millis(100),
+                cause: Cause::Silent,
+            }))
+        };
+        for voter in 3..6 {
+            machine.handle_input(vote(voter), now);
+        }
+        let resumed_at = now + Duration::from_millis(200);
+        machine.handle_input(vote(6), resumed_at);
+        if is_refuted {
+            machine.handle_input(gossip(Update::Up(record(2, 1))), resumed_at);
+        }
+        machine.handle_timeout(resumed_at);
+        assert_eq!(is_told_down(&mut machine), !is_refuted);
+    }
+}

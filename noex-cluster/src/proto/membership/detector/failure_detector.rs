@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use noex_core::{Creation, Peer};
 
+use super::deafness::Deafness;
 use super::heartbeats::Heartbeats;
 use super::indirect_pings::IndirectPings;
 use super::objections::Objections;
@@ -46,6 +47,7 @@ pub(crate) struct FailureDetector {
     objections: Objections,
     partition_check: PartitionCheck,
     wrong_votes: WrongVotes,
+    deafness: Deafness,
     /// When to check all suspects for a verdict next.
     review_at: Option<Instant>,
 }
@@ -53,7 +55,8 @@ pub(crate) struct FailureDetector {
 /// An action that the failure detector asks the membership machine to take.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Request {
-    /// A vote against this member was counted. Act on the [verdict](FailureDetector::verdict), then
+    /// A vote against this member was counted. If the member refuses connections, act on the
+    /// [verdict](FailureDetector::verdict). Then
     /// [consider a partition check](FailureDetector::consider_partition_check).
     Judge(Creation),
     /// Open a session with a monitored member that is silent, so that it can be pinged.
@@ -74,6 +77,7 @@ impl FailureDetector {
             objections: Objections::default(),
             partition_check: PartitionCheck::default(),
             wrong_votes: WrongVotes::default(),
+            deafness: Deafness::default(),
             review_at: None,
         }
     }
@@ -196,7 +200,9 @@ impl FailureDetector {
             return None;
         }
         let is_outdated = is_silent && self.objections.is_alive(suspect, cx.now);
-        if is_outdated || !self.count(slot, vote, tables, cx) {
+        // Votes against its own subjects tell this node that it is not deaf after all.
+        let is_ignored = is_silent && self.deafness.is_deaf(cx) && !self.watches.contains(slot);
+        if is_outdated || is_ignored || !self.count(slot, vote, tables, cx) {
             return None;
         }
         let suspicion = self.suspicions.get_mut(suspect)?;
@@ -400,6 +406,7 @@ impl FailureDetector {
         }
         self.heartbeats.send(tables, cx);
         self.objections.expire(cx.now);
+        self.deafness.record(self.missed_alone(tables), cx);
     }
 
     /// Gossips the delayed votes that are due, and updates the time-out. Called after each event.
@@ -541,6 +548,17 @@ impl FailureDetector {
         let sent = self.suspicions.get(suspect).map_or(0, |found| found.sent);
         self.clear_suspicion(slot, tables, cx);
         sent > revoked
+    }
+
+    /// The number of silent subjects that no other node is known to miss.
+    fn missed_alone(&self, tables: &Tables) -> usize {
+        let silent = self.watches.silent();
+        let members = silent.filter_map(|slot| tables.members.get(slot));
+        let members = members.filter(|member| member.is_session_allowed());
+        let is_confirmed = |creation| {
+            self.suspicions.is_shared(creation) || self.partition_check.is_absent(creation, tables)
+        };
+        members.filter(|it| !is_confirmed(it.creation())).count()
     }
 
     fn is_healthy(&self, now: Instant) -> bool {

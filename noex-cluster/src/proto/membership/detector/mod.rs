@@ -45,9 +45,13 @@
 //! 3. **A node that was paused reaches no verdict until it has read its sockets**
 //!    (`heartbeats.rs`). Its own pause caused the silence, and it may have read a vote but not yet
 //!    the refutation.
+//! 4. **A node that loses most of its incoming packets ignores votes about silence**, except
+//!    against its own subjects (`deafness.rs`). It may miss the objection, and would forward votes
+//!    that are long outdated. It learns of failures from the views of its neighbours instead.
 
 mod heartbeats;
 mod penalty;
+mod deafness;
 mod watches;
 mod indirect_pings;
 mod suspicion;

@@ -315,3 +315,25 @@ fn announcements_from_shortly_before_a_partition_check_count() {
     }
     assert_eq!(check.begin(peer(0).creation, cx), [peer(2).creation]);
 }
+
+#[test]
+fn a_node_that_alone_misses_most_subjects_for_long_only_counts_votes_against_its_subjects() {
+    let is_counted = |first_subject, last_silent, milliseconds| {
+        let mut node = Observer::new(9);
+        let new = NewNeighbours {
+            subjects: (first_subject..9).map(slot).collect(),
+            added: Vec::new(),
+            is_adoption: false,
+        };
+        node.detector.set_subjects(&new, &node.tables, &node.cx);
+        node.last_silent = last_silent;
+        node.advance(milliseconds);
+        node.receive(8, Cause::Silent);
+        let votes = node.gossiped_votes();
+        votes.iter().any(|vote| vote.voter == peer(8).creation)
+    };
+    assert!(!is_counted(2, 6, 12_000));
+    assert!(is_counted(1, 6, 12_000), "the suspect is a subject");
+    assert!(is_counted(2, 5, 12_000), "only four subjects are silent");
+    assert!(is_counted(2, 6, 7_000), "it may be a partition");
+}

@@ -274,6 +274,10 @@ impl Watches {
         Some(cx.elapsed(heard_at.map_or(since, |at| at.max(since))))
     }
 
+    pub(super) fn contains(&self, slot: Slot) -> bool {
+        self.watches.contains_key(&slot)
+    }
+
     pub(super) fn is_adopted(&self, slot: Slot) -> bool {
         self.watches
             .get(&slot)
@@ -292,6 +296,12 @@ impl Watches {
     pub(super) fn suspects_most(&self) -> bool {
         let is_suspect = |watch: &&Watch| matches!(watch.phase, Phase::Voted { .. });
         2 * self.watches.values().filter(is_suspect).count() > self.watches.len()
+    }
+
+    /// The monitored members that have missed a heartbeat, and were not heard from since.
+    pub(super) fn silent(&self) -> impl Iterator<Item = Slot> {
+        let silent = self.watches.iter().filter(|(_, it)| it.is_silence_reported);
+        silent.map(|(slot, _)| *slot)
     }
 
     fn phase(&self, slot: Slot) -> Option<Phase> {

@@ -41,8 +41,8 @@ pub(crate) enum Change {
     Raised(Slot, u64),
     /// A member is down.
     Down(Slot),
-    /// A member has left the cluster.
-    Left(Slot),
+    /// A member has left the cluster at this incarnation.
+    Left(Slot, u64),
     /// This node has to raise its own incarnation above this one.
     Refute(u64),
 }
@@ -106,13 +106,14 @@ impl Merger {
             return Some(Change::Refute(life.incarnation));
         }
         let (slot, member) = members.by_life(life.creation)?;
-        if life.incarnation < member.incarnation || member.state == MemberState::Left {
+        let is_known = life.incarnation == member.incarnation && member.state == MemberState::Left;
+        if life.incarnation < member.incarnation || is_known {
             return None;
         }
         if member.is_up() {
             cx.gossip(Update::Left(life), from);
         }
-        Some(Change::Left(slot))
+        Some(Change::Left(slot, life.incarnation))
     }
 
     /// Takes the members that did not refute a report in time.
