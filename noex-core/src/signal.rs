@@ -11,6 +11,7 @@ use crate::codec::Payload;
 use crate::exit::ExitReason;
 use crate::flow::MessageFlow;
 use crate::id::{CallRef, Creation, EntityId, MonitorRef, Pid};
+use crate::process::current_pid;
 
 /// The target of a signal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -204,6 +205,20 @@ impl Encoded {
             trace: None,
             flow: MessageFlow::NEW,
         }
+    }
+
+    /// Creates a message from the current process, to be filled by
+    /// [`encode_into`](crate::codec::encode_into).
+    #[must_use]
+    #[inline(always)]
+    pub fn empty(protocol: u64, remaining: Option<Duration>) -> Self {
+        Self::new(
+            current_pid(),
+            protocol,
+            remaining,
+            Vec::new(),
+            Payload::EMPTY,
+        )
     }
 
     /// Returns the calls that fail if the message is not delivered.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use noex_core::call::{CallEdge, CallGuard, ReplyFuture, Wait};
 use noex_core::flow::Waiting;
 use noex_core::mailbox::PushError;
-use noex_core::process::{Process, current_pid};
+use noex_core::process::Process;
 use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Target, Wire, codec, effects};
 use tokio::time::Instant;
 
@@ -191,11 +191,9 @@ where
         call: &S::Call,
         cx: &Context<'_>,
     ) -> Result<(), CallError> {
-        let (payload, replies) = codec::encode(node, target.creation(), call)?;
-        let timeout = Some(self.options.timeout());
-        let mut message =
-            Encoded::new(current_pid(), protocol_of::<S>(), timeout, replies, payload);
+        let mut message = Encoded::empty(protocol_of::<S>(), Some(self.options.timeout()));
         (message.flow.can_wait, message.flow.order) = (true, self.to.order());
+        codec::encode_into(&mut message, node, target.creation(), call)?;
         if self.to.can_move() {
             let handover = self
                 .handover

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use noex_core::flow::{Order, Waiting};
 use noex_core::mailbox::PushError;
-use noex_core::process::{Process, current_pid};
+use noex_core::process::Process;
 use noex_core::{CallError, Encoded, LocalNode, Target, codec, effects};
 use tokio::time::{Sleep, sleep};
 
@@ -54,8 +54,7 @@ fn send_to<S: GenServer, D: Dest<S>>(
             (outcome, _) => outcome,
         },
         Ok(Address::Remote { node, target }) => {
-            let encoded = encode::<S>(&node, &target, &message, to.order());
-            let sent = encoded.and_then(|encoded| node.send_message(&target, encoded));
+            let sent = send_encoded::<S>(&node, &target, &message, to.order());
             if sent == Err(CallError::Full) {
                 count_refused_cast::<S>();
             }
@@ -82,16 +81,16 @@ fn push<S: GenServer>(
 }
 
 #[inline]
-fn encode<S: GenServer>(
+fn send_encoded<S: GenServer>(
     node: &LocalNode,
     target: &Target,
     message: &S::Cast,
     order: Order,
-) -> Result<Encoded, CallError> {
-    let (payload, replies) = codec::encode(node, target.creation(), message)?;
-    let mut message = Encoded::new(current_pid(), protocol_of::<S>(), None, replies, payload);
-    message.flow.order = order;
-    Ok(message)
+) -> Result<(), CallError> {
+    let mut encoded = Encoded::empty(protocol_of::<S>(), None);
+    encoded.flow.order = order;
+    codec::encode_into(&mut encoded, node, target.creation(), message)?;
+    node.send_message(target, encoded)
 }
 
 pub(crate) fn into_cast<S: GenServer>(request: Request<S>) -> S::Cast {
@@ -264,8 +263,9 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
     /// Sends the message to another node, and returns what the cast has to wait for next.
     fn send(&self, node: &LocalNode, target: &Target) -> Result<Wait<S>, CallError> {
         let message = self.message.as_ref().expect("the cast is not finished");
-        let mut encoded = encode::<S>(node, target, message, self.to.order())?;
-        encoded.flow.can_wait = true;
+        let mut encoded = Encoded::empty(protocol_of::<S>(), None);
+        (encoded.flow.can_wait, encoded.flow.order) = (true, self.to.order());
+        codec::encode_into(&mut encoded, node, target.creation(), message)?;
         // A message that contains reply handles can't be retried, because the handles fail when the
         // first attempt fails.
         let can_retry = encoded.replies.is_empty();

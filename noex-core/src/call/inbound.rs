@@ -26,7 +26,8 @@ use crate::signal::{Encoded, Signal, Target};
 pub struct Inbound {
     from: Option<Pid>,
     protocol: u64,
-    payload: Payload,
+    /// Has as much inline room as keeps `Inbound` within the allocator's fast path of 120 bytes.
+    payload: Payload<54>,
     flow: MessageFlow,
     /// The parts that only calls need. `None` for a cast without reply handles. Boxed to keep
     /// `Inbound` small, which makes it faster to allocate.
@@ -55,14 +56,18 @@ impl Drop for InboundCall {
 }
 
 impl Inbound {
+    /// Receives a message. If `payload` is set, it is used instead of the payload of `message`.
     #[inline(always)]
-    pub(crate) fn new(node: &LocalNode, message: Encoded) -> Self {
+    pub(crate) fn new(
+        node: &LocalNode,
+        message: Encoded,
+        payload: Option<&[u8]>,
+        now: impl FnOnce() -> Instant,
+    ) -> Box<Self> {
         let open = |address: &ReplyAddress| Some(RemoteReplier::open(node, *address));
         let call = (message.remaining.is_some() || !message.replies.is_empty()).then(|| {
             Box::new(InboundCall {
-                deadline: message
-                    .remaining
-                    .map(|it| deadline_after(Instant::now(), it)),
+                deadline: message.remaining.map(|it| deadline_after(now(), it)),
                 trace: message.trace,
                 replies: match &*message.replies {
                     [only] => SmallVec::from_buf([open(only)]),
@@ -70,13 +75,18 @@ impl Inbound {
                 },
             })
         });
-        Self {
+        let mut inbound = Box::new(Self {
             from: message.from,
             protocol: message.protocol,
-            payload: message.payload,
+            payload: Payload::EMPTY,
             flow: message.flow,
             call,
+        });
+        match payload {
+            Some(bytes) => inbound.payload.set(bytes),
+            None => inbound.payload = message.payload.resize(),
         }
+        inbound
     }
 
     /// Returns `true` if the message is a call.

@@ -11,7 +11,7 @@ mod shared_bytes;
 
 pub use node_local::NodeLocal;
 pub use parts::Payload;
-pub use payload::{Wire, decode_value, encode, encode_value};
+pub use payload::{Wire, decode_value, encode, encode_into, encode_value};
 pub use shared_bytes::Bytes;
 
 pub(crate) use payload::{decode, destination, export, export_again, import, keep_dropped};

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::io::{self, Write};
+use std::mem::take;
 
 use bytes::Bytes;
 
@@ -11,8 +12,8 @@ use super::large::{LARGE_SIZE, is_worker};
 /// ones are copied, because that is faster.
 pub(super) const SHARED_SIZE_MIN: usize = 32 << 10;
 
-/// The maximum size of a payload that is stored inline. Chosen so that `Payload` has the size of
-/// four pointers.
+/// The default for the maximum size of a payload that is stored inline. Chosen so that `Payload`
+/// has the size of four pointers.
 const INLINE_SIZE: usize = 30;
 
 /// The maximum capacity of the encoding buffer that a thread keeps for reuse.
@@ -28,15 +29,15 @@ thread_local! {
 }
 
 /// An encoded message or reply. Each large [`Bytes`](super::Bytes) in it is stored as a separate
-/// part, without being copied.
+/// part, without being copied. Up to `INLINE` bytes are stored without an allocation.
 #[derive(Debug, Clone)]
-pub struct Payload(Parts);
+pub struct Payload<const INLINE: usize = INLINE_SIZE>(Parts<INLINE>);
 
 #[derive(Debug, Clone)]
-enum Parts {
+enum Parts<const INLINE: usize> {
     /// The length and the bytes of a small payload, stored without an allocation. Most calls and
     /// replies fit.
-    Inline(u8, [u8; INLINE_SIZE]),
+    Inline(u8, [u8; INLINE]),
     Copied(Box<[u8]>),
     Shared(Vec<Bytes>),
 }
@@ -46,12 +47,37 @@ impl Payload {
     #[must_use]
     #[inline(always)]
     pub fn copy_from_slice(bytes: &[u8]) -> Self {
-        if bytes.len() > INLINE_SIZE {
-            return Self(Parts::Copied(bytes.into()));
+        let mut payload = Self::EMPTY;
+        payload.set(bytes);
+        payload
+    }
+
+    /// Converts to a payload with a different inline size.
+    pub(crate) fn resize<const INLINE: usize>(self) -> Payload<INLINE> {
+        let mut resized = Payload::EMPTY;
+        match self.0 {
+            Parts::Inline(..) => resized.set(self.parts().0),
+            Parts::Copied(bytes) => resized.0 = Parts::Copied(bytes),
+            Parts::Shared(parts) => resized.0 = Parts::Shared(parts),
         }
-        let mut inline = [0; INLINE_SIZE];
-        inline[..bytes.len()].copy_from_slice(bytes);
-        Self(Parts::Inline(bytes.len() as u8, inline))
+        resized
+    }
+}
+
+impl<const INLINE: usize> Payload<INLINE> {
+    /// A payload without bytes.
+    pub const EMPTY: Self = Self(Parts::Inline(0, [0; INLINE]));
+
+    /// Replaces the content by a copy of `bytes`.
+    #[inline(always)]
+    pub(crate) fn set(&mut self, bytes: &[u8]) {
+        match &mut self.0 {
+            Parts::Inline(size, inline) if bytes.len() <= INLINE => {
+                inline[..bytes.len()].copy_from_slice(bytes);
+                *size = bytes.len() as u8;
+            }
+            parts => *parts = Parts::Copied(bytes.into()),
+        }
     }
 
     /// Returns the size in bytes.
@@ -114,9 +140,11 @@ pub(super) struct PayloadWriter {
 impl PayloadWriter {
     #[inline]
     pub(super) fn new() -> Self {
+        let mut last = BUFFER.try_with(Cell::take).unwrap_or_default();
+        last.clear();
         Self {
             earlier: Vec::new(),
-            last: BUFFER.try_with(Cell::take).unwrap_or_default(),
+            last,
             limit: LARGE_SIZE,
             has_stopped: false,
         }
@@ -129,16 +157,16 @@ impl PayloadWriter {
         self.limit = usize::MAX;
     }
 
+    /// Replaces `payload` by the output.
     #[inline(always)]
-    pub(super) fn finish(mut self) -> Payload {
+    pub(super) fn finish(&mut self, payload: &mut Payload) {
         if !self.earlier.is_empty() || self.last.capacity() > BUFFER_SIZE_MAX {
-            self.earlier.push(self.last.into());
-            return Payload(Parts::Shared(self.earlier));
+            self.earlier.push(take(&mut self.last).into());
+            payload.0 = Parts::Shared(take(&mut self.earlier));
+            return;
         }
-        let payload = Payload::copy_from_slice(&self.last);
-        self.last.clear();
-        let _thread_exits = BUFFER.try_with(|buffer| buffer.set(self.last));
-        payload
+        payload.set(&self.last);
+        let _thread_exits = BUFFER.try_with(|buffer| buffer.set(take(&mut self.last)));
     }
 
     /// The slow path of `write_all`, for bytes that are large enough to be shared or don't fit into

@@ -18,7 +18,8 @@ use super::parts::{Payload, PayloadWriter};
 use crate::call::{CallError, RemoteReplier, ReplyAddress};
 use crate::id::Creation;
 use crate::node::LocalNode;
-use crate::process::catch;
+use crate::process::{catch, is_current_node};
+use crate::signal::Encoded;
 
 /// The maximum nesting depth of a message. A deeper message could overflow the stack of a worker
 /// thread.
@@ -42,7 +43,8 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wire for T {}
 /// The reply handles of a message that this thread is encoding or decoding.
 enum Scope {
     Encoding {
-        node: LocalNode,
+        /// The sending node. `None` if it is the current node, which saves a clone.
+        node: Option<LocalNode>,
         to: Creation,
         replies: Vec<ReplyAddress>,
         /// If a large message is encoded a second time: the indices of the handles that the first
@@ -92,8 +94,25 @@ pub fn encode<T: Serialize + ?Sized>(
     to: Creation,
     value: &T,
 ) -> Result<(Payload, Vec<ReplyAddress>), CallError> {
+    let mut message = Encoded::empty(0, None);
+    encode_into(&mut message, node, to, value)?;
+    Ok((message.payload, message.replies.into()))
+}
+
+/// Like [`encode`], but writes the payload and the reply addresses into `message`. That is faster
+/// than moving them there.
+///
+/// # Errors
+/// The same as [`encode`].
+#[inline]
+pub fn encode_into<T: Serialize + ?Sized>(
+    message: &mut Encoded,
+    node: &LocalNode,
+    to: Creation,
+    value: &T,
+) -> Result<(), CallError> {
     enter(|| Scope::Encoding {
-        node: node.clone(),
+        node: (!is_current_node(node)).then(|| node.clone()),
         to,
         replies: Vec::new(),
         repeated: 0..0,
@@ -110,7 +129,11 @@ pub fn encode<T: Serialize + ?Sized>(
         Scope::Decoding { .. } => unreachable!("scopes are nested"),
     });
     let error = match written {
-        Ok(Ok(())) => return Ok((body.finish(), replies)),
+        Ok(Ok(())) => {
+            body.finish(&mut message.payload);
+            message.replies = replies.into();
+            return Ok(());
+        }
         Ok(Err(_)) if local_only => CallError::LocalOnly,
         Ok(Err(error)) => CallError::Codec(error.to_string().into()),
         Err(panic) => CallError::Codec(panic.to_string().into()),
@@ -128,7 +151,11 @@ pub fn encode<T: Serialize + ?Sized>(
 pub fn encode_value<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, CallError> {
     let mut body = PayloadWriter::new();
     match catch(|| write(value, &mut body, || {})) {
-        Ok(Ok(())) => Ok(body.finish().into_bytes()),
+        Ok(Ok(())) => {
+            let mut payload: Payload = Payload::EMPTY;
+            body.finish(&mut payload);
+            Ok(payload.into_bytes())
+        }
         Ok(Err(error)) => Err(CallError::Codec(error.to_string().into())),
         Err(panic) => Err(CallError::Codec(panic.to_string().into())),
     }
@@ -165,8 +192,8 @@ fn write<T: Serialize + ?Sized>(
 
 /// Decodes a `T`, and takes its reply handles out of `replies`.
 #[inline]
-pub(crate) fn decode<T: DeserializeOwned>(
-    payload: &Payload,
+pub(crate) fn decode<T: DeserializeOwned, const INLINE: usize>(
+    payload: &Payload<INLINE>,
     replies: &mut [Option<RemoteReplier>],
 ) -> Result<T, CallError> {
     match payload.parts() {
@@ -258,7 +285,10 @@ const OUTSIDE_MESSAGE: &str = "a reply handle can only be sent in a noex message
 /// Returns the sending node and the destination of the message that is being encoded.
 pub(crate) fn destination() -> Result<(LocalNode, Creation), &'static str> {
     SCOPE.with_borrow(|scopes| match scopes.last() {
-        Some(Scope::Encoding { node, to, .. }) => Ok((node.clone(), *to)),
+        Some(Scope::Encoding { node, to, .. }) => {
+            let node = node.clone().or_else(LocalNode::current);
+            Ok((node.ok_or(OUTSIDE_MESSAGE)?, *to))
+        }
         Some(Scope::Decoding { .. }) | None => Err(OUTSIDE_MESSAGE),
     })
 }

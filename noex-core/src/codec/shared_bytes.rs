@@ -125,7 +125,7 @@ impl<'de> Visitor<'de> for BytesVisitor {
 mod tests {
     use super::*;
     use crate::LocalNode;
-    use crate::codec::{decode, encode, encode_value};
+    use crate::codec::{Payload, decode, encode, encode_value};
 
     #[tokio::test]
     async fn large_bytes_share_memory_with_their_payload_unless_they_are_a_small_part_of_it() {
@@ -143,7 +143,7 @@ mod tests {
         assert_eq!(value.each_ref().map(is_part), [false, true, true]);
         let received = payload.into_bytes();
         assert!(received == encode_value(&value.each_ref().map(|it| it.to_vec())).unwrap());
-        let decoded: [Bytes; 3] = decode(&received.clone().into(), &mut []).unwrap();
+        let decoded: [Bytes; 3] = decode(&Payload::from(received.clone()), &mut []).unwrap();
         assert!(decoded == value);
         let is_slice = |it: Bytes| received.as_ptr_range().contains(&it.as_ptr());
         assert_eq!(decoded.map(is_slice), [false, true, false]);

@@ -43,7 +43,8 @@ impl LocalNode {
             Some((table, id)) => table.send(self, id, message),
             None => match self.route_message(target, message) {
                 Err(_) if self.is_superseded(target.creation()) => Err(CallError::NoProcess),
-                sent => sent.map_err(CallError::from),
+                Err(error) => Err(error.into()),
+                Ok(waiting) => return Ok(waiting),
             },
         };
         sent.inspect_err(|error| self.fail_calls(calls, error))

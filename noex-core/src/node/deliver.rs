@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::observe::missing_pid;
 use super::peer_quotas::Admission;
 use super::{LocalNode, WeakNode};
@@ -21,12 +23,50 @@ const FIRST_REPORT_DELAY: Duration = Duration::from_secs(1);
 /// The interval of the log lines about dropped casts.
 const REPORT_INTERVAL: Duration = Duration::from_mins(1);
 
+/// Delivers small messages that have arrived together from one node. Faster than
+/// [`LocalNode::deliver`]: it remembers the last receiver, reads the clock only once, and copies
+/// each payload from the read buffer straight to its place in the mailbox.
+#[derive(Debug)]
+pub struct Delivery<'a> {
+    node: &'a LocalNode,
+    from: Creation,
+    last: Option<(Pid, Arc<dyn AnyProcess>)>,
+    arrived_at: Option<Instant>,
+}
+
+impl<'a> Delivery<'a> {
+    /// Starts to deliver messages to `node`, which has already received them from the node `from`.
+    #[must_use]
+    pub const fn new(node: &'a LocalNode, from: Creation) -> Self {
+        Self {
+            node,
+            from,
+            last: None,
+            arrived_at: None,
+        }
+    }
+
+    /// Delivers a message with a copy of `payload` instead of its own payload. Never blocks.
+    #[inline(always)]
+    pub fn deliver(&mut self, to: Pid, message: Encoded, payload: &[u8]) {
+        let Self { node, from, .. } = *self;
+        if self.last.as_ref().is_none_or(|(last, _)| *last != to) {
+            self.last = node.process(to).map(|process| (to, process));
+        }
+        node.confirm_handles(from, &message);
+        let now = || *self.arrived_at.get_or_insert_with(Instant::now);
+        let inbound = Inbound::new(node, message, Some(payload), now);
+        let process = self.last.as_ref().map(|(_, process)| &**process);
+        node.post_inbound(from, &Target::Process(to), process, inbound);
+    }
+}
+
 impl LocalNode {
     /// Delivers a signal from the node `from` to a target on this node. Never blocks.
     pub fn deliver(&self, from: Creation, to: &Target, signal: Signal) {
         let process = self.process_at(to);
         match signal {
-            Signal::Message(message) => self.deliver_message(from, to, process, message),
+            Signal::Message(message) => self.deliver_message(from, to, process.as_deref(), message),
             Signal::Link { from } => self.deliver_link(to, process, from),
             Signal::Unlink { from } => {
                 if let Some(process) = process {
@@ -93,16 +133,26 @@ impl LocalNode {
         &self,
         from: Creation,
         to: &Target,
-        process: Option<Arc<dyn AnyProcess>>,
+        process: Option<&dyn AnyProcess>,
         message: Encoded,
     ) {
         if let Some((table, id)) = self.entity_table_of(to) {
             return table.deliver(self, from, id, message);
         }
         self.confirm_handles(from, &message);
-        let is_call = message.remaining.is_some();
-        let inbound = Box::new(Inbound::new(self, message));
-        let is_foreign = is_call && from != self.creation();
+        let inbound = Inbound::new(self, message, None, Instant::now);
+        self.post_inbound(from, to, process, inbound);
+    }
+
+    #[inline(always)]
+    fn post_inbound(
+        &self,
+        from: Creation,
+        to: &Target,
+        process: Option<&dyn AnyProcess>,
+        inbound: Box<Inbound>,
+    ) {
+        let is_foreign = inbound.is_call() && from != self.creation();
         let is_refused = is_foreign && self.inner().draining.load(Ordering::Relaxed);
         let (refused, error) = match process {
             _ if is_refused => (inbound, CallError::Draining),
@@ -113,16 +163,22 @@ impl LocalNode {
                 Err(PushError::Full(inbound)) => (inbound, CallError::Full),
             },
         };
-        if !is_call {
+        self.refuse(from, to, *refused, &error);
+    }
+
+    /// Fails the calls in a message that can't be delivered, and counts it if it is a cast.
+    #[cold]
+    fn refuse(&self, from: Creation, to: &Target, refused: Inbound, error: &CallError) {
+        if !refused.is_call() {
             self.inner().dead_letters.fetch_add(1, Ordering::Relaxed);
             tracing::debug!(from = ?refused.from(), %error, "cast from another node dropped");
-            if error == CallError::Full && self.inner().dropped_casts.lock().count(to, from) {
+            if *error == CallError::Full && self.inner().dropped_casts.lock().count(to, from) {
                 // The task ends by itself when no more casts are dropped, or when the node is gone.
                 let reports = report_dropped_casts(self.downgrade());
                 drop(self.spawn_task(Box::pin(reports)));
             }
         }
-        refused.fail(&error);
+        refused.fail(error);
     }
 
     fn deliver_monitor(

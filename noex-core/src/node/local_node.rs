@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use dashmap::DashMap;
 use foldhash::fast::RandomState;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -21,6 +21,7 @@ use super::lease::Lease;
 use super::observe::Observers;
 use super::peer_quotas::PeerQuotas;
 use super::peers::PeerTable;
+use super::routers::Routers;
 use super::runtimes;
 use crate::call::{
     Deadlines, DeadlockReports, ForwardedHandles, InboundCalls, PendingCalls, SkipCounters,
@@ -92,7 +93,7 @@ pub(super) struct Inner {
     inbound: InboundCalls,
     deadlines: Arc<Deadlines>,
     deadlock_reports: DeadlockReports,
-    router: RwLock<Arc<dyn Router>>,
+    routers: Routers,
     timers: Arc<Timers>,
     timers_task: tokio::task::AbortHandle,
 }
@@ -154,7 +155,7 @@ impl LocalNode {
             inbound: InboundCalls::default(),
             deadlines,
             deadlock_reports: DeadlockReports::new(),
-            router: RwLock::new(Arc::new(NoRouter::default())),
+            routers: Routers::new(),
             timers,
             timers_task: timers_task.abort_handle(),
         }));
@@ -251,9 +252,10 @@ impl LocalNode {
         self.0.dead_letters.load(Ordering::Relaxed)
     }
 
-    /// Sets the router, which sends signals to other nodes.
+    /// Sets the router, which sends signals to other nodes. The previous router is only dropped
+    /// with the node.
     pub fn attach(&self, router: Arc<dyn Router>) {
-        *self.0.router.write() = router;
+        self.0.routers.replace(router);
     }
 
     /// Removes the router. No other node can be reached then.
@@ -264,7 +266,7 @@ impl LocalNode {
     /// Returns the router.
     #[must_use]
     pub fn router(&self) -> Arc<dyn Router> {
-        Arc::clone(&self.0.router.read())
+        Arc::clone(self.0.routers.current())
     }
 
     /// Sends `payload` to the process named `topic` on each of the nodes `to`. These are usually
@@ -312,9 +314,7 @@ impl LocalNode {
             self.deliver(self.0.creation, to, signal);
             return Ok(());
         }
-        // Lock recursively, because a test router delivers the signal at once, which can send
-        // another signal.
-        self.0.router.read_recursive().route(to, signal)
+        self.0.routers.current().route(to, signal)
     }
 
     /// Like [`send`](Self::send), for a message that may wait for credit.
@@ -327,7 +327,7 @@ impl LocalNode {
         if to.creation() == self.creation() {
             return self.send(to, Signal::Message(message)).map(|()| None);
         }
-        self.0.router.read_recursive().route_message(to, message)
+        self.0.routers.current().route_message(to, message)
     }
 
     /// Returns the process `pid` of this node.
@@ -373,6 +373,12 @@ impl LocalNode {
     /// A node has one exit hook: later calls have no effect.
     pub fn set_exit_hook(&self, hook: impl Fn(&Self, Pid) + Send + Sync + 'static) {
         self.0.exit_hook.get_or_init(|| Box::new(hook));
+    }
+
+    /// Returns `true` if both handles refer to the same node.
+    #[inline]
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
     }
 
     pub(crate) fn runtime(&self) -> &Handle {

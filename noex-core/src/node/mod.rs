@@ -11,10 +11,12 @@ mod names;
 mod observe;
 mod peers;
 mod relate;
+mod routers;
 mod runtimes;
 mod shutdown;
 mod timers;
 
+pub use deliver::Delivery;
 pub use entities::EntityTable;
 pub use local_node::{LocalNode, WeakNode};
 pub use names::NameError;

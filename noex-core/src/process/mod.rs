@@ -28,5 +28,5 @@ pub(crate) use panic::install_hook;
 pub(crate) use relations::ExitEffect;
 pub(crate) use scope::{
     Scope, Unanswered, bind_thread, current_node, current_process_addr, discard, enter_node,
-    fail_unanswered,
+    fail_unanswered, is_current_node,
 };

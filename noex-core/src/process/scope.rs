@@ -195,6 +195,19 @@ pub(crate) fn current_node() -> Option<LocalNode> {
         .or_else(node_of_runtime)
 }
 
+/// Returns `true` if `node` was entered or is bound to this thread, so that [`current_node`] returns
+/// it. Cheaper than that function, because it changes no reference count.
+#[inline]
+pub(crate) fn is_current_node(node: &LocalNode) -> bool {
+    let is_bound = |bound: &Arc<OnceLock<LocalNode>>| bound.get().is_some_and(|it| it.is(node));
+    let is_current = CURRENT.try_with(|current| match &current.borrow().scope {
+        Scope::Process(process) => Ok(process.node().is(node)),
+        Scope::Node(entered) => Ok(entered.is(node)),
+        Scope::None => BOUND.try_with(|bound| bound.borrow().as_ref().is_some_and(is_bound)),
+    });
+    is_current == Ok(Ok(true))
+}
+
 /// Makes the node in `cell` the default current node of this thread. `cell` may be filled later.
 pub(crate) fn bind_thread(cell: Arc<OnceLock<LocalNode>>) {
     BOUND.with_borrow_mut(|bound| *bound = Some(cell));

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::flow::Waiting;
-use noex_core::process::current_pid;
 use noex_core::{CallError, Encoded, LocalNode, Pid, ReplyTo, Target, Wire, codec, effects};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -204,11 +203,10 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         can_wait: bool,
     ) -> Result<Option<Waiting>, CallError> {
         let target = Target::Process(self.pid);
-        let (payload, replies) = codec::encode(node, target.creation(), message)?;
-        let number = const { protocol_id(P::NAME) };
-        let mut message = Encoded::new(current_pid(), number, timeout, replies, payload);
-        message.flow.can_wait = can_wait;
-        node.send_or_wait(&target, message)
+        let mut encoded = Encoded::empty(const { protocol_id(P::NAME) }, timeout);
+        encoded.flow.can_wait = can_wait;
+        codec::encode_into(&mut encoded, node, target.creation(), message)?;
+        node.send_or_wait(&target, encoded)
     }
 }
 
