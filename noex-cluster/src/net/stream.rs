@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use noex_core::NodeId;
+use noex_core::{Encoded, NodeId, Pid};
 use socket2::SockRef;
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -292,6 +292,15 @@ impl SecureReader {
         }
     }
 
+    /// See [`FrameReader::next_small_message`].
+    #[inline(always)]
+    pub(super) fn take_small_message<T>(
+        &mut self,
+        deliver: impl FnOnce(Pid, Encoded, &[u8]) -> T,
+    ) -> Option<T> {
+        self.frames.next_small_message(&mut self.plain, deliver)
+    }
+
     pub(super) const fn has_flow_control(&self) -> bool {
         self.origin.capabilities & FLOW_CONTROL != 0
     }
@@ -352,12 +361,20 @@ impl Origin {
 }
 
 impl SecureWriter {
-    /// Limits the unsent bytes in the kernel's socket buffer, because a small signal can't overtake
-    /// data that is already there.
-    pub(super) fn limit_unsent(&self) {
+    /// Limits the bytes in the kernel's socket buffers, because a small signal can't overtake data
+    /// that is already there. The receive buffer is only limited if the peer is on the same host. A
+    /// longer path needs a large one to be used fully, so the kernel chooses its size.
+    pub(super) fn limit_socket_buffers(&self) {
+        let socket = SockRef::from(self.half.as_ref());
         #[cfg(any(target_os = "linux", target_os = "android"))]
-        if let Err(error) = SockRef::from(self.half.as_ref()).set_tcp_notsent_lowat(128 << 10) {
+        if let Err(error) = socket.set_tcp_notsent_lowat(128 << 10) {
             tracing::debug!(%error, "TCP_NOTSENT_LOWAT not set");
+        }
+        if let (Ok(own), Ok(peer)) = (self.half.local_addr(), self.half.peer_addr())
+            && (own.ip() == peer.ip() || peer.ip().is_loopback())
+            && let Err(error) = socket.set_recv_buffer_size(160 << 10)
+        {
+            tracing::debug!(%error, "SO_RCVBUF not set");
         }
     }
 

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use noex_core::codec::Payload;
-use noex_core::{Signal, Target};
+use noex_core::{Encoded, Signal, Target};
 
 use super::queue::LaneQueue;
 use super::returns::ReceiverAccount;
-use crate::proto::flow::{FlowError, Reassembly, cost_of};
+use crate::proto::flow::{FlowError, Reassembly, cost_with_payload};
 use crate::proto::wire::{FlowFrame, frame_size_max};
 
 /// The receiving side of a lane.
@@ -57,25 +57,36 @@ impl Inflow {
     /// chunks. Otherwise the message could keep a buffer alive that is much larger than the credit
     /// that it is charged.
     #[inline(always)]
-    pub(crate) fn detach(&self, mut signal: Signal) -> Signal {
-        if let Signal::Message(message) = &mut signal
+    pub(crate) fn detach(&self, signal: &mut Signal) {
+        if let Signal::Message(message) = signal
             && let (_, [shared]) = message.payload.parts()
             && self.uses_credit
         {
             message.payload = Payload::copy_from_slice(shared);
         }
-        signal
     }
 
     /// Charges a received message against the peer's window, and attaches the credit to the message
     /// so that it is returned later. Must be called before the message is delivered.
     #[inline(always)]
     pub(crate) fn accept(&mut self, to: &Target, signal: &mut Signal) -> Result<(), FlowError> {
-        let Signal::Message(message) = signal else {
-            return Ok(());
-        };
+        match signal {
+            Signal::Message(message) => self.accept_message(to, message, message.payload.size()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Like [`accept`](Self::accept), for a message whose payload has this size.
+    #[inline(always)]
+    pub(crate) fn accept_message(
+        &mut self,
+        to: &Target,
+        message: &mut Encoded,
+        payload_size: usize,
+    ) -> Result<(), FlowError> {
         if self.uses_credit {
-            let (returns, (size, cost)) = (&self.queue.returns, cost_of(to, message));
+            let returns = &self.queue.returns;
+            let (size, cost) = cost_with_payload(to, message, payload_size);
             returns.charge(size, cost, self.queue.limits.message_size_max)?;
             let account = match &mut self.last {
                 Some(last) if last.to == *to && last.size == size => last,

@@ -4,6 +4,7 @@ mod queue;
 mod budget;
 mod returns;
 mod inflow;
+mod spinner;
 mod tasks;
 #[cfg(test)]
 mod tests;

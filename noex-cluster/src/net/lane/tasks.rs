@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use noex_core::LocalNode;
+use noex_core::node::Delivery;
 use noex_core::task::spawn_on;
+use noex_core::{LocalNode, Target};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -15,8 +16,10 @@ use tokio::time::timeout;
 
 use super::inflow::Inflow;
 use super::queue::{LaneQueue, Work};
+use super::spinner::Spinner;
 use crate::net::driver_event::DriverEvent;
 use crate::net::stream::{SecureReader, SecureStream, SecureWriter, StreamError};
+use crate::proto::flow::FlowError;
 use crate::proto::membership::{SessionId, Stream};
 use crate::proto::wire::{Batch, Frame, SessionEnds, encode_frame};
 
@@ -84,7 +87,7 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
     let events = context.events.clone();
     let ended = match stream.move_to_current_runtime() {
         Ok(SecureStream { reader, writer }) => {
-            writer.limit_unsent();
+            writer.limit_socket_buffers();
             let mut inflow = Inflow::open(Arc::clone(&queue), reader.has_flow_control());
             let mut writing = Writing::start(writer, &queue, context.ends);
             let reading = read_to_end(reader, &mut inflow, &gate, &queue, &context);
@@ -201,6 +204,7 @@ async fn read_to_end(
     context: &LaneContext,
 ) -> Result<(), StreamError> {
     let mut yield_at = READ_SLICE;
+    let mut spinner = Spinner::default();
     loop {
         let Some(signals) = deliver(&mut reader, inflow, gate, context)? else {
             let session = context.session;
@@ -212,7 +216,7 @@ async fn read_to_end(
             yield_at = reader.received_bytes + READ_SLICE;
             yield_now().await;
         }
-        if !reader.fill().await? {
+        if !spinner.wait(signals, reader.fill()).await? {
             return Err(StreamError::Closed);
         }
     }
@@ -228,16 +232,33 @@ fn deliver(
 ) -> Result<Option<usize>, StreamError> {
     let mut signals = 0;
     let is_shut = gate.is_shut.lock();
-    while let Some(frame) = reader.take()? {
-        let (to, mut signal) = match frame {
-            Frame::Signal { to, signal } => (to, inflow.detach(signal)),
-            Frame::Flow(frame) => match inflow.handle(frame)? {
+    let mut delivery = Delivery::new(&context.node, context.ends.remote);
+    loop {
+        // Most frames are small messages, which have a faster path.
+        let delivered = reader.take_small_message(|to, mut message, payload| {
+            inflow.accept_message(&Target::Process(to), &mut message, payload.len())?;
+            if !*is_shut {
+                delivery.deliver(to, message, payload);
+            }
+            Ok::<(), FlowError>(())
+        });
+        if delivered.transpose()?.is_some() {
+            signals += 1;
+            continue;
+        }
+        let (to, mut signal) = match reader.take()? {
+            None => return Ok(Some(signals)),
+            Some(Frame::Signal { to, mut signal }) => {
+                inflow.detach(&mut signal);
+                (to, signal)
+            }
+            Some(Frame::Flow(frame)) => match inflow.handle(frame)? {
                 Some(completed) => completed,
                 None => continue,
             },
-            Frame::LaneEnd => return Ok(None),
-            Frame::Unknown { .. } => continue,
-            Frame::Control(_) | Frame::Goodbye | Frame::Verdict(_) => {
+            Some(Frame::LaneEnd) => return Ok(None),
+            Some(Frame::Unknown { .. }) => continue,
+            Some(Frame::Control(_) | Frame::Goodbye | Frame::Verdict(_)) => {
                 return Err(StreamError::Unexpected);
             }
         };
@@ -247,5 +268,4 @@ fn deliver(
             context.node.deliver(context.ends.remote, &to, signal);
         }
     }
-    Ok(Some(signals))
 }

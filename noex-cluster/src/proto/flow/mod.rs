@@ -13,7 +13,8 @@ mod reassembly;
 
 pub(crate) use reassembly::Reassembly;
 pub(crate) use rules::{
-    FlowError, WINDOW_MAX, WINDOW_MIN, cost_of, excess_max, is_registry, window_size,
+    FlowError, WINDOW_MAX, WINDOW_MIN, cost_of, cost_with_payload, excess_max, is_registry,
+    window_size,
 };
 pub(crate) use scheduler::{Scheduler, Stream};
 pub(crate) use window::Window;

@@ -44,12 +44,17 @@ pub(crate) enum FlowError {
 /// Returns which window a message uses (small or large), and how many bytes of credit it costs.
 #[inline]
 pub(crate) fn cost_of(to: &Target, message: &Encoded) -> (Size, usize) {
+    cost_with_payload(to, message, message.payload.size())
+}
+
+/// Like [`cost_of`], for a message whose payload has this size.
+#[inline]
+pub(crate) fn cost_with_payload(to: &Target, message: &Encoded, payload: usize) -> (Size, usize) {
     let address = match to {
         Target::Named { name, .. } => name.len(),
         Target::Entity { id, .. } => id.key.0.len(),
         _ => 0,
     };
-    let payload = message.payload.size();
     let size = if payload > SMALL_SIZE_MAX {
         Size::Large
     } else {

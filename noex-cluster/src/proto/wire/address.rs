@@ -147,6 +147,15 @@ pub(super) fn take_target(body: &mut Body<'_>, ends: SessionEnds) -> Result<Targ
     }
 }
 
+/// Reads the target of a signal if it is a process of this node.
+#[inline(always)]
+pub(super) fn take_pid_target(body: &mut Body<'_>, ends: SessionEnds) -> Option<Pid> {
+    if body.take_u8().ok()? != PROCESS | OF_READER {
+        return None;
+    }
+    Some(Pid::new(ends.local, body.take_varint().ok()?))
+}
+
 /// Appends the pid of a local process. Only its serial number is written, because the reader knows
 /// this node's creation.
 pub(super) fn put_sender(

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use noex_core::codec::Payload;
 use noex_core::{CallRef, Encoded, MonitorRef, ReplyAddress, Signal, Target};
 
 use super::address::{SessionEnds, take_creation, take_sender, take_target};
@@ -29,7 +30,11 @@ pub(super) fn decode_signal(
 ) -> Result<(Target, Signal), WireError> {
     let to = take_target(&mut body, ends)?;
     let signal = match kind {
-        kind::MESSAGE => Signal::Message(take_message(body, ends)?),
+        kind::MESSAGE => {
+            let mut message = take_message_head(&mut body, ends)?;
+            message.payload = body.into_payload();
+            Signal::Message(message)
+        }
         kind::EXIT => {
             let from = take_sender(&mut body, ends)?;
             let linked = take_bool(&mut body)?;
@@ -114,8 +119,12 @@ fn take_short_signal(kind: u8, mut body: Body<'_>, ends: SessionEnds) -> Result<
     Ok(signal)
 }
 
+/// Reads a message up to its payload, which is the rest of the body.
 #[inline(always)]
-fn take_message(mut body: Body<'_>, ends: SessionEnds) -> Result<Encoded, WireError> {
+pub(super) fn take_message_head(
+    body: &mut Body<'_>,
+    ends: SessionEnds,
+) -> Result<Encoded, WireError> {
     let flags = body.take_u8()?;
     if flags & !(HAS_SENDER | IS_CALL) != 0 {
         return Err(WireError::Field("flag of a message"));
@@ -123,7 +132,7 @@ fn take_message(mut body: Body<'_>, ends: SessionEnds) -> Result<Encoded, WireEr
     let protocol = body.take_u64()?;
     let from = match flags & HAS_SENDER {
         0 => None,
-        _ => Some(take_sender(&mut body, ends)?),
+        _ => Some(take_sender(body, ends)?),
     };
     let remaining = match flags & IS_CALL {
         0 => None,
@@ -135,15 +144,15 @@ fn take_message(mut body: Body<'_>, ends: SessionEnds) -> Result<Encoded, WireEr
     }
     let mut replies = Vec::with_capacity(count);
     for _ in 0..count {
-        let node = take_creation(&mut body, ends)?;
-        replies.push(ReplyAddress::new(node, take_call(&mut body)?));
+        let node = take_creation(body, ends)?;
+        replies.push(ReplyAddress::new(node, take_call(body)?));
     }
     Ok(Encoded::new(
         from,
         protocol,
         remaining,
         replies,
-        body.into_payload(),
+        Payload::EMPTY,
     ))
 }
 

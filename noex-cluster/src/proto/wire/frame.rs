@@ -1,12 +1,13 @@
 //! Pure: `Frame`, and how frames are read from the plaintext and written to it.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use noex_core::{Signal, Target, TraceParent};
+use noex_core::{Encoded, Pid, Signal, Target, TraceParent};
 
-use super::address::SessionEnds;
+use super::address::{SessionEnds, take_pid_target};
 use super::body::Body;
-use super::decode::{decode_signal, is_signal};
+use super::decode::{decode_signal, is_signal, take_message_head};
 use super::encode::encode_signal;
+use super::encode::kind::MESSAGE;
 use super::error::{EncodeError, WireError};
 use super::flow::{FlowFrame, put_flow, take_flow};
 use super::header::{TRACE, put_frame};
@@ -99,6 +100,30 @@ impl FrameReader {
             return Ok(Some(frame));
         }
         Ok(None)
+    }
+
+    /// If the next frame is a small message to a pid without a trace, removes it from `plain` and
+    /// passes it to `deliver`. This is faster than [`next`](Self::next), because the payload is
+    /// passed as a slice, and the message has an empty one.
+    ///
+    /// Returns `None` for any other frame, and for an invalid one, for which `next` has the error.
+    #[inline(always)]
+    pub(crate) fn next_small_message<T>(
+        &self,
+        plain: &mut BytesMut,
+        deliver: impl FnOnce(Pid, Encoded, &[u8]) -> T,
+    ) -> Option<T> {
+        let size = self.next_size(plain).ok()??;
+        if plain[LENGTH_SIZE] != MESSAGE || size > COPIED_SIZE_MAX || self.trace.is_some() {
+            return None;
+        }
+        let end = LENGTH_SIZE + size;
+        let mut body = Body::new(&plain[LENGTH_SIZE + 1..end]);
+        let to = take_pid_target(&mut body, self.ends)?;
+        let message = take_message_head(&mut body, self.ends).ok()?;
+        let delivered = deliver(to, message, &plain[end - body.len()..end]);
+        plain.advance(end);
+        Some(delivered)
     }
 
     /// Returns the size of the next frame if it is complete.
