@@ -41,10 +41,16 @@ impl Inflow {
     }
 
     /// Handles a frame of the flow control. Returns the signal that it completes, if any.
+    ///
+    /// # Errors
+    /// [`FlowError`] if the frame breaks a rule, or if the peer has no flow control.
     pub(crate) fn handle(
         &mut self,
         frame: FlowFrame,
     ) -> Result<Option<(Target, Signal)>, FlowError> {
+        if !self.uses_credit {
+            return Err(FlowError::Unsupported);
+        }
         match frame {
             FlowFrame::Window(size) => self.queue.resize_windows(size),
             FlowFrame::Credit(credit) => self.queue.release(&credit)?,
