@@ -8,6 +8,8 @@ mod spinner;
 mod tasks;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod progress_tests;
 
 pub(crate) use budget::{Budget, default_budget};
 #[cfg(any(test, fuzzing))]

@@ -17,39 +17,48 @@ use super::queue::Work;
 use super::{Budget, Inflow, LaneQueue, Limits};
 use crate::proto::flow::{FlowError, WINDOW_MIN};
 use crate::proto::wire::{
-    Batch, Chunk, FlowFrame, Frame, FrameReader, Returned, SessionEnds, Size,
+    Batch, Chunk, FlowFrame, Frame, FrameReader, Returned, SessionEnds, Size, encode_frame,
 };
 
-const MIB: usize = 1 << 20;
+pub(super) const MIB: usize = 1 << 20;
 
 /// Limits with a memory budget so small that the windows stay at their initial size.
-const LIMITS: Limits = Limits {
+pub(super) const LIMITS: Limits = Limits {
     message_size_max: 16 * MIB,
     queue_size_max: 16 * MIB,
     memory_budget: 24 * MIB,
     silence_max: Duration::ZERO,
 };
 
-fn payload(size: usize) -> Bytes {
+pub(super) fn payload(size: usize) -> Bytes {
     static ZEROS: LazyLock<Bytes> = LazyLock::new(|| vec![0; 17 * MIB].into());
     ZEROS.slice(..size)
 }
 
+/// Returns the queue of the node with the creation `own`, which is 1 or 2.
+pub(super) fn new_queue(own: u64, budget: &Arc<Budget>, limits: Limits) -> Arc<LaneQueue> {
+    let (local, remote) = (Creation::from_bits(own), Creation::from_bits(3 - own));
+    let ends = SessionEnds { local, remote };
+    Arc::new(LaneQueue::new(ends, limits, Arc::clone(budget)))
+}
+
 /// One end of a lane.
-struct End {
-    queue: Arc<LaneQueue>,
+pub(super) struct End {
+    pub(super) queue: Arc<LaneQueue>,
     inflow: Inflow,
     frames: FrameReader,
     /// The bytes that this end has written, and the other one has not read.
-    written: BytesMut,
+    pub(super) written: BytesMut,
     read: BytesMut,
 }
 
 impl End {
     fn new(own: u64, budget: &Arc<Budget>, uses_credit: bool) -> Self {
-        let (local, remote) = (Creation::from_bits(own), Creation::from_bits(3 - own));
-        let ends = SessionEnds { local, remote };
-        let queue = Arc::new(LaneQueue::new(ends, LIMITS, Arc::clone(budget)));
+        Self::open(new_queue(own, budget, LIMITS), uses_credit)
+    }
+
+    pub(super) fn open(queue: Arc<LaneQueue>, uses_credit: bool) -> Self {
+        let ends = queue.ends;
         Self {
             inflow: Inflow::open(Arc::clone(&queue), uses_credit),
             queue,
@@ -61,12 +70,12 @@ impl End {
 
     /// Returns a cast from the process `from`. Its `protocol` field is set to `number`, which tests
     /// use as a sequence number.
-    fn message(&self, from: u64, number: u64, size: usize) -> Encoded {
+    pub(super) fn message(&self, from: u64, number: u64, size: usize) -> Encoded {
         let from = Some(Pid::new(self.queue.ends.local, from));
         Encoded::new(from, number, None, Vec::new(), payload(size))
     }
 
-    fn push(&self, to: u64, message: Encoded) -> Result<Option<Waiting>, RouteError> {
+    pub(super) fn push(&self, to: u64, message: Encoded) -> Result<Option<Waiting>, RouteError> {
         let to = Target::Process(Pid::new(self.queue.ends.remote, to));
         self.queue.push(&to, &Signal::Message(message))
     }
@@ -76,13 +85,13 @@ impl End {
         std::iter::from_fn(|| self.push(to, self.message(1, 0, size)).ok()).count()
     }
 
-    fn answer(&self, signal: &Signal) -> Result<(), RouteError> {
+    pub(super) fn answer(&self, signal: &Signal) -> Result<(), RouteError> {
         self.queue
             .push(&Target::Node(self.queue.ends.remote), signal)
             .map(drop)
     }
 
-    fn write(&mut self) {
+    pub(super) fn write(&mut self) {
         if self.queue.work() != Work::Wait {
             let mut batch = Batch::default();
             self.queue.take(&mut batch);
@@ -96,9 +105,23 @@ impl End {
 
     /// Reads up to `size` bytes from `peer`, and returns the messages that are complete.
     fn read(&mut self, peer: &mut Self, size: usize) -> Result<Vec<(Target, Encoded)>, FlowError> {
+        let signals = self.read_signals(peer, size)?.into_iter();
+        let messages = signals.filter_map(|(to, signal)| match signal {
+            Signal::Message(message) => Some((to, message)),
+            _ => None,
+        });
+        Ok(messages.collect())
+    }
+
+    /// Like [`read`](Self::read), but returns signals of all kinds.
+    pub(super) fn read_signals(
+        &mut self,
+        peer: &mut Self,
+        size: usize,
+    ) -> Result<Vec<(Target, Signal)>, FlowError> {
         let size = size.min(peer.written.len());
         self.read.extend_from_slice(&peer.written.split_to(size));
-        let mut messages = Vec::new();
+        let mut signals = Vec::new();
         while let Some(frame) = self.frames.next(&mut self.read)? {
             let signal = match frame {
                 Frame::Signal { to, signal } => Some((to, signal)),
@@ -109,11 +132,9 @@ impl End {
                 continue;
             };
             self.inflow.accept(&to, &mut signal)?;
-            if let Signal::Message(message) = signal {
-                messages.push((to, message));
-            }
+            signals.push((to, signal));
         }
-        Ok(messages)
+        Ok(signals)
     }
 
     /// Returns the messages in the next write of `peer`.
@@ -327,6 +348,117 @@ fn a_peer_without_flow_control_gets_only_whole_signals() {
     ));
     assert_eq!(b.receive_all(&mut a).len(), 14);
     assert!(b.is_quiet());
+}
+
+#[test]
+fn a_peer_without_flow_control_may_not_send_its_frames() {
+    let credit = Returned {
+        to: Target::Node(Creation::from_bits(2)),
+        size: Size::Small,
+        bytes: 0,
+        messages: 0,
+        capacity: 1,
+    };
+    let chunk = Chunk {
+        transfer: 1,
+        rest: MIB,
+        bytes: Bytes::new(),
+    };
+    for frame in [
+        FlowFrame::Window(WINDOW_MIN),
+        FlowFrame::Credit(credit),
+        FlowFrame::Chunk(chunk),
+    ] {
+        let ([mut new, _], [mut old, _]) = (pair(), pair_with(0, false));
+        assert_eq!(new.inflow.handle(frame.clone()), Ok(None));
+        assert_eq!(old.inflow.handle(frame), Err(FlowError::Unsupported));
+    }
+}
+
+#[test]
+fn messages_that_waited_for_credit_are_sent_if_the_peer_has_no_flow_control() {
+    let budget = Arc::new(Budget::new(0));
+    let mut b = End::new(2, &budget, false);
+    let queue = new_queue(1, &budget, LIMITS);
+    let push = |number, size| {
+        let from = Some(Pid::new(queue.ends.local, 1));
+        let mut message = Encoded::new(from, number, None, Vec::new(), payload(size));
+        message.flow.can_wait = number > 0;
+        let to = Target::Process(Pid::new(queue.ends.remote, 1));
+        queue.push(&to, &Signal::Message(message))
+    };
+    let flood = |size| std::iter::from_fn(|| push(0, size).ok()).count();
+    let queued = flood(60_000) + flood(MIB);
+    let waiting = [(1, 10), (2, 10), (3, 10), (4, MIB)].map(|(number, size)| push(number, size));
+    let waiting = waiting.map(|it| it.unwrap().unwrap());
+    assert!(waiting[1].withdraw());
+    let cx = Context::from_waker(Waker::noop());
+    let sent = || waiting.each_ref().map(|it| it.poll_sent(&cx));
+    assert_eq!(sent(), [Poll::Pending; 4]);
+
+    let mut a = End::open(queue, false);
+    assert_eq!(sent(), [true, false, true, true].map(Poll::Ready));
+    assert_eq!(numbers(&b.receive_all(&mut a))[queued..], [1, 3, 4]);
+}
+
+/// Returns both ends of a session. The second end takes its memory from `budget`.
+fn pair_on(budget: &Arc<Budget>) -> [End; 2] {
+    let mut a = End::new(1, &Budget::new(0).into(), true);
+    let mut b = End::new(2, budget, true);
+    a.receive_all(&mut b);
+    [a, b]
+}
+
+#[test]
+fn a_second_session_shrinks_the_window_but_messages_in_flight_keep_their_credit() {
+    let half_of = |window: usize| window / 2 / (60_000 + 128) + 1;
+    let budget = Arc::new(Budget::new(56 * MIB));
+    let [mut a, mut b] = pair_on(&budget);
+    assert_eq!(a.flood(1, 60_000), half_of(20 * MIB));
+
+    let second = pair_on(&budget);
+    assert_eq!(second[1].queue.returns.window(), 6 * MIB);
+    b.queue.received(0, 0);
+    a.receive_all(&mut b);
+    assert_eq!(b.queue.returns.window(), 6 * MIB);
+    // These are 10 MiB, which is far more than the new window allows.
+    assert_eq!(b.receive_all(&mut a).len(), half_of(20 * MIB));
+    a.receive_all(&mut b);
+    assert_eq!(a.flood(1, 60_000), half_of(6 * MIB));
+}
+
+#[test]
+fn the_messages_of_a_closed_session_reduce_the_budget_until_they_are_dropped() {
+    let budget = Arc::new(Budget::new(56 * MIB));
+    let ([mut a, mut b], _second) = (pair_on(&budget), pair_on(&budget));
+    a.push(1, a.message(1, 0, MIB - 128)).unwrap();
+    let mailbox = b.receive_all(&mut a);
+    assert_eq!(budget.share(), 28 * MIB);
+    drop(b);
+    assert_eq!(budget.share(), 55 * MIB);
+    drop(mailbox);
+    assert_eq!(budget.share(), 56 * MIB);
+}
+
+#[test]
+fn a_detached_message_does_not_keep_the_read_buffer_alive() {
+    let [a, mut b] = pair();
+    let mut message = a.message(1, 0, 0);
+    message.payload = Bytes::from_iter((0..=250).cycle().take(40_000)).into();
+    let (to, sent) = (Pid::new(a.queue.ends.remote, 1), Signal::Message(message));
+    let frame = Frame::Signal {
+        to: to.into(),
+        signal: sent.clone(),
+    };
+    let mut buffer = BytesMut::with_capacity(MIB);
+    encode_frame(&frame, a.queue.ends, &mut buffer).unwrap();
+    let Ok(Some(Frame::Signal { mut signal, .. })) = b.frames.next(&mut buffer) else {
+        panic!("the frame is whole");
+    };
+    assert!(!buffer.try_reclaim(MIB), "the payload is in the buffer");
+    b.inflow.detach(&mut signal);
+    assert!(buffer.try_reclaim(MIB));
+    assert_eq!(signal, sent);
 }
 
 #[test]
