@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use noex_core::codec::Payload;
 use noex_core::{
     CallError, CallRef, Creation, Encoded, ExitReason, MonitorRef, Panic, Pid, ReplyAddress,
     Signal, Target,
@@ -273,6 +274,83 @@ fn invalid_field_values_are_refused() {
     assert_eq!(read(&mut raw(4, &[0])), Err(WireError::Trailing(1)));
 }
 
+#[test]
+fn the_frames_of_the_flow_control_have_fixed_bytes() {
+    let credit = Returned {
+        to: Target::Process(Pid::new(WRITER, 7)),
+        size: Size::Large,
+        bytes: 300,
+        messages: 2,
+        capacity: 9,
+    };
+    let chunk = Chunk {
+        transfer: 3,
+        rest: 128,
+        bytes: Bytes::from_static(b"ab"),
+    };
+    let frames: [(FlowFrame, &[u8]); 3] = [
+        (
+            FlowFrame::Window(4 << 20),
+            b"\0\0\0\x05\x05\x80\x80\x80\x02",
+        ),
+        (
+            FlowFrame::Credit(credit),
+            b"\0\0\0\x08\x06\x01\x07\x01\xac\x02\x02\x09",
+        ),
+        (FlowFrame::Chunk(chunk), b"\0\0\0\x06\x07\x03\x80\x01ab"),
+    ];
+    for (frame, bytes) in frames {
+        let frame = Frame::Flow(frame);
+        assert_eq!(write(&frame), bytes);
+        assert_eq!(read(&mut bytes.into()), Ok(Some(frame)));
+    }
+}
+
+#[test]
+fn invalid_frames_of_the_flow_control_are_refused() {
+    let too_long = |what| Err(WireError::TooLong(what));
+    let over_32_bits = [0x80, 0x80, 0x80, 0x80, 0x10];
+    assert_eq!(read(&mut raw(5, &over_32_bits)), too_long("number"));
+    assert_eq!(read(&mut raw(5, &[1, 0])), Err(WireError::Trailing(1)));
+    assert_eq!(read(&mut raw(6, &[1, 7, 2, 0, 0, 0])), too_long("window"));
+    assert_eq!(read(&mut raw(7, &[1])), Err(WireError::Truncated));
+}
+
+/// Checks that the fast path either agrees with `next` or consumes nothing. Returns `true` if the
+/// fast path has accepted the frame.
+fn is_fast(reader: &mut FrameReader, bytes: &[u8]) -> bool {
+    let (mut fast_rest, mut rest) = (BytesMut::from(bytes), BytesMut::from(bytes));
+    let fast = reader.next_small_message(&mut fast_rest, |to, mut message, payload| {
+        message.payload = Payload::copy_from_slice(payload);
+        let (to, signal) = (to.into(), Signal::Message(message));
+        Frame::Signal { to, signal }
+    });
+    let frame = reader.next(&mut rest);
+    if fast.is_none() {
+        assert_eq!(fast_rest, bytes);
+        return false;
+    }
+    assert_eq!((Ok(fast), fast_rest), (frame, rest));
+    true
+}
+
+#[test]
+fn the_fast_path_leaves_traced_large_and_incomplete_messages_to_the_normal_one() {
+    let call = |size| {
+        let payload = Bytes::from(vec![9; size]);
+        let call = Encoded::new(None, 1, Some(Duration::ZERO), Vec::new(), payload);
+        write(&to_reader(Signal::Message(call)))
+    };
+    let mut reader = FrameReader::new(LIMIT, AT_READER);
+    let mut trace = raw(128, format!("00-{:032}-{:016}-01", 1, 2).as_bytes());
+    assert_eq!(reader.next(&mut trace), Ok(None));
+    assert!(!is_fast(&mut reader, &call(1)), "it has a trace");
+    assert!(is_fast(&mut reader, &call(1)));
+    assert!(!is_fast(&mut reader, &call(40_000)));
+    assert!(!is_fast(&mut reader, &call(10)[..20]));
+    assert!(!is_fast(&mut FrameReader::new(20, AT_READER), &call(10)));
+}
+
 fn creation() -> impl Strategy<Value = Creation> {
     prop_oneof![
         Just(WRITER),
@@ -432,9 +510,33 @@ fn refusal() -> impl Strategy<Value = Refusal> {
     prop_oneof![known, other]
 }
 
+fn flow_frame() -> impl Strategy<Value = FlowFrame> {
+    let count = || prop_oneof![0_usize..300, 0..=u32::MAX as usize];
+    let size = prop::sample::select(vec![Size::Small, Size::Large]);
+    let credit = (target(), size, count(), count(), count());
+    let credit = credit.prop_map(|(to, size, bytes, messages, capacity)| Returned {
+        to,
+        size,
+        bytes,
+        messages,
+        capacity,
+    });
+    let chunk = (number(), count(), payload()).prop_map(|(transfer, rest, bytes)| Chunk {
+        transfer,
+        rest,
+        bytes,
+    });
+    prop_oneof![
+        count().prop_map(FlowFrame::Window),
+        credit.prop_map(FlowFrame::Credit),
+        chunk.prop_map(FlowFrame::Chunk),
+    ]
+}
+
 fn frame() -> impl Strategy<Value = Frame> {
     prop_oneof![
         10 => (target(), signal()).prop_map(|(to, signal)| Frame::Signal { to, signal }),
+        3 => flow_frame().prop_map(Frame::Flow),
         1 => payload().prop_map(Frame::Control),
         1 => Just(Frame::LaneEnd),
         1 => Just(Frame::Goodbye),
@@ -485,6 +587,32 @@ proptest! {
             let read = read(&mut raw(*kind, &body[..size]));
             prop_assert!(read != Ok(Some(frame.clone())), "{size} bytes were enough");
         }
+    }
+
+    #[test]
+    fn the_fast_path_accepts_exactly_the_messages_to_pids_of_the_reader(
+        frame in prop_oneof![frame(), message().prop_map(|it| to_reader(Signal::Message(it)))],
+    ) {
+        let is_expected = matches!(
+            &frame,
+            Frame::Signal { to: Target::Process(pid), signal: Signal::Message(_) }
+                if pid.creation() == READER
+        );
+        let bytes = [write(&frame), write(&Frame::Goodbye)].concat();
+        prop_assert_eq!(is_fast(&mut FrameReader::new(LIMIT, AT_READER), &bytes), is_expected);
+    }
+
+    #[test]
+    fn the_fast_path_agrees_with_the_normal_one_on_mutated_messages(
+        message in message(),
+        changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
+    ) {
+        let mut bytes = write(&to_reader(Signal::Message(message))).repeat(2);
+        for (place, byte) in changes {
+            let place = place.index(bytes.len() / 2);
+            bytes[place] = byte;
+        }
+        is_fast(&mut FrameReader::new(LIMIT, AT_READER), &bytes);
     }
 
     #[test]
