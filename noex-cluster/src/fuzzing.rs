@@ -3,26 +3,37 @@
 //! Each function accepts any bytes, and panics if the decoder breaks an invariant.
 
 use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, LazyLock};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use noex_core::{Creation, Encoded, NodeId, Pid, Signal, Target};
+use noex_core::codec::Payload;
+use noex_core::flow::Waiting;
+use noex_core::{CallRef, Creation, Encoded, NodeId, Pid, ReplyAddress, Signal, Target};
 
 use crate::config::Seed;
 use crate::net::{Budget, Inflow, LaneQueue, Limits};
+use crate::proto::flow::FlowError;
 use crate::proto::handshake::{
     Accepted, Accepting, Dialled, Dialling, FirstMessage, FirstMessages, Hello, Opener, Purpose,
     take_first, take_second, take_third,
 };
 use crate::proto::membership::Message;
-use crate::proto::wire::{Batch, Frame, FrameReader, SessionEnds, encode_frame};
+use crate::proto::wire::{
+    Batch, Chunk, FlowFrame, Frame, FrameReader, SessionEnds, WireError, encode_frame,
+};
 use crate::secret::{Keyring, Secret, StaticKey};
 
 const CLUSTER: &str = "noex";
 const VERSIONS: (u8, u8) = (1, 2);
 const OWN: Creation = Creation::from_bits(1);
 const PEER: Creation = Creation::from_bits(2);
+const ENDS: SessionEnds = SessionEnds {
+    local: OWN,
+    remote: PEER,
+};
 /// A small limit for frames, so that the fuzzer finds inputs that exceed it.
 const FRAME_SIZE_MAX: usize = 1 << 12;
 
@@ -137,71 +148,62 @@ pub fn hello(bytes: &[u8]) {
     }
 }
 
-/// Decodes frames and the signals in them. Each decoded frame must survive a round trip.
+/// Decodes frames and the signals in them. Each decoded frame must survive a round trip, and the
+/// fast path for small messages must agree with the normal one.
 pub fn frames(bytes: &[u8]) {
-    let (local, remote) = (OWN, PEER);
-    let mut reader = FrameReader::new(FRAME_SIZE_MAX, SessionEnds { local, remote });
-    let mut plain = BytesMut::from(bytes);
-    while let Ok(Some(frame)) = reader.next(&mut plain) {
-        if matches!(frame, Frame::Unknown { .. }) {
-            continue;
+    let mut reader = FrameReader::new(FRAME_SIZE_MAX, ENDS);
+    let mut plain = BytesMut::new();
+    // The bytes arrive in two parts, so that a trace can arrive before its message.
+    for part in <[&[u8]; 2]>::from(bytes.split_at(bytes.len() / 2)) {
+        plain.extend_from_slice(part);
+        while let Ok(Some(frame)) = next_on_both_paths(&mut reader, &mut plain) {
+            if matches!(frame, Frame::Unknown { .. }) {
+                continue;
+            }
+            let (local, remote) = (PEER, OWN);
+            let mut again = BytesMut::new();
+            encode_frame(&frame, SessionEnds { local, remote }, &mut again)
+                .expect("a decoded frame can be encoded");
+            let read = reader.next(&mut again);
+            assert_eq!(read.as_ref().ok().and_then(Option::as_ref), Some(&frame));
+            assert!(again.is_empty());
         }
-        let (local, remote) = (PEER, OWN);
-        let mut again = BytesMut::new();
-        encode_frame(&frame, SessionEnds { local, remote }, &mut again)
-            .expect("a decoded frame can be encoded");
-        let read = reader.next(&mut again);
-        assert_eq!(read.as_ref().ok().and_then(Option::as_ref), Some(&frame));
-        assert!(again.is_empty());
     }
 }
 
-/// Passes frames to the flow control of a lane. Frames of unknown kinds let the fuzzer trigger
-/// actions of the local node, such as sending a message, writing, or emptying the mailbox. Other
-/// frames that don't belong to the flow control end the lane.
-pub fn lane(bytes: &[u8]) {
-    static PAYLOAD: [u8; 3 << 20] = [0; _];
-    let ends = SessionEnds {
-        local: OWN,
-        remote: PEER,
-    };
-    let limits = Limits {
-        message_size_max: PAYLOAD.len(),
-        queue_size_max: PAYLOAD.len(),
-        memory_budget: 0,
-        silence_max: Duration::ZERO,
-    };
-    let queue = Arc::new(LaneQueue::new(ends, limits, Arc::new(Budget::new(0))));
-    let mut inflow = Inflow::open(Arc::clone(&queue), !bytes.ends_with(b"1"));
-    let (mut reader, mut plain) = (
-        FrameReader::new(FRAME_SIZE_MAX, ends),
-        BytesMut::from(bytes),
-    );
-    let (mut mailbox, mut waiting) = (Vec::new(), Vec::new());
-    while let Ok(Some(frame)) = reader.next(&mut plain) {
-        match frame {
-            Frame::Signal { to, mut signal } => match inflow.accept(&to, &mut signal) {
-                Ok(()) => mailbox.push(signal),
-                Err(_closes_the_session) => return,
-            },
-            Frame::Flow(frame) => match inflow.handle(frame) {
-                Ok(signal) => mailbox.extend(signal.map(|(_, signal)| signal)),
-                Err(_closes_the_session) => return,
-            },
-            Frame::Unknown { kind: 129 } => mailbox.clear(),
-            Frame::Unknown { kind: 130 } => waiting.clear(),
-            Frame::Unknown { kind: 131 } => queue.take(&mut Batch::default()),
-            Frame::Unknown { kind } => {
-                let size = if kind < 192 { 0 } else { PAYLOAD.len() };
-                let mut message =
-                    Encoded::new(None, 0, None, Vec::new(), Bytes::from(&PAYLOAD[..size]));
-                message.flow.can_wait = true;
-                let to = Target::Process(Pid::new(PEER, (kind % 2).into()));
-                waiting.push(queue.push(&to, &Signal::Message(message)));
-            }
-            _ => queue.end(),
-        }
+/// Returns the next frame. The fast path must return the same frame, or consume nothing.
+fn next_on_both_paths(
+    reader: &mut FrameReader,
+    plain: &mut BytesMut,
+) -> Result<Option<Frame>, WireError> {
+    let mut rest = plain.clone();
+    let fast = reader.next_small_message(&mut rest, |to, mut message, payload| {
+        message.payload = Payload::copy_from_slice(payload);
+        let (to, signal) = (to.into(), Signal::Message(message));
+        Frame::Signal { to, signal }
+    });
+    if fast.is_none() {
+        assert_eq!(rest, *plain);
+        return reader.next(plain);
     }
+    let frame = reader.next(plain);
+    assert_eq!((&Ok(fast), &rest), (&frame, &*plain));
+    frame
+}
+
+/// Passes frames to the flow control of a lane. Frames of unknown kinds trigger the actions in
+/// `Lane::act`. Other frames that don't belong to the flow control end the lane. If the last byte
+/// is `1` in ASCII, the peer has no flow control.
+///
+/// After the session has closed, no sender may still wait, and the whole budget must be free.
+pub fn lane(bytes: &[u8]) {
+    let (mut lane, _closes_the_session) = Lane::run(bytes);
+    let (budget, waiting) = (Arc::clone(&lane.budget), std::mem::take(&mut lane.waiting));
+    lane.queue.abandon();
+    drop(lane);
+    let cx = Context::from_waker(Waker::noop());
+    assert!(waiting.iter().all(|it| it.poll_sent(&cx).is_ready()));
+    assert_eq!(budget.share(), LIMITS.memory_budget);
 }
 
 /// Decodes a message of the membership protocol. If that succeeds, it must survive a round trip.
@@ -223,6 +225,193 @@ pub fn addresses(bytes: &[u8]) {
     if let Ok(seed) = text.parse::<Seed>() {
         assert_eq!(seed.to_string().parse().ok(), Some(seed));
     }
+}
+
+/// The source of large payloads. Slices of it cost no copy.
+static PAYLOAD: [u8; LIMITS.message_size_max] = [0; _];
+
+/// With this budget, the windows have 8 MiB for one session, and 4 MiB for each of two.
+const LIMITS: Limits = Limits {
+    message_size_max: 3 << 20,
+    queue_size_max: 3 << 20,
+    memory_budget: 19 << 20,
+    silence_max: Duration::ZERO,
+};
+
+/// The local end of a lane, and the processes that use it.
+struct Lane {
+    budget: Arc<Budget>,
+    uses_credit: bool,
+    queue: Arc<LaneQueue>,
+    inflow: Inflow,
+    /// A session with another peer, which shares the budget.
+    other: Option<Inflow>,
+    mailbox: VecDeque<Encoded>,
+    waiting: Vec<Waiting>,
+    /// For each unfinished transfer, the number of bytes that are missing.
+    transfers: BTreeMap<u64, usize>,
+    /// If set, received messages get a payload of this size.
+    padding: Option<usize>,
+    /// How many more bytes of [`PAYLOAD`] may be copied. The limit keeps each input cheap.
+    copies_left: usize,
+}
+
+impl Lane {
+    /// Handles frames until they are used up, or one of them closes the session.
+    fn run(bytes: &[u8]) -> (Self, Result<(), FlowError>) {
+        let budget = Arc::new(Budget::new(LIMITS.memory_budget));
+        let (queue, uses_credit) = (new_queue(&budget), !bytes.ends_with(b"1"));
+        let mut lane = Self {
+            inflow: Inflow::open(Arc::clone(&queue), uses_credit),
+            budget,
+            uses_credit,
+            queue,
+            other: None,
+            mailbox: VecDeque::new(),
+            waiting: Vec::new(),
+            transfers: BTreeMap::new(),
+            padding: None,
+            copies_left: 512 << 10,
+        };
+        let mut reader = FrameReader::new(FRAME_SIZE_MAX, ENDS);
+        let mut plain = BytesMut::from(bytes);
+        let result = std::iter::from_fn(|| reader.next(&mut plain).transpose())
+            .try_for_each(|frame| lane.handle(frame?));
+        (lane, result)
+    }
+
+    fn handle(&mut self, frame: Frame) -> Result<(), FlowError> {
+        match frame {
+            Frame::Signal { to, mut signal } => {
+                if let (Signal::Message(message), Some(size)) = (&mut signal, self.padding) {
+                    message.payload = payload(size).into();
+                }
+                if self.may_copy(self.padding.unwrap_or(0)) {
+                    self.inflow.detach(&mut signal);
+                }
+                self.accept(&to, signal)?;
+            }
+            Frame::Flow(frame) => {
+                if let FlowFrame::Chunk(chunk) = &frame {
+                    self.transfers.insert(chunk.transfer, chunk.rest);
+                    self.transfers.retain(|_, rest| *rest > 0);
+                }
+                if let Some((to, signal)) = self.inflow.handle(frame)? {
+                    self.accept(&to, signal)?;
+                }
+            }
+            Frame::Unknown { kind } => self.act(kind)?,
+            Frame::Control(_) | Frame::LaneEnd | Frame::Goodbye | Frame::Verdict(_) => {
+                self.queue.end();
+            }
+        }
+        Ok(())
+    }
+
+    /// Performs the action that an unknown frame kind stands for. The actions are those of the
+    /// local node, and those of the peer that need more bytes than an input has.
+    fn act(&mut self, kind: u8) -> Result<(), FlowError> {
+        match kind {
+            129 => self.mailbox.clear(),
+            130 => self.waiting.clear(),
+            131 => self.queue.take(&mut Batch::default()),
+            144 => self.finish_transfer()?,
+            145 => self.serve(0),
+            146 => self.serve(1 << 20),
+            147 => self.limit_mailbox(),
+            148 => drop(self.queue.abandon()),
+            149 => self.open_next_session(),
+            150 => self.other = Some(Inflow::open(new_queue(&self.budget), true)),
+            151 => self.other = None,
+            152 => self.padding = None,
+            // The largest payload of the small window, and the smallest one of the large window.
+            153 => self.padding = Some(64 << 10),
+            154 => self.padding = Some((64 << 10) + 1),
+            155 => self.padding = Some(PAYLOAD.len()),
+            _ => self.send(kind),
+        }
+        Ok(())
+    }
+
+    fn accept(&mut self, to: &Target, mut signal: Signal) -> Result<(), FlowError> {
+        self.inflow.accept(to, &mut signal)?;
+        if let Signal::Message(message) = signal {
+            self.mailbox.push_back(message);
+        }
+        Ok(())
+    }
+
+    /// Receives the missing bytes of the first unfinished transfer, as its last chunk.
+    fn finish_transfer(&mut self) -> Result<(), FlowError> {
+        match self.transfers.pop_first() {
+            Some((transfer, missing)) if self.may_copy(missing) => {
+                self.handle(Frame::Flow(FlowFrame::Chunk(Chunk {
+                    transfer,
+                    rest: 0,
+                    bytes: payload(missing),
+                })))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Answers the first message in the mailbox, unless its lane is congested.
+    fn serve(&mut self, reply_size: usize) {
+        let is_free = |it: &mut Encoded| {
+            let account = it.flow.account();
+            account.is_none_or(|account| !account.is_congested(Waker::noop()))
+        };
+        if self.mailbox.pop_front_if(is_free).is_some() {
+            let (call, body) = (CallRef::from_bits(1), payload(reply_size).into());
+            let reply = Signal::Reply { call, body };
+            // A reply that is refused only fails its call.
+            drop(self.queue.push(&Target::Node(PEER), &reply));
+        }
+    }
+
+    /// Tells the peer that the receiver of the last message has room for one message.
+    fn limit_mailbox(&self) {
+        if let Some(account) = self.mailbox.back().and_then(|it| it.flow.account()) {
+            Arc::clone(account).set_capacity(1);
+        }
+    }
+
+    /// Closes the session as if it were idle, and continues with the next one.
+    fn open_next_session(&mut self) {
+        let next = self.queue.end_before(new_queue(&self.budget));
+        self.queue = next.unwrap_or_else(|| new_queue(&self.budget));
+        self.inflow = Inflow::open(Arc::clone(&self.queue), self.uses_credit);
+        self.transfers.clear();
+    }
+
+    /// Sends a message. The bits of `kind` select its receiver, whether it is a call, and its size.
+    fn send(&mut self, kind: u8) {
+        let size = if kind < 192 { 0 } else { PAYLOAD.len() };
+        let mut message = Encoded::new(None, 0, None, Vec::new(), payload(size));
+        if kind & 2 != 0 {
+            let address = ReplyAddress::new(OWN, CallRef::from_bits(1));
+            (message.remaining, message.replies) = (Some(Duration::MAX), [address].into());
+        }
+        message.flow.can_wait = true;
+        let to = Target::Process(Pid::new(PEER, (kind % 2).into()));
+        if let Ok(Some(waiting)) = self.queue.push(&to, &Signal::Message(message)) {
+            self.waiting.push(waiting);
+        }
+    }
+
+    /// Takes `size` from the bytes that may be copied. Returns `false` if too few are left.
+    fn may_copy(&mut self, size: usize) -> bool {
+        let left = self.copies_left.checked_sub(size);
+        left.inspect(|left| self.copies_left = *left).is_some()
+    }
+}
+
+fn new_queue(budget: &Arc<Budget>) -> Arc<LaneQueue> {
+    Arc::new(LaneQueue::new(ENDS, LIMITS, Arc::clone(budget)))
+}
+
+fn payload(size: usize) -> Bytes {
+    Bytes::from_static(&PAYLOAD[..size])
 }
 
 #[cfg(test)]
@@ -256,5 +445,37 @@ mod tests {
             }
             assert!(count > 0, "{name} has no corpus");
         }
+    }
+
+    /// Runs an input of the corpus of `lane`.
+    fn run_seed(name: &str) -> (Lane, Result<(), FlowError>) {
+        let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus/lane");
+        Lane::run(&std::fs::read(corpus.join(name)).unwrap())
+    }
+
+    #[test]
+    fn the_seeds_of_the_lane_reach_the_states_that_they_are_named_after() {
+        for (name, expected, in_mailbox) in [
+            ("last-chunk", Ok(()), 1),
+            ("no-credit-small", Err(FlowError::NoCredit), 72),
+            ("no-credit-large", Err(FlowError::NoCredit), 2),
+            ("congested", Ok(()), 2),
+            ("congestion-ends", Ok(()), 0),
+            ("old-peer", Err(FlowError::Unsupported), 1),
+        ] {
+            let (lane, result) = run_seed(name);
+            assert_eq!(
+                (result, lane.mailbox.len()),
+                (expected, in_mailbox),
+                "{name}"
+            );
+        }
+        let cx = Context::from_waker(Waker::noop());
+        for (name, is_sent) in [("abandon", false), ("next-session", true)] {
+            let (lane, _) = run_seed(name);
+            assert_eq!(lane.waiting[0].poll_sent(&cx), is_sent.into(), "{name}");
+        }
+        let (lane, _) = run_seed("second-session");
+        assert_eq!(lane.budget.share(), LIMITS.memory_budget / 2);
     }
 }
