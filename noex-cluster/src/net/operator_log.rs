@@ -49,6 +49,7 @@ pub(crate) fn log_start(node: &NodeId, listener: &TcpListener, config: &ValidCon
         %node, listen = listen.map(tracing::field::display), cluster = config.cluster_name,
         secrets = config.keys.secret_count(),
         heartbeat_interval = ?config.heartbeat_interval, miss_threshold = config.miss_threshold,
+        memory_budget = config.memory_budget,
         "starting cluster node"
     );
     if !config.keys.secure {
