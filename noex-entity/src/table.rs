@@ -365,13 +365,18 @@ impl<E: Entity> Table<E> {
             message,
             since: now(),
         };
-        self.held_bytes.fetch_add(held.size(), Ordering::SeqCst);
+        self.count_held(node, &held);
         shard.held.push_back(held);
+        Ok(None)
+    }
+
+    /// Counts a message that is about to be held, and makes sure that `check_held` is running.
+    fn count_held(&self, node: &LocalNode, held: &Held) {
+        self.held_bytes.fetch_add(held.size(), Ordering::SeqCst);
         if !self.is_checking.swap(true, Ordering::SeqCst) {
             // The task ends by itself when no more messages are held.
             drop(task::spawn(node, self.to_arc().check_held(node.clone())));
         }
-        Ok(None)
     }
 
     async fn check_held(self: Arc<Self>, node: LocalNode) {
@@ -469,6 +474,19 @@ impl<E: Entity> EntityTable for Table<E> {
         if let Err(error) = self.accept(node, from, to, message) {
             self.fail(node, calls, &error);
         }
+    }
+
+    fn take_back(&self, node: &LocalNode, to: &Arc<EntityId>, call: Encoded) {
+        let held = Held {
+            from: node.creation(),
+            to: Arc::clone(to),
+            message: call,
+            since: now(),
+        };
+        self.locked(to.slot, |shard| {
+            self.count_held(node, &held);
+            shard.held.push_front(held);
+        });
     }
 
     fn name(&self) -> &'static str {

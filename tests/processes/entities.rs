@@ -3,6 +3,8 @@
 
 use std::collections::VecDeque;
 use std::io::{Read, Seek, SeekFrom, Write};
+use std::pin::pin;
+use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
@@ -12,7 +14,7 @@ use tempfile::NamedTempFile;
 use crate::checker::assert_correct;
 use crate::history::{Event, Run};
 use crate::places::{check_time, is_long};
-use crate::support::{NodeProcess, Plan, TIMEOUT, eventually};
+use crate::support::{NodeProcess, Plan, TIMEOUT, config, eventually};
 
 #[tokio::test]
 async fn contract_c59_entities_under_load_lose_only_what_a_killed_node_had() {
@@ -46,6 +48,53 @@ async fn contract_c59_entities_under_load_lose_only_what_a_killed_node_had() {
     let totals = assert_correct(&cluster.finish());
     println!("measured: {keys} entities, {totals:?}");
     assert!(totals.states_moved > keys / 2 && totals.states_lost > 0);
+}
+
+struct Notes(Vec<u8>);
+
+#[noex::server(entity)]
+impl Notes {
+    fn init(_key: u32) -> Self {
+        Self(Vec::new())
+    }
+
+    #[call]
+    fn add(&mut self, note: u8) -> Vec<u8> {
+        self.0.push(note);
+        self.0.clone()
+    }
+}
+
+#[tokio::test]
+async fn calls_that_were_queued_for_a_lost_host_are_not_overtaken() {
+    let node = Node::start(config("a")).await.unwrap();
+    let other = tokio::runtime::Runtime::new().unwrap();
+    let other_config = config("b").seed(node.id().to_string());
+    let other_node = other.spawn(async {
+        let node = Node::start(other_config).await.unwrap();
+        Notes::host(()).min_hosts(2).await.unwrap();
+        node
+    });
+    Notes::host(()).min_hosts(2).await.unwrap();
+    let _other_node = other_node.await.unwrap();
+    let mut key = 0;
+    while Notes::of(key).locate().await.unwrap().pid().creation() == node.local().creation() {
+        key += 1;
+    }
+
+    // The lane's writer runs on this thread, so the calls stay queued until the test awaits again.
+    let (notes, cx) = (Notes::of(key), &mut Context::from_waker(Waker::noop()));
+    let (mut first, mut second) = (pin!(notes.add(1)), pin!(notes.add(2)));
+    assert!(first.as_mut().poll(cx).is_pending() && second.as_mut().poll(cx).is_pending());
+    other.shutdown_background();
+    let began = Instant::now();
+    while !node.local().peers().is_empty() {
+        assert!(began.elapsed() < TIMEOUT, "the other node never went down");
+        std::thread::yield_now();
+    }
+
+    assert_eq!(notes.add(3).timeout(TIMEOUT).await, Ok(vec![1, 2, 3]));
+    assert_eq!((first.await, second.await), (Ok(vec![1]), Ok(vec![1, 2])));
 }
 
 /// Nodes that run `tests/processes/ledgers.rs`.

@@ -561,10 +561,14 @@ impl Driver {
         self.view.router.loss_handled(peer.creation);
     }
 
+    /// Fails the calls that are still queued for a peer. Calls to entities are sent again instead.
     fn fail_unsent_calls(&self, peer: &Peer) {
-        for call in self.view.router.abandon(peer.creation) {
-            self.node
-                .fail_call(call, CallError::NoConnection { sent: false });
+        let (node, lost) = (&self.node, peer.creation);
+        for call in self.view.router.abandon(lost).into_iter().rev() {
+            let to_entity = call.to_entity;
+            if !to_entity.is_some_and(|it| node.take_back_entity_call(lost, &it.0, it.1)) {
+                node.fail_call(call.address, CallError::NoConnection { sent: false });
+            }
         }
     }
 

@@ -7,12 +7,13 @@ use std::time::Duration;
 use dashmap::DashMap;
 use foldhash::fast::RandomState;
 use noex_core::flow::Waiting;
-use noex_core::{Creation, Encoded, Peer, ReplyAddress, RouteError, Router, Signal, Target};
+use noex_core::{Creation, Encoded, Peer, RouteError, Router, Signal, Target};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::SessionStats;
 use crate::net::{Budget, LaneQueue, Limits};
+use crate::proto::flow::UnsentCall;
 use crate::proto::wire::SessionEnds;
 
 /// Routes signals from this node to other members. It has a route to each member that is up.
@@ -108,7 +109,7 @@ impl ClusterRouter {
 
     /// Drops the signals that are queued for this member, and returns the calls among them. The
     /// session must then be reported as [lost](Self::lose), or the member be removed.
-    pub(crate) fn abandon(&self, peer: Creation) -> Vec<ReplyAddress> {
+    pub(crate) fn abandon(&self, peer: Creation) -> Vec<UnsentCall> {
         match self.routes.get(&peer).as_deref() {
             Some(Route::Queue(queue) | Route::Waiting(queue) | Route::ClosingIdle(Some(queue))) => {
                 queue.abandon()

@@ -28,6 +28,10 @@ pub trait EntityTable: Any + Send + Sync {
     /// Delivers a message from the node `from` to an entity of this node, or fails its calls.
     fn deliver(&self, node: &LocalNode, from: Creation, to: &Arc<EntityId>, message: Encoded);
 
+    /// Takes back a call of this node that was queued for another node, but never sent. It is sent
+    /// again before all messages that the table holds.
+    fn take_back(&self, node: &LocalNode, to: &Arc<EntityId>, call: Encoded);
+
     /// Returns the protocol name of the entities.
     fn name(&self) -> &'static str;
 
@@ -87,6 +91,23 @@ impl LocalNode {
     /// Returns the tables of all entity types that this node hosts or has called.
     pub fn entity_tables(&self) -> impl Iterator<Item = &dyn EntityTable> {
         self.inner().entity_tables.entries().map(|it| &*it.table)
+    }
+
+    /// Gives a call that was queued for the node `lost`, but never sent, back to its entity table.
+    /// If its caller sent it again instead, later messages could overtake it. Several calls must be
+    /// given back in reverse order. Returns `false` if the call was not taken.
+    pub fn take_back_entity_call(&self, lost: Creation, to: &Arc<EntityId>, call: Encoded) -> bool {
+        let (me, pending) = (self.creation(), &self.inner().pending);
+        let mut entries = self.inner().entity_tables.entries();
+        if let Some(entry) = entries.find(|entry| entry.protocol == to.protocol)
+            && let Some(own) = call.own_call()
+            && own.node == me
+            && pending.redirect(own.call, lost, me)
+        {
+            entry.table.take_back(self, to, call);
+            return true;
+        }
+        false
     }
 
     /// If `target` is an entity that this node has to look up, returns its table and its id.

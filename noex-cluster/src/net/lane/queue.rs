@@ -8,14 +8,16 @@ use std::time::Duration;
 use bytes::BytesMut;
 use foldhash::fast::FixedState;
 use noex_core::flow::{Order, Parked, Waiting, park, pause};
-use noex_core::{Encoded, NodeId, ReplyAddress, RouteError, Signal, Target, current_pid};
+use noex_core::{Encoded, NodeId, RouteError, Signal, Target, current_pid};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::budget::Budget;
 use super::returns::Returns;
 use crate::SessionStats;
-use crate::proto::flow::{FlowError, Scheduler, Stream, WINDOW_MAX, Window, cost_of, is_registry};
+use crate::proto::flow::{
+    FlowError, Scheduler, Stream, UnsentCall, WINDOW_MAX, Window, cost_of, is_registry,
+};
 use crate::proto::wire::{Batch, EncodeError, Returned, SessionEnds, encode_head, message_size};
 
 /// Replies and the signals that can't be refused may together take up to this many times
@@ -274,7 +276,7 @@ impl LaneQueue {
     }
 
     /// Ends the lane, and drops the queued signals. Returns the calls among them.
-    pub(crate) fn abandon(&self) -> Vec<ReplyAddress> {
+    pub(crate) fn abandon(&self) -> Vec<UnsentCall> {
         self.end();
         self.state.lock().scheduler.clear()
     }

@@ -488,7 +488,8 @@ fn only_calls_that_were_not_written_completely_count_as_unsent() {
     send(&a, 4, 10, timeout);
     // This is a cast that carries the reply handle of another call, so it is not an unsent call.
     send(&a, 5, 10, None);
-    assert_eq!(a.queue.abandon(), [4, 3].map(address));
+    let unsent = a.queue.abandon().into_iter().map(|call| call.address);
+    assert_eq!(Vec::from_iter(unsent), [4, 3].map(address));
     assert_eq!(a.queue.work(), Work::End);
 }
 

@@ -16,5 +16,5 @@ pub(crate) use rules::{
     FlowError, WINDOW_MAX, WINDOW_MIN, cost_of, cost_with_payload, excess_max, is_registry,
     window_size,
 };
-pub(crate) use scheduler::{Scheduler, Stream};
+pub(crate) use scheduler::{Scheduler, Stream, UnsentCall};
 pub(crate) use window::Window;

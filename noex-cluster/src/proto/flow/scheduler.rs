@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use noex_core::flow::{Order, Parked};
-use noex_core::{ReplyAddress, Signal, Target};
+use noex_core::id::EntityId;
+use noex_core::{Encoded, ReplyAddress, Signal, Target};
 
 use super::rules::{CHUNK_SIZE, UNFINISHED_MAX};
 use crate::proto::wire::{
@@ -79,6 +80,14 @@ impl Load {
     }
 }
 
+/// A call that was not written completely yet.
+#[derive(Debug)]
+pub(crate) struct UnsentCall {
+    pub(crate) address: ReplyAddress,
+    /// If the call is for an entity: the entity and a copy of the call, to send it elsewhere.
+    pub(crate) to_entity: Option<Box<(Arc<EntityId>, Encoded)>>,
+}
+
 /// An entry in the queue of a stream: either several small signals, or one large signal.
 #[derive(Debug, Default)]
 struct Segment {
@@ -90,8 +99,7 @@ struct Segment {
     load: Load,
     /// A sender that is paused until the scheduler starts to write this segment.
     sender: Option<Parked>,
-    /// The reply addresses of the calls in this segment.
-    calls: Vec<ReplyAddress>,
+    calls: Vec<UnsentCall>,
     /// A clone of [`Scheduler::epoch`], if the segment has a message.
     epoch: Option<Arc<()>>,
 }
@@ -259,9 +267,9 @@ impl Scheduler {
         }
     }
 
-    /// Drops all queued signals, and returns the reply addresses of the calls among them. None of
-    /// these calls was written completely.
-    pub(crate) fn clear(&mut self) -> Vec<ReplyAddress> {
+    /// Drops all queued signals, and returns the calls among them. The calls of one stream are in
+    /// their order.
+    pub(crate) fn clear(&mut self) -> Vec<UnsentCall> {
         let Self { ready, streams, .. } = std::mem::replace(self, Self::new(self.ends));
         let segments = std::iter::once(ready).chain(streams.into_values().flatten());
         segments.flat_map(|segment| segment.calls).collect()
@@ -363,9 +371,13 @@ fn append(
     segment.load.add(signal, size);
     load.add(signal, size);
     if let Signal::Message(message) = signal
-        && let Some(call) = message.own_call()
+        && let Some(address) = message.own_call()
     {
-        segment.calls.push(call);
+        let to_entity = match to {
+            Target::Entity { id, .. } => Some(Box::new((Arc::clone(id), message.clone()))),
+            _ => None,
+        };
+        segment.calls.push(UnsentCall { address, to_entity });
     }
     Ok(())
 }
