@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use noex_core::flow::Waiting;
 use noex_core::id::{EncodedKey, EntityId};
-use noex_core::node::EntityTable;
+use noex_core::node::{EntityCall, EntityTable};
 use noex_core::process::Process;
 use noex_core::signal::Calls;
 use noex_core::{CallError, Creation, Encoded, ExitReason, LocalNode, Pid, Signal, Target, task};
@@ -476,14 +476,15 @@ impl<E: Entity> EntityTable for Table<E> {
         }
     }
 
-    fn take_back(&self, node: &LocalNode, to: &Arc<EntityId>, call: Encoded) {
+    fn take_back(&self, node: &LocalNode, call: Box<EntityCall>) {
         let held = Held {
             from: node.creation(),
-            to: Arc::clone(to),
-            message: call,
-            since: now(),
+            to: call.to,
+            message: call.message,
+            since: call.since.into_std(),
         };
-        self.locked(to.slot, |shard| {
+        // The call was already accepted, so it is exempt from the limit for held messages.
+        self.locked(held.to.slot, |shard| {
             self.count_held(node, &held);
             shard.held.push_front(held);
         });

@@ -566,7 +566,7 @@ impl Driver {
         let (node, lost) = (&self.node, peer.creation);
         for call in self.view.router.abandon(lost).into_iter().rev() {
             let to_entity = call.to_entity;
-            if !to_entity.is_some_and(|it| node.take_back_entity_call(lost, &it.0, it.1)) {
+            if !to_entity.is_some_and(|it| node.take_back_entity_call(lost, it)) {
                 node.fail_call(call.address, CallError::NoConnection { sent: false });
             }
         }

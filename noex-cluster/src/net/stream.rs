@@ -370,6 +370,7 @@ impl SecureWriter {
         if let Err(error) = socket.set_tcp_notsent_lowat(128 << 10) {
             tracing::debug!(%error, "TCP_NOTSENT_LOWAT not set");
         }
+        // Linux doubles the size of the receive buffer, to have room for its own data.
         if let (Ok(own), Ok(peer)) = (self.half.local_addr(), self.half.peer_addr())
             && (own.ip() == peer.ip() || peer.ip().is_loopback())
             && let Err(error) = socket.set_recv_buffer_size(160 << 10)

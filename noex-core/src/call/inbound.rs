@@ -26,7 +26,7 @@ use crate::signal::{Encoded, Signal, Target};
 pub struct Inbound {
     from: Option<Pid>,
     protocol: u64,
-    /// Has as much inline room as keeps `Inbound` within the allocator's fast path of 120 bytes.
+    /// 54 inline bytes keep `Inbound` within 120 bytes, the limit of the allocator's fast path.
     payload: Payload<54>,
     flow: MessageFlow,
     /// The parts that only calls need. `None` for a cast without reply handles. Boxed to keep

@@ -4,6 +4,8 @@ use std::any::Any;
 use std::iter::successors;
 use std::sync::{Arc, OnceLock};
 
+use tokio::time::Instant;
+
 use super::LocalNode;
 use crate::call::CallError;
 use crate::flow::Waiting;
@@ -30,7 +32,7 @@ pub trait EntityTable: Any + Send + Sync {
 
     /// Takes back a call of this node that was queued for another node, but never sent. It is sent
     /// again before all messages that the table holds.
-    fn take_back(&self, node: &LocalNode, to: &Arc<EntityId>, call: Encoded);
+    fn take_back(&self, node: &LocalNode, call: Box<EntityCall>);
 
     /// Returns the protocol name of the entities.
     fn name(&self) -> &'static str;
@@ -44,6 +46,35 @@ pub trait EntityTable: Any + Send + Sync {
     /// Calls `visit` with the slot, the key and the pid of each entity that runs on this node. The
     /// slot is locked meanwhile, so `visit` must not send messages.
     fn for_each(&self, visit: &mut dyn FnMut(u16, &EncodedKey, Pid));
+}
+
+/// A copy of a call that is queued for an entity of another node. It is needed if the connection
+/// breaks before the call is sent.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct EntityCall {
+    /// The entity.
+    pub to: Arc<EntityId>,
+    /// The call.
+    pub message: Encoded,
+    /// When the call was queued. Its time-out counts from then.
+    pub since: Instant,
+}
+
+impl EntityCall {
+    /// Copies a call that is being queued. Returns `None` if `to` is not an entity.
+    #[must_use]
+    #[inline]
+    pub fn copy(to: &Target, message: &Encoded) -> Option<Box<Self>> {
+        let Target::Entity { id, .. } = to else {
+            return None;
+        };
+        Some(Box::new(Self {
+            to: Arc::clone(id),
+            message: message.clone(),
+            since: Instant::now(),
+        }))
+    }
 }
 
 /// The entity tables of a node, by protocol. A linked list that only grows, so that a call to an
@@ -96,15 +127,15 @@ impl LocalNode {
     /// Gives a call that was queued for the node `lost`, but never sent, back to its entity table.
     /// If its caller sent it again instead, later messages could overtake it. Several calls must be
     /// given back in reverse order. Returns `false` if the call was not taken.
-    pub fn take_back_entity_call(&self, lost: Creation, to: &Arc<EntityId>, call: Encoded) -> bool {
+    pub fn take_back_entity_call(&self, lost: Creation, call: Box<EntityCall>) -> bool {
         let (me, pending) = (self.creation(), &self.inner().pending);
         let mut entries = self.inner().entity_tables.entries();
-        if let Some(entry) = entries.find(|entry| entry.protocol == to.protocol)
-            && let Some(own) = call.own_call()
+        if let Some(entry) = entries.find(|entry| entry.protocol == call.to.protocol)
+            && let Some(own) = call.message.own_call()
             && own.node == me
             && pending.redirect(own.call, lost, me)
         {
-            entry.table.take_back(self, to, call);
+            entry.table.take_back(self, call);
             return true;
         }
         false

@@ -275,10 +275,22 @@ impl LaneQueue {
         is_used.then_some(next)
     }
 
-    /// Ends the lane, and drops the queued signals. Returns the calls among them.
+    /// Ends the lane, and drops the queued signals. Returns the calls among them, followed by the
+    /// calls to entities that were waiting for credit.
     pub(crate) fn abandon(&self) -> Vec<UnsentCall> {
-        self.end();
-        self.state.lock().scheduler.clear()
+        let mut state = self.state.lock();
+        state.is_ending = true;
+        let windows = state.windows.take().into_iter().flatten();
+        for (to, waiting) in windows.flat_map(Window::into_waiting) {
+            let is_entity = matches!(to, Target::Entity { .. });
+            for parked in waiting {
+                if is_entity && parked.1.waits_and(|it| it.own_call().is_some()) {
+                    push_parked(&mut state.scheduler, &to, parked);
+                }
+            }
+        }
+        self.returns.wake.notify_one();
+        state.scheduler.clear()
     }
 
     /// Waits until the lane's end frame was written, or the lane has failed. Only one task may

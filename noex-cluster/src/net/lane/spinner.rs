@@ -15,7 +15,7 @@ const SPINS: u32 = 50;
 const DOUBLINGS_MAX: u32 = 8;
 
 /// Decides whether the reader spins. If the data does not arrive in time, the reader spins more and
-/// more rarely, so that a distant or quiet peer costs next to no processor time.
+/// more rarely, so that a peer with long gaps between its signals costs next to no processor time.
 #[derive(Debug, Default)]
 pub(super) struct Spinner {
     /// How many spins in a row were in vain.

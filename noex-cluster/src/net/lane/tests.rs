@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use noex_core::flow::{Order, Waiting};
+use noex_core::id::{EncodedKey, EntityId};
 use noex_core::{
     CallError, CallRef, Creation, Encoded, Pid, ReplyAddress, RouteError, Signal, Target,
 };
@@ -491,6 +492,29 @@ fn only_calls_that_were_not_written_completely_count_as_unsent() {
     let unsent = a.queue.abandon().into_iter().map(|call| call.address);
     assert_eq!(Vec::from_iter(unsent), [4, 3].map(address));
     assert_eq!(a.queue.work(), Work::End);
+}
+
+#[test]
+fn calls_to_an_entity_come_back_in_their_order_even_if_they_were_waiting_for_credit() {
+    let [a, _b] = pair();
+    let id = Arc::new(EntityId {
+        protocol: 0,
+        slot: 0,
+        key: EncodedKey::from(&b"key"[..]),
+    });
+    let node = a.queue.ends.remote;
+    let to = Target::Entity { node, id };
+    let waiting = [1, 2, 3].map(|number| {
+        let mut call = a.message(1, number, 3 * MIB);
+        let address = ReplyAddress::new(a.queue.ends.local, CallRef::from_bits(number));
+        (call.remaining, call.replies) = (Some(Duration::MAX), [address].into());
+        call.flow.can_wait = true;
+        a.queue.push(&to, &Signal::Message(call)).unwrap()
+    });
+    assert_eq!(waiting.each_ref().map(Option::is_some), [false, true, true]);
+    let unsent = a.queue.abandon().into_iter();
+    let calls: Vec<Encoded> = unsent.map(|it| it.to_entity.unwrap().message).collect();
+    assert_eq!(numbers(&calls), [1, 2, 3]);
 }
 
 #[test]

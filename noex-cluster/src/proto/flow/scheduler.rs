@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use noex_core::flow::{Order, Parked};
-use noex_core::id::EntityId;
-use noex_core::{Encoded, ReplyAddress, Signal, Target};
+use noex_core::node::EntityCall;
+use noex_core::{ReplyAddress, Signal, Target};
 
 use super::rules::{CHUNK_SIZE, UNFINISHED_MAX};
 use crate::proto::wire::{
@@ -84,8 +84,7 @@ impl Load {
 #[derive(Debug)]
 pub(crate) struct UnsentCall {
     pub(crate) address: ReplyAddress,
-    /// If the call is for an entity: the entity and a copy of the call, to send it elsewhere.
-    pub(crate) to_entity: Option<Box<(Arc<EntityId>, Encoded)>>,
+    pub(crate) to_entity: Option<Box<EntityCall>>,
 }
 
 /// An entry in the queue of a stream: either several small signals, or one large signal.
@@ -373,10 +372,7 @@ fn append(
     if let Signal::Message(message) = signal
         && let Some(address) = message.own_call()
     {
-        let to_entity = match to {
-            Target::Entity { id, .. } => Some(Box::new((Arc::clone(id), message.clone()))),
-            _ => None,
-        };
+        let to_entity = EntityCall::copy(to, message);
         segment.calls.push(UnsentCall { address, to_entity });
     }
     Ok(())
