@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::mesh::{Mesh, ask};
 use crate::places::is_long;
-use crate::probe::{Probe, ProbeCall, ProbeCast};
+use crate::probe::{FLOOD_MAX, Probe, ProbeCall, ProbeCast};
 use crate::support::{Plan, TIMEOUT, config, eventually};
 
 /// How long a node reads nothing.
@@ -248,13 +248,25 @@ async fn two_servers_that_wait_for_room_in_each_other_continue() {
     near.inspect().suspend();
     near.cast(ProbeCast::Flood(far)).unwrap();
     Probe::cast(far, ProbeCast::Flood(near.pid())).unwrap();
+    eventually("the far server has begun", async || {
+        near.inspect().info().unwrap().mailbox.len > 1
+    })
+    .await;
     near.inspect().resume();
-    // The one that gives up first handles the casts of the other one, which then never gives up.
-    let counts = tokio::select! {
-        counts = casts_of(near.pid()) => counts,
-        counts = casts_of(far) => counts,
-    };
-    assert!(counts[0] > 0);
+    // Each server remembers how many casts it has sent, and then the numbers that it receives.
+    let sent = [casts_of(near.pid()).await[0], casts_of(far).await[0]];
+    assert!(sent.iter().all(|count| *count > 0), "{sent:?}");
+    assert!(
+        sent.iter().any(|count| *count < FLOOD_MAX),
+        "no cast timed out"
+    );
+    for (probe, count) in [(far, sent[0]), (near.pid(), sent[1])] {
+        eventually("all casts arrive", async || {
+            casts_of(probe).await.len() as u64 > count
+        })
+        .await;
+        assert_eq!(casts_of(probe).await[1..], Vec::from_iter(0..count));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,6 +8,9 @@ use noex::gen_server::{Accepted, Accepts};
 use noex::prelude::*;
 use noex::process::MonitorRef;
 
+/// The most casts of a [`ProbeCast::Flood`]. Together they are larger than the smallest window.
+pub(crate) const FLOOD_MAX: u64 = 200;
+
 /// Servers that say where they are, and remember numbers.
 #[noex::protocol(name = "noex.test.Found")]
 pub(crate) trait Found {
@@ -104,7 +107,10 @@ pub(crate) enum ProbeCast {
     Answer(ReplyTo<Pid>),
     /// Waits for this time, and drops the bytes.
     Pause(Duration, noex::Bytes),
-    /// Casts to that probe until a cast has waited in vain, and remembers the number of casts.
+    /// Remembers this number, and drops the bytes.
+    LargeNote(u64, noex::Bytes),
+    /// Casts large notes to that probe until one times out or [`FLOOD_MAX`] are sent, and remembers
+    /// how many were sent.
     Flood(Pid),
     /// Blocks all worker threads of the program for this time.
     Block(Duration),
@@ -238,17 +244,18 @@ impl GenServer for Probe {
 
     async fn handle_cast(&mut self, cast: ProbeCast, cx: &mut Context<Self>) -> Flow {
         match cast {
-            ProbeCast::Note(number) => self.casts.push(number),
+            ProbeCast::Note(number) | ProbeCast::LargeNote(number, _) => self.casts.push(number),
             ProbeCast::ForwardCastsAtEnd(successor) => self.successor = Some(successor),
             ProbeCast::Pause(time, _) if time.is_zero() => {}
             ProbeCast::Pause(time, _) => tokio::time::sleep(time).await,
             ProbeCast::Flood(other) => {
-                let message = || ProbeCast::Pause(Duration::ZERO, vec![0; 50_000].into());
+                let message = |number| ProbeCast::LargeNote(number, vec![0; 50_000].into());
                 let mut count = 0;
-                while Self::cast_wait(other, message())
-                    .timeout(Duration::from_secs(1))
-                    .await
-                    .is_ok()
+                while count < FLOOD_MAX
+                    && Self::cast_wait(other, message(count))
+                        .timeout(Duration::from_secs(1))
+                        .await
+                        .is_ok()
                 {
                     count += 1;
                 }

@@ -1,7 +1,9 @@
 //! `Puppet`: a server that does to other processes what a test tells it, and records what it sees.
 
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
+use noex::Bytes;
 use noex::prelude::*;
 use noex::process::MonitorRef;
 
@@ -10,6 +12,12 @@ use noex::process::MonitorRef;
 pub(crate) enum Action {
     Nothing,
     Note(u8),
+    Data(Bytes),
+    /// Takes this local name.
+    Register(String),
+    /// Suspends a process of the same node.
+    Suspend(Pid),
+    Resume(Pid),
     Link(Pid),
     Unlink(Pid),
     Monitor(Pid),
@@ -23,6 +31,8 @@ pub(crate) enum Action {
     /// Casts to a process, and waits until it has ended.
     Finish(Pid, Box<Self>),
     After(Duration, Box<Self>),
+    /// Sets a timer whose message contains the reply handle.
+    ReplyAfter(Duration),
     /// Sets a timer, and cancels it.
     CancelledAfter(Duration, Box<Self>),
     /// Ends without a reply.
@@ -32,12 +42,15 @@ pub(crate) enum Action {
     KeepReply,
     /// Passes the reply handle to another puppet, with an action.
     PassReply(Pid, Box<Self>),
+    /// Passes the last reply handle that was kept to another puppet, which keeps it.
+    PassKeptReply(Pid),
 }
 
 /// What has happened to a puppet.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Seen {
     Note(u8),
+    Data(Bytes),
     Down(Pid, ExitReason),
     Exit(Pid, ExitReason),
     /// The result of its call or stop.
@@ -50,6 +63,14 @@ pub(crate) enum PuppetCall {
     Seen(ReplyTo<Vec<Seen>>),
     /// Starts another puppet on the same node.
     Start(ReplyTo<Pid>),
+    /// Like `Start`, with this mailbox capacity.
+    StartWithCapacity(NonZeroUsize, ReplyTo<Pid>),
+    /// Returns the processes that monitor the puppet, and then the linked ones.
+    Relations(ReplyTo<Vec<Pid>>),
+    /// Returns this many bytes.
+    Zeros(usize, ReplyTo<Bytes>),
+    /// Decoding this call fails after its reply handle was decoded.
+    Undecodable(ReplyTo<()>, #[serde(deserialize_with = "refuse")] ()),
 }
 
 #[derive(Default)]
@@ -79,6 +100,16 @@ impl GenServer for Puppet {
             }
             PuppetCall::Seen(reply) => reply.send(self.seen.clone()),
             PuppetCall::Start(reply) => reply.send(Self::start(()).await.expect("it starts").pid()),
+            PuppetCall::StartWithCapacity(capacity, reply) => {
+                let started = Self::start(()).mailbox_capacity(capacity).await;
+                reply.send(started.expect("it starts").pid());
+            }
+            PuppetCall::Relations(reply) => {
+                let info = cx.node().process_info(cx.pid()).expect("it runs");
+                reply.send([info.monitored_by, info.links].concat());
+            }
+            PuppetCall::Zeros(size, reply) => reply.send(vec![0; size].into()),
+            PuppetCall::Undecodable(reply, ()) => reply.send(()),
         }
         Flow::Continue
     }
@@ -92,6 +123,10 @@ impl GenServer for Puppet {
         match action {
             Action::Nothing => {}
             Action::Note(number) => self.seen.push(Seen::Note(number)),
+            Action::Data(bytes) => self.seen.push(Seen::Data(bytes)),
+            Action::Register(name) => cx.node().register(&name, cx.pid()).expect("it is free"),
+            Action::Suspend(pid) => assert!(cx.node().suspend(pid)),
+            Action::Resume(pid) => assert!(cx.node().resume(pid)),
             Action::Link(pid) => cx.link(pid),
             Action::Unlink(pid) => cx.unlink(pid),
             Action::Monitor(pid) => self.monitors.push(cx.monitor(pid)),
@@ -112,6 +147,9 @@ impl GenServer for Puppet {
             Action::After(delay, action) => {
                 cx.cast_after(delay, (*action, None));
             }
+            Action::ReplyAfter(delay) => {
+                cx.cast_after(delay, (Action::Nothing, reply.take()));
+            }
             Action::CancelledAfter(delay, action) => {
                 cx.cancel_timer(cx.cast_after(delay, (*action, None)));
             }
@@ -120,6 +158,10 @@ impl GenServer for Puppet {
             Action::DropReply => reply = None,
             Action::KeepReply => self.kept.extend(reply.take()),
             Action::PassReply(pid, action) => cast(pid, (*action, reply.take())),
+            Action::PassKeptReply(pid) => {
+                let kept = self.kept.pop().expect("a handle was kept");
+                cast(pid, (Action::KeepReply, Some(kept)));
+            }
         }
         if let Some(reply) = reply {
             reply.send(());
@@ -135,4 +177,8 @@ impl GenServer for Puppet {
         }
         Flow::Continue
     }
+}
+
+fn refuse<'de, D: serde::Deserializer<'de>>(_: D) -> Result<(), D::Error> {
+    Err(serde::de::Error::custom("this field is never valid"))
 }
