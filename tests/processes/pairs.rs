@@ -569,7 +569,6 @@ async fn the_caller_is_told_of_a_reply_that_is_too_large() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "known fault: `confirm_handles` cancels the call before `Inbound::new` opens it"]
 async fn a_handle_that_returns_to_its_node_after_the_caller_gave_up_is_cancelled_there() {
     near_and_far(async |pair| {
         let (a, b) = pair.start().await;
@@ -579,7 +578,6 @@ async fn a_handle_that_returns_to_its_node_after_the_caller_gave_up_is_cancelled
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "known fault: `PendingCalls::open` does not cancel the call at the other node"]
 async fn a_handle_that_leaves_its_node_after_the_caller_gave_up_is_cancelled_where_it_arrives() {
     near_and_far(async |pair| {
         let (a, b) = pair.start().await;

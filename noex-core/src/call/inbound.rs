@@ -56,10 +56,12 @@ impl Drop for InboundCall {
 }
 
 impl Inbound {
-    /// Receives a message. If `payload` is set, it is used instead of the payload of `message`.
+    /// Receives a message from the node `from`. If `payload` is set, it is used instead of the
+    /// payload of `message`.
     #[inline(always)]
     pub(crate) fn new(
         node: &LocalNode,
+        from: Creation,
         message: Encoded,
         payload: Option<&[u8]>,
         now: impl FnOnce() -> Instant,
@@ -75,6 +77,7 @@ impl Inbound {
                 },
             })
         });
+        node.confirm_handles(from, &message.replies);
         let mut inbound = Box::new(Self {
             from: message.from,
             protocol: message.protocol,

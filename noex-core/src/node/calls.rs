@@ -44,10 +44,28 @@ impl LocalNode {
             None => match self.route_message(target, message) {
                 Err(_) if self.is_superseded(target.creation()) => Err(CallError::NoProcess),
                 Err(error) => Err(error.into()),
-                Ok(waiting) => return Ok(waiting),
+                Ok(waiting) => {
+                    if let Calls::Forwarded(calls) = &calls
+                        && !calls.is_empty()
+                    {
+                        self.cancel_given_up(calls, target.creation());
+                    }
+                    return Ok(waiting);
+                }
             },
         };
         sent.inspect_err(|error| self.fail_calls(calls, error))
+    }
+
+    /// Cancels those calls of this node whose callers gave up before their reply handles were sent to
+    /// the node `to`. The cancellation has to follow the message with the handles.
+    #[cold]
+    fn cancel_given_up(&self, calls: &[ReplyAddress], to: Creation) {
+        for &ReplyAddress { node, call } in calls {
+            if node == self.creation() && !self.inner().pending.is_open(call) {
+                self.cancel_at(call, to);
+            }
+        }
     }
 
     /// Fails the calls in a message that is not delivered.
@@ -127,12 +145,13 @@ impl LocalNode {
         }
     }
 
-    /// For each reply handle in `message` that the node `from` has forwarded, tells the caller's
-    /// node that the handle has arrived here.
+    /// For each of these reply handles that the node `from` has forwarded, tells the caller's node
+    /// that the handle has arrived here. The calls must already be open here, because the answer can
+    /// be a cancellation.
     #[inline]
-    pub(super) fn confirm_handles(&self, from: Creation, message: &Encoded) {
+    pub(crate) fn confirm_handles(&self, from: Creation, replies: &[ReplyAddress]) {
         let to = self.creation();
-        for &ReplyAddress { node, call } in &message.replies {
+        for &ReplyAddress { node, call } in replies {
             if from != node && from != to {
                 self.notify(Target::Node(node), Signal::CallMoved { call, to });
             }

@@ -53,9 +53,8 @@ impl<'a> Delivery<'a> {
         if self.last.as_ref().is_none_or(|(last, _)| *last != to) {
             self.last = node.process(to).map(|process| (to, process));
         }
-        node.confirm_handles(from, &message);
         let now = || *self.arrived_at.get_or_insert_with(Instant::now);
-        let inbound = Inbound::new(node, message, Some(payload), now);
+        let inbound = Inbound::new(node, from, message, Some(payload), now);
         let process = self.last.as_ref().map(|(_, process)| &**process);
         node.post_inbound(from, &Target::Process(to), process, inbound);
     }
@@ -139,8 +138,7 @@ impl LocalNode {
         if let Some((table, id)) = self.entity_table_of(to) {
             return table.deliver(self, from, id, message);
         }
-        self.confirm_handles(from, &message);
-        let inbound = Inbound::new(self, message, None, Instant::now);
+        let inbound = Inbound::new(self, from, message, None, Instant::now);
         self.post_inbound(from, to, process, inbound);
     }
 
