@@ -136,7 +136,7 @@ fn relative_links_lead_to_files_and_headings_that_exist() {
 fn variables(files: &Files) -> BTreeSet<String> {
     let sources = files.rust().filter(|(path, _)| {
         let is_crate = path.starts_with("noex-") && path.contains("/src/");
-        (is_crate || path.starts_with("src/")) && !path.contains("/tests")
+        (is_crate || path.starts_with("src/")) && !path.contains("tests")
     });
     sources
         .filter_map(|(_, text)| text.split("#[cfg(test)]\nmod tests {").next())
