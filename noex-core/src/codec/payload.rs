@@ -94,9 +94,9 @@ pub fn encode<T: Serialize + ?Sized>(
     to: Creation,
     value: &T,
 ) -> Result<(Payload, Vec<ReplyAddress>), CallError> {
-    let mut message = Encoded::empty(0, None);
-    encode_into(&mut message, node, to, value)?;
-    Ok((message.payload, message.replies.into()))
+    let mut payload = Payload::EMPTY;
+    let replies = encode_payload(&mut payload, node, to, value)?;
+    Ok((payload, replies))
 }
 
 /// Like [`encode`], but writes the payload and the reply addresses into `message`. That is faster
@@ -111,6 +111,17 @@ pub fn encode_into<T: Serialize + ?Sized>(
     to: Creation,
     value: &T,
 ) -> Result<(), CallError> {
+    message.replies = encode_payload(&mut message.payload, node, to, value)?.into();
+    Ok(())
+}
+
+#[inline(always)]
+fn encode_payload<T: Serialize + ?Sized>(
+    payload: &mut Payload,
+    node: &LocalNode,
+    to: Creation,
+    value: &T,
+) -> Result<Vec<ReplyAddress>, CallError> {
     enter(|| Scope::Encoding {
         node: (!is_current_node(node)).then(|| node.clone()),
         to,
@@ -130,9 +141,8 @@ pub fn encode_into<T: Serialize + ?Sized>(
     });
     let error = match written {
         Ok(Ok(())) => {
-            body.finish(&mut message.payload);
-            message.replies = replies.into();
-            return Ok(());
+            body.finish(payload);
+            return Ok(replies);
         }
         Ok(Err(_)) if local_only => CallError::LocalOnly,
         Ok(Err(error)) => CallError::Codec(error.to_string().into()),

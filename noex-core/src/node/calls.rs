@@ -57,8 +57,8 @@ impl LocalNode {
         sent.inspect_err(|error| self.fail_calls(calls, error))
     }
 
-    /// Cancels those calls of this node whose callers gave up before their reply handles were sent to
-    /// the node `to`. The cancellation has to follow the message with the handles.
+    /// Cancels those calls of this node whose callers gave up before their reply handles were sent
+    /// to the node `to`. The cancellation has to follow the message with the handles.
     #[cold]
     fn cancel_given_up(&self, calls: &[ReplyAddress], to: Creation) {
         for &ReplyAddress { node, call } in calls {
@@ -146,8 +146,8 @@ impl LocalNode {
     }
 
     /// For each of these reply handles that the node `from` has forwarded, tells the caller's node
-    /// that the handle has arrived here. The calls must already be open here, because the answer can
-    /// be a cancellation.
+    /// that the handle has arrived here. The calls must already be open here, because the answer
+    /// can be a cancellation.
     #[inline]
     pub(crate) fn confirm_handles(&self, from: Creation, replies: &[ReplyAddress]) {
         let to = self.creation();

@@ -4,8 +4,8 @@ use std::sync::{Arc, OnceLock};
 
 use crate::router::{NoRouter, Router};
 
-/// All routers that a node has had, as a linked list. The last one is in use. Earlier ones are kept,
-/// so that a thread that sends a signal needs neither a lock nor a reference count.
+/// All routers that a node has had, as a linked list. The last one is in use. Earlier ones are
+/// kept, so that a thread that sends a signal needs neither a lock nor a reference count.
 pub(super) struct Routers {
     router: Arc<dyn Router>,
     next: OnceLock<Box<Self>>,

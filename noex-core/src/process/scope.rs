@@ -195,8 +195,8 @@ pub(crate) fn current_node() -> Option<LocalNode> {
         .or_else(node_of_runtime)
 }
 
-/// Returns `true` if `node` was entered or is bound to this thread, so that [`current_node`] returns
-/// it. Cheaper than that function, because it changes no reference count.
+/// Returns `true` if `node` was entered or is bound to this thread, so that [`current_node`]
+/// returns it. Cheaper than that function, because it changes no reference count.
 #[inline]
 pub(crate) fn is_current_node(node: &LocalNode) -> bool {
     let is_bound = |bound: &Arc<OnceLock<LocalNode>>| bound.get().is_some_and(|it| it.is(node));
