@@ -373,7 +373,7 @@ impl SecureWriter {
         // Linux doubles the size of the receive buffer, to have room for its own data.
         if let (Ok(own), Ok(peer)) = (self.half.local_addr(), self.half.peer_addr())
             && (own.ip() == peer.ip() || peer.ip().is_loopback())
-            && let Err(error) = socket.set_recv_buffer_size(128 << 10)
+            && let Err(error) = socket.set_recv_buffer_size(160 << 10)
         {
             tracing::debug!(%error, "SO_RCVBUF not set");
         }
