@@ -481,7 +481,7 @@ impl<E: Entity> EntityTable for Table<E> {
             from: node.creation(),
             to: call.to,
             message: call.message,
-            since: call.since.into_std(),
+            since: call.since,
         };
         // The call was already accepted, so it is exempt from the limit for held messages.
         self.locked(held.to.slot, |shard| {

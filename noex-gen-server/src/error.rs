@@ -56,7 +56,7 @@ impl StartError {
 pub enum CastError<C> {
     /// The server's mailbox is full, or the server has not handled enough of the earlier messages
     /// from this node.
-    #[error("no room in the mailbox, or for more bytes to its node")]
+    #[error("the mailbox is full, or too much data for its node is still waiting")]
     Full(C),
     /// There is no such process, or no process has the name. Casts to other nodes can't detect
     /// this.

@@ -148,8 +148,8 @@ async fn sees(puppet: Pid, expected: &[Seen]) {
     assert_eq!(seen(puppet).await, expected);
 }
 
-/// Cancels a call whose reply handle `keeper` has, and then moves the handle to `receiver`, which
-/// keeps it. [`Mesh::has_no_open_calls`] then shows whether its node knows of the cancellation.
+/// Calls `keeper`, and gives up the call. Then `keeper` passes the reply handle on to `receiver`.
+/// If the receiver's node is not told of the cancellation, [`Mesh::has_no_open_calls`] fails.
 async fn give_up_and_move(keeper: Pid, receiver: Pid) {
     let mut given_up = Puppet::call(keeper, request(KeepReply));
     assert_eq!((&mut given_up).now_or_never(), None);

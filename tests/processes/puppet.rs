@@ -31,7 +31,7 @@ pub(crate) enum Action {
     /// Casts to a process, and waits until it has ended.
     Finish(Pid, Box<Self>),
     After(Duration, Box<Self>),
-    /// Sets a timer whose message contains the reply handle.
+    /// Replies after this delay. Until then, a timer holds the reply handle.
     ReplyAfter(Duration),
     /// Sets a timer, and cancels it.
     CancelledAfter(Duration, Box<Self>),

@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep_until, timeout_at};
 
+use super::clock::now;
 use super::commands::{Command, Commands};
 use super::control::{Control, ControlContext};
 use super::dialer::Dialer;
@@ -401,10 +402,6 @@ impl Driver {
             },
         )
     }
-}
-
-pub(super) fn now() -> Instant {
-    tokio::time::Instant::now().into_std()
 }
 
 impl Driver {

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
+use super::clock::now;
 use crate::proto::handshake::FirstMessages;
 use crate::proto::handshake_limits::{Failures, HandshakeId, Network, PendingHandshakes};
 
@@ -104,10 +104,6 @@ impl Drop for HandshakePermit {
         state.pending.leave(self.network, self.id);
         state.revocations.remove(&self.id);
     }
-}
-
-fn now() -> std::time::Instant {
-    Instant::now().into_std()
 }
 
 #[cfg(test)]

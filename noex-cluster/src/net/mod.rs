@@ -17,6 +17,7 @@ mod key_memory;
 mod happy_eyeballs;
 mod dialer;
 mod accept;
+mod clock;
 mod handshake_limiter;
 mod operator_log;
 mod commands;

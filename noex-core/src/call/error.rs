@@ -52,7 +52,7 @@ pub enum CallError {
         sent: bool,
     },
     /// The mailbox of the server, or the queue to its node, is full.
-    #[error("no room in the mailbox, or for more bytes to its node")]
+    #[error("the mailbox is full, or too much data for its node is still waiting")]
     Full,
     /// The server dropped the reply handle without a reply.
     #[error("the server dropped the call without a reply")]

@@ -71,6 +71,7 @@ impl<const INLINE: usize> Payload<INLINE> {
     /// Replaces the content by a copy of `bytes`.
     #[inline(always)]
     pub(crate) fn set(&mut self, bytes: &[u8]) {
+        const { assert!(INLINE <= u8::MAX as usize) };
         match &mut self.0 {
             Parts::Inline(size, inline) if bytes.len() <= INLINE => {
                 inline[..bytes.len()].copy_from_slice(bytes);

@@ -57,8 +57,9 @@ impl LocalNode {
         sent.inspect_err(|error| self.fail_calls(calls, error))
     }
 
-    /// Cancels those calls of this node whose callers gave up before their reply handles were sent
-    /// to the node `to`. The cancellation has to follow the message with the handles.
+    /// Sends the node `to` a cancellation for each of these calls that a caller on this node has
+    /// already given up. Call it after the reply handles were sent: `to` ignores a cancellation
+    /// that arrives before its handle.
     #[cold]
     fn cancel_given_up(&self, calls: &[ReplyAddress], to: Creation) {
         for &ReplyAddress { node, call } in calls {

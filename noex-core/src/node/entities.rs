@@ -3,8 +3,7 @@
 use std::any::Any;
 use std::iter::successors;
 use std::sync::{Arc, OnceLock};
-
-use tokio::time::Instant;
+use std::time::Instant;
 
 use super::LocalNode;
 use crate::call::CallError;
@@ -65,14 +64,14 @@ impl EntityCall {
     /// Copies a call that is being queued. Returns `None` if `to` is not an entity.
     #[must_use]
     #[inline]
-    pub fn copy(to: &Target, message: &Encoded) -> Option<Box<Self>> {
+    pub fn copy(to: &Target, message: &Encoded, now: fn() -> Instant) -> Option<Box<Self>> {
         let Target::Entity { id, .. } = to else {
             return None;
         };
         Some(Box::new(Self {
             to: Arc::clone(id),
             message: message.clone(),
-            since: Instant::now(),
+            since: now(),
         }))
     }
 }

@@ -8,7 +8,7 @@ use noex_core::{Encoded, Signal, Target};
 
 use super::queue::LaneQueue;
 use super::returns::ReceiverAccount;
-use crate::proto::flow::{FlowError, Reassembly, cost_with_payload};
+use crate::proto::flow::{FlowError, Reassembly, cost_of};
 use crate::proto::wire::{FlowFrame, frame_size_max};
 
 /// The receiving side of a lane.
@@ -82,7 +82,8 @@ impl Inflow {
         }
     }
 
-    /// Like [`accept`](Self::accept), for a message whose payload has this size.
+    /// Charges a message against the peer's window, and attaches the credit to it. The size is
+    /// passed separately, because the payload of a small message is still in the read buffer.
     #[inline(always)]
     pub(crate) fn accept_message(
         &mut self,
@@ -92,7 +93,7 @@ impl Inflow {
     ) -> Result<(), FlowError> {
         if self.uses_credit {
             let returns = &self.queue.returns;
-            let (size, cost) = cost_with_payload(to, message, payload_size);
+            let (size, cost) = cost_of(to, message, payload_size);
             returns.charge(size, cost, self.queue.limits.message_size_max)?;
             let account = match &mut self.last {
                 Some(last) if last.to == *to && last.size == size => last,

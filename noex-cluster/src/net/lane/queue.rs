@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use super::budget::Budget;
 use super::returns::Returns;
 use crate::SessionStats;
+use crate::net::clock::now;
 use crate::proto::flow::{
     FlowError, Scheduler, Stream, UnsentCall, WINDOW_MAX, Window, cost_of, is_registry,
 };
@@ -145,9 +146,13 @@ impl LaneQueue {
         let mut guard = self.state.lock();
         self.check_room(&guard, signal)?;
         let state = &mut *guard;
-        let mut push = || state.scheduler.push(to, signal, || stream_of(to, signal));
+        let mut push = || {
+            state
+                .scheduler
+                .push(to, signal, || stream_of(to, signal), now)
+        };
         if let (Signal::Message(message), Some(windows)) = (signal, &mut state.windows) {
-            let (size, cost) = cost_of(to, message);
+            let (size, cost) = cost_of(to, message, message.payload.size());
             match windows[size as usize].admit(to, cost, push) {
                 Some(pushed) => pushed.map_err(route_error)?,
                 None if message.flow.can_wait => {
@@ -211,12 +216,7 @@ impl LaneQueue {
     pub(super) fn disable_flow_control(&self) {
         let mut state = self.state.lock();
         state.scheduler.uses_chunks = false;
-        let windows = state.windows.take().into_iter().flatten();
-        for (to, waiting) in windows.flat_map(Window::into_waiting) {
-            for parked in waiting {
-                push_parked(&mut state.scheduler, &to, parked);
-            }
-        }
+        state.remove_windows(|_, _| true);
     }
 
     /// Records that `signals` signals were received. `total` is the number of bytes received on the
@@ -280,15 +280,9 @@ impl LaneQueue {
     pub(crate) fn abandon(&self) -> Vec<UnsentCall> {
         let mut state = self.state.lock();
         state.is_ending = true;
-        let windows = state.windows.take().into_iter().flatten();
-        for (to, waiting) in windows.flat_map(Window::into_waiting) {
-            let is_entity = matches!(to, Target::Entity { .. });
-            for parked in waiting {
-                if is_entity && parked.1.waits_and(|it| it.own_call().is_some()) {
-                    push_parked(&mut state.scheduler, &to, parked);
-                }
-            }
-        }
+        state.remove_windows(|to, message| {
+            matches!(to, Target::Entity { .. }) && message.own_call().is_some()
+        });
         self.returns.wake.notify_one();
         state.scheduler.clear()
     }
@@ -440,6 +434,19 @@ impl State {
         self.until_sweep = SWEEP_MIN.max(left.sum());
     }
 
+    /// Turns off flow control. Queues the waiting messages for which `keep` returns `true`, and
+    /// drops the others.
+    fn remove_windows(&mut self, keep: impl Fn(&Target, &Encoded) -> bool) {
+        let windows = self.windows.take().into_iter().flatten();
+        for (to, waiting) in windows.flat_map(Window::into_waiting) {
+            for (stream, parked) in waiting {
+                if parked.waits_and(|message| keep(&to, message)) {
+                    push_parked(&mut self.scheduler, &to, (stream, parked));
+                }
+            }
+        }
+    }
+
     fn credit_in_use(&self) -> usize {
         self.windows.iter().flatten().map(Window::used).sum()
     }
@@ -453,8 +460,8 @@ fn push_parked(
     (stream, parked): (Stream, Parked),
 ) -> Option<usize> {
     let message = parked.take()?;
-    let (_, cost) = cost_of(to, &message);
-    let pushed = scheduler.push(to, &Signal::Message(message), || stream);
+    let (_, cost) = cost_of(to, &message, message.payload.size());
+    let pushed = scheduler.push(to, &Signal::Message(message), || stream, now);
     pushed.expect("it was encoded before it began to wait");
     Some(cost)
 }

@@ -13,8 +13,7 @@ mod reassembly;
 
 pub(crate) use reassembly::Reassembly;
 pub(crate) use rules::{
-    FlowError, WINDOW_MAX, WINDOW_MIN, cost_of, cost_with_payload, excess_max, is_registry,
-    window_size,
+    FlowError, WINDOW_MAX, WINDOW_MIN, cost_of, excess_max, is_registry, window_size,
 };
 pub(crate) use scheduler::{Scheduler, Stream, UnsentCall};
 pub(crate) use window::Window;

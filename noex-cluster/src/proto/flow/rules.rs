@@ -44,14 +44,9 @@ pub(crate) enum FlowError {
 }
 
 /// Returns which window a message uses (small or large), and how many bytes of credit it costs.
+/// `payload` is the size of the payload, which may not have been copied into `message` yet.
 #[inline]
-pub(crate) fn cost_of(to: &Target, message: &Encoded) -> (Size, usize) {
-    cost_with_payload(to, message, message.payload.size())
-}
-
-/// Like [`cost_of`], for a message whose payload has this size.
-#[inline]
-pub(crate) fn cost_with_payload(to: &Target, message: &Encoded, payload: usize) -> (Size, usize) {
+pub(crate) fn cost_of(to: &Target, message: &Encoded, payload: usize) -> (Size, usize) {
     let address = match to {
         Target::Named { name, .. } => name.len(),
         Target::Entity { id, .. } => id.key.0.len(),

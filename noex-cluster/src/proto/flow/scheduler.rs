@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use noex_core::flow::{Order, Parked};
@@ -167,13 +168,14 @@ impl Scheduler {
         }
     }
 
-    /// Queues a signal. `stream` is only called if it is needed.
+    /// Queues a signal. `stream` and `now` are only called if they are needed.
     #[inline]
     pub(crate) fn push(
         &mut self,
         to: &Target,
         signal: &Signal,
         stream: impl Fn() -> Stream,
+        now: fn() -> Instant,
     ) -> Result<(), EncodeError> {
         let is_first = || {
             self.streams.is_empty()
@@ -184,9 +186,9 @@ impl Scheduler {
             && self.ready.frames.len() < READY_SIZE_MAX
             && is_first()
         {
-            append(&mut self.ready, &mut self.load, to, signal, self.ends)
+            append(&mut self.ready, &mut self.load, to, signal, self.ends, now)
         } else {
-            self.push_to_stream(to, signal, stream())
+            self.push_to_stream(to, signal, stream(), now)
         }
     }
 
@@ -196,6 +198,7 @@ impl Scheduler {
         to: &Target,
         signal: &Signal,
         stream: Stream,
+        now: fn() -> Instant,
     ) -> Result<(), EncodeError> {
         let (order, mut new) = (order_of(signal), Segment::default());
         let fits = |last: &&mut Segment| {
@@ -204,7 +207,7 @@ impl Scheduler {
         };
         let last = self.streams.get_mut(&stream).and_then(VecDeque::back_mut);
         let segment = last.filter(fits).unwrap_or(&mut new);
-        append(segment, &mut self.load, to, signal, self.ends)?;
+        append(segment, &mut self.load, to, signal, self.ends, now)?;
         if matches!(signal, Signal::Message(_)) && order != Order::Confirmation {
             segment.epoch.get_or_insert_with(|| Arc::clone(&self.epoch));
         }
@@ -354,6 +357,7 @@ fn append(
     to: &Target,
     signal: &Signal,
     ends: SessionEnds,
+    now: fn() -> Instant,
 ) -> Result<(), EncodeError> {
     let before = segment.frames.len();
     encode_head(to, signal, ends, &mut segment.frames)?;
@@ -372,7 +376,7 @@ fn append(
     if let Signal::Message(message) = signal
         && let Some(address) = message.own_call()
     {
-        let to_entity = EntityCall::copy(to, message);
+        let to_entity = EntityCall::copy(to, message, now);
         segment.calls.push(UnsentCall { address, to_entity });
     }
     Ok(())
