@@ -6,7 +6,7 @@
 #   cost           the CPU time of the observer of the serving node, without and with a client
 #   cost-million   the same on one node with a million entities
 #
-# PROGRAM is a build of the example `test_observed`. PORT is the first of six free ports.
+# PROGRAM is a build of the example `test_node`. PORT is the first of six free ports.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -19,7 +19,7 @@ trap 'kill -9 "${pids[@]}" 2>/dev/null; rm -rf "$work"' EXIT
 
 # start COUNT
 start() {
-    [[ -v PROGRAM ]] || cargo build --release --example test_observed
+    [[ -v PROGRAM ]] || cargo build --release --example test_node
     # A node runs for as long as its input is open.
     mkfifo "$work/input"
     for node in $(seq "$1"); do
@@ -27,8 +27,8 @@ start() {
         NOEX_NAME=shop-$node NOEX_LISTEN=127.0.0.1 NOEX_PORT=$((port + 2 + node)) \
             NOEX_SEEDS=127.0.0.1:$((port + 3)) NOEX_SECRET=$token NOEX_JOIN_TIMEOUT=1s \
             NOEX_HTTP=$((port + node - 1)) NOEX_HTTP_TOKEN=$token TEST_CUSTOMERS=3000 \
-            TEST_HOSTS=$1 RUST_LOG=error "${PROGRAM:-target/release/examples/test_observed}" \
-            <>"$work/input" >"$work/$node.out" &
+            TEST_HOSTS=$1 TEST_PROGRAM=observed RUST_LOG=error \
+            "${PROGRAM:-target/release/examples/test_node}" <>"$work/input" >"$work/$node.out" &
         pids[node]=$!
         disown
         until [[ $(wc -l <"$work/$node.out") == 2 ]]; do
@@ -38,7 +38,7 @@ start() {
     done
 }
 
-# cause NODE ACTION, with an action of tests/processes/observed_shop.rs
+# cause NODE ACTION, with an action of tests/programs/observed_shop.rs
 cause() {
     curl -sSf -o /dev/null "http://127.0.0.1:$(tail -1 "$work/$1.out")/shop-$1/$2"
 }

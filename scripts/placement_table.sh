@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-cargo build --release --example test_workers
+cargo build --release --example test_node
 status=0
 for _ in $(seq "${1:-10}"); do
     NOEX_LONG_TESTS=1 cargo test --release --no-fail-fast --test processes --test hosts -- \

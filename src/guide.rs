@@ -65,7 +65,7 @@ mod cluster {}
 /// use rustix::process::{Pid, Signal, kill_process};
 ///
 /// mod program {
-///     include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/visits.rs"));
+///     include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/visits.rs"));
 ///
 ///     pub fn run() {
 ///         let _ended = main();

@@ -1,4 +1,4 @@
-//! Entities, movable children and durable servers, on several nodes within one test.
+//! Entities, distributed children and durable servers, on the simulated nodes of `noex::testing`.
 
 #![expect(
     clippy::panic,
@@ -7,6 +7,9 @@
 )]
 
 mod support;
+
+mod testing;
+mod placement;
 
 mod calls;
 mod life;

@@ -9,7 +9,7 @@ use crate::support::{Example, command, poll};
 
 #[test]
 fn a_web_server_stops_without_losing_a_request() {
-    let mut server = Example::spawn(&mut command("test_web_server"));
+    let mut server = Example::spawn(command("test_node").env("TEST_PROGRAM", "web_server"));
     let port: u16 = poll(|| server.output().trim().rsplit_once(':')?.1.parse().ok());
     server.addr = Some(format!("127.0.0.1:{port}"));
     assert_eq!(server.ask("GET /ready", "").0, 200);

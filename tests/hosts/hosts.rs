@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::ops::{Range, RangeInclusive};
-use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -11,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::event_log::{Entry, EventLog, TIMEOUT};
 use crate::network::{Change, HOSTS, Network, address};
+use crate::support::program;
 
 /// The heartbeat settings of most tests, and the time after which a silent node is down.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(300);
@@ -87,7 +87,7 @@ impl Hosts {
     pub(crate) fn start_node(&mut self, host: usize) {
         let mut command = self.network.enter(host);
         command
-            .arg(program())
+            .arg(program("test_node"))
             .env("NOEX_NAME", format!("node{host}"))
             .env("NOEX_LISTEN", address(host))
             .env("NOEX_PORT", PORT.to_string())
@@ -316,15 +316,4 @@ fn read(line: &str) -> Option<(usize, String)> {
         "down" => Some((host, words.next()?.to_owned())),
         _ => None,
     }
-}
-
-/// Returns the program of a node. `cargo test` builds it first.
-fn program() -> PathBuf {
-    let mut path = std::env::current_exe().expect("this test runs from a file");
-    path.pop();
-    path.pop();
-    path.push("examples");
-    path.push("test_node");
-    assert!(path.exists(), "run `cargo build --example test_node` first");
-    path
 }

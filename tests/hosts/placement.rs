@@ -14,7 +14,7 @@ use crate::support::{NodeProcess, Plan, TIMEOUT};
 
 const WORKERS: usize = 20;
 
-/// Starts `tests/processes/workers.rs` on each host.
+/// Starts `tests/programs/workers.rs` on each host.
 async fn start() -> Option<(Network, Vec<NodeProcess>)> {
     start_with(|_host, plan| plan).await
 }
@@ -29,7 +29,7 @@ async fn start_with(change: impl Fn(usize, Plan) -> Plan) -> Option<(Network, Ve
         let words = words
             .map(|word| word.to_str().unwrap().to_owned())
             .collect();
-        let plan = Plan::new(&format!("n{host}")).program("test_workers");
+        let plan = Plan::new(&format!("n{host}")).program("workers");
         let plan = plan.prefix(words).port(4369).interval(INTERVAL).log("info");
         let plan = plan
             .variable("NOEX_LISTEN", &address(host))

@@ -12,7 +12,7 @@ use crate::support::{NodeProcess, Plan, TIMEOUT, config, down, eventually};
 /// Starts the test's own node, and a shop with `log` and these children.
 async fn start(children: &'static [&'static str]) -> (Node, NodeProcess) {
     let node = Node::start(config("t")).await.unwrap();
-    let shop = Plan::new("shop").program("test_shop").arguments(children);
+    let shop = Plan::new("shop").program("shop").arguments(children);
     let shop = shop.seed(node.id()).start();
     (node, shop)
 }

@@ -97,7 +97,7 @@ async fn calls_that_were_queued_for_a_lost_host_are_not_overtaken() {
     assert_eq!((first.await, second.await), (Ok(vec![1]), Ok(vec![1, 2])));
 }
 
-/// Nodes that run `tests/processes/ledgers.rs`.
+/// Nodes that run `tests/programs/ledgers.rs`.
 struct Cluster {
     keys: usize,
     runs: Run,
@@ -133,7 +133,7 @@ impl Cluster {
     fn next_plan(&mut self) -> Plan {
         self.runs += 1;
         let plan = Plan::new(&format!("n{}", self.runs))
-            .program("test_ledgers")
+            .program("ledgers")
             .variable("TEST_RUN", &self.runs)
             .variable("TEST_KEYS", &self.keys)
             .variable("TEST_PAUSE", if is_long() { "5" } else { "30" })

@@ -26,7 +26,7 @@ async fn start_holder(config: ClusterConfig) -> Node {
 /// test waits for the program, so the test fails if the program does not join.
 fn joiner(number: usize) -> Plan {
     Plan::new(&format!("joiner-{number}"))
-        .program("test_joiner")
+        .program("joiner")
         .variable("NOEX_JOIN_TIMEOUT", "1m")
 }
 

@@ -13,11 +13,11 @@ use crate::support::{NodeProcess, Plan, config};
 const RUNS: usize = 10;
 
 fn plan() -> Plan {
-    let plan = Plan::new("program").program("test_program");
+    let plan = Plan::new("program").program("program");
     plan.log("info")
 }
 
-/// Starts `tests/processes/program.rs`, and waits until it runs.
+/// Starts `tests/programs/program.rs`, and waits until it runs.
 fn start(plan: Plan) -> NodeProcess {
     let program = plan.start();
     program.wait_for("running", |line| line == "running");

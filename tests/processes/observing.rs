@@ -15,12 +15,12 @@ use tokio::time::timeout;
 use crate::support::{NodeProcess, Plan, TIMEOUT, config, eventually, free_port};
 
 const TRACE_ID: &str = "0123456789abcdef0123456789abcdef";
-const TILL: &str = r#"server="test_observed::Till""#;
+const TILL: &str = r#"server="test_node::observed::Till""#;
 
 const GUIDE: &str = include_str!("../../docs/guide/in-production.md");
 const TROUBLESHOOTING: &str = include_str!("../../docs/guide/troubleshooting.md");
 
-/// A node that runs `observed.rs`.
+/// A node that runs `tests/programs/observed.rs`.
 pub(crate) struct Observed {
     pub(crate) node: NodeProcess,
     /// The port from `NOEX_HTTP`.
@@ -34,7 +34,7 @@ impl Observed {
     }
 
     fn start_on(plan: Plan, port: u16) -> Self {
-        let plan = plan.program("test_observed").log("info");
+        let plan = plan.program("observed").log("info");
         let node = plan.variable("NOEX_HTTP", &port).start();
         let service_port = node.wait_for("its port", |_| true).parse().unwrap();
         Self {
@@ -183,7 +183,7 @@ async fn contract_c70_each_json_line_has_its_node_its_process_and_its_trace() {
     let sold = parse(a.node.logged(&["sold"]).await);
     let panicked = parse(a.node.logged(&["process panicked"]).await);
     assert_eq!(sold["span"]["trace_id"], TRACE_ID);
-    assert_eq!(sold["server"], "test_observed::Till");
+    assert_eq!(sold["server"], "test_node::observed::Till");
     assert!(sold["pid"].is_string() && sold["pid"] == panicked["fields"]["pid"]);
     assert!(
         panicked["span"].is_null(),
@@ -203,7 +203,7 @@ async fn contract_c70_a_line_of_text_has_its_node_its_process_and_its_trace() {
     a.request("/a/sell").await;
     let origin = format!("{} <", a.node.id);
     a.node
-        .logged(&[&origin, "> test_observed::Till", TRACE_ID, "sold"])
+        .logged(&[&origin, "> test_node::observed::Till", TRACE_ID, "sold"])
         .await;
 }
 

@@ -18,7 +18,7 @@ use crate::worker::find;
 /// The workers of most tests.
 const WORKERS: usize = 20;
 
-/// Nodes that run `tests/processes/workers.rs`, with `settings` as environment variables.
+/// Nodes that run `tests/programs/workers.rs`, with `settings` as environment variables.
 struct Cluster {
     ports: Vec<u16>,
     /// The number of workers that answer calls.
@@ -50,7 +50,7 @@ impl Cluster {
     }
 
     fn plan(&self, node: usize) -> Plan {
-        let plan = Plan::new(&format!("n{node}")).program("test_workers");
+        let plan = Plan::new(&format!("n{node}")).program("workers");
         let plan = plan.port(self.ports[node]).log("info");
         let plan = plan.variable("TEST_HOSTS", &self.ports.len());
         // A node that runs alone would start children that already run on other nodes. So give it

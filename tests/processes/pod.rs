@@ -44,6 +44,15 @@ const START: &str = r#"
         --no-new-privs --pdeathsig KILL env -i "$@" $ENTRYPOINT
 "#;
 
+/// The program of a pod.
+#[derive(Clone, Copy)]
+pub(crate) enum Image {
+    /// `examples/service.rs`.
+    Current,
+    /// `tests/programs/next_service.rs`.
+    Next,
+}
+
 /// A running pod. Dropping this kills it.
 pub(crate) struct Pod {
     pub(crate) name: String,
@@ -59,12 +68,11 @@ pub(crate) struct Pod {
 }
 
 impl Pod {
-    /// Starts a pod with the program of this example as its image.
     pub(crate) fn start(
         bridge: &Namespace,
         name: String,
         ip: IpAddr,
-        example: &str,
+        image: Image,
         secrets: &[&str],
     ) -> Self {
         let root = tempfile::tempdir().unwrap();
@@ -78,10 +86,15 @@ impl Pod {
         );
         write(root.path(), &secret_path(), &secrets.join("\n"));
         let variables = environment(&name, ip).into_iter();
+        let (example, selector) = match image {
+            Image::Current => ("service", None),
+            Image::Next => ("test_node", Some("TEST_PROGRAM=next_service")),
+        };
         let entrypoint = docker_instruction("ENTRYPOINT");
         let mut child = Command::new("unshare")
             .args(["--mount", "--net", "sh", "-ec", START, "pod"])
             .args(variables.map(|(name, value)| format!("{name}={value}")))
+            .args(selector)
             .env("ON_BRIDGE", bridge.prefix().join(" "))
             .env("GATEWAY", GATEWAY)
             .env("IP", ip.to_string())

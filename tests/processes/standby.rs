@@ -129,7 +129,7 @@ async fn contract_c58_a_child_that_loses_its_name_when_a_silent_node_is_back_sta
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_children_of_a_node_with_the_same_name_are_reported() {
-    let shop = Plan::new("shop").program("test_shop");
+    let shop = Plan::new("shop").program("shop");
     let shop = shop.arguments(&["second log"]).start();
     let line = ["WARN", "stands by", "child=second log", "on the same node"];
     shop.logged(&line).await;

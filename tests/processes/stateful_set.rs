@@ -13,7 +13,7 @@ use crate::http_load::{COUNTERS, HttpLoad, increment};
 use crate::manifest::{Manifest, headless_name, port};
 use crate::name_server::NameServer;
 use crate::namespace::Namespace;
-use crate::pod::{GATEWAY, Pod};
+use crate::pod::{GATEWAY, Image, Pod};
 use crate::support::{SECRET, TIMEOUT};
 
 #[test]
@@ -63,7 +63,7 @@ fn contract_c73_an_upgrade_to_the_next_version_fails_no_request() {
         // Only the next version has this counter.
         let has_new_counter = |addr| increment(addr, COUNTERS).is_ok();
         assert!(!set.endpoints().into_iter().any(has_new_counter));
-        set.example = "test_next_service";
+        set.image = Image::Next;
         for ordinal in [2, 1, 0] {
             set.replace(ordinal);
         }
@@ -112,7 +112,7 @@ struct StatefulSet {
     /// The pods, by ordinal.
     pods: BTreeMap<u16, Pod>,
     /// The program of new pods.
-    example: &'static str,
+    image: Image,
     secrets: &'static [&'static str],
     /// The last bytes of unused addresses. As in Kubernetes, each new pod gets another address.
     free_hosts: RangeFrom<u8>,
@@ -129,7 +129,7 @@ impl StatefulSet {
         Self {
             load: None,
             pods: BTreeMap::new(),
-            example: "service",
+            image: Image::Current,
             secrets: &[SECRET],
             free_hosts: 10..,
             target_port: port(&Manifest::kubernetes("service").text("spec.ports.0.targetPort")),
@@ -146,7 +146,7 @@ impl StatefulSet {
         for ordinal in ordinals {
             let ip = IpAddr::from([10, 244, 2, self.free_hosts.next().unwrap()]);
             let name = format!("{set}-{ordinal}");
-            let pod = Pod::start(&self.namespace, name, ip, self.example, self.secrets);
+            let pod = Pod::start(&self.namespace, name, ip, self.image, self.secrets);
             self.pods.insert(*ordinal, pod);
             self.update_dns();
         }

@@ -62,7 +62,7 @@ impl Plan {
         let secret = Some(SECRET.to_owned());
         Self {
             name: name.to_owned(),
-            program: "test_node",
+            program: "node",
             arguments: &[],
             port: 0,
             seeds: Vec::new(),
@@ -87,9 +87,9 @@ impl Plan {
         self
     }
 
-    /// Starts this example instead of `tests/processes/node.rs`.
-    pub(crate) fn program(mut self, example: &'static str) -> Self {
-        self.program = example;
+    /// Starts this module of `tests/programs` instead of `node`.
+    pub(crate) fn program(mut self, program: &'static str) -> Self {
+        self.program = program;
         self
     }
 
@@ -175,7 +175,7 @@ impl Plan {
     }
 
     fn command(&self) -> Command {
-        let program = program(self.program);
+        let program = program("test_node");
         let mut command = match self.prefix.split_first() {
             Some((first, rest)) => {
                 let mut command = Command::new(first);
@@ -187,6 +187,7 @@ impl Plan {
         let milliseconds = |time: Duration| format!("{}ms", time.as_millis());
         command
             .args(self.arguments)
+            .env("TEST_PROGRAM", self.program)
             .env("NOEX_NAME", &self.name)
             .env("NOEX_LISTEN", "127.0.0.1")
             .env("NOEX_PORT", self.port.to_string())

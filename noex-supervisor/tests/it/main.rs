@@ -9,6 +9,7 @@
 mod application;
 mod dynamic;
 mod global_names;
+mod many;
 mod partition;
 mod stopping;
 mod supervisor;

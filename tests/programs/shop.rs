@@ -1,16 +1,14 @@
 //! The application that tests start in a process of its own: `log`, and the children that its
 //! arguments name, under a supervisor that allows no restart. They all print what they do.
 
-#[path = "part.rs"]
-mod part;
-
 use std::error::Error;
 use std::time::Duration;
 
 use noex::prelude::*;
 use noex::supervisor::AutoShutdown;
 use noex::supervisor::SupervisorBuilder;
-use part::Part;
+
+use crate::part::Part;
 
 struct Shop;
 
@@ -49,7 +47,7 @@ fn spec(name: &'static str) -> ChildSpec {
 }
 
 #[noex::main(worker_threads = 2)]
-async fn main() -> Result<(), ApplicationError> {
+pub(crate) async fn main() -> Result<(), ApplicationError> {
     let node = Node::current().ok_or(StartError::NoNode)?;
     println!("ready {}", node.id());
     run_application(Shop).await

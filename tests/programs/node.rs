@@ -1,20 +1,15 @@
 //! The program that tests start as a node in a process of its own. It has a supervised probe, and
 //! prints which other nodes come up and go down. It shuts down when its standard input closes.
 
-#![expect(clippy::panic, reason = "a probe panics on request")]
-
-#[path = "probe.rs"]
-mod probe;
-#[path = "puppet.rs"]
-mod puppet;
-
 use std::collections::BTreeSet;
 
 use noex::prelude::*;
-use probe::Probe;
+
+use crate::probe::Probe;
+use crate::puppet::Puppet;
 
 #[noex::main(worker_threads = 2)]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+pub(crate) async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node = Node::current().ok_or("a main has a node")?;
     // Nodes with the same name need probes with different names.
     let name = std::env::args().nth(1);
@@ -26,7 +21,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let supervisor = Supervisor::builder().child(ChildSpec::new("probe", child));
     let supervisor = supervisor.start().await?;
     if std::env::var_os("TEST_PUPPET").is_some() {
-        puppet::Puppet::start(()).name("puppet").await?;
+        Puppet::start(()).name("puppet").await?;
     }
     let mut events = node.cluster().subscribe();
     println!("ready {}", node.id());

@@ -3,11 +3,6 @@
 //!
 //! It prints where each worker runs when this changes, and each call that fails.
 
-#![expect(clippy::panic, reason = "a worker panics on request")]
-
-#[path = "worker.rs"]
-mod worker;
-
 use std::collections::BTreeMap;
 use std::env::var;
 use std::error::Error;
@@ -17,7 +12,8 @@ use std::time::Duration;
 use noex::prelude::*;
 use tokio::task::JoinSet;
 use tokio::time::interval;
-use worker::{Worker, find, name};
+
+use crate::worker::{Worker, find, name};
 
 /// What the calls of this node have shown.
 #[derive(Default)]
@@ -53,7 +49,7 @@ fn setting<T: FromStr>(name: &str, default: T) -> T {
 }
 
 #[noex::main(worker_threads = 2)]
-async fn main() -> Result<(), Box<dyn Error>> {
+pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
     let node = Node::current().ok_or("a main has a node")?;
     println!("ready {}", node.id());
     let workers = setting("TEST_WORKERS", 20);

@@ -1,13 +1,7 @@
 //! A web service that tests observe. Requests to `/NODE/ACTION` make a server on that node work, or
 //! get it into trouble. With `TEST_CUSTOMERS`, it runs the shop in `observed_shop.rs` instead.
 
-#![expect(
-    clippy::panic,
-    clippy::disallowed_methods,
-    reason = "the server panics and blocks on request"
-)]
-
-mod observed_shop;
+#![expect(clippy::disallowed_methods, reason = "the server blocks on request")]
 
 use std::error::Error;
 use std::future::pending;
@@ -22,6 +16,8 @@ use noex::prelude::*;
 use tokio::io::{copy, sink, stdin};
 use tokio::net::TcpListener;
 use tokio::time::sleep;
+
+use crate::observed_shop;
 
 const CAPACITY: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();
 
@@ -101,7 +97,7 @@ async fn start_tills(node: &Node) -> Result<(), Box<dyn Error>> {
 }
 
 #[noex::main(worker_threads = 1)]
-async fn main() -> Result<(), Box<dyn Error>> {
+pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
     let node = Node::current().ok_or("a main has a node")?;
     match std::env::var("TEST_CUSTOMERS") {
         Ok(customers) => observed_shop::start(node.id().name(), customers.parse()?).await?,

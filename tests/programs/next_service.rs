@@ -61,7 +61,7 @@ async fn add(Path(number): Path<u32>) -> (StatusCode, String) {
 }
 
 #[noex::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+pub(crate) async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node = Node::current().ok_or("there is no current node")?;
     let counter = |number: u32| {
         let id = node.id().clone();

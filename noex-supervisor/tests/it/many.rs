@@ -1,10 +1,5 @@
 //! How the run time of supervisors grows with the number of their children.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "tests fail by panicking, also in shared functions"
-)]
-
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;

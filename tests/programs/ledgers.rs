@@ -5,11 +5,6 @@
 //! All nodes append their events to one file. So the events have one order, and a killed node loses
 //! none of them.
 
-#[path = "../entities/history.rs"]
-mod history;
-#[path = "../entities/load.rs"]
-mod load;
-
 use std::collections::BTreeSet;
 use std::env::{args, var};
 use std::error::Error;
@@ -19,17 +14,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use history::Event;
-use load::{Ledger, Load};
 use noex::prelude::*;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use crate::history::Event;
+use crate::load::{Ledger, Load};
+
 static ANSWERED: AtomicUsize = AtomicUsize::new(0);
 
 #[noex::main(worker_threads = 2)]
-async fn main() -> Result<(), Box<dyn Error>> {
+pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
     let node = Node::current().ok_or("a main has a node")?;
     println!("ready {}", node.id());
     // Standard input is closed when the test ends, even if it is killed.

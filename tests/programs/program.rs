@@ -1,18 +1,16 @@
 //! The program with which tests check what `#[noex::main]` does. After it was asked to end, `main`
 //! keeps running until the standard input of the program is closed.
 
-#[path = "part.rs"]
-mod part;
-
 use std::error::Error;
 use std::time::Duration;
 
 use noex::gen_server::Start;
 use noex::prelude::*;
 use noex::supervisor::AutoShutdown;
-use part::{Part, PartClient};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
+
+use crate::part::{Part, PartClient};
 
 /// Starts a supervisor that allows no restart, and ends when its only child is done.
 fn shop() -> Start<Supervisor> {
@@ -25,7 +23,7 @@ fn shop() -> Start<Supervisor> {
 }
 
 #[noex::main(worker_threads = 2)]
-async fn main() -> Result<(), Box<dyn Error>> {
+pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
     let node = Node::current().ok_or(StartError::NoNode)?;
     println!("ready {}", node.id());
     let (closed, input_closed) = oneshot::channel();

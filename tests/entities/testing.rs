@@ -1,7 +1,5 @@
 //! Tests of a small program with `noex::testing`. `docs/guide/testing.md` explains the first ones.
 
-#![expect(clippy::unwrap_used, reason = "test helpers may panic, like tests")]
-
 use std::time::Duration;
 
 use noex::prelude::*;

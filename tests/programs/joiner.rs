@@ -4,7 +4,7 @@
 use noex::prelude::*;
 
 #[noex::main(worker_threads = 2)]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+pub(crate) async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node = Node::current().ok_or("a main has a node")?;
     let names = node.registry().stats().registrations;
     println!("ready {}", node.id());

@@ -98,3 +98,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .await?;
     Ok(())
 }
+
+/// The guide's `main` is private.
+pub(crate) fn run() -> std::process::ExitCode {
+    main()
+}

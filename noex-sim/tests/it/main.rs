@@ -1,0 +1,5 @@
+//! Runs the simulator with clusters that are small enough for a debug build.
+
+mod membership;
+mod breaks;
+mod placement;

@@ -1,0 +1,44 @@
+//! The programs that tests start as processes. The variable `TEST_PROGRAM` selects one, and the
+//! default is `node`. They share one executable, because each executable takes long to build.
+
+#![expect(clippy::panic, reason = "servers panic on request")]
+
+mod node;
+mod program;
+mod shop;
+mod joiner;
+mod workers;
+mod ledgers;
+mod observed;
+mod observed_shop;
+mod next_service;
+mod web_server;
+
+// The tests use these servers, too.
+#[path = "../processes/probe.rs"]
+mod probe;
+#[path = "../processes/puppet.rs"]
+mod puppet;
+#[path = "../processes/part.rs"]
+mod part;
+#[path = "../processes/worker.rs"]
+mod worker;
+#[path = "../entities/history.rs"]
+mod history;
+#[path = "../entities/load.rs"]
+mod load;
+
+fn main() -> std::process::ExitCode {
+    match std::env::var("TEST_PROGRAM").as_deref().unwrap_or("node") {
+        "node" => node::main(),
+        "program" => program::main(),
+        "shop" => shop::main(),
+        "joiner" => joiner::main(),
+        "workers" => workers::main(),
+        "ledgers" => ledgers::main(),
+        "observed" => observed::main(),
+        "next_service" => next_service::main(),
+        "web_server" => web_server::run(),
+        other => panic!("tests/programs has no program `{other}`"),
+    }
+}
