@@ -153,7 +153,7 @@ build() {
         if [[ $package == noex || $package == noex-store ]]; then
             cargo build --quiet --package "$package" --examples || exit 1
         fi
-        cargo test --quiet --package "$package" $(selected "$target") --no-run
+        cargo test --quiet --package "$package" "$(selected "$target")" --no-run
     )
 }
 
@@ -163,7 +163,7 @@ run() {
     (
         cd "$tree"
         timeout --kill-after=10 "$patience" \
-            cargo test --package "$package" $(selected "$target") -- "$test"
+            cargo test --package "$package" "$(selected "$target")" -- --include-ignored "$test"
     ) >"$output" 2>"$output.cargo"
 }
 
@@ -173,12 +173,12 @@ said() {
     grep -Eq "^test ([a-z0-9_]+::)*$test \.\.\. $outcome\$" "$output"
 }
 
-# Prints the arguments that select a target for cargo.
+# Prints the argument that selects a target for cargo.
 selected() {
     if [[ $1 == lib ]]; then
         echo --lib
     else
-        echo "--test $1"
+        echo "--test=$1"
     fi
 }
 

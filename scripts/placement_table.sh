@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Runs the tests of distributed supervisors in their long form, one at a time, and prints what they
 # measure. Fails if a test fails or misses its goal for speed. Needs a machine that does nothing
-# else, and root for the tests with network faults. One run takes about three minutes.
+# else, and root, nft and faketime for the tests with network faults. One run takes about three
+# minutes.
 #
 #   scripts/placement_table.sh [RUNS]
 set -euo pipefail
@@ -11,7 +12,7 @@ cargo build --release --example test_node
 status=0
 for _ in $(seq "${1:-10}"); do
     NOEX_LONG_TESTS=1 cargo test --release --no-fail-fast --test processes --test hosts -- \
-        placement:: --test-threads 1 --show-output 2>&1 |
-        grep -E '^(---- |measured: |test result|NOT RUN|error)|FAILED' || status=1
+        placement:: --include-ignored --test-threads 1 --show-output 2>&1 |
+        grep -E '^(---- |measured: |test result|error)|FAILED' || status=1
 done
 exit "$status"

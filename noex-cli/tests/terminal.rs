@@ -99,6 +99,8 @@ async fn exits_with(code: i32, arguments: &[&str]) -> String {
 struct Terminal {
     child: Child,
     keyboard: File,
+    /// The side of the program. macOS resets the modes of a terminal when this side is closed.
+    device: File,
     display: Arc<(Mutex<vt100::Parser>, Condvar)>,
 }
 
@@ -133,6 +135,7 @@ impl Terminal {
         Self {
             child: command.spawn().unwrap(),
             keyboard,
+            device: device(),
             display,
         }
     }
@@ -160,7 +163,7 @@ impl Terminal {
     }
 
     fn echoes(&self) -> bool {
-        tcgetattr(&self.keyboard)
+        tcgetattr(&self.device)
             .unwrap()
             .local_modes
             .contains(LocalModes::ECHO)

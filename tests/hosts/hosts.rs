@@ -47,29 +47,28 @@ pub(crate) struct NodeProcess {
 }
 
 impl Hosts {
-    /// Starts a node on each host, and waits until all see each other. Returns `None` if the
-    /// machine has no network namespaces and the environment does not require them.
-    pub(crate) fn start() -> Option<Self> {
+    /// Starts a node on each host, and waits until all see each other.
+    pub(crate) fn start() -> Self {
         Self::start_with(Vec::new())
     }
 
     /// Like [`start`](Self::start), with these environment variables on all hosts.
-    pub(crate) fn start_with(settings: Vec<(&'static str, String)>) -> Option<Self> {
-        let mut hosts = Self::without_nodes(settings)?;
+    pub(crate) fn start_with(settings: Vec<(&'static str, String)>) -> Self {
+        let mut hosts = Self::without_nodes(settings);
         hosts.start_nodes(0..HOSTS);
         hosts.wait_all_connected();
-        Some(hosts)
+        hosts
     }
 
     /// Creates the hosts, but starts no nodes.
-    pub(crate) fn without_nodes(settings: Vec<(&'static str, String)>) -> Option<Self> {
+    pub(crate) fn without_nodes(settings: Vec<(&'static str, String)>) -> Self {
         let _starting = starting();
-        Some(Self {
+        Self {
             nodes: (0..HOSTS).map(|_| None).collect(),
             events: Arc::default(),
-            network: Network::new()?,
+            network: Network::new(),
             settings,
-        })
+        }
     }
 
     /// Starts the nodes of these hosts, and waits until they are ready.

@@ -17,15 +17,14 @@ const OUTAGE: Duration = Duration::from_secs(20);
 const AFTER: Duration = Duration::from_secs(15);
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c23_with_the_unreliable_preset_no_node_is_down_at_5_percent_packet_loss() {
-    let Some(hosts) = start_with_loss(vec![
+    let hosts = start_with_loss(vec![
         ("NOEX_PRESET", "unreliable".to_owned()),
         // Otherwise the settings of the tests would override the preset.
         ("NOEX_HEARTBEAT_INTERVAL", String::new()),
         ("NOEX_MISS_THRESHOLD", String::new()),
-    ]) else {
-        return;
-    };
+    ]);
     hosts.network.set_bridge_rules(&["drop".to_owned()]);
     hosts.events.expect_none_for(OUTAGE);
     hosts.network.set_bridge_rules(&[loss()]);
@@ -35,13 +34,12 @@ fn contract_c23_with_the_unreliable_preset_no_node_is_down_at_5_percent_packet_l
 /// With a miss threshold of 5 and a short heartbeat interval, there is little time to retransmit
 /// lost packets.
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c23_with_a_tolerant_threshold_no_node_is_down_at_5_percent_packet_loss() {
-    let Some(hosts) = start_with_loss(vec![
+    let hosts = start_with_loss(vec![
         ("NOEX_HEARTBEAT_INTERVAL", "1s".to_owned()),
         ("NOEX_MISS_THRESHOLD", "5".to_owned()),
-    ]) else {
-        return;
-    };
+    ]);
     hosts.events.expect_none_for(TIME);
 }
 
@@ -51,10 +49,10 @@ fn loss() -> String {
 }
 
 /// Starts all nodes while packets are lost, and waits until they have found each other.
-fn start_with_loss(settings: Vec<(&'static str, String)>) -> Option<Hosts> {
-    let mut hosts = Hosts::without_nodes(settings)?;
+fn start_with_loss(settings: Vec<(&'static str, String)>) -> Hosts {
+    let mut hosts = Hosts::without_nodes(settings);
     hosts.network.set_bridge_rules(&[loss()]);
     hosts.start_nodes(0..HOSTS);
     hosts.wait_all_connected();
-    Some(hosts)
+    hosts
 }

@@ -1,8 +1,7 @@
 //! Tests with five hosts: network namespaces that are joined by a bridge, with a node in each, and
 //! faults between them.
 //!
-//! They need root, network namespaces and `nft`. Without these they print `NOT RUN`, or fail if
-//! `NOEX_REQUIRE_NAMESPACES=1` is set.
+//! They need Linux, root, network namespaces and `nft`, so they only run with `-- --ignored`.
 
 #![expect(
     clippy::disallowed_methods,
@@ -14,8 +13,8 @@
     reason = "test helpers may panic, like tests"
 )]
 
-#[path = "../processes/demand.rs"]
-mod demand;
+#[path = "../processes/open_files.rs"]
+mod open_files;
 #[path = "../processes/support.rs"]
 #[expect(dead_code, reason = "most of it is for tests on one host")]
 mod support;

@@ -4,8 +4,6 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
-use crate::demand::allowed;
-
 /// The number of hosts.
 pub(crate) const HOSTS: usize = 5;
 
@@ -32,12 +30,12 @@ pub(crate) fn address(host: usize) -> String {
 }
 
 impl Network {
-    /// Creates a network. Returns `None` if the machine does not allow it.
+    /// Creates a network.
     ///
     /// # Panics
-    /// If the machine does not allow it, but the environment requires it.
-    pub(crate) fn new() -> Option<Self> {
-        allowed(Self::try_new(), "root, network namespaces and nft")
+    /// If the machine does not allow it.
+    pub(crate) fn new() -> Self {
+        Self::try_new().expect("this test needs root, network namespaces and nft")
     }
 
     fn try_new() -> Result<Self, String> {

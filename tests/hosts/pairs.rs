@@ -6,11 +6,13 @@ use crate::hosts::{DETECTION, Hosts};
 use crate::network::address;
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c21_two_hosts_that_can_not_reach_each_other_stay_up() {
     assert_stay_up_without(&[(0, 1), (1, 0)]);
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c21_two_hosts_that_are_connected_in_one_direction_only_stay_up() {
     assert_stay_up_without(&[(2, 4)]);
 }
@@ -18,7 +20,7 @@ fn contract_c21_two_hosts_that_are_connected_in_one_direction_only_stay_up() {
 /// Blocks the packets from the first to the second host of each pair in `ways`. Checks that no node
 /// is reported down.
 fn assert_stay_up_without(ways: &[(usize, usize)]) {
-    let Some(hosts) = Hosts::start() else { return };
+    let hosts = Hosts::start();
     let began = Instant::now();
     let rule = |(from, to): &(usize, usize)| {
         format!("ip saddr {} ip daddr {} drop", address(*from), address(*to))

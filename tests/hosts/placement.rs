@@ -15,12 +15,12 @@ use crate::support::{NodeProcess, Plan, TIMEOUT};
 const WORKERS: usize = 20;
 
 /// Starts `tests/programs/workers.rs` on each host.
-async fn start() -> Option<(Network, Vec<NodeProcess>)> {
+async fn start() -> (Network, Vec<NodeProcess>) {
     start_with(|_host, plan| plan).await
 }
 
-async fn start_with(change: impl Fn(usize, Plan) -> Plan) -> Option<(Network, Vec<NodeProcess>)> {
-    let network = Network::new()?;
+async fn start_with(change: impl Fn(usize, Plan) -> Plan) -> (Network, Vec<NodeProcess>) {
+    let network = Network::new();
     let starts = (0..HOSTS).map(|host| {
         let command = network.enter(host);
         let words = [command.get_program()]
@@ -48,7 +48,7 @@ async fn start_with(change: impl Fn(usize, Plan) -> Plan) -> Option<(Network, Ve
     let nodes = starts.into_iter().map(|start| start.join().unwrap());
     let nodes = nodes.collect::<Vec<_>>();
     agreed_places(&nodes, WORKERS, &Places::new()).await;
-    Some((network, nodes))
+    (network, nodes)
 }
 
 /// Removes all faults. Soon, there must be one copy of each worker, and all nodes must find it.
@@ -85,18 +85,18 @@ fn on(hosts: &[usize], places: &Places) -> Places {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root, network namespaces and nft"]
 async fn contract_c64_after_a_split_the_children_of_the_larger_side_stay() {
-    if let Some((network, nodes)) = start().await {
-        split_and_heal(network, nodes).await;
-    }
+    let (network, nodes) = start().await;
+    split_and_heal(network, nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root, network namespaces, nft and faketime"]
 async fn contract_c64_the_larger_side_also_wins_if_the_clocks_are_an_hour_apart() {
     let print_library = ["-m", "now", "printenv", "LD_PRELOAD"];
-    let Ok(library) = Command::new("faketime").args(print_library).output() else {
-        return eprintln!("NOT RUN: this test needs the program faketime");
-    };
+    let library = Command::new("faketime").args(print_library).output();
+    let library = library.expect("this test needs faketime");
     let library = String::from_utf8(library.stdout).unwrap();
     // By the wall clock, the claims of the smaller side are the older ones.
     let slow_clock = |host, plan: Plan| {
@@ -111,11 +111,10 @@ async fn contract_c64_the_larger_side_also_wins_if_the_clocks_are_an_hour_apart(
                 },
             )
     };
-    if let Some((network, nodes)) = start_with(slow_clock).await {
-        let hour = |host: usize| nodes[host].log()[0].split(':').next().map(str::to_owned);
-        assert_ne!(hour(0), hour(4), "the clocks were not changed");
-        split_and_heal(network, nodes).await;
-    }
+    let (network, nodes) = start_with(slow_clock).await;
+    let hour = |host: usize| nodes[host].log()[0].split(':').next().map(str::to_owned);
+    assert_ne!(hour(0), hour(4), "the clocks were not changed");
+    split_and_heal(network, nodes).await;
 }
 
 async fn split_and_heal(network: Network, nodes: Vec<NodeProcess>) {
@@ -147,10 +146,9 @@ async fn split_and_heal(network: Network, nodes: Vec<NodeProcess>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root, network namespaces and nft"]
 async fn contract_c64_a_host_that_is_cut_off_in_one_direction_loses_its_children_only() {
-    let Some((network, nodes)) = start().await else {
-        return;
-    };
+    let (network, nodes) = start().await;
     for end in ["saddr", "daddr"] {
         let before = agreed_places(&nodes, WORKERS, &Places::new()).await;
         let lost = on(&[4], &before);
@@ -167,10 +165,9 @@ async fn contract_c64_a_host_that_is_cut_off_in_one_direction_loses_its_children
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root, network namespaces and nft"]
 async fn contract_c64_after_a_link_has_flapped_there_is_one_copy_of_each_child() {
-    let Some((network, nodes)) = start().await else {
-        return;
-    };
+    let (network, nodes) = start().await;
     for outage in [400, 1_300, 900, 1_500, 1_200] {
         network.set_bridge_rules(&apart());
         sleep(Duration::from_millis(outage)).await;

@@ -20,8 +20,9 @@ fn resets(from: &[usize]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c41_a_host_whose_connections_are_reset_is_down_with_connection_closed() {
-    let Some(hosts) = Hosts::start() else { return };
+    let hosts = Hosts::start();
     let undisturbed = undisturbed();
     let began = Instant::now();
     for other in OTHERS {
@@ -46,8 +47,9 @@ fn contract_c41_a_host_whose_connections_are_reset_is_down_with_connection_close
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c41_two_hosts_that_reset_each_other_s_connections_stay_up() {
-    let Some(hosts) = Hosts::start() else { return };
+    let hosts = Hosts::start();
     hosts.network.set_input_rules(0, &resets(&[1]));
     hosts.network.set_input_rules(1, &resets(&[0]));
     hosts.events.expect_none_for(DETECTION * 3);
@@ -58,8 +60,9 @@ fn contract_c41_two_hosts_that_reset_each_other_s_connections_stay_up() {
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c31_connections_that_are_reset_once_are_opened_again_and_no_node_is_down() {
-    let Some(hosts) = Hosts::start() else { return };
+    let hosts = Hosts::start();
     // Each session has two connections. If both nodes dialled, there are more for a moment.
     let count = 2 * OTHERS.len();
     eventually("there is one session with each of the others", || {
@@ -80,10 +83,9 @@ fn contract_c31_connections_that_are_reset_once_are_opened_again_and_no_node_is_
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c04_a_host_whose_connections_can_not_be_opened_runs_alone_and_joins_when_they_can() {
-    let Some(mut hosts) = Hosts::without_nodes(Vec::new()) else {
-        return;
-    };
+    let mut hosts = Hosts::without_nodes(Vec::new());
     hosts.start_nodes(0..LOST);
     hosts.wait_connected(&[OTHERS.to_vec()]);
     // Open connections stay open, but no new ones can be opened.

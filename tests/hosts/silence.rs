@@ -7,8 +7,9 @@ const OTHERS: [usize; 4] = [0, 1, 2, 3];
 const LOST: usize = 4;
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c21_a_host_that_falls_silent_is_down_in_time_on_all_others() {
-    let Some(hosts) = Hosts::start() else { return };
+    let hosts = Hosts::start();
     let cut = falls_silent(&hosts);
     hosts.heal();
     for other in OTHERS {
@@ -33,18 +34,20 @@ pub(crate) fn falls_silent(hosts: &Hosts) -> Change {
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c21_a_host_that_is_not_heard_but_hears_is_down_in_time_on_all_others() {
     one_way("saddr");
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c21_a_host_that_hears_nothing_but_is_heard_is_down_in_time_on_all_others() {
     one_way("daddr");
 }
 
 /// Drops the packets to the host (`daddr`) or from it (`saddr`).
 fn one_way(end: &str) {
-    let Some(hosts) = Hosts::start() else { return };
+    let hosts = Hosts::start();
     let rule = format!("ip {end} {} drop", address(LOST));
     let cut = hosts.separate(&[rule], &[OTHERS.to_vec(), vec![LOST]]);
     let window = INTERVAL * (THRESHOLD - 1)..=SPLIT_BOUND;
@@ -55,10 +58,9 @@ fn one_way(end: &str) {
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c31_a_node_that_restarts_while_it_is_cut_off_rejoins_when_the_network_is_back() {
-    let Some(mut hosts) = Hosts::start() else {
-        return;
-    };
+    let mut hosts = Hosts::start();
     let lost = address(LOST);
     let rules = ["saddr", "daddr"].map(|end| format!("ip {end} {lost} drop"));
     let undisturbed = undisturbed();

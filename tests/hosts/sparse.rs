@@ -5,20 +5,22 @@ use crate::network::{HOSTS, address};
 use crate::silence::falls_silent;
 
 /// Starts all hosts, with two observers for each node.
-fn sparse() -> Option<Hosts> {
+fn sparse() -> Hosts {
     Hosts::start_with(vec![("NOEX_OBSERVERS", "2".to_owned())])
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c21_with_two_observers_a_silent_host_is_down_in_time_on_all_others() {
-    let Some(hosts) = sparse() else { return };
+    let hosts = sparse();
     falls_silent(&hosts);
     hosts.heal_and_settle();
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c21_with_two_observers_hosts_that_can_not_reach_each_other_stay_up() {
-    let Some(hosts) = sparse() else { return };
+    let hosts = sparse();
     for other in 1..HOSTS {
         let (from, to) = (address(0), address(other));
         let rules = [(&from, &to), (&to, &from)]

@@ -22,8 +22,9 @@ pub(crate) fn apart() -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c21_a_split_leaves_two_clusters_in_time_which_merge_when_it_is_healed() {
-    let Some(hosts) = Hosts::start() else { return };
+    let hosts = Hosts::start();
     let cut = hosts.separate(&apart(), &[MINORITY.to_vec(), MAJORITY.to_vec()]);
     let window = INTERVAL * (THRESHOLD - 1)..=SPLIT_BOUND;
     for (here, there) in [(&MINORITY[..], &MAJORITY[..]), (&MAJORITY, &MINORITY)] {
@@ -40,8 +41,9 @@ fn contract_c21_a_split_leaves_two_clusters_in_time_which_merge_when_it_is_heale
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c41_each_outage_of_a_slowly_flapping_network_is_reported_once() {
-    let Some(hosts) = Hosts::start() else { return };
+    let hosts = Hosts::start();
     let began = Instant::now();
     for _ in 0..3 {
         hosts.separate(&apart(), &[MINORITY.to_vec(), MAJORITY.to_vec()]);
@@ -62,8 +64,9 @@ fn contract_c41_each_outage_of_a_slowly_flapping_network_is_reported_once() {
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c23_outages_that_are_shorter_than_the_detection_time_change_nothing() {
-    let Some(hosts) = Hosts::start() else { return };
+    let hosts = Hosts::start();
     // TCP sends lost data again after 200 ms, and once more after another 400 ms.
     let (gap, between) = (Duration::from_millis(150), Duration::from_millis(600));
     for _ in 0..6 {
@@ -77,8 +80,9 @@ fn contract_c23_outages_that_are_shorter_than_the_detection_time_change_nothing(
 }
 
 #[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn contract_c41_after_outages_of_about_the_detection_time_all_nodes_agree_again() {
-    let Some(hosts) = Hosts::start() else { return };
+    let hosts = Hosts::start();
     // What the nodes report depends on the timing, but up and down events must alternate.
     for gap in [1_100, 1_300, 900, 1_500, 1_250] {
         hosts.network.set_bridge_rules(&apart());

@@ -1,6 +1,7 @@
 //! The macros report each mistake with a hint on what to write instead.
 
 #[test]
+#[ignore = "takes long: checks noex again, in another build folder"]
 fn each_mistake_is_reported_with_a_hint() {
     trybuild::TestCases::new().compile_fail("tests/ui/*.rs");
 }

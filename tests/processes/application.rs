@@ -123,6 +123,7 @@ async fn an_application_that_is_asked_to_end_while_it_starts_stops_what_has_star
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes long: waits for the time limit of a shutdown"]
 async fn contract_c60_an_application_whose_child_never_stops_ends_within_25_s() {
     let (node, mut shop) = start(&["stock", "stubborn"]).await;
     let _inside = node.enter();
@@ -139,6 +140,7 @@ async fn contract_c60_an_application_whose_child_never_stops_ends_within_25_s() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes long: waits for the time limit of a shutdown"]
 async fn contract_c60_a_program_whose_workers_are_all_blocked_ends_within_25_s() {
     let (node, mut shop) = start(&["stock"]).await;
     let _inside = node.enter();

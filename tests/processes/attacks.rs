@@ -215,6 +215,10 @@ async fn contract_c11_a_message_that_is_reflected_to_its_sender_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "needs the loopback addresses of Linux"
+)]
 async fn contract_c11_a_replayed_session_gets_no_answer() {
     let Scene { mesh, proxy, mut c } = Scene::set().await;
     let b = &mesh.others[0];
@@ -242,6 +246,10 @@ async fn contract_c11_a_replayed_session_gets_no_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "needs the loopback addresses of Linux"
+)]
 async fn contract_c11_a_handshake_that_is_replayed_after_a_restart_is_refused() {
     let mut b = Plan::new("b").start();
     let proxy = Proxy::start(b.address());

@@ -10,7 +10,6 @@ use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::demand::available;
 use crate::support::TIMEOUT;
 
 /// Chromium reads commands from file descriptor 3, and answers on 4.
@@ -40,14 +39,9 @@ pub(crate) struct Browser {
 }
 
 impl Browser {
-    /// Returns `None` if Chromium is not installed.
-    pub(crate) fn start() -> Option<Self> {
+    pub(crate) fn start() -> Self {
         let version = Command::new("chromium").arg("--version").output();
-        available(
-            version.map_err(|it| it.to_string()),
-            "the program chromium",
-            "NOEX_REQUIRE_BROWSER",
-        )?;
+        version.expect("this test needs the program chromium");
         let profile = TempDir::new().unwrap();
         let mut child = Command::new("sh")
             .args(["-c", COMMAND, "sh"])
@@ -79,7 +73,7 @@ impl Browser {
             "Page.addScriptToEvaluateOnNewDocument",
             &json!({ "source": HELPERS }),
         );
-        Some(browser)
+        browser
     }
 
     pub(crate) fn open(&self, url: &str) {

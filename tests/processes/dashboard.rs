@@ -92,10 +92,9 @@ fn slide_to(browser: &Browser, time: u64) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn contract_c72_a_killed_and_a_frozen_node_are_on_the_page_and_in_its_history() {
-    let Some(browser) = Browser::start() else {
-        return;
-    };
+    let browser = Browser::start();
     let a = shop("a", 3, None);
     let (mut b, c) = (shop("b", 3, Some(&a)), shop("c", 3, Some(&a)));
     browser.open(&format!("http://localhost:{}", a.port));
@@ -178,10 +177,9 @@ fn shows_a_thousand_nodes(browser: &Browser) {
 }
 
 #[tokio::test]
+#[ignore = "needs Chromium"]
 async fn contract_c72_an_operator_inspects_and_acts_on_a_process_of_another_node() {
-    let Some(browser) = Browser::start() else {
-        return;
-    };
+    let browser = Browser::start();
     let a = shop("a", 2, None);
     let b = shop("b", 2, Some(&a));
     b.request("/b/markup").await;
@@ -310,10 +308,9 @@ async fn contract_c72_only_the_token_allows_actions_and_reading_from_elsewhere()
 /// `cargo test --workspace` enables the feature.
 #[cfg(feature = "store")]
 #[tokio::test]
+#[ignore = "needs Chromium"]
 async fn the_page_lists_stored_states_and_alarms_and_shows_a_state_only_with_the_token() {
-    let Some(browser) = Browser::start() else {
-        return;
-    };
+    let browser = Browser::start();
     let folder = tempfile::tempdir().unwrap();
     let store = format!("file:{}/data.redb", folder.path().display());
     let a = Observed::start(

@@ -17,6 +17,7 @@ use crate::places::{check_time, is_long};
 use crate::support::{NodeProcess, Plan, TIMEOUT, config, eventually};
 
 #[tokio::test]
+#[ignore = "takes long: restarts and kills nodes under load"]
 async fn contract_c59_entities_under_load_lose_only_what_a_killed_node_had() {
     let keys = if is_long() { 100_000 } else { 2_000 };
     let mut cluster = Cluster::start(keys);

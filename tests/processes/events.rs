@@ -141,6 +141,7 @@ async fn contract_c40_callbacks_get_the_events_of_the_stream_until_they_are_drop
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes long: causes more events than a subscription holds"]
 async fn contract_c40_a_slow_subscriber_is_told_how_many_events_it_missed() {
     let mesh = Mesh::start(["b"]).await;
     let cluster = mesh.cluster().clone();

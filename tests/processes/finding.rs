@@ -50,6 +50,10 @@ async fn contract_c02_every_form_of_a_seed_leads_to_the_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "needs the loopback addresses of Linux"
+)]
 async fn contract_c02_many_hosts_may_use_one_node_name() {
     let host = |last: u8| Ipv4Addr::new(127, 0, 2, last);
     let one = Plan::new("worker")
@@ -96,6 +100,10 @@ fn stays_out_with_one_error(twin: &NodeProcess) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "needs the loopback addresses of Linux"
+)]
 async fn contract_c02_a_second_node_with_the_same_identity_logs_one_error_and_the_first_stays_up() {
     let first = Plan::new("twin").start();
     let node = Node::start(config("t").seed(first.id.to_string()))
@@ -121,6 +129,10 @@ async fn contract_c02_a_second_node_with_the_same_identity_logs_one_error_and_th
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "needs the loopback addresses of Linux"
+)]
 async fn contract_c02_a_second_node_with_the_same_identity_is_refused_by_a_third_node_too() {
     let seed = Plan::new("seed").start();
     let first = Plan::new("twin").seed(&seed.id).start();

@@ -10,6 +10,7 @@ use crate::support::{Plan, config, down, eventually, up};
 const FULL_DISK: &str = "/dev/full";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /dev/full of Linux")]
 async fn a_node_with_its_log_on_a_full_disk_keeps_running() {
     // With this level, all threads of the node write log lines.
     let plan = |name| Plan::new(name).log("trace").log_file(FULL_DISK);

@@ -10,6 +10,7 @@
     reason = "test helpers may panic, like tests"
 )]
 
+mod open_files;
 mod support;
 mod probe;
 mod part;
@@ -18,7 +19,6 @@ mod proxy;
 mod joining;
 mod first_line;
 mod finding;
-mod demand;
 mod namespace;
 mod name_server;
 mod resolving;

@@ -86,6 +86,7 @@ async fn a_root_supervisor_that_gives_up_ends_the_program_with_an_error() {
 }
 
 #[tokio::test]
+#[ignore = "takes long: waits for the time limit of a shutdown"]
 async fn a_root_supervisor_that_gives_up_ends_a_program_whose_main_is_blocked() {
     let mut program = start(plan().arguments(&["part fails while main is blocked"]));
     program.logged(&["ERROR", "root supervisor gave up"]).await;
@@ -94,6 +95,7 @@ async fn a_root_supervisor_that_gives_up_ends_a_program_whose_main_is_blocked() 
 }
 
 #[tokio::test]
+#[ignore = "takes long: waits for the time limit of a shutdown"]
 async fn a_second_signal_ends_a_program_whose_main_is_blocked_within_1_s() {
     let mut program = start(plan().arguments(&["part fails while main is blocked"]));
     program.logged(&["ERROR", "root supervisor gave up"]).await;

@@ -1,15 +1,9 @@
 //! `Namespace`: a network and a resolver for one test, in which nodes can be started.
 
-use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
-
-use crate::demand::allowed;
 
 /// The address that the system selects for connections to other machines. The namespace has a route
 /// for such connections, but no other machine can be reached.
@@ -42,12 +36,12 @@ const KEEP: &str = "
 ";
 
 impl Namespace {
-    /// Creates a namespace. Returns `None` if the machine does not allow it.
+    /// Creates a namespace.
     ///
     /// # Panics
-    /// If the machine does not allow it, but the environment requires it.
-    pub(crate) fn new() -> Option<Self> {
-        allowed(Self::try_new(), "root and network namespaces")
+    /// If the machine does not allow it.
+    pub(crate) fn new() -> Self {
+        Self::try_new().expect("this test needs root and network namespaces")
     }
 
     fn try_new() -> Result<Self, String> {
@@ -103,10 +97,20 @@ impl Namespace {
     }
 
     /// Moves this thread, and no other one, into the network of the namespace.
+    #[cfg(target_os = "linux")]
     pub(crate) fn enter(&self) {
-        let network = File::open(format!("/proc/{}/ns/net", self.keeper.id())).unwrap();
+        use std::os::fd::AsFd;
+
+        use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+
+        let network = std::fs::File::open(format!("/proc/{}/ns/net", self.keeper.id())).unwrap();
         let kind = Some(LinkNameSpaceType::Network);
         move_into_link_name_space(network.as_fd(), kind).expect("the namespace can be entered");
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub(crate) fn enter(&self) {
+        panic!("this test needs the network namespaces of Linux");
     }
 }
 

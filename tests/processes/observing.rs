@@ -1,6 +1,6 @@
 //! What an operator sees of running nodes: health checks, metrics and logs.
 
-use std::io::{ErrorKind, Write};
+use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -19,6 +19,8 @@ const TILL: &str = r#"server="test_node::observed::Till""#;
 
 const GUIDE: &str = include_str!("../../docs/guide/in-production.md");
 const TROUBLESHOOTING: &str = include_str!("../../docs/guide/troubleshooting.md");
+const ALERTS: &str = include_str!("../../deploy/monitoring/alerts.yaml");
+const GRAFANA: &str = include_str!("../../deploy/monitoring/grafana.json");
 
 /// A node that runs `tests/programs/observed.rs`.
 pub(crate) struct Observed {
@@ -104,12 +106,8 @@ async fn answers(port: u16, path: &str, status: u16, text: &str) {
 
 fn promtool(arguments: &[&str], input: &str) {
     let mut command = Command::new("promtool");
-    let mut child = match command.args(arguments).stdin(Stdio::piped()).spawn() {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            return eprintln!("NOT RUN: this check needs the program promtool");
-        }
-        child => child.unwrap(),
-    };
+    let child = command.args(arguments).stdin(Stdio::piped()).spawn();
+    let mut child = child.expect("this test needs promtool, which is part of Prometheus");
     child
         .stdin
         .take()
@@ -138,6 +136,7 @@ async fn contract_c71_a_node_is_ready_from_its_join_until_it_begins_to_stop() {
 }
 
 #[tokio::test]
+#[ignore = "takes long: waits until a runtime counts as blocked"]
 async fn contract_c71_a_node_with_a_blocked_runtime_says_why_it_is_not_alive() {
     let a = Observed::start(Plan::new("a"));
     // The response may never come.
@@ -157,6 +156,10 @@ async fn contract_c71_a_node_with_a_blocked_runtime_says_why_it_is_not_alive() {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "needs the loopback addresses of Linux"
+)]
 async fn contract_c71_the_port_is_on_loopback_and_idle_clients_do_not_block_it() {
     let a = Observed::start(Plan::new("a"));
     assert!(TcpStream::connect(("127.0.0.2", a.port)).await.is_err());
@@ -207,9 +210,9 @@ async fn contract_c70_a_line_of_text_has_its_node_its_process_and_its_trace() {
         .await;
 }
 
-#[tokio::test]
-async fn contract_c72_metrics_count_calls_traffic_restarts_and_lost_nodes() {
-    let (mut a, b) = Observed::pair("text");
+/// Starts two nodes, and waits until the second one has counted calls, traffic and a restart.
+async fn pair_with_metrics() -> (Observed, Observed) {
+    let (a, b) = Observed::pair("text");
     for path in ["/a/sell", "/a/sell", "/b/sell", "/c/sell", "/b/fail"] {
         b.request(path).await;
     }
@@ -234,7 +237,12 @@ async fn contract_c72_metrics_count_calls_traffic_restarts_and_lost_nodes() {
     b.rises(&format!("noex_processes{{{TILL}}}")).await;
     b.reports("child_restarted", "child ended", &["broken"])
         .await;
-    promtool(&["check", "metrics"], &b.metrics().await);
+    (a, b)
+}
+
+#[tokio::test]
+async fn contract_c72_metrics_count_calls_traffic_restarts_and_lost_nodes() {
+    let (mut a, b) = pair_with_metrics().await;
     a.node.kill();
     b.reports("node_crashed", "node down", &[]).await;
     b.rises(r#"noex_events_total{event="children_claimed"}"#)
@@ -247,13 +255,15 @@ async fn contract_c72_metrics_count_calls_traffic_restarts_and_lost_nodes() {
 async fn contract_c72_alerts_dashboard_and_guide_use_the_metrics_that_exist() {
     let metrics = Observed::start(Plan::new("a")).metrics().await;
     let types = metrics.lines().filter_map(|it| it.strip_prefix("# TYPE "));
-    let names: Vec<&str> = types.filter_map(|it| it.split(' ').next()).collect();
+    let mut names: Vec<&str> = types.filter_map(|it| it.split(' ').next()).collect();
+    if cfg!(not(target_os = "linux")) {
+        // Only nodes on Linux report this one.
+        names.push("noex_resident_memory_bytes");
+    }
     for name in &names {
         assert!(GUIDE.contains(name), "the guide does not list {name}");
     }
-    let alerts = include_str!("../../deploy/monitoring/alerts.yaml");
-    let dashboard = include_str!("../../deploy/monitoring/grafana.json");
-    let words = [alerts, dashboard].map(|it| it.split(|c: char| !c.is_alphabetic() && c != '_'));
+    let words = [ALERTS, GRAFANA].map(|it| it.split(|c: char| !c.is_alphabetic() && c != '_'));
     for word in words
         .into_iter()
         .flatten()
@@ -261,14 +271,26 @@ async fn contract_c72_alerts_dashboard_and_guide_use_the_metrics_that_exist() {
     {
         assert!(names.contains(&word.trim_end_matches("_bucket")), "{word}");
     }
-    let selectors = alerts.split("{event=").skip(1);
+    let selectors = ALERTS.split("{event=").skip(1);
     for event in selectors.flat_map(|it| it.split('"').nth(1).unwrap().split('|')) {
         assert!(metrics.contains(&format!("\"{event}\"")), "{event}");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs promtool"]
+async fn prometheus_accepts_the_metrics() {
+    let (_a, b) = pair_with_metrics().await;
+    promtool(&["check", "metrics"], &b.metrics().await);
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn prometheus_accepts_the_alerts_and_the_queries_of_the_dashboard() {
     promtool(&["test", "rules", "deploy/monitoring/alerts.test.yaml"], "");
 
     // promtool only checks queries that are part of a rule.
-    let dashboard: Value = serde_json::from_str(dashboard).unwrap();
+    let dashboard: Value = serde_json::from_str(GRAFANA).unwrap();
     let panels = dashboard["panels"].as_array().unwrap().iter();
     let rules = panels.enumerate().map(|(number, panel)| {
         let query = panel["targets"][0]["expr"]

@@ -56,6 +56,7 @@ fn row(line: &str) -> (u64, Socket) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 async fn contract_c06_everything_goes_over_one_tcp_port_of_each_node() {
     let mesh = Mesh::start(["a", "b", "c"]).await;
     let _inside = mesh.enter();

@@ -60,6 +60,7 @@ async fn backs_off(node: &NodeId) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes long: waits for the real delays between attempts"]
 async fn contract_c30_attempts_are_twice_as_far_apart_each_time_and_start_over_after_a_success() {
     let config = config("t")
         .reconnect_base_delay(BASE)

@@ -34,10 +34,9 @@ async fn met(nodes: &[&NodeProcess]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root and network namespaces"]
 async fn contract_c03_nodes_that_are_added_to_a_host_name_are_found_as_long_as_a_node_runs() {
-    let Some(namespace) = Namespace::new().map(Arc::new) else {
-        return;
-    };
+    let namespace = Arc::new(Namespace::new());
     let names = NameServer::start(&namespace);
     // The name has no addresses yet. The other nodes have no seed, so only this one can find them.
     let finder = plan(&namespace, "finder", "127.0.0.2")
@@ -74,10 +73,9 @@ async fn contract_c03_nodes_that_are_added_to_a_host_name_are_found_as_long_as_a
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root and network namespaces"]
 async fn contract_c03_nodes_that_share_a_name_find_each_other_and_skip_themselves() {
-    let Some(namespace) = Namespace::new().map(Arc::new) else {
-        return;
-    };
+    let namespace = Arc::new(Namespace::new());
     let names = NameServer::start(&namespace);
     names.set(&["127.0.0.2", "::1", "127.0.0.3"]);
     let hosts = [("a", "127.0.0.2"), ("b", "::1"), ("c", "127.0.0.3")];
@@ -91,10 +89,9 @@ async fn contract_c03_nodes_that_share_a_name_find_each_other_and_skip_themselve
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root and network namespaces"]
 async fn contract_c02_a_seed_with_a_name_and_a_host_name_is_resolved() {
-    let Some(namespace) = Namespace::new().map(Arc::new) else {
-        return;
-    };
+    let namespace = Arc::new(Namespace::new());
     let names = NameServer::start(&namespace);
     names.set(&["127.0.0.2"]);
     let first = plan(&namespace, "first", "127.0.0.2").start();
@@ -105,10 +102,9 @@ async fn contract_c02_a_seed_with_a_name_and_a_host_name_is_resolved() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root and network namespaces"]
 async fn contract_c02_a_node_that_listens_everywhere_finds_out_where_others_reach_it() {
-    let Some(namespace) = Namespace::new() else {
-        return;
-    };
+    let namespace = Namespace::new();
     let everywhere = |name| plan(&namespace, name, "0.0.0.0").variable("HOSTNAME", "shop-0");
     let machine = everywhere("machine").port(PORT + 1).start();
     assert_eq!(
@@ -134,10 +130,10 @@ const IPV6_ALONE: &str = "
 ";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root and network namespaces"]
 async fn a_node_that_listens_at_an_unreachable_address_logs_a_warning() {
-    let Some(_namespaces_are_allowed) = Namespace::new() else {
-        return;
-    };
+    // This fails with the reason if the machine does not allow namespaces.
+    drop(Namespace::new());
     let words = ["unshare", "--net", "sh", "-c", IPV6_ALONE];
     let alone = |listen| {
         let plan = Plan::new("six").variable("NOEX_LISTEN", listen);

@@ -20,6 +20,7 @@ async fn rests(sparse: &Sparse) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes long: waits until sessions count as idle"]
 async fn idle_sessions_are_closed_and_opened_again_without_any_event() {
     let mut sparse = Sparse::start(INTERVAL, IDLE).await;
     let node = sparse.node.clone();
@@ -52,6 +53,7 @@ async fn idle_sessions_are_closed_and_opened_again_without_any_event() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes long: waits until sessions count as idle"]
 async fn no_message_is_lost_or_overtaken_while_sessions_are_closed_again_and_again() {
     const ROUNDS: u64 = 3;
     let sparse = Sparse::start(INTERVAL, IDLE).await;
@@ -81,6 +83,7 @@ async fn no_message_is_lost_or_overtaken_while_sessions_are_closed_again_and_aga
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes long: waits until sessions count as idle"]
 async fn waiting_for_a_process_on_another_node_keeps_the_session_open() {
     let sparse = Sparse::start(INTERVAL, IDLE).await;
     let node = sparse.node.clone();

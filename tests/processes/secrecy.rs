@@ -53,6 +53,7 @@ async fn contract_c11_recorded_traffic_contains_neither_messages_nor_the_secret(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 async fn contract_c13_a_running_node_has_no_secret_in_its_memory_and_none_in_its_log() {
     let secret = Secret::generate();
     let directory = tempfile::tempdir().unwrap();

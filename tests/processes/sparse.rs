@@ -324,6 +324,7 @@ async fn a_reply_handle_can_move_between_nodes_without_sessions_and_its_loss_is_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes long: waits for the time-outs of connections"]
 async fn calls_fail_if_no_session_can_be_opened_and_the_node_stays_up() {
     let interval = Duration::from_secs(5);
     let mut sparse = Sparse::with_kept_sessions(interval).await;

@@ -103,6 +103,7 @@ async fn contract_c58_the_next_node_starts_the_child_after_the_last_one_has_term
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes long: waits for a node to be down and back"]
 async fn contract_c58_a_child_that_loses_its_name_when_a_silent_node_is_back_stands_by() {
     let programs = Programs::start().await;
     let mut home = programs.running[0].id.clone();

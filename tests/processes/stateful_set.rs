@@ -8,7 +8,6 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::demand::allowed;
 use crate::http_load::{COUNTERS, HttpLoad, increment};
 use crate::manifest::{Manifest, headless_name, port};
 use crate::name_server::NameServer;
@@ -17,6 +16,7 @@ use crate::pod::{GATEWAY, Image, Pod};
 use crate::support::{SECRET, TIMEOUT};
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn contract_c73_a_rolling_restart_fails_no_request() {
     under_load(|set| {
         // The first two new pods must reach each other while DNS still has their old addresses.
@@ -30,6 +30,7 @@ fn contract_c73_a_rolling_restart_fails_no_request() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn contract_c73_scaling_to_five_pods_and_back_fails_no_request() {
     under_load(|set| {
         set.create(&[3, 4]);
@@ -41,6 +42,7 @@ fn contract_c73_scaling_to_five_pods_and_back_fails_no_request() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn contract_c73_changing_the_secret_fails_no_request() {
     const NEW: &str = "the next secret for tests only";
     under_load(|set| {
@@ -58,6 +60,7 @@ fn contract_c73_changing_the_secret_fails_no_request() {
 }
 
 #[test]
+#[ignore = "needs root and network namespaces"]
 fn contract_c73_an_upgrade_to_the_next_version_fails_no_request() {
     under_load(|set| {
         // Only the next version has this counter.
@@ -73,15 +76,11 @@ fn contract_c73_an_upgrade_to_the_next_version_fails_no_request() {
 
 /// Deploys the manifests, and runs `change`. No request may fail, from the first ready pod on.
 fn under_load(change: fn(&mut StatefulSet)) {
-    let Some(namespace) = Namespace::new() else {
-        return;
-    };
+    let namespace = Namespace::new();
     // The test needs a thread of its own, because the thread stays in the namespace.
     let test = std::thread::spawn(move || {
         namespace.enter();
-        if allowed(add_bridge(), "network bridges and setpriv").is_none() {
-            return;
-        }
+        add_bridge();
         let mut set = StatefulSet::new(Arc::new(namespace));
         let spec = Manifest::kubernetes("stateful-set").at("spec");
         assert_eq!(spec.text("podManagementPolicy"), "Parallel");
@@ -93,7 +92,7 @@ fn under_load(change: fn(&mut StatefulSet)) {
     test.join().expect("the test passes");
 }
 
-fn add_bridge() -> Result<(), String> {
+fn add_bridge() {
     // Without a fixed MAC address, a bridge changes it when pods come and go.
     let script = format!(
         "setpriv --version
@@ -101,10 +100,10 @@ fn add_bridge() -> Result<(), String> {
          ip address add {GATEWAY}/24 dev br0"
     );
     let output = Command::new("sh").args(["-ec", &script]).output().unwrap();
-    if output.status.success() {
-        return Ok(());
-    }
-    Err(String::from_utf8_lossy(&output.stderr).into_owned())
+    assert!(
+        output.status.success(),
+        "this test needs network bridges and setpriv: {output:?}"
+    );
 }
 
 struct StatefulSet {

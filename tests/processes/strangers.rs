@@ -59,6 +59,10 @@ fn nonsense() -> [(&'static str, Arc<[u8]>); 5] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "needs the loopback addresses of Linux"
+)]
 async fn contract_c10_strangers_get_no_answer_no_memory_and_one_line_each() {
     let mesh = Mesh::start(["b"]).await;
     let _inside = mesh.enter();
@@ -85,6 +89,7 @@ async fn contract_c10_strangers_get_no_answer_no_memory_and_one_line_each() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 async fn contract_c10_strangers_that_say_nothing_take_no_room_from_members() {
     let mesh = Mesh::start(["b"]).await;
     let _inside = mesh.enter();
@@ -113,6 +118,10 @@ async fn contract_c10_strangers_that_say_nothing_take_no_room_from_members() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "needs the loopback addresses of Linux"
+)]
 async fn contract_c10_an_address_that_fails_repeatedly_is_slowed_down_and_others_are_not() {
     let b = Plan::new("b").start();
     let (bad, (_, bytes)) = ([127, 0, 6, 1], &nonsense()[4]);
@@ -180,6 +189,10 @@ fn contract_c14_a_routable_address_needs_a_secret_or_the_word_insecure() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "needs the loopback addresses of Linux"
+)]
 async fn a_node_that_can_not_accept_connections_logs_why() {
     let few = ["sh", "-c", "ulimit -n 48; exec \"$0\""].map(str::to_owned);
     let node = Plan::new("b").prefix(few.to_vec()).start();

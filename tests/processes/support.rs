@@ -14,7 +14,10 @@ use std::sync::{Arc, Mutex, Once};
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+
+use crate::open_files;
 
 /// How long to wait for something that should happen soon.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
@@ -175,6 +178,7 @@ impl Plan {
     }
 
     fn command(&self) -> Command {
+        open_files::raise_limit();
         let program = program("test_node");
         let mut command = match self.prefix.split_first() {
             Some((first, rest)) => {
@@ -259,21 +263,13 @@ impl NodeProcess {
     /// Sends a signal. After SIGSTOP, this waits until all threads of the process are stopped,
     /// because they may run for a moment.
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).expect("the process runs");
-        while signal == Signal::STOP && !self.is_stopped() {
-            std::thread::yield_now();
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, signal).expect("the process runs");
+        if signal == Signal::STOP {
+            // `NOWAIT` leaves the exit status to `child`, if the process has ended.
+            let states = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            retry_on_intr(|| waitid(WaitId::Pid(pid), states)).expect("it is a child process");
         }
-    }
-
-    fn is_stopped(&self) -> bool {
-        let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid()));
-        threads.expect("the process is there").all(|thread| {
-            let path = thread.expect("its threads can be listed").path();
-            // A thread that has ended in the meantime does not run either.
-            let stat = std::fs::read_to_string(path.join("stat")).unwrap_or_default();
-            let state = stat.rsplit_once(") ").map(|(_, rest)| rest.as_bytes()[0]);
-            state.is_none_or(|state| matches!(state, b'T' | b'Z'))
-        })
     }
 
     /// Returns the process ID.
@@ -410,7 +406,7 @@ impl NodeProcess {
         log
     }
 
-    /// Returns the memory that the process uses, in KiB.
+    /// Returns the memory that the process uses, in KiB. Only for Linux.
     pub(crate) fn memory(&self) -> u64 {
         let path = format!("/proc/{}/status", self.child.id());
         let status = std::fs::read_to_string(path).expect("the process runs");
@@ -420,7 +416,7 @@ impl NodeProcess {
             .expect("the kernel reports the size")
     }
 
-    /// Whether this text is anywhere in the writable memory of the process.
+    /// Whether this text is anywhere in the writable memory of the process. Only for Linux.
     pub(crate) fn memory_holds(&self, text: &str) -> bool {
         let process = format!("/proc/{}", self.child.id());
         let maps = std::fs::read_to_string(format!("{process}/maps")).expect("it runs");
@@ -489,6 +485,7 @@ pub(crate) fn free_port() -> u16 {
 
 /// The configuration of a node in the test's own process.
 pub(crate) fn config(name: &str) -> ClusterConfig {
+    open_files::raise_limit();
     omit_server_backtraces();
     ClusterConfig::new(name)
         .listen("127.0.0.1")

@@ -431,6 +431,10 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[cfg_attr(
+        not(target_os = "linux"),
+        ignore = "needs Linux, where a socket can connect to itself"
+    )]
     async fn a_socket_connected_to_itself_is_refused_like_a_closed_port() {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();

@@ -6,6 +6,8 @@
     reason = "helpers of tests fail the test"
 )]
 
+#[path = "../../../tests/processes/open_files.rs"]
+mod open_files;
 mod harness;
 mod joining;
 mod leaving;

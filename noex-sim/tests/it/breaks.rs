@@ -58,6 +58,7 @@ fn a_node_that_reuses_its_incarnation_is_caught() {
 }
 
 #[test]
+#[ignore = "takes long: simulates large clusters"]
 fn a_verdict_by_one_vote_is_caught() {
     assert_caught(Scenario::Deaf, 60, InjectedFault::OneVote, LIVES);
 }
@@ -73,6 +74,7 @@ fn a_node_that_takes_its_own_pause_for_silence_is_caught() {
 }
 
 #[test]
+#[ignore = "takes long: simulates large clusters"]
 fn votes_that_are_not_passed_on_are_caught() {
     // This needs a large cluster: in a small one, most nodes receive the votes directly from the
     // voters.

@@ -24,6 +24,7 @@ fn assert_caught(name: &str, defect: Defect, invariant: &str) {
 }
 
 #[test]
+#[ignore = "takes long: simulates each scenario several times"]
 fn all_goals_are_met() {
     for scenario in SCENARIOS {
         let is_large = scenario.size >= 20;

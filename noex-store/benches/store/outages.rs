@@ -15,9 +15,7 @@ use crate::proxy::{Cut, Proxy};
 const OUTAGE: Duration = Duration::from_secs(10);
 
 pub(crate) async fn measure() {
-    let Some(mut server) = PostgresServer::new().await else {
-        return;
-    };
+    let mut server = PostgresServer::new().await;
     let proxy = Proxy::start(server.port).await;
     let plan = Plan {
         min_hosts: 3,

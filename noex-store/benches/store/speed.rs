@@ -96,9 +96,7 @@ pub(crate) async fn file() {
 }
 
 pub(crate) async fn postgres() {
-    let Some(server) = PostgresServer::new().await else {
-        return;
-    };
+    let server = PostgresServer::new().await;
     let node = Node::start_local().await;
     node.open_store(&server.url()).await.unwrap();
     Durable::host(()).await.unwrap();

@@ -66,16 +66,19 @@ const OUTAGES: &[Fault] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs PostgreSQL"]
 async fn contract_c65_a_kill_between_any_two_steps_of_a_commit_loses_no_answered_change() {
     survive(IN_COMMITS).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs PostgreSQL"]
 async fn contract_c65_a_kill_between_any_two_steps_of_a_handover_loses_no_answered_change() {
     survive(IN_HANDOVERS).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs PostgreSQL and the /proc of Linux"]
 async fn contract_c53_an_auction_with_all_faults_loses_no_bid_ends_once_and_never_runs_twice() {
     let is_long = std::env::var_os("NOEX_LONG_TESTS").is_some();
     let plan = Plan {
@@ -84,9 +87,7 @@ async fn contract_c53_an_auction_with_all_faults_loses_no_bid_ends_once_and_neve
         can_crash: is_long,
         ..Plan::default()
     };
-    let Some(mut cluster) = Cluster::start(plan).await else {
-        return;
-    };
+    let mut cluster = Cluster::start(plan).await;
     let began = Instant::now();
     cluster.suffer(OUTAGES).await;
     while is_long && began.elapsed() < Duration::from_mins(10) {
@@ -135,10 +136,9 @@ async fn survive(faults: &[Fault]) {
         can_crash: true,
         ..Plan::default()
     };
-    if let Some(mut cluster) = Cluster::start(plan).await {
-        cluster.suffer(faults).await;
-        check(&mut cluster.nodes, &[]).await;
-    }
+    let mut cluster = Cluster::start(plan).await;
+    cluster.suffer(faults).await;
+    check(&mut cluster.nodes, &[]).await;
 }
 
 struct Cluster {
@@ -150,19 +150,19 @@ struct Cluster {
 }
 
 impl Cluster {
-    async fn start(plan: Plan) -> Option<Self> {
-        let server = PostgresServer::new().await?;
+    async fn start(plan: Plan) -> Self {
+        let server = PostgresServer::new().await;
         noex_store::open(&server.url()).await.unwrap();
         server.execute(RECORD_ENDINGS).await;
         let (proxy, pause) = (Proxy::start(server.port).await, Duration::from_millis(400));
         let mut nodes = Nodes::new(url_of(proxy.port), Plan { pause, ..plan });
         nodes.fill().await;
-        Some(Self {
+        Self {
             nodes,
             server,
             proxy,
             frozen: Vec::new(),
-        })
+        }
     }
 
     /// Injects the faults one by one. After each fault, repairs the cluster and waits until the

@@ -15,10 +15,10 @@ async fn the_file_conforms() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn postgres_conforms() {
-    if let Some(server) = PostgresServer::new().await {
-        conforms(&*noex_store::open(&server.url()).await.unwrap()).await;
-    }
+    let server = PostgresServer::new().await;
+    conforms(&*noex_store::open(&server.url()).await.unwrap()).await;
 }
 
 #[tokio::test(start_paused = true)]

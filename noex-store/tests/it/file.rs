@@ -16,7 +16,7 @@ use crate::conformance::{read, row, write_all};
 use crate::nodes::Nodes;
 use crate::note::{NoteClient, start_note};
 use crate::protocol::{Event, Order, Plan, Step};
-use crate::support::{eventually, not_run};
+use crate::support::eventually;
 
 fn url_in(folder: impl AsRef<Path>) -> String {
     format!("file:{}/data", folder.as_ref().display())
@@ -32,6 +32,7 @@ fn nodes_in(folder: impl AsRef<Path>) -> Nodes {
 }
 
 #[tokio::test]
+#[ignore = "takes long: starts a hundred nodes"]
 async fn contract_c65_a_hundred_kills_lose_no_answered_change_and_store_none_by_half() {
     let steps = [
         Step::InHandler,
@@ -56,11 +57,10 @@ async fn contract_c65_a_hundred_kills_lose_no_answered_change_and_store_none_by_
 }
 
 #[tokio::test]
+#[ignore = "needs mount namespaces"]
 async fn contract_c65_calls_wait_while_the_disk_is_full_and_nothing_is_lost() {
     let mount_point = TempDir::new().unwrap();
-    let Some((mut owner, disk)) = small_disk(mount_point.path()) else {
-        return;
-    };
+    let (mut owner, disk) = small_disk(mount_point.path());
     let (mut nodes, filler) = (nodes_in(&disk), disk.join("filler"));
     let run = nodes.start().await;
     for (size, is_killed) in [(20_000, false), (200_000, true)] {
@@ -92,7 +92,7 @@ async fn contract_c65_calls_wait_while_the_disk_is_full_and_nothing_is_lost() {
 
 /// Mounts a file system of 32 MB. Returns a helper process and the path of the file system, which
 /// exists until the helper's standard input is closed.
-fn small_disk(mount_point: &Path) -> Option<(Child, PathBuf)> {
+fn small_disk(mount_point: &Path) -> (Child, PathBuf) {
     let mount = |namespaces| {
         let script = "mount -t tmpfs -o size=32m tmpfs $0 && echo && exec cat";
         let mut command = Command::new("unshare");
@@ -110,7 +110,7 @@ fn small_disk(mount_point: &Path) -> Option<(Child, PathBuf)> {
         Some((owner, disk.into()))
     };
     let disk = ["-m", "-rm"].into_iter().find_map(mount);
-    disk.or_else(|| not_run("a mount namespace", "NOEX_REQUIRE_NAMESPACES"))
+    disk.expect("this test needs mount namespaces: `unshare -m` or `unshare -rm`")
 }
 
 #[tokio::test]

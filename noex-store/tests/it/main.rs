@@ -1,7 +1,7 @@
 //! Tests with real files, a real PostgreSQL server, and nodes that are OS processes.
 //!
-//! If PostgreSQL is not installed, the tests that need it print `NOT RUN`, or fail if
-//! `NOEX_REQUIRE_POSTGRES=1` is set. `NOEX_LONG_TESTS=1` runs the auction test for ten minutes.
+//! The tests that need PostgreSQL start a server of their own, and only run with `-- --ignored`.
+//! `NOEX_LONG_TESTS=1` runs the auction test for ten minutes.
 #![expect(
     clippy::disallowed_methods,
     clippy::unwrap_used,

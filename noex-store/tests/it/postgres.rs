@@ -53,10 +53,9 @@ async fn an_invalid_url_is_refused_without_showing_its_password() {
 /// These checks share one database server, because creating a server takes longer than all the
 /// checks together.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_schema_and_the_statements_work_on_a_real_server() {
-    let Some(server) = PostgresServer::new().await else {
-        return;
-    };
+    let server = PostgresServer::new().await;
     the_schema_is_printed_for_a_user_that_may_not_create_it(&server).await;
     nodes_that_start_together_create_one_store(&server).await;
     commits_are_synchronous_whatever_the_default_is(&server).await;
@@ -186,10 +185,9 @@ async fn a_node_does_not_continue_with_another_store(server: &PostgresServer) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn contract_c65_a_row_that_the_database_rejects_ends_only_its_server() {
-    let Some(server) = PostgresServer::new().await else {
-        return;
-    };
+    let server = PostgresServer::new().await;
     let node = Node::start_local().await;
     node.open_store(&server.url()).await.unwrap();
     server
@@ -228,10 +226,9 @@ async fn contract_c65_a_row_that_the_database_rejects_ends_only_its_server() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_server_continues_after_dead_connections_and_after_the_promotion_of_a_standby() {
-    let Some(mut server) = PostgresServer::new().await else {
-        return;
-    };
+    let mut server = PostgresServer::new().await;
     let (node, proxy) = (Node::start_local().await, Proxy::start(server.port).await);
     let two_hosts = url_of(proxy.port).replace('@', "@127.0.0.1:1,");
     let store = node.open_store(&two_hosts).await.unwrap();
@@ -259,10 +256,9 @@ async fn a_server_continues_after_dead_connections_and_after_the_promotion_of_a_
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and openssl"]
 async fn tls_verifies_the_certificate_as_sslmode_says() {
-    let Some(mut server) = PostgresServer::new().await else {
-        return;
-    };
+    let mut server = PostgresServer::new().await;
     refused(&(server.url() + "?sslmode=require"), "does not support TLS").await;
     server
         .execute("CREATE USER ann SUPERUSER PASSWORD 'sesame'")

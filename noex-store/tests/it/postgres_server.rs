@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, geteuid, kill_process};
 use tempfile::TempDir;
 use tokio_postgres::{Client, NoTls};
 
-use crate::support::{eventually, free_port, not_run, run};
+use crate::support::{eventually, free_port, run};
 
 /// The user id for the server if the tests run as root, because PostgreSQL refuses to run as root.
 const UNPRIVILEGED_USER: u32 = 65_534;
@@ -28,11 +28,13 @@ pub(crate) fn url_of(port: u16) -> String {
 }
 
 impl PostgresServer {
-    /// Creates a database and starts a server for it. Returns `None` if PostgreSQL is not
-    /// installed.
-    pub(crate) async fn new() -> Option<Self> {
+    /// Creates a database and starts a server for it.
+    ///
+    /// # Panics
+    /// If PostgreSQL is not installed.
+    pub(crate) async fn new() -> Self {
         let mut server = Self {
-            programs: find_programs().or_else(|| not_run("PostgreSQL", "NOEX_REQUIRE_POSTGRES"))?,
+            programs: find_programs().expect("this needs PostgreSQL: `initdb` and `postgres`"),
             port: free_port(),
             folder: TempDir::new().unwrap(),
             process: None,
@@ -50,7 +52,7 @@ impl PostgresServer {
         let rules = "local all all trust\nhost all admin all trust\nhost all all all scram-sha-256";
         fs::write(server.folder.path().join("pg_hba.conf"), rules).unwrap();
         server.start(&[]).await;
-        Some(server)
+        server
     }
 
     pub(crate) async fn start(&mut self, settings: &[&str]) {

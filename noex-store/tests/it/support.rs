@@ -1,6 +1,5 @@
-//! Helpers for waiting, finding free ports, and skipping tests that this machine can't run.
+//! Helpers for waiting, finding free ports, and running programs.
 
-use std::io::Write;
 use std::net::TcpListener;
 use std::process::Command;
 use std::time::Duration;
@@ -30,15 +29,4 @@ pub(crate) fn free_port() -> u16 {
 pub(crate) fn run(command: &mut Command) {
     let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}: {output:?}");
-}
-
-/// Prints that a test is skipped because `needs` is missing. Panics instead if the environment
-/// variable named by `demand` is set to 1.
-pub(crate) fn not_run<T>(needs: &str, demand: &str) -> Option<T> {
-    let is_required = std::env::var_os(demand).is_some_and(|it| it == "1");
-    assert!(!is_required, "this test needs {needs}");
-    // Write to stderr directly, because the test harness would capture the output of `eprintln!`.
-    let mut stderr = std::io::stderr();
-    writeln!(stderr, "NOT RUN: this test needs {needs}").unwrap();
-    None
 }

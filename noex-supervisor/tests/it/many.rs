@@ -92,6 +92,7 @@ fn grows_linearly<F: Future<Output = ()>>(work: impl Fn(LocalNode, usize) -> F) 
 }
 
 #[test]
+#[ignore = "takes long: starts 20,000 children"]
 fn many_children_of_a_supervisor_start_and_stop_in_order() {
     grows_linearly(async |node: LocalNode, count| {
         let log = Log::default();
@@ -106,6 +107,7 @@ fn many_children_of_a_supervisor_start_and_stop_in_order() {
 }
 
 #[test]
+#[ignore = "takes long: starts 20,000 children"]
 fn many_children_of_a_dynamic_supervisor_start_and_stop() {
     grows_linearly(async |node: LocalNode, count| {
         let log = Log::default();
@@ -120,6 +122,7 @@ fn many_children_of_a_dynamic_supervisor_start_and_stop() {
 }
 
 #[test]
+#[ignore = "takes long: starts 20,000 children"]
 fn many_children_come_go_and_come_again_one_by_one() {
     grows_linearly(async |node: LocalNode, count| {
         let log = Log::default();
