@@ -6,9 +6,9 @@ use std::time::Duration;
 use noex_supervisor::RootFailure;
 use tokio::runtime::Builder;
 #[cfg(unix)]
-use tokio::signal::unix::{Signal as Terminate, Signal as Interrupt, SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 #[cfg(windows)]
-use tokio::signal::windows::{CtrlBreak as Terminate, CtrlC as Interrupt, ctrl_break, ctrl_c};
+use tokio::signal::windows;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -20,8 +20,11 @@ fn stopping() -> &'static watch::Sender<bool> {
     STOPPING.get_or_init(|| watch::Sender::new(false))
 }
 
-/// Waits until the program has to stop: after SIGTERM or SIGINT (on Windows, Ctrl+Break or Ctrl+C),
-/// or because a supervisor without a parent gave up.
+/// Waits until the program has to stop: after SIGTERM or SIGINT, or because a supervisor without a
+/// parent gave up.
+///
+/// On Windows, the signals are Ctrl+C, Ctrl+Break, the closing of the console, and the shutdown of
+/// the system. After the last two, Windows itself ends the program within about 5 s.
 ///
 /// Under [`#[noex::main]`](macro@crate::main), the body of `main` then has 5 s to return, provided
 /// that some task has called this function at least once. Without `#[noex::main]`, this function
@@ -51,39 +54,77 @@ const SECOND_SIGNAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// A signal is ignored if it arrives within this time after the previous signal.
 const REPEAT_WINDOW: Duration = Duration::from_millis(100);
 
+/// The signals that end a program on this system.
 #[cfg(unix)]
-const SIGNALS: [&str; 2] = ["SIGTERM", "SIGINT"];
-#[cfg(windows)]
-const SIGNALS: [&str; 2] = ["Ctrl+Break", "Ctrl+C"];
+struct SystemSignals {
+    terminate: Signal,
+    interrupt: Signal,
+}
 
 #[cfg(unix)]
-fn listen() -> std::io::Result<(Terminate, Interrupt)> {
-    Ok((
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    ))
+impl SystemSignals {
+    fn listen() -> std::io::Result<Self> {
+        Ok(Self {
+            terminate: signal(SignalKind::terminate())?,
+            interrupt: signal(SignalKind::interrupt())?,
+        })
+    }
+
+    async fn next(&mut self) -> &'static str {
+        tokio::select! {
+            _ = self.terminate.recv() => "SIGTERM",
+            _ = self.interrupt.recv() => "SIGINT",
+        }
+    }
+}
+
+/// The console events that end a program.
+///
+/// After `close` and `shutdown`, Windows ends the process as soon as the handler of the event
+/// returns. The handler of tokio does not return while there is a listener, so the node can use all
+/// the time that Windows allows. The log-off event is left out, because a service gets it when any
+/// user logs off.
+#[cfg(windows)]
+struct SystemSignals {
+    ctrl_break: windows::CtrlBreak,
+    ctrl_c: windows::CtrlC,
+    close: windows::CtrlClose,
+    shutdown: windows::CtrlShutdown,
 }
 
 #[cfg(windows)]
-fn listen() -> std::io::Result<(Terminate, Interrupt)> {
-    Ok((ctrl_break()?, ctrl_c()?))
+impl SystemSignals {
+    fn listen() -> std::io::Result<Self> {
+        Ok(Self {
+            ctrl_break: windows::ctrl_break()?,
+            ctrl_c: windows::ctrl_c()?,
+            close: windows::ctrl_close()?,
+            shutdown: windows::ctrl_shutdown()?,
+        })
+    }
+
+    async fn next(&mut self) -> &'static str {
+        tokio::select! {
+            _ = self.ctrl_break.recv() => "Ctrl+Break",
+            _ = self.ctrl_c.recv() => "Ctrl+C",
+            _ = self.close.recv() => "console closed",
+            _ = self.shutdown.recv() => "system shutdown",
+        }
+    }
 }
 
 /// A listener for the signals that end a program: SIGTERM and SIGINT, or their counterparts on
 /// Windows.
 pub(crate) struct StopSignals {
-    terminate: Terminate,
-    interrupt: Interrupt,
+    system: SystemSignals,
     /// When the last signal arrived.
     last: Option<Instant>,
 }
 
 impl StopSignals {
     pub(crate) fn listen() -> std::io::Result<Self> {
-        let (terminate, interrupt) = listen()?;
         Ok(Self {
-            terminate,
-            interrupt,
+            system: SystemSignals::listen()?,
             last: None,
         })
     }
@@ -92,10 +133,7 @@ impl StopSignals {
     /// process and to its group, so repetitions within [`REPEAT_WINDOW`] count as one signal.
     pub(crate) async fn next(&mut self) -> &'static str {
         loop {
-            let signal = tokio::select! {
-                _ = self.terminate.recv() => SIGNALS[0],
-                _ = self.interrupt.recv() => SIGNALS[1],
-            };
+            let signal = self.system.next().await;
             let now = Instant::now();
             let last = self.last.replace(now);
             if last.is_none_or(|last| now - last >= REPEAT_WINDOW) {
