@@ -18,7 +18,7 @@ use crate::net::{Budget, Inflow, LaneQueue, Limits};
 use crate::proto::flow::FlowError;
 use crate::proto::handshake::{
     Accepted, Accepting, Dialled, Dialling, FirstMessage, FirstMessages, Hello, Opener, Purpose,
-    take_first, take_second, take_third,
+    SupportedVersions, take_first, take_second, take_third,
 };
 use crate::proto::membership::Message;
 use crate::proto::wire::{
@@ -54,7 +54,7 @@ static NODE: LazyLock<Node> = LazyLock::new(|| Node {
         purpose: Purpose::Session,
         versions: (1, 1),
         handshakes: (1, 1),
-        capabilities: 0,
+        capabilities: SupportedVersions::CURRENT.capabilities,
         uptime: Duration::ZERO,
         process_count: 0,
     },
@@ -192,8 +192,7 @@ fn next_on_both_paths(
 }
 
 /// Passes frames to the flow control of a lane. Frames of unknown kinds trigger the actions in
-/// `Lane::act`. Other frames that don't belong to the flow control end the lane. If the last byte
-/// is `1` in ASCII, the peer has no flow control.
+/// `Lane::act`. Other frames that don't belong to the flow control end the lane.
 ///
 /// After the session has closed, no sender may still wait, and the whole budget must be free.
 pub fn lane(bytes: &[u8]) {
@@ -241,7 +240,6 @@ const LIMITS: Limits = Limits {
 /// The local end of a lane, and the processes that use it.
 struct Lane {
     budget: Arc<Budget>,
-    uses_credit: bool,
     queue: Arc<LaneQueue>,
     inflow: Inflow,
     /// A session with another peer, which shares the budget.
@@ -260,11 +258,10 @@ impl Lane {
     /// Handles frames until they are used up, or one of them closes the session.
     fn run(bytes: &[u8]) -> (Self, Result<(), FlowError>) {
         let budget = Arc::new(Budget::new(LIMITS.memory_budget));
-        let (queue, uses_credit) = (new_queue(&budget), !bytes.ends_with(b"1"));
+        let queue = new_queue(&budget);
         let mut lane = Self {
-            inflow: Inflow::open(Arc::clone(&queue), uses_credit),
+            inflow: Inflow::open(Arc::clone(&queue)),
             budget,
-            uses_credit,
             queue,
             other: None,
             mailbox: VecDeque::new(),
@@ -321,7 +318,7 @@ impl Lane {
             147 => self.limit_mailbox(),
             148 => drop(self.queue.abandon()),
             149 => self.open_next_session(),
-            150 => self.other = Some(Inflow::open(new_queue(&self.budget), true)),
+            150 => self.other = Some(Inflow::open(new_queue(&self.budget))),
             151 => self.other = None,
             152 => self.padding = None,
             // The largest payload of the small window, and the smallest one of the large window.
@@ -380,7 +377,7 @@ impl Lane {
     fn open_next_session(&mut self) {
         let next = self.queue.end_before(new_queue(&self.budget));
         self.queue = next.unwrap_or_else(|| new_queue(&self.budget));
-        self.inflow = Inflow::open(Arc::clone(&self.queue), self.uses_credit);
+        self.inflow = Inflow::open(Arc::clone(&self.queue));
         self.transfers.clear();
     }
 
@@ -461,7 +458,6 @@ mod tests {
             ("no-credit-large", Err(FlowError::NoCredit), 2),
             ("congested", Ok(()), 2),
             ("congestion-ends", Ok(()), 0),
-            ("old-peer", Err(FlowError::Unsupported), 1),
         ] {
             let (lane, result) = run_seed(name);
             assert_eq!(

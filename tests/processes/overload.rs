@@ -288,18 +288,16 @@ async fn senders_of_the_same_node_have_room_in_a_mailbox_that_another_node_keeps
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sixteen_mebibytes_pass_with_the_default_limits_also_without_flow_control() {
-    for config in [config("t"), config("t").without_flow_control()] {
-        let plan = Plan::new("b").interval(TIMEOUT);
-        let mesh = Mesh::start_with(config.heartbeat_interval(TIMEOUT), [plan]).await;
-        let _inside = mesh.enter();
-        let text = "0123456789abcde\n".repeat(1 << 20);
-        let parts = [&text[..100_000], "", "small", &text[7..40_000]];
-        let parts = Vec::from(parts.map(|it| noex::Bytes::from(it.to_owned())));
-        assert!(ask("probe-b", |it| ProbeCall::EchoBytes(parts.clone(), it)).await == parts);
-        let echo = Probe::call(Global("probe-b"), |it| ProbeCall::Echo(text.clone(), it));
-        assert!(echo.timeout(TIMEOUT).await.unwrap() == text);
-    }
+async fn sixteen_mebibytes_pass_with_the_default_limits() {
+    let plan = Plan::new("b").interval(TIMEOUT);
+    let mesh = Mesh::start_with(config("t").heartbeat_interval(TIMEOUT), [plan]).await;
+    let _inside = mesh.enter();
+    let text = "0123456789abcde\n".repeat(1 << 20);
+    let parts = [&text[..100_000], "", "small", &text[7..40_000]];
+    let parts = Vec::from(parts.map(|it| noex::Bytes::from(it.to_owned())));
+    assert!(ask("probe-b", |it| ProbeCall::EchoBytes(parts.clone(), it)).await == parts);
+    let echo = Probe::call(Global("probe-b"), |it| ProbeCall::Echo(text.clone(), it));
+    assert!(echo.timeout(TIMEOUT).await.unwrap() == text);
 }
 
 /// Calls the server, one call after the other, until `is_over`. Returns the number of replies.

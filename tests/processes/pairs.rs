@@ -1,6 +1,5 @@
-//! The core's rules for calls, links, monitors, exits and timers. A test runs three times: with its
-//! pairs of processes on one node, on two nodes in different programs, and on two such nodes of
-//! which one is old, which means that it has no flow control.
+//! The core's rules for calls, links, monitors, exits and timers. A test runs twice: with its
+//! pairs of processes on one node, and on two nodes in different programs.
 
 use std::time::{Duration, Instant};
 
@@ -29,21 +28,6 @@ struct Pair {
 }
 
 async fn near_and_far(test: impl AsyncFn(Pair)) {
-    with_flow_control(&test).await;
-    let old = config("t")
-        .heartbeat_interval(TIMEOUT)
-        .without_flow_control();
-    let mesh = Mesh::start_with(old, [with_puppet("b")]).await;
-    let _inside = mesh.enter();
-    let near = Puppet::start(()).await.unwrap().pid();
-    let roots = [near, start_on(&mesh.others[0].id).await];
-    println!("on an old and a new node");
-    test(Pair { roots }).await;
-    mesh.has_no_open_calls().await;
-}
-
-/// Like [`near_and_far`], without the round with an old node.
-async fn with_flow_control(test: impl AsyncFn(Pair)) {
     let config = config("t").heartbeat_interval(TIMEOUT);
     let mesh = Mesh::start_with(config, [with_puppet("b")]).await;
     let _inside = mesh.enter();
@@ -600,7 +584,7 @@ async fn a_handle_that_moves_to_a_third_node_after_the_caller_gave_up_is_cancell
 async fn casts_and_calls_fail_with_full_while_a_mailbox_has_no_room() {
     // The server with room must reply within this time.
     const LONG: Duration = Duration::from_millis(500);
-    with_flow_control(async |pair| {
+    near_and_far(async |pair| {
         let (full, other) = (pair.start_full().await, start(pair.roots[1]).await);
         let refused = Puppet::cast(full, (Note(3), None));
         assert!(matches!(refused, Err(CastError::Full((Note(3), None)))));
@@ -633,7 +617,7 @@ async fn casts_and_calls_fail_with_full_while_a_mailbox_has_no_room() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn casts_and_calls_that_wait_for_room_succeed_when_there_is_room() {
-    with_flow_control(async |pair| {
+    near_and_far(async |pair| {
         let full = pair.start_full().await;
         let mut cast = Puppet::cast_wait(full, (Note(3), None));
         let mut call = Puppet::call(full, request(Note(4)));

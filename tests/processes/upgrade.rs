@@ -6,10 +6,8 @@ use noex::prelude::*;
 use noex_cluster::NextVersion;
 
 use crate::mesh::{Mesh, ask, ask_to_ask, known};
-use crate::pairs::{call, cast, request, seen, start, start_on, with_puppet};
 use crate::probe::ProbeCall;
-use crate::puppet::{Action, Puppet, Seen};
-use crate::support::{Plan, TIMEOUT, config, eventually};
+use crate::support::{Plan, config, eventually};
 
 /// The words of every log line about a connection that was refused or given up.
 const REFUSED: &[&str] = &["WARN", "address="];
@@ -95,48 +93,20 @@ async fn an_unknown_required_frame_ends_the_connection_and_both_versions_are_log
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_node_that_dials_two_new_ones_exchanges_calls_casts_and_large_messages_with_them() {
-    // The new nodes have no seeds, and only learn of each other from the old node. So the old node
-    // is the dialler of both of its sessions.
-    let [b, c] = ["b", "c"].map(|name| with_puppet(name).start());
-    let old = config("t")
-        .heartbeat_interval(TIMEOUT)
-        .without_flow_control();
-    let old = Node::start(old.seed(b.id.to_string()).seed(c.id.to_string()))
-        .await
-        .unwrap();
-    let _inside = old.enter();
-    for node in [&b, &c] {
-        known(&old, &node.probe()).await;
-        eventually("it is connected with both others", async || {
-            ask(&node.probe(), ProbeCall::Connected).await.len() == 2
-        })
+async fn a_node_without_flow_control_is_refused_no_matter_which_node_dials() {
+    let mesh = Mesh::start(["b"]).await;
+    let _inside = mesh.enter();
+    let [b] = &mesh.others;
+    // The old node repeatedly dials `b`, and is dialled by `c`.
+    let old = config("u").behave_as(NextVersion::WithoutCapabilities);
+    let old = old.reconnect_max_delay(Duration::from_secs(1));
+    let old = Node::start(old.seed(b.id.to_string())).await.unwrap();
+    b.logged(&["WARN", "peer refused", "too old", "upgrade"])
         .await;
-    }
-    let near = Puppet::start(()).await.unwrap().pid();
-    let roots = [near, start_on(&b.id).await, start_on(&c.id).await];
-    let data = noex::Bytes::from("0123456789abcde\n".repeat(1 << 16));
-    for (from, to) in [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (2, 1)] {
-        println!("from node {from} to node {to}");
-        let (from, to) = (start(roots[from]).await, start(roots[to]).await);
-        for action in [Action::Note(1), Action::Data(data.clone())] {
-            for send in [cast(to, action.clone()), call(to, action)] {
-                Puppet::call(from, request(send)).await.unwrap();
-            }
-        }
-        assert_eq!(seen(from).await, vec![Seen::Returned(Ok(())); 2]);
-        let expected = [Seen::Note(1), Seen::Data(data.clone())].map(|it| [it.clone(), it]);
-        // `assert_eq` would print the data.
-        assert!(seen(to).await == expected.concat());
-    }
-    let windows = old
-        .cluster()
-        .sessions()
-        .into_iter()
-        .map(|it| it.window_bytes);
-    assert_eq!(Vec::from_iter(windows), [0, 0], "there is no flow control");
-    for node in [&b, &c] {
-        assert_eq!(node.events_so_far(old.id()), ["up"]);
-        assert_eq!(node.logged_times(&["WARN"]), 0, "{:?}", node.log());
-    }
+    let c = Plan::new("c").seed(old.id()).start();
+    c.logged(&["WARN", "dial failed", "too old", "upgrade"])
+        .await;
+    assert_eq!(b.logged_times(REFUSED), 1, "{:?}", b.log());
+    assert!(old.cluster().connected_nodes().is_empty());
+    assert_eq!(mesh.connected("probe-b").await, [mesh.id().clone()]);
 }

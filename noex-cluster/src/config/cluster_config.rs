@@ -316,14 +316,6 @@ impl ClusterConfig {
         self
     }
 
-    /// Makes the node behave like a version of noex without flow control. For tests of upgrades.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_flow_control(mut self) -> Self {
-        self.versions.capabilities = 0;
-        self
-    }
-
     /// Makes the node behave like the next version of noex. For tests of upgrades.
     #[doc(hidden)]
     #[must_use]

@@ -140,7 +140,6 @@ impl Acceptor {
             node: peer.node.clone(),
             address,
             versions: peer.versions,
-            capabilities: peer.capabilities & self.identity.versions.capabilities,
             warnings: Arc::clone(&self.broken),
         };
         let claim = Claim {
@@ -234,7 +233,8 @@ impl Acceptor {
             | HandshakeError::Replayed
             | HandshakeError::BadMessage
             | HandshakeError::TooLarge { .. }
-            | HandshakeError::Incompatible { .. } => {}
+            | HandshakeError::Incompatible { .. }
+            | HandshakeError::TooOld => {}
         }
         match error {
             HandshakeError::WrongSecret => report!(
@@ -247,7 +247,9 @@ impl Acceptor {
                 "connection refused: the client is not a noex node; find out what connects to \
                  this port from that address"
             ),
-            HandshakeError::UnsupportedVersion { .. } | HandshakeError::Incompatible { .. } => {
+            HandshakeError::UnsupportedVersion { .. }
+            | HandshakeError::Incompatible { .. }
+            | HandshakeError::TooOld => {
                 tracing::warn!(%address, %error, "peer refused: no common protocol version");
             }
             HandshakeError::Downgraded

@@ -298,7 +298,6 @@ impl Dialer {
             node: dialled.peer.node.clone(),
             address,
             versions: dialled.peer.versions,
-            capabilities: dialled.peer.capabilities & self.identity.versions.capabilities,
             warnings: Arc::clone(&self.broken),
         };
         let verdict = async {
@@ -374,7 +373,9 @@ impl Dialer {
         }
         match error {
             StreamError::Handshake(
-                HandshakeError::Incompatible { .. } | HandshakeError::UnsupportedVersion { .. },
+                HandshakeError::Incompatible { .. }
+                | HandshakeError::UnsupportedVersion { .. }
+                | HandshakeError::TooOld,
             ) => tracing::warn!(%address, %error, "dial failed: no common protocol version"),
             _ => {
                 tracing::warn!(

@@ -20,8 +20,8 @@ use super::rate_limiter::RateLimiter;
 use super::tcp_timeouts::set_tcp_timeouts;
 use crate::proto::flow::FlowError;
 use crate::proto::handshake::{
-    Channel, FLOW_CONTROL, FirstMessage, HandshakeError, Opener, RecordError, Sealer,
-    SupportedVersions, take_first, take_second, take_third,
+    Channel, FirstMessage, HandshakeError, Opener, RecordError, Sealer, SupportedVersions,
+    take_first, take_second, take_third,
 };
 use crate::proto::wire::{Batch, Frame, FrameReader, WireError};
 
@@ -73,8 +73,6 @@ pub(super) struct Origin {
     pub(super) address: SocketAddr,
     /// The lowest and the highest version of the wire format that the peer supports.
     pub(super) versions: (u16, u16),
-    /// The capabilities that both nodes have.
-    pub(super) capabilities: u64,
     /// Rate-limits warnings about sessions that broke.
     pub(super) warnings: Arc<RateLimiter<NodeId>>,
 }
@@ -299,10 +297,6 @@ impl SecureReader {
         deliver: impl FnOnce(Pid, Encoded, &[u8]) -> T,
     ) -> Option<T> {
         self.frames.next_small_message(&mut self.plain, deliver)
-    }
-
-    pub(super) const fn has_flow_control(&self) -> bool {
-        self.origin.capabilities & FLOW_CONTROL != 0
     }
 
     /// Returns a handle with which other code can mark the end of the connection as expected.

@@ -15,8 +15,6 @@ use crate::proto::wire::{FlowFrame, frame_size_max};
 #[derive(Debug)]
 pub(crate) struct Inflow {
     queue: Arc<LaneQueue>,
-    /// Whether the peer has flow control.
-    uses_credit: bool,
     reassembly: Reassembly,
     /// The credit account of the last message's receiver. It is cached because consecutive messages
     /// often have the same receiver.
@@ -25,17 +23,11 @@ pub(crate) struct Inflow {
 
 impl Inflow {
     /// Creates the receiving side of a lane. `queue` is the sending side of the same lane.
-    /// `uses_credit` is `false` if the peer has no flow control.
-    pub(crate) fn open(queue: Arc<LaneQueue>, uses_credit: bool) -> Self {
-        if uses_credit {
-            queue.returns.open();
-        } else {
-            queue.disable_flow_control();
-        }
+    pub(crate) fn open(queue: Arc<LaneQueue>) -> Self {
+        queue.returns.open();
         Self {
             reassembly: Reassembly::new(queue.ends, frame_size_max(queue.limits.message_size_max)),
             queue,
-            uses_credit,
             last: None,
         }
     }
@@ -43,14 +35,11 @@ impl Inflow {
     /// Handles a frame of the flow control. Returns the signal that it completes, if any.
     ///
     /// # Errors
-    /// [`FlowError`] if the frame breaks a rule, or if the peer has no flow control.
+    /// [`FlowError`] if the frame breaks a rule.
     pub(crate) fn handle(
         &mut self,
         frame: FlowFrame,
     ) -> Result<Option<(Target, Signal)>, FlowError> {
-        if !self.uses_credit {
-            return Err(FlowError::Unsupported);
-        }
         match frame {
             FlowFrame::Window(size) => self.queue.resize_windows(size),
             FlowFrame::Credit(credit) => self.queue.release(&credit)?,
@@ -66,7 +55,6 @@ impl Inflow {
     pub(crate) fn detach(&self, signal: &mut Signal) {
         if let Signal::Message(message) = signal
             && let (_, [shared]) = message.payload.parts()
-            && self.uses_credit
         {
             message.payload = Payload::copy_from_slice(shared);
         }
@@ -91,17 +79,15 @@ impl Inflow {
         message: &mut Encoded,
         payload_size: usize,
     ) -> Result<(), FlowError> {
-        if self.uses_credit {
-            let returns = &self.queue.returns;
-            let (size, cost) = cost_of(to, message, payload_size);
-            returns.charge(size, cost, self.queue.limits.message_size_max)?;
-            let account = match &mut self.last {
-                Some(last) if last.to == *to && last.size == size => last,
-                other => other.insert(returns.account(to.clone(), size)),
-            };
-            let cost = u32::try_from(cost).map_err(|_too_large| FlowError::NoCredit)?;
-            message.flow.hold_credit(Arc::clone(account) as _, cost);
-        }
+        let returns = &self.queue.returns;
+        let (size, cost) = cost_of(to, message, payload_size);
+        returns.charge(size, cost, self.queue.limits.message_size_max)?;
+        let account = match &mut self.last {
+            Some(last) if last.to == *to && last.size == size => last,
+            other => other.insert(returns.account(to.clone(), size)),
+        };
+        let cost = u32::try_from(cost).map_err(|_too_large| FlowError::NoCredit)?;
+        message.flow.hold_credit(Arc::clone(account) as _, cost);
         Ok(())
     }
 }

@@ -163,7 +163,7 @@ impl Node {
         let queue = new_queue(own, &Budget::new(budget).into(), limits);
         let capacities = [None, Some(1), Some(8)];
         Self {
-            end: End::open(queue, true),
+            end: End::open(queue),
             is_writer_awake: true,
             servers: [1, 2, 3].map(|serial| Server::new(serial, pick(&capacities, rng))),
             calls_made: 0,

@@ -64,8 +64,7 @@ pub(crate) struct Limits {
 #[derive(Debug)]
 struct State {
     scheduler: Scheduler,
-    /// The flow control windows for small and for large messages. `None` if the peer has no flow
-    /// control, or once the lane is ending.
+    /// The flow control windows for small and for large messages. `None` once the lane is ending.
     windows: Option<[Window<(Stream, Parked)>; 2]>,
     /// Counts down with each message that starts to wait for credit. At 0, the messages that their
     /// senders have withdrawn are removed.
@@ -211,14 +210,6 @@ impl LaneQueue {
         self.admit_waiting(state);
     }
 
-    /// Turns off flow control, for a peer of an older version that does not support it. Must be
-    /// called before the first write.
-    pub(super) fn disable_flow_control(&self) {
-        let mut state = self.state.lock();
-        state.scheduler.uses_chunks = false;
-        state.remove_windows(|_, _| true);
-    }
-
     /// Records that `signals` signals were received. `total` is the number of bytes received on the
     /// lane so far.
     pub(super) fn received(&self, signals: usize, total: u64) {
@@ -262,8 +253,12 @@ impl LaneQueue {
     /// Like [`end`](Self::end), but the messages that wait for credit go to the `next` queue.
     /// Returns that queue if there were any.
     pub(crate) fn end_before(&self, next: Arc<Self>) -> Option<Arc<Self>> {
-        let windows = self.state.lock().windows.take();
-        self.end();
+        let windows = {
+            let mut state = self.state.lock();
+            state.is_ending = true;
+            state.windows.take()
+        };
+        self.returns.wake.notify_one();
         let mut state = next.state.lock();
         for (old, new) in windows?.into_iter().zip(state.windows.as_mut()?) {
             for (to, waiting) in old.into_waiting() {
@@ -280,9 +275,7 @@ impl LaneQueue {
     pub(crate) fn abandon(&self) -> Vec<UnsentCall> {
         let mut state = self.state.lock();
         state.is_ending = true;
-        state.remove_windows(|to, message| {
-            matches!(to, Target::Entity { .. }) && message.own_call().is_some()
-        });
+        state.remove_windows();
         self.returns.wake.notify_one();
         state.scheduler.clear()
     }
@@ -404,7 +397,6 @@ impl LaneQueue {
         }
         let (load, limit) = (state.scheduler.load(), self.limits.queue_size_max);
         let (queued, room) = match signal {
-            Signal::Message(_) if state.windows.is_none() => (load.messages, limit),
             Signal::Flood { .. } => (load.floods, limit),
             Signal::Reply { .. } if size > SMALL_REPLY_SIZE_MAX => {
                 (load.others, limit.saturating_mul(2))
@@ -434,13 +426,14 @@ impl State {
         self.until_sweep = SWEEP_MIN.max(left.sum());
     }
 
-    /// Turns off flow control. Queues the waiting messages for which `keep` returns `true`, and
-    /// drops the others.
-    fn remove_windows(&mut self, keep: impl Fn(&Target, &Encoded) -> bool) {
+    /// Removes the windows. Of the messages that wait in them, the calls to entities are queued,
+    /// and the others are dropped.
+    fn remove_windows(&mut self) {
         let windows = self.windows.take().into_iter().flatten();
         for (to, waiting) in windows.flat_map(Window::into_waiting) {
+            let is_entity = matches!(to, Target::Entity { .. });
             for (stream, parked) in waiting {
-                if parked.waits_and(|message| keep(&to, message)) {
+                if is_entity && parked.waits_and(|message| message.own_call().is_some()) {
                     push_parked(&mut self.scheduler, &to, (stream, parked));
                 }
             }

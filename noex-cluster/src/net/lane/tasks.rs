@@ -88,7 +88,7 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
     let ended = match stream.move_to_current_runtime() {
         Ok(SecureStream { reader, writer }) => {
             writer.limit_socket_buffers();
-            let mut inflow = Inflow::open(Arc::clone(&queue), reader.has_flow_control());
+            let mut inflow = Inflow::open(Arc::clone(&queue));
             let mut writing = Writing::start(writer, &queue, context.ends);
             let reading = read_to_end(reader, &mut inflow, &gate, &queue, &context);
             tokio::select! {

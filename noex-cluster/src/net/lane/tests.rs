@@ -54,14 +54,14 @@ pub(super) struct End {
 }
 
 impl End {
-    fn new(own: u64, budget: &Arc<Budget>, uses_credit: bool) -> Self {
-        Self::open(new_queue(own, budget, LIMITS), uses_credit)
+    fn new(own: u64, budget: &Arc<Budget>) -> Self {
+        Self::open(new_queue(own, budget, LIMITS))
     }
 
-    pub(super) fn open(queue: Arc<LaneQueue>, uses_credit: bool) -> Self {
+    pub(super) fn open(queue: Arc<LaneQueue>) -> Self {
         let ends = queue.ends;
         Self {
-            inflow: Inflow::open(Arc::clone(&queue), uses_credit),
+            inflow: Inflow::open(Arc::clone(&queue)),
             queue,
             frames: FrameReader::new(17 * MIB, ends),
             written: BytesMut::new(),
@@ -151,14 +151,14 @@ impl End {
     }
 }
 
-fn pair_with(budget: usize, uses_credit: bool) -> [End; 2] {
-    let [mut a, mut b] = [1, 2].map(|own| End::new(own, &Budget::new(budget).into(), uses_credit));
+fn pair_with(budget: usize) -> [End; 2] {
+    let [mut a, mut b] = [1, 2].map(|own| End::new(own, &Budget::new(budget).into()));
     a.receive_all(&mut b);
     [a, b]
 }
 
 fn pair() -> [End; 2] {
-    pair_with(LIMITS.memory_budget, true)
+    pair_with(LIMITS.memory_budget)
 }
 
 fn numbers(messages: &[Encoded]) -> Vec<u64> {
@@ -215,7 +215,7 @@ fn returned_credit_goes_to_waiting_messages_in_their_order() {
 
 #[test]
 fn a_small_message_overtakes_large_ones_except_those_of_its_own_sender() {
-    let [mut a, mut b] = pair_with(usize::MAX, true);
+    let [mut a, mut b] = pair_with(usize::MAX);
     for sender in 1..=5 {
         a.push(sender, a.message(sender, sender, 16 * MIB)).unwrap();
     }
@@ -234,7 +234,7 @@ fn a_small_message_overtakes_large_ones_except_those_of_its_own_sender() {
 
 #[test]
 fn the_confirmation_of_a_handover_follows_the_earlier_messages_of_all_senders() {
-    let [mut a, mut b] = pair_with(usize::MAX, true);
+    let [mut a, mut b] = pair_with(usize::MAX);
     let messages = [
         (Order::Plain, 8 * MIB),
         (Order::ToMovable, MIB),
@@ -338,74 +338,10 @@ fn a_peer_that_breaks_a_rule_causes_an_error() {
     assert_eq!(begin(1, MIB), Err(FlowError::Chunk));
 }
 
-#[test]
-fn a_peer_without_flow_control_gets_only_whole_signals() {
-    let [mut a, mut b] = pair_with(0, false);
-    assert_eq!(a.flood(1, MIB), 15);
-    a.write();
-    assert!(matches!(
-        b.frames.next(&mut a.written),
-        Ok(Some(Frame::Signal { .. }))
-    ));
-    assert_eq!(b.receive_all(&mut a).len(), 14);
-    assert!(b.is_quiet());
-}
-
-#[test]
-fn a_peer_without_flow_control_may_not_send_its_frames() {
-    let credit = Returned {
-        to: Target::Node(Creation::from_bits(2)),
-        size: Size::Small,
-        bytes: 0,
-        messages: 0,
-        capacity: 1,
-    };
-    let chunk = Chunk {
-        transfer: 1,
-        rest: MIB,
-        bytes: Bytes::new(),
-    };
-    for frame in [
-        FlowFrame::Window(WINDOW_MIN),
-        FlowFrame::Credit(credit),
-        FlowFrame::Chunk(chunk),
-    ] {
-        let ([mut new, _], [mut old, _]) = (pair(), pair_with(0, false));
-        assert_eq!(new.inflow.handle(frame.clone()), Ok(None));
-        assert_eq!(old.inflow.handle(frame), Err(FlowError::Unsupported));
-    }
-}
-
-#[test]
-fn messages_that_waited_for_credit_are_sent_if_the_peer_has_no_flow_control() {
-    let budget = Arc::new(Budget::new(0));
-    let mut b = End::new(2, &budget, false);
-    let queue = new_queue(1, &budget, LIMITS);
-    let push = |number, size| {
-        let from = Some(Pid::new(queue.ends.local, 1));
-        let mut message = Encoded::new(from, number, None, Vec::new(), payload(size));
-        message.flow.can_wait = number > 0;
-        let to = Target::Process(Pid::new(queue.ends.remote, 1));
-        queue.push(&to, &Signal::Message(message))
-    };
-    let flood = |size| std::iter::from_fn(|| push(0, size).ok()).count();
-    let queued = flood(60_000) + flood(MIB);
-    let waiting = [(1, 10), (2, 10), (3, 10), (4, MIB)].map(|(number, size)| push(number, size));
-    let waiting = waiting.map(|it| it.unwrap().unwrap());
-    assert!(waiting[1].withdraw());
-    let cx = Context::from_waker(Waker::noop());
-    let sent = || waiting.each_ref().map(|it| it.poll_sent(&cx));
-    assert_eq!(sent(), [Poll::Pending; 4]);
-
-    let mut a = End::open(queue, false);
-    assert_eq!(sent(), [true, false, true, true].map(Poll::Ready));
-    assert_eq!(numbers(&b.receive_all(&mut a))[queued..], [1, 3, 4]);
-}
-
 /// Returns both ends of a session. The second end takes its memory from `budget`.
 fn pair_on(budget: &Arc<Budget>) -> [End; 2] {
-    let mut a = End::new(1, &Budget::new(0).into(), true);
-    let mut b = End::new(2, budget, true);
+    let mut a = End::new(1, &Budget::new(0).into());
+    let mut b = End::new(2, budget);
     a.receive_all(&mut b);
     [a, b]
 }
@@ -549,7 +485,7 @@ impl Node {
     fn new(own: u64) -> Self {
         let budget = Arc::new(Budget::new(LIMITS.memory_budget));
         Self {
-            end: End::new(own, &budget, true),
+            end: End::new(own, &budget),
             budget,
             mailboxes: BTreeMap::new(),
             waiting: BTreeMap::new(),
@@ -595,7 +531,7 @@ impl Node {
     }
 
     fn reset(&mut self) {
-        self.end = End::new(self.end.queue.ends.local.bits(), &self.budget, true);
+        self.end = End::new(self.end.queue.ends.local.bits(), &self.budget);
         let cx = Context::from_waker(Waker::noop());
         for (_, waiting) in std::mem::take(&mut self.waiting).values() {
             assert!(waiting.poll_sent(&cx).is_ready(), "endless wait");

@@ -37,8 +37,6 @@ pub(crate) enum FlowError {
     UnusedCredit,
     #[error("the peer sent a chunk that exceeds a limit, or does not continue its signal")]
     Chunk,
-    #[error("the peer sent a flow control frame, but did not announce flow control")]
-    Unsupported,
     #[error("{0}")]
     Wire(#[from] WireError),
 }

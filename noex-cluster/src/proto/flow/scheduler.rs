@@ -125,8 +125,6 @@ impl Segment {
 #[derive(Debug)]
 pub(crate) struct Scheduler {
     ends: SessionEnds,
-    /// Whether the peer understands chunks.
-    pub(crate) uses_chunks: bool,
     /// Small signals whose streams have no earlier signals queued. They are written first. As long
     /// as the connection keeps up, all small signals take this path.
     ready: Segment,
@@ -154,7 +152,6 @@ impl Scheduler {
     pub(crate) fn new(ends: SessionEnds) -> Self {
         Self {
             ends,
-            uses_chunks: true,
             ready: Segment::default(),
             streams: BTreeMap::new(),
             turns: BTreeSet::new(),
@@ -287,11 +284,8 @@ impl Scheduler {
         let segment = &mut segments[0];
         segment.sender = None;
         let size = segment.turn_size();
-        if segment.payload.is_empty() || !self.uses_chunks {
+        if segment.payload.is_empty() {
             out.append(&mut segment.frames);
-            while !segment.payload.is_empty() {
-                out.put_shared(segment.take_chunk());
-            }
         } else if !self.put_chunk(segment, out) {
             self.postponed.push(stream);
             self.streams.insert(stream, segments);

@@ -55,6 +55,13 @@ pub(crate) enum HandshakeError {
         /// The peer's lowest and highest version.
         theirs: (u16, u16),
     },
+    /// The peer has no flow control. Versions of noex without it also identify protocols and claim
+    /// names in another way, although they announce the same version of the wire format.
+    #[error(
+        "the peer runs a version of noex that is too old, without flow control; upgrade it; the \
+         two versions can't be in one cluster"
+    )]
+    TooOld,
 }
 
 /// The protocol of a connection that does not come from a noex node.

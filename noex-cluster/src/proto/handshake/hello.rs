@@ -7,7 +7,7 @@ use rmp_serde::Deserializer;
 use serde::{Deserialize, Serialize};
 
 use super::error::HandshakeError;
-use super::supported_versions::SupportedVersions;
+use super::supported_versions::{FLOW_CONTROL, SupportedVersions};
 
 /// The maximum nesting depth of a hello. This version needs less, but later ones may add fields
 /// that are nested more deeply.
@@ -84,11 +84,16 @@ impl Hello {
     /// * [`HandshakeError::Incompatible`] if there is no common version.
     /// * [`HandshakeError::Downgraded`] if both nodes support a later handshake. An attacker on the
     ///   network may have forced them to use the older version.
+    /// * [`HandshakeError::TooOld`] if the peer has no flow control.
     pub(super) fn agree(&self, peer: &Self, handshake: u8) -> Result<u16, HandshakeError> {
         if SupportedVersions::common_handshake(self.handshakes, peer.handshakes)? != handshake {
             return Err(HandshakeError::Downgraded);
         }
-        SupportedVersions::common_wire(self.versions, peer.versions)
+        let version = SupportedVersions::common_wire(self.versions, peer.versions)?;
+        if peer.capabilities & FLOW_CONTROL == 0 {
+            return Err(HandshakeError::TooOld);
+        }
+        Ok(version)
     }
 }
 

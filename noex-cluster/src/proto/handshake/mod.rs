@@ -40,4 +40,4 @@ pub(crate) use first_messages::FirstMessages;
 pub(crate) use hello::{Hello, Purpose};
 pub(crate) use preamble::{FirstMessage, take_first, take_second, take_third, version_refusal};
 pub use supported_versions::NextVersion;
-pub(crate) use supported_versions::{FLOW_CONTROL, SupportedVersions};
+pub(crate) use supported_versions::SupportedVersions;

@@ -11,7 +11,8 @@ const HANDSHAKES: (u8, u8) = (1, 1);
 const WIRES: (u16, u16) = (1, 1);
 
 /// The capability bit for flow control: the node uses credit, and sends large signals in chunks.
-pub(crate) const FLOW_CONTROL: u64 = 1;
+/// A peer without it is refused.
+pub(super) const FLOW_CONTROL: u64 = 1;
 
 /// The protocol versions and features that a node supports. A range consists of its lowest and its
 /// highest version.
@@ -41,6 +42,9 @@ pub enum NextVersion {
     Alone,
     /// The node supports the current handshake, but not the current wire format.
     AloneByWire,
+    /// The node supports the current version, but announces no capabilities. Its hello is that of
+    /// a node from before flow control.
+    WithoutCapabilities,
 }
 
 impl SupportedVersions {
@@ -60,6 +64,12 @@ impl SupportedVersions {
             NextVersion::Demanding => ((HANDSHAKES.0, handshake), (WIRES.0, wire), 0x7f),
             NextVersion::Alone => ((handshake, handshake), (wire, wire), u8::MAX),
             NextVersion::AloneByWire => (HANDSHAKES, (wire, wire), u8::MAX),
+            NextVersion::WithoutCapabilities => {
+                return Self {
+                    capabilities: 0,
+                    ..Self::CURRENT
+                };
+            }
         };
         Self {
             handshakes,

@@ -22,7 +22,7 @@ fn hello(bits: u64) -> Hello {
         purpose: Purpose::Session,
         versions: (1, 1),
         handshakes: VERSIONS,
-        capabilities: 0,
+        capabilities: SupportedVersions::CURRENT.capabilities,
         uptime: Duration::from_secs(bits),
         process_count: bits,
     }

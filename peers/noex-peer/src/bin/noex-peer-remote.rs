@@ -1,8 +1,5 @@
 //! noex between two processes, with a secret and its defaults: encryption, flow control, a bounded
 //! mailbox, a deadline of 5 s for each call. The counter is found by name, and called by pid.
-//!
-//! The program also runs with versions of noex without flow control. It retries what they refuse
-//! with `Full`. For payloads of 16 MiB, they need `PEERS_MESSAGE_SIZE_MAX` (bytes) to be set.
 
 use std::sync::{Arc, LazyLock, Once, OnceLock};
 use std::time::Duration;
@@ -133,10 +130,7 @@ impl Remote for Client {
 
 async fn start_node(config: ClusterConfig) -> Node {
     let secret = Secret::new("a secret that is only used for benchmarks");
-    let mut config = config.listen("127.0.0.1").secret(secret);
-    if let Ok(bytes) = std::env::var("PEERS_MESSAGE_SIZE_MAX") {
-        config = config.message_size_max(bytes.parse().expect("the size is a number"));
-    }
+    let config = config.listen("127.0.0.1").secret(secret);
     let node = Node::start(config).await.expect("the node starts");
     NODE.get_or_init(|| node.local().clone());
     node

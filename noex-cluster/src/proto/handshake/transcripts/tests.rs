@@ -14,6 +14,7 @@ use noex_core::{
 use crate::proto::handshake::accepting::{Accepted, Accepting};
 use crate::proto::handshake::channel::{KEY_LIFE, KeyLife, Opener, Sealer};
 use crate::proto::handshake::dialling::{Dialled, Dialling};
+use crate::proto::handshake::error::HandshakeError;
 use crate::proto::handshake::hello::{Hello, Purpose};
 use crate::proto::handshake::noise::{self, Side};
 use crate::proto::handshake::preamble::{take_first, take_second, take_third};
@@ -21,6 +22,7 @@ use crate::proto::wire::{Frame, FrameReader, Refusal, SessionEnds, Verdict, enco
 use crate::secret::{LinkKey, Secret};
 
 const V1: &str = include_str!("v1.txt");
+const TOO_OLD: &str = include_str!("too_old.txt");
 
 const DIALLER: Creation = Creation::from_bits(0x0102_0304_0506_0708);
 const ACCEPTOR: Creation = Creation::from_bits(0x1112_1314_1516_1718);
@@ -58,7 +60,7 @@ fn hello(node: &str, creation: Creation) -> Hello {
         purpose: Purpose::Lane { session: 7 },
         versions: (1, 1),
         handshakes: (1, 1),
-        capabilities: 0,
+        capabilities: 1,
         uptime: Duration::from_millis(1_500),
         process_count: 3,
     }
@@ -76,12 +78,15 @@ fn dial() -> (Dialling, Vec<u8>) {
 }
 
 fn accept(first: &[u8]) -> (Accepting, Vec<u8>) {
+    accept_with(first, &hello("a@10.0.0.2:4369", ACCEPTOR))
+}
+
+fn accept_with(first: &[u8], hello: &Hello) -> (Accepting, Vec<u8>) {
     let first = take_first(&mut BytesMut::from(first), (1, 1)).unwrap();
     let first = first.unwrap();
     let mut state = state(Side::Acceptor, &ACCEPTOR_KEYS);
     noise::read(&mut state, &first.message).unwrap();
-    let hello = hello("a@10.0.0.2:4369", ACCEPTOR);
-    Accepting::answer(state, &hello, first.handshake, 0).unwrap()
+    Accepting::answer(state, hello, first.handshake, 0).unwrap()
 }
 
 fn read_second(dialling: Dialling, second: &[u8]) -> Dialled {
@@ -209,6 +214,12 @@ fn unhex(text: &str) -> Vec<u8> {
         .collect()
 }
 
+fn lines_of(transcript: &str) -> BTreeMap<&str, Vec<u8>> {
+    let lines = transcript.lines().filter(|line| !line.starts_with('#'));
+    let lines = lines.map(|line| line.split_once(' ').unwrap());
+    lines.map(|(name, text)| (name, unhex(text))).collect()
+}
+
 /// Appends each frame to the transcript, in plaintext and encrypted.
 fn write_frames(
     transcript: &mut String,
@@ -287,9 +298,7 @@ fn this_code_still_produces_the_bytes_of_version_1() {
 
 #[test]
 fn this_code_still_understands_version_1() {
-    let lines = V1.lines().filter(|line| !line.starts_with('#'));
-    let lines = lines.map(|line| line.split_once(' ').unwrap());
-    let lines: BTreeMap<&str, Vec<u8>> = lines.map(|(name, text)| (name, unhex(text))).collect();
+    let lines = lines_of(V1);
     let dialled = read_second(dial().0, &lines["second"]);
     assert_eq!(dialled.peer, hello("a@10.0.0.2:4369", ACCEPTOR));
     let accepted = read_third(accept(&lines["first"]).0, &lines["third"]);
@@ -306,4 +315,27 @@ fn this_code_still_understands_version_1() {
     let mut opener = accepted.channel.with_life(LIFE).opener;
     let at_acceptor = ends(ACCEPTOR, DIALLER);
     read_frames(&lines, "dialler", &from_dialler(), &mut opener, at_acceptor);
+}
+
+#[test]
+fn the_recorded_answer_of_a_node_without_flow_control_is_refused() {
+    let second = &lines_of(TOO_OLD)["second"];
+    let message = take_second(&mut BytesMut::from(&**second), (1, 1)).unwrap();
+    let refused = dial().0.read_second(&message.unwrap()).unwrap_err();
+    assert_eq!(refused.error, HandshakeError::TooOld);
+}
+
+#[test]
+fn the_recorded_dial_of_a_node_without_flow_control_is_refused() {
+    let lines = lines_of(TOO_OLD);
+    // The third message can only be read after the second one that it answers.
+    let hello = Hello {
+        capabilities: 0,
+        ..hello("a@10.0.0.2:4369", ACCEPTOR)
+    };
+    let (accepting, second) = accept_with(&lines["first"], &hello);
+    assert_eq!(second, lines["second"]);
+    let message = take_third(&mut BytesMut::from(&*lines["third"])).unwrap();
+    let refused = accepting.read_third(&message.unwrap()).unwrap_err();
+    assert_eq!(refused, HandshakeError::TooOld);
 }
