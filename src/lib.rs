@@ -91,6 +91,8 @@ mod no_cluster;
 mod node;
 #[cfg(feature = "observe")]
 pub mod observe;
+#[doc(hidden)]
+mod old_names;
 mod private;
 #[cfg(doctest)]
 mod readme;
@@ -411,6 +413,8 @@ pub use noex_registry::{Global, Group};
 pub use noex_supervisor::{
     ChildSpec, DistributedSupervisor, DynamicSupervisor, Restart, Supervisor, TaskSupervisor,
 };
+#[doc(hidden)]
+pub use old_names::*;
 pub use run::spawn;
 pub use stopping::shutdown_signal;
 
@@ -494,6 +498,8 @@ pub mod registry {
 /// Supervisors, the specifications of their children, and applications.
 pub mod supervisor {
     pub use crate::application::{ApplicationError, run_application};
+    #[doc(hidden)]
+    pub use crate::old_names::in_supervisor::*;
     pub use noex_supervisor::distributed::{
         DistributedChildInfo, DistributedSupervisor, DistributedSupervisorBuilder,
         DistributedSupervisorClient,

@@ -40,6 +40,7 @@ pub mod id;
 pub mod inspect;
 pub mod mailbox;
 pub mod node;
+mod old_names;
 pub mod process;
 pub mod router;
 pub mod signal;

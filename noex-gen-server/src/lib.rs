@@ -34,6 +34,7 @@ mod error;
 mod inspect;
 #[doc(hidden)]
 pub mod moving;
+mod old_names;
 mod protocols;
 mod request;
 mod run;

@@ -40,6 +40,7 @@ mod proto;
 mod global;
 mod group;
 mod subscription;
+mod old_names;
 #[doc(hidden)]
 pub mod sim;
 

@@ -10,6 +10,7 @@ mod generics;
 mod info;
 mod life;
 mod local;
+mod old_names;
 mod pair;
 mod prelude;
 mod protocol;
