@@ -2,7 +2,8 @@
 //! keep compiling. Rust can't deprecate a re-export, so only the aliases and wrappers warn.
 //!
 //! A name that kept its spelling must be a re-export, not an alias. Otherwise it would be ambiguous
-//! in a program that imports both `noex::*` and `noex::prelude::*`.
+//! in a program that imports both `noex::*` and `noex::prelude::*`. Each re-export needs its own
+//! `#[doc(hidden)]`: rustdoc shows the items of other crates in spite of the one on this module.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -10,23 +11,29 @@ use std::task::Poll;
 use std::time::Duration;
 
 #[cfg(feature = "cluster")]
+#[doc(hidden)]
 pub use crate::cluster::{
     Advertise, BindError, Cluster, ClusterEvent, ConfigError, Discovery, DiscoveryError, Dns,
     Events, Jitter, Missed, NodeInfo, NodeStatus, Preset, Secret, SecretError, Snapshot,
     StaticList, Status,
 };
 // An alias could not be used as a constructor or a pattern.
+#[doc(hidden)]
 pub use crate::gen_server::NodeLocal as Local;
+#[doc(hidden)]
 pub use crate::gen_server::{
     Accepted, Accepts, Address, At, Call, CallMany, CastWait, Deadlock, Deadlocks, Inspect,
     LocalCall, Protocol, ProtocolCall, ProtocolRef, SkippedCalls, Start, Stop,
 };
+#[doc(hidden)]
 pub use crate::process::{
     Creation, Down, Exit, Incoming, LocalNode, MonitorRef, NameError, NodeDownReason, NodeId,
     NodeIdError, Overflow, Panic, Peer, PeerEvent, Process, Receiver, SpawnOptions, TimerRef,
     current_pid,
 };
+#[doc(hidden)]
 pub use crate::registry::{GroupEvent, Registry};
+#[doc(hidden)]
 pub use crate::supervisor::{
     Application, ApplicationError, ApplicationServer, AutoShutdown, ChildInfo, ChildState,
     DistributedSupervisorClient, DynamicSupervisorClient, PartitionSupervisor, RestartDelay,
@@ -119,6 +126,7 @@ where
 
 /// The old module of distributed supervisors. They are now in [`supervisor`](crate::supervisor).
 pub mod distributed {
+    #[doc(hidden)]
     pub use noex_supervisor::distributed::{
         DistributedSupervisor, DistributedSupervisorArgs, DistributedSupervisorBuilder,
         DistributedSupervisorCall, DistributedSupervisorClient,
@@ -131,6 +139,7 @@ pub mod distributed {
 
 /// The old names in [`supervisor`](crate::supervisor).
 pub(crate) mod in_supervisor {
+    #[doc(hidden)]
     pub use noex_supervisor::supervisor::{
         DynamicSupervisorArgs, DynamicSupervisorCall, SpawnTask, SupervisorArgs, SupervisorCall,
     };
