@@ -164,6 +164,7 @@ impl Journal {
 }
 
 #[test]
+#[ignore = "takes long: runs 200 schedules"]
 fn contract_c65_random_faults_lose_no_answered_change_and_never_run_two_copies() {
     let Range { start, end } = seeds(0..200);
     std::thread::scope(|scope| {

@@ -92,6 +92,7 @@ async fn a_blocked_server_stops_no_other_one_and_waiting_calls_were_not_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 async fn contract_c63_casts_to_a_slow_server_all_arrive_and_its_node_stays_within_its_budget() {
     let mesh = small_windows().await;
     let _inside = mesh.enter();
@@ -146,6 +147,7 @@ async fn calls_that_are_still_queued_when_their_node_is_killed_were_not_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 async fn a_peer_that_grants_itself_credit_loses_its_session_and_is_told_of_the_gap() {
     let mesh = small_windows().await;
     let _inside = mesh.enter();
