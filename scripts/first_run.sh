@@ -9,7 +9,8 @@ work=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$work"' EXIT
 mkdir "$work/noex" "$work/bin"
 tar --create --exclude=target --exclude=.git . | tar --extract --directory "$work/noex"
-ln -s "$(rustc --print sysroot)"/bin/{cargo,rustc} $(command -v cc ar as ld) "$work/bin"
+mapfile -t c_tools < <(command -v cc ar as ld)
+ln -s "$(rustc --print sysroot)"/bin/{cargo,rustc} "${c_tools[@]}" "$work/bin"
 unset CARGO_TARGET_DIR "${!NOEX_@}"
 as_user=(env "PATH=$work/bin")
 
@@ -20,6 +21,7 @@ fail() {
 }
 
 # Prints the first code block of README.md in this language.
+# shellcheck disable=SC2016 # The backquotes are Markdown.
 block() {
     sed -n '/^```'"$1"'$/,/^```$/{/^```$/q;/^```/!p}' "$work/noex/README.md"
 }
@@ -50,7 +52,7 @@ mkfifo "$work/output"
 "${as_user[@]}" "${command[@]}" --quiet -- --stay >"$work/output" &
 cluster=$!
 exec 4<"$work/output"
-line= ports=()
+line='' ports=()
 until [[ $line == *'c is process'* ]]; do
     IFS= read -r -t 1200 -u 4 line || fail 'the cluster has ended, or hangs'
     printf '%4ss  %s\n' "$SECONDS" "$line"
