@@ -6,6 +6,7 @@
 //! `noex-gen-server/src/store/`.
 
 mod open;
+mod schema;
 mod file;
 #[cfg(feature = "postgres")]
 mod postgres;

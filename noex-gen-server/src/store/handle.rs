@@ -78,7 +78,8 @@ pub enum StoreError {
          need the feature `store` or `postgres` of noex"
     )]
     NoStore,
-    /// The address of the store is not valid, or the node already has a store.
+    /// The address of the store is not valid, the store has the schema of a newer release of noex,
+    /// or the node already has a store.
     #[error("invalid store: {0}")]
     Invalid(String),
     /// The store can't be used at the moment.

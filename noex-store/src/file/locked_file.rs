@@ -12,6 +12,7 @@ use redb::{Database, Error};
 
 use super::staged_file::StagedFile;
 use super::tables::Tables;
+use crate::schema::NewerSchema;
 
 /// The size of redb's cache, in bytes. It is mostly needed for the index, because running servers
 /// keep their states in memory.
@@ -135,6 +136,9 @@ fn create(path: &Path) -> Result<(), Error> {
 fn store_error(path: &Path, error: Error) -> StoreError {
     let path = path.display();
     let reason = match error {
+        Error::Io(error) if error.get_ref().is_some_and(|it| it.is::<NewerSchema>()) => {
+            return StoreError::Invalid(format!("{path}: {error}"));
+        }
         Error::Io(error) => match error.kind() {
             ErrorKind::InvalidData | ErrorKind::UnexpectedEof => error.to_string(),
             _ => return StoreError::Unavailable(format!("{path}: {error}")),

@@ -4,5 +4,6 @@ mod file_store;
 mod locked_file;
 mod staged_file;
 mod tables;
+mod migrations;
 
 pub(crate) use file_store::FileStore;

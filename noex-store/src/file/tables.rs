@@ -8,6 +8,9 @@ use noex_core::id::Creation;
 use noex_gen_server::store::backend::{Key, Row, Scan, StateInfo, StoredRow};
 use redb::{Database, Error, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 
+use super::migrations::{migrate, schema_of};
+use crate::schema::Schema;
+
 /// The id of the store, and the number of its current lease.
 const STORE: TableDefinition<'_, (), (u64, u64)> = TableDefinition::new("noex_store");
 
@@ -36,15 +39,24 @@ impl Tables {
             .insert((), (Creation::random().bits(), 0))?;
         transaction.open_table(STATES)?;
         transaction.open_table(ALARMS)?;
+        migrate(&transaction)?;
         transaction.commit()?;
         Self::existing(database)
     }
 
     pub(super) fn existing(database: Database) -> Result<Self, Error> {
+        // This comes first, because a newer schema may have other tables.
+        let schema = schema_of(&database)?;
         let transaction = database.begin_read()?;
         transaction.open_table(STATES)?;
         let store = transaction.open_table(STORE)?.get(())?.map(|it| it.value());
         let (id, lease) = store.ok_or_else(|| Error::Corrupted("the store has no id".into()))?;
+        if schema.needs_migration() {
+            tracing::info!(from = %schema, to = %Schema::CURRENT, "migrating the store");
+            let transaction = begin_write(&database)?;
+            migrate(&transaction)?;
+            transaction.commit()?;
+        }
         Ok(Self {
             database,
             id,

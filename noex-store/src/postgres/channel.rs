@@ -126,7 +126,10 @@ impl Channel {
             return Ok(connection);
         }
         let connection = Arc::new(Connection::open(&self.address, CONNECT_TIMEOUT).await?);
-        if connection.store_id().await? != self.store_id {
+        let (id, schema) = connection.store().await?;
+        let schema = schema.check();
+        schema.map_err(|newer| BackendError::Unavailable(newer.to_string()))?;
+        if id != self.store_id {
             return Err(BackendError::Unavailable(
                 "the database now has another store; restart this node if that is intended".into(),
             ));

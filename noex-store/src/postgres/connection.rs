@@ -16,6 +16,7 @@ use tokio_postgres::{AsyncMessage, Client, Error, Row, Statement};
 
 use super::address::Address;
 use super::sql;
+use crate::schema::Schema;
 
 /// The SQLSTATE classes of errors that are caused by the content of a row: invalid data, a violated
 /// constraint, and an exceeded size limit.
@@ -103,10 +104,21 @@ impl Connection {
             .map_err(|it| unavailable(&it))
     }
 
-    pub(super) async fn store_id(&self) -> Result<i64, BackendError> {
-        let row = self.client.query_typed_one(sql::STORE_ID, &[]).await;
-        row.and_then(|row| row.try_get(0))
-            .map_err(|it| unavailable(&it))
+    /// Returns the id and the schema of the store.
+    pub(super) async fn store(&self) -> Result<(i64, Schema), BackendError> {
+        let read = |row: Row| {
+            let number = |index, default| {
+                let number: Option<i64> = row.try_get(index)?;
+                Ok::<_, Error>(number.map_or(default, |it| it.try_into().unwrap_or(u32::MAX)))
+            };
+            let schema = Schema {
+                version: number(1, Schema::FIRST.version)?,
+                revision: number(2, Schema::FIRST.revision)?,
+            };
+            Ok((row.try_get(0)?, schema))
+        };
+        let row = self.client.query_typed_one(sql::STORE, &[]).await;
+        row.and_then(read).map_err(|it| unavailable(&it))
     }
 
     pub(super) fn abort(&self) {

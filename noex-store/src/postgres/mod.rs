@@ -2,6 +2,7 @@
 
 mod postgres_store;
 mod sql;
+mod migrations;
 mod channel;
 mod connection;
 mod address;

@@ -18,7 +18,8 @@ use tokio::time::{sleep, timeout};
 use super::address::Address;
 use super::channel::Channel;
 use super::connection::{Connection, Parameters, within};
-use super::sql;
+use super::{migrations, sql};
+use crate::schema::NewerSchema;
 
 /// The time-out for opening the initial connections and creating the schema.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -50,10 +51,12 @@ impl PostgresStore {
         let address = Address::parse(url).map_err(StoreError::Invalid)?;
         tracing::info!(?address, "opening the store");
         let opened = within(OPEN_TIMEOUT, Box::pin(Self::connect(&address))).await;
-        opened.map_err(|error| StoreError::Unavailable(format!("{address:?}: {error}")))
+        opened
+            .map_err(|error| StoreError::Unavailable(format!("{address:?}: {error}")))?
+            .map_err(|newer| StoreError::Invalid(format!("{address:?}: {newer}")))
     }
 
-    async fn connect(address: &Address) -> Result<Self, BackendError> {
+    async fn connect(address: &Address) -> Result<Result<Self, NewerSchema>, BackendError> {
         let connect = || async {
             // If one host hangs during the login, the next attempt may choose another one.
             loop {
@@ -64,22 +67,22 @@ impl PostgresStore {
             }
         };
         let (leases, writes, reads) = tokio::try_join!(connect(), connect(), connect())?;
-        let id = match writes.store_id().await {
-            Ok(id) => id,
-            Err(_no_schema) => create_schema(&writes, address).await?,
-        };
+        let (id, schema) = migrations::prepare(&writes, address).await?;
+        if let Err(newer) = schema.check() {
+            return Ok(Err(newer));
+        }
         let primary = Arc::new(Mutex::new(leases.server_start));
         let channel = |first, timeout| {
             Channel::new(first, address.clone(), id, Arc::clone(&primary), timeout)
         };
         let writes = Arc::new(channel(writes, REQUEST_TIMEOUT));
-        Ok(Self {
+        Ok(Ok(Self {
             id,
             leases: channel(leases, RENEWAL_TIMEOUT),
             reads: channel(reads, REQUEST_TIMEOUT),
             purge: task::spawn_on(&Handle::current(), purge(Arc::clone(&writes))),
             writes,
-        })
+        }))
     }
 }
 
@@ -216,24 +219,6 @@ impl Backend for PostgresStore {
 impl Drop for PostgresStore {
     fn drop(&mut self) {
         self.purge.abort();
-    }
-}
-
-/// Creates the tables, and returns the id of the new store. If several nodes try this at once, one
-/// succeeds. The others wait for its transaction, fail, and then read the id that it stored.
-async fn create_schema(connection: &Connection, address: &Address) -> Result<i64, BackendError> {
-    match (
-        connection.run_script(sql::SCHEMA).await,
-        connection.store_id().await,
-    ) {
-        (Err(not_created), Err(not_read)) => Err(BackendError::Unavailable(format!(
-            "the tables can't be read ({not_read}) or created ({not_created}); have the owner of \
-             the database run this:\n\n{}\n{} {:?};",
-            sql::SCHEMA,
-            sql::GRANT,
-            address.config.get_user().unwrap_or("user"),
-        ))),
-        (_, id) => id,
     }
 }
 

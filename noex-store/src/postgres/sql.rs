@@ -1,7 +1,5 @@
 //! The SQL statements. Each runs as its own transaction, so that a frozen node holds no locks.
 
-pub(super) const SCHEMA: &str = include_str!("schema.sql");
-
 pub(super) const GRANT: &str =
     "GRANT SELECT, INSERT, UPDATE, DELETE ON noex_store, noex_lease, noex_state TO";
 
@@ -22,7 +20,14 @@ pub(super) const SETTINGS: &str = "
 
 pub(super) const SERVER_START: &str = "SELECT pg_postmaster_start_time()";
 
-pub(super) const STORE_ID: &str = "SELECT id FROM noex_store";
+/// Returns the id and the schema. The first schema does not have the last two columns.
+pub(super) const STORE: &str = "
+    SELECT id, (to_jsonb(s) ->> 'version')::bigint, (to_jsonb(s) ->> 'revision')::bigint
+    FROM noex_store s";
+
+/// Returns the quoted name of the database schema that contains the tables.
+pub(super) const NAMESPACE: &str =
+    "SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = 'noex_store'::regclass";
 
 pub(super) const BEGIN_LEASE: &str = "INSERT INTO noex_lease VALUES ($1, 0)";
 

@@ -1,0 +1,54 @@
+//! Pure: `Schema`, which says what a store's tables look like, and whether this release can use
+//! them. `docs/design/releases.md` has the rules for changing them.
+
+use std::fmt;
+
+/// The layout of the tables of a store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Schema {
+    /// Raised by a migration that earlier releases can't work with.
+    pub(crate) version: u32,
+    /// The number of migrations that have run.
+    pub(crate) revision: u32,
+}
+
+impl Schema {
+    /// The schema of a store that does not record one.
+    pub(crate) const FIRST: Self = Self {
+        version: 1,
+        revision: 0,
+    };
+
+    /// The schema to which this release migrates a store.
+    pub(crate) const CURRENT: Self = Self {
+        version: 1,
+        revision: 1,
+    };
+
+    /// Accepts a higher revision, so that a node of this release can restart during an upgrade to
+    /// the next one, and after that upgrade is undone.
+    pub(crate) const fn check(self) -> Result<Self, NewerSchema> {
+        if self.version > Self::CURRENT.version {
+            return Err(NewerSchema(self));
+        }
+        Ok(self)
+    }
+
+    pub(crate) const fn needs_migration(self) -> bool {
+        self.revision < Self::CURRENT.revision
+    }
+}
+
+impl fmt::Display for Schema {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.version, self.revision)
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the store has the schema {0} of a newer release of noex, and this program only knows version \
+     {known}; the store was not changed; upgrade noex, or restore an earlier backup",
+    known = Schema::CURRENT.version
+)]
+pub(crate) struct NewerSchema(Schema);
