@@ -12,6 +12,7 @@ mod conformance;
 mod file;
 mod postgres;
 mod cluster;
+mod releases;
 
 mod checker;
 mod nodes;

@@ -10,10 +10,16 @@ mod auction;
 #[path = "../../../../examples/durable_auction/room.rs"]
 mod room;
 
+#[path = "../../../../tests/releases/node/main.rs"]
+mod release;
+
 mod program;
 mod crashing;
 mod protocol;
 
 fn main() -> std::process::ExitCode {
-    program::main()
+    match std::env::var_os("RELEASE_TASK") {
+        Some(_) => release::main(),
+        None => program::main(),
+    }
 }

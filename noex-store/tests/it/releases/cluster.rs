@@ -1,0 +1,157 @@
+//! `Cluster`: nodes that run `tests/releases/node/load.rs`, and what they have printed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::process::Child;
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde::Deserialize;
+use tempfile::TempDir;
+
+use super::program::Program;
+use crate::postgres_server::PostgresServer;
+use crate::support::{eventually, free_port};
+
+pub(super) const TOKEN: &str = "5d1c8e3fa94b7720";
+
+/// The servers that each node calls: 12 of three kinds, and the named one.
+const SERVERS: usize = 37;
+
+/// A line that a node has printed.
+#[derive(Debug, Deserialize)]
+pub(super) struct Outcome {
+    pub(super) kind: String,
+    pub(super) item: usize,
+    /// The run that has answered.
+    pub(super) by: Option<usize>,
+    /// The number of calls from each run that the server has handled.
+    #[serde(default)]
+    pub(super) counts: BTreeMap<usize, u64>,
+    pub(super) error: Option<String>,
+}
+
+/// One run of a node.
+pub(super) struct Run {
+    pub(super) program: Program,
+    pub(super) http_port: u16,
+    process: Child,
+}
+
+pub(super) struct Cluster {
+    /// All runs so far. The index is the number of the run.
+    pub(super) runs: Vec<Run>,
+    /// The current run of each node.
+    pub(super) running: [usize; 3],
+    ports: [u16; 3],
+    /// Random, so that these nodes don't join another test that reuses a port.
+    secret: String,
+    database: PostgresServer,
+    folder: TempDir,
+}
+
+impl Cluster {
+    pub(super) async fn start(programs: [&Program; 3]) -> Self {
+        let mut cluster = Self {
+            runs: Vec::new(),
+            running: [0; 3],
+            ports: [(); 3].map(|()| free_port()),
+            secret: format!("{:032x}", rand::random::<u128>()),
+            database: PostgresServer::new().await,
+            folder: TempDir::new().unwrap(),
+        };
+        for (node, program) in programs.into_iter().enumerate() {
+            cluster.start_node(node, program);
+        }
+        cluster.served().await;
+        cluster
+    }
+
+    /// Restarts a node with another program, as a deployment does.
+    pub(super) async fn replace(&mut self, node: usize, program: &Program) {
+        let process = &mut self.runs[self.running[node]].process;
+        kill_process(Pid::from_child(process), Signal::TERM).unwrap();
+        eventually("it has ended", async || {
+            process.try_wait().unwrap().is_some()
+        })
+        .await;
+        assert!(process.wait().unwrap().success());
+        self.start_node(node, program);
+        self.served().await;
+    }
+
+    /// Returns the complete lines that a run has printed.
+    pub(super) fn outcomes(&self, run: usize) -> Vec<Outcome> {
+        self.outcomes_after(run, &mut 0)
+    }
+
+    pub(super) fn log(&self, run: usize) -> String {
+        fs::read_to_string(self.folder.path().join(format!("{run}.log"))).unwrap()
+    }
+
+    fn outcomes_after(&self, run: usize, offset: &mut usize) -> Vec<Outcome> {
+        let text = fs::read_to_string(self.folder.path().join(format!("{run}.out"))).unwrap();
+        let end = text.rfind('\n').map_or(0, |index| index + 1);
+        let lines = text[std::mem::replace(offset, end)..end].lines();
+        let outcomes = lines.map(|line| serde_json::from_str::<Outcome>(line).unwrap());
+        outcomes
+            .inspect(|it| assert!(it.error.is_none(), "a call of run {run} failed: {it:?}"))
+            .collect()
+    }
+
+    /// Waits until each node has new answers from every server, and from the group members and
+    /// publishers of every node.
+    async fn served(&self) {
+        for run in self.running {
+            let (mut offset, mut seen) = (0, BTreeSet::new());
+            self.outcomes_after(run, &mut offset);
+            eventually("all servers answer", async || {
+                let outcomes = self.outcomes_after(run, &mut offset).into_iter();
+                let is_current = |it: &Outcome| self.running.contains(&it.by.unwrap());
+                seen.extend(outcomes.filter(is_current).map(|it| (it.kind, it.item)));
+                seen.len() == SERVERS + 2 * self.running.len()
+            })
+            .await;
+        }
+    }
+
+    fn start_node(&mut self, node: usize, program: &Program) {
+        let (run, http_port) = (self.runs.len(), free_port());
+        let file = |ending| File::create(self.folder.path().join(format!("{run}.{ending}")));
+        let seeds = self.ports.map(|port| format!("127.0.0.1:{port}"));
+        let process = program
+            .command("serve")
+            .env("RELEASE_RUN", run.to_string())
+            .env("NOEX_NAME", format!("n{node}"))
+            .env("NOEX_LISTEN", "127.0.0.1")
+            .env("NOEX_PORT", self.ports[node].to_string())
+            .env("NOEX_SEEDS", seeds.join(","))
+            .env("NOEX_SECRET", &self.secret)
+            .env("NOEX_STORE", self.database.url())
+            .env("NOEX_HTTP", http_port.to_string())
+            .env("NOEX_HTTP_TOKEN", TOKEN)
+            .env("NOEX_LOG", "json")
+            .stdout(file("out").unwrap())
+            .stderr(file("log").unwrap())
+            .spawn()
+            .unwrap();
+        self.running[node] = run;
+        self.runs.push(Run {
+            program: program.clone(),
+            http_port,
+            process,
+        });
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for run in &mut self.runs {
+            run.process.kill().unwrap();
+            run.process.wait().unwrap();
+        }
+        if std::thread::panicking() {
+            self.folder.disable_cleanup(true);
+            eprintln!("the logs are in {}", self.folder.path().display());
+        }
+    }
+}

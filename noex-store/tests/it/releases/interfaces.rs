@@ -1,0 +1,158 @@
+//! Compares variables, keys, routes, metrics and flags with those of a real node of each release.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::{BufRead, BufReader, Write, read_to_string};
+use std::net::TcpStream;
+use std::process::Command;
+
+use serde_json::Value;
+use tempfile::NamedTempFile;
+
+use super::cluster::{Cluster, TOKEN};
+use super::program::{Program, Release, log_of};
+use crate::support::{TIMEOUT, eventually};
+
+/// Returns the variables for the keys of a configuration file.
+fn variables_of(settings: &str) -> BTreeMap<String, String> {
+    let keys = settings.lines().filter_map(|line| line.split_once(" = "));
+    keys.map(|(key, value)| {
+        let value = value.replace(['"', '[', ']', ' '], "");
+        (format!("NOEX_{}", key.to_uppercase()), value)
+    })
+    .collect()
+}
+
+#[test]
+#[ignore = "needs `scripts/releases.sh node`"]
+fn contract_c80_the_keys_and_variables_of_each_release_are_read() {
+    let secrets = NamedTempFile::new().unwrap();
+    fs::write(&secrets, "3f9c2a7e51d84b06a1c7\n").unwrap();
+    for release in Release::all() {
+        let path = release.fixture("settings.toml");
+        let variables = variables_of(&fs::read_to_string(&path).unwrap());
+        let others = ["CONFIG", "SECRET_FILE", "STORE", "HTTP", "HTTP_TOKEN"];
+        let names = variables.keys().cloned();
+        let names: Vec<_> = names.chain(others.map(|it| format!("NOEX_{it}"))).collect();
+        for program in [release.program(), Program::current()] {
+            let start = || program.command("start");
+            log_of(start().env("NOEX_CONFIG", &path)).unwrap();
+            log_of(start().envs(&variables)).unwrap();
+            let secret_file = secrets.path().to_str().unwrap();
+            let local = [("NOEX_PORT", "0"), ("NOEX_LISTEN", "127.0.0.1")];
+            log_of(start().envs(local).env("NOEX_SECRET_FILE", secret_file)).unwrap();
+        }
+        // A variable that is no longer read would not be refused.
+        let refused = |program: Program| -> BTreeSet<_> {
+            let is_refused = |name: &&String| {
+                let mut start = program.command("start");
+                start.envs([("NOEX_PORT", "0"), ("NOEX_LISTEN", "127.0.0.1")]);
+                log_of(start.env("NOEX_HTTP", "0").env(name, "?,,@")).is_err()
+            };
+            names.iter().filter(is_refused).collect()
+        };
+        let (old, new) = (refused(release.program()), refused(Program::current()));
+        assert!(old.len() > 20 && old.is_subset(&new), "{old:?}\n{new:?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
+async fn contract_c80_the_routes_metrics_and_flags_of_each_release_stay() {
+    for release in Release::all() {
+        let current = Program::current();
+        let cluster = Cluster::start([&release.program(), &current, &current]).await;
+        let (old, new) = (cluster.runs[0].http_port, cluster.runs[1].http_port);
+        for port in [old, new] {
+            eventually("the dashboard has data", async || {
+                !keys(&body(port, "GET /api/moment")).is_empty()
+            })
+            .await;
+            check_flags(port);
+        }
+
+        let routes = fs::read_to_string(release.fixture("routes.txt")).unwrap();
+        for route in routes.lines() {
+            let status = send(old, route).0;
+            assert!(!status.contains(" 404 "), "{route}");
+            assert_eq!(send(new, route).0, status, "{route}");
+            // This is a stream.
+            if route != "GET /api/live" {
+                let (old, new) = (keys(&body(old, route)), keys(&body(new, route)));
+                assert!(old.is_subset(&new), "{route}: {old:?}\n{new:?}");
+            }
+        }
+
+        let (old, new) = (metrics(old), metrics(new));
+        assert!(old.len() > 30, "{old:?}");
+        for (metric, labels) in old {
+            let new_labels = new.get(&metric).expect(&metric);
+            // A metric without samples shows no labels.
+            assert!(
+                new_labels.is_empty() || labels.is_subset(new_labels),
+                "{metric}"
+            );
+        }
+
+        for run in 0..2 {
+            let log = cluster.log(run);
+            let line = keys(log.lines().next().unwrap());
+            assert!(
+                ["timestamp", "level", "fields", "target"]
+                    .iter()
+                    .all(|it| line.contains(*it))
+            );
+        }
+    }
+}
+
+fn check_flags(port: u16) {
+    let (cli, port) = (std::env::current_exe().unwrap(), port.to_string());
+    let run = |arguments: &[&str]| {
+        let mut command = Command::new(cli.with_file_name("../noex"));
+        command.args(arguments).env("NOEX_HTTP_TOKEN", TOKEN);
+        let output = command.output().expect("run `cargo build -p noex-cli`");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    assert!(run(&["status", &port]).contains("n2"));
+    assert!(keys(&run(&["status", "--json", &port])).contains("problems"));
+    assert!(run(&["-h"]).contains("top") && run(&["--help"]).contains("top"));
+}
+
+/// Returns the status line of the response, and the rest.
+fn send(port: u16, request: &str) -> (String, BufReader<TcpStream>) {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let headers = format!("host: localhost\r\nauthorization: Bearer {TOKEN}");
+    let request = format!("{request} HTTP/1.0\r\n{headers}\r\n\r\n");
+    stream.write_all(request.as_bytes()).unwrap();
+    let (mut status, mut rest) = (String::new(), BufReader::new(stream));
+    rest.read_line(&mut status).unwrap();
+    (status, rest)
+}
+
+fn body(port: u16, request: &str) -> String {
+    let rest = read_to_string(send(port, request).1).unwrap();
+    rest.split_once("\r\n\r\n").unwrap().1.into()
+}
+
+/// Returns the keys of a JSON object, or nothing for any other text.
+fn keys(text: &str) -> BTreeSet<String> {
+    let object: BTreeMap<String, Value> = serde_json::from_str(text).unwrap_or_default();
+    object.into_keys().collect()
+}
+
+/// Returns the name and type of each metric, with the names of its labels.
+fn metrics(port: u16) -> BTreeMap<String, BTreeSet<String>> {
+    let text = body(port, "GET /metrics");
+    let metrics = text.split("# TYPE ").skip(1).map(|metric| {
+        let (name, samples) = metric.split_once('\n').unwrap();
+        let before_values = samples
+            .split_inclusive("=\"")
+            .filter_map(|it| it.strip_suffix("=\""));
+        let labels = before_values.filter_map(|it| it.rsplit(['{', ',']).next());
+        (name.into(), labels.map(String::from).collect())
+    });
+    metrics.collect()
+}

@@ -1,0 +1,9 @@
+//! Tests that what each release has stored and offered still works. `tests/releases` has the list
+//! of releases, their fixtures, and the program that runs here.
+
+mod program;
+mod stored;
+mod schema;
+mod cluster;
+mod upgrade;
+mod interfaces;

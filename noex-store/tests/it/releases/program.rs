@@ -1,0 +1,94 @@
+//! `Release`, and the program of `tests/releases/node` as built against a release or the working
+//! tree.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use tempfile::TempDir;
+
+use crate::postgres_server::PostgresServer;
+use crate::support::run;
+
+fn repository() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
+/// The commit of a release.
+#[derive(Debug)]
+pub(super) struct Release(String);
+
+impl Release {
+    /// Returns all releases, the oldest first.
+    pub(super) fn all() -> Vec<Self> {
+        let list = fs::read_to_string(repository().join("tests/releases/list.txt")).unwrap();
+        let releases: Vec<_> = list.lines().map(|it| Self(it.into())).collect();
+        assert!(!releases.is_empty());
+        releases
+    }
+
+    pub(super) fn fixture(&self, name: &str) -> PathBuf {
+        repository().join(format!("tests/releases/{}/{name}", self.0))
+    }
+
+    /// Unpacks a file that the release has written into `folder`, and returns its URL.
+    pub(super) fn unpack(&self, name: &str, folder: &TempDir) -> String {
+        let path = folder.path().join(name);
+        run(Command::new("gzip")
+            .arg("-d")
+            .stdin(File::open(self.fixture(&format!("{name}.gz"))).unwrap())
+            .stdout(File::create(&path).unwrap()));
+        format!("file:{}", path.display())
+    }
+
+    /// Starts a database server, and restores the dump of the release.
+    pub(super) async fn restore(&self) -> PostgresServer {
+        let server = PostgresServer::new().await;
+        run(Command::new("psql")
+            .args(["--no-psqlrc", "--set=ON_ERROR_STOP=1", &server.url()])
+            .stdin(File::open(self.fixture("dump.sql")).unwrap()));
+        server
+    }
+
+    pub(super) fn program(&self) -> Program {
+        let path = repository().join(format!("target/releases/{}/node", self.0));
+        assert!(path.exists(), "run `scripts/releases.sh node` first");
+        Program(path)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Program(PathBuf);
+
+impl Program {
+    pub(super) fn current() -> Self {
+        let test = std::env::current_exe().unwrap();
+        Self(test.with_file_name("../examples/test_store_node"))
+    }
+
+    pub(super) fn command(&self, task: &str) -> Command {
+        let mut command = Command::new(&self.0);
+        command.env_clear().env("RELEASE_TASK", task);
+        command.stdin(Stdio::null());
+        command
+    }
+
+    /// Runs a task on the store at `url`. Returns the log, as an error if the task has failed.
+    pub(super) fn run(&self, task: &str, url: &str) -> Result<String, String> {
+        log_of(
+            self.command(task)
+                .env("NOEX_PORT", "0")
+                .env("NOEX_STORE", url),
+        )
+    }
+}
+
+/// Runs a node. Returns its log, as an error if it has failed.
+pub(super) fn log_of(command: &mut Command) -> Result<String, String> {
+    let output = command.output().unwrap();
+    let log = String::from_utf8(output.stderr).unwrap();
+    match output.status.success() {
+        true => Ok(log),
+        false => Err(log),
+    }
+}

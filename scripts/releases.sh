@@ -1,0 +1,150 @@
+#!/usr/bin/env bash
+# Checks that the working tree keeps what each release in tests/releases/list.txt has offered.
+#
+#   scripts/releases.sh                       # all of the next three, for each release
+#   scripts/releases.sh node                  # builds a node of the release, for the upgrade tests
+#   scripts/releases.sh items                 # compares the public items and their signatures
+#   scripts/releases.sh programs              # builds and runs its examples and its guide
+#   scripts/releases.sh fixtures COMMIT URL   # for a new release; URL is an empty database
+#
+# Everything is built in target/releases. docs/design/releases.md explains the checks.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+tree=$PWD
+place=$tree/target/releases
+export CARGO_TARGET_DIR=$place/build
+built=$CARGO_TARGET_DIR/debug
+export LC_ALL=C
+
+main() {
+    if [[ ${1-} == fixtures && $# == 3 ]]; then
+        prepare "$2"
+        build_node "$2"
+        write_fixtures "$2" "$3"
+        return
+    fi
+    (($# > 0)) || set -- node items programs
+    local release step
+    for release in $(<tests/releases/list.txt); do
+        prepare "$release"
+        for step in "$@"; do
+            echo "== $release: $step"
+            case $step in
+                node) build_node "$release" ;;
+                items) compare_items "$release" ;;
+                programs) run_programs "$release" ;;
+                *) fail "there is no step '$step'" ;;
+            esac
+        done
+    done
+}
+
+fail() {
+    echo "releases: $*" >&2
+    exit 1
+}
+
+# Makes two packages: `old` depends on the release, and `new` on the working tree.
+prepare() {
+    local folder=$place/$1
+    if [[ ! -d $folder/source ]]; then
+        git cat-file -e "$1^{commit}" || fail "this clone lacks $1; run 'git fetch --unshallow'"
+        mkdir -p "$folder/unpacking"
+        git archive "$1" | tar -x -C "$folder/unpacking"
+        mv "$folder/unpacking" "$folder/source"
+    fi
+    make_package "$1" "$folder/old" "$folder/source"
+    make_package "$1" "$folder/new" "$tree"
+}
+
+make_package() {
+    local release=$1 package=$2 noex=$3
+    mkdir -p "$package/src"
+    sed "s|\"NOEX\"|\"$noex\"|" "tests/releases/$release/manifest.toml" >"$package/Cargo.toml"
+    cp "$noex/Cargo.lock" "$package"
+    echo 'pub use noex; #[cfg(doctest)] mod guide; #[cfg(doctest)] mod readme;' \
+        >"$package/src/lib.rs"
+}
+
+build_node() (
+    cd "$place/$1/old"
+    mkdir -p src/bin/node
+    cp "$tree"/tests/releases/node/* src/bin/node
+    cargo build --quiet --bin node
+    mv "$built/node" ../node
+)
+
+compare_items() {
+    local folder=$place/$1
+    list_items "$folder/old" >"$folder/old/items"
+    list_items "$folder/new" >"$folder/new/items"
+    grep -qF 'struct.Node: pub async fn start_local() -> Node' "$folder/old/items" ||
+        fail "can't read the pages of this rustdoc"
+    local missing
+    missing=$(comm -23 "$folder/old/items" "$folder/new/items")
+    [[ -z $missing ]] || fail "$1 has items that the working tree lacks:"$'\n'"$missing"
+    echo "all $(wc -l <"$folder/old/items") lines of its API are there"
+}
+
+# Prints each documented item, member and trait implementation, without the names of parameters.
+list_items() (
+    cd "$1"
+    cargo build --quiet --lib
+    rm -rf doc
+    echo 'pub use programs::noex::*;' | rustdoc - --crate-name api --edition 2024 \
+        --cap-lints allow --extern "programs=$built/libprograms.rlib" -L "$built/deps"
+    cd doc/api
+    # shellcheck disable=SC2016 # The variables are those of Perl.
+    find . -name '*.*.html' -print0 | xargs -0 perl -CS -0777 -ne '
+        next if /http-equiv="refresh"/;
+        my $page = $ARGV =~ s{^\./|\.html$}{}gr;
+        s/id="blanket-implementations".*//s;
+        print "$page\n";
+        my @items = /class="code-header">(.*?)<\/h[34]>/gs;
+        push @items, /id="(?:variant\.[\w.]+\.field|structfield)\.\w+".*?(<code>.*?)<\/code>/gs;
+        push @items, /class="rust item-decl">(.*?)<\/pre>/s if $page =~ /\b(fn|type|constant)\./;
+        for (@items) {
+            s/<div class="where">/ /g; s/<[^>]*>//g;
+            s/&lt;/</g; s/&gt;/>/g; s/&amp;/&/g; s/&#39;/\x27/g;
+            s/\s+/ /g; s/\( /(/g; s/,? \)/)/g; s/\bconst fn\b/fn/;
+            s/\b[a-z_]\w*: //g if /\bfn /;
+            print "$page: $_\n" unless /^impl\S* !|\b(Freeze|UnsafeUnpin) for/;
+        }' | sort -u
+)
+
+# Builds the programs of the release against the working tree, and runs those that end by themselves.
+run_programs() (
+    cd "$place/$1/source"
+    tar -c -T "$tree/tests/releases/$1/programs.txt" | tar -x -C ../new
+    cd ../new
+    cargo test --quiet
+    "$built/examples/million" 10000
+    "$built/examples/soak" 0.05
+    "$built/examples/cluster" </dev/null
+)
+
+write_fixtures() {
+    local node=$place/$1/node fixtures=$tree/tests/releases/$1 files
+    [[ ! -e $fixtures/dump.sql ]] || fail "the fixtures of a release never change"
+    files=$(mktemp -d)
+    export NOEX_PORT=0 RUST_LOG=warn
+    RELEASE_TASK="write" NOEX_STORE=file:$files/closed.redb "$node"
+    write_and_kill "$node" "file:$files/killed.redb"
+    gzip -9 -n "$files"/*.redb
+    mv "$files"/*.gz "$fixtures"
+    write_and_kill "$node" "$2"
+    pg_dump --no-owner "$2" | grep -v '^\\\(un\)\?restrict\|^--\|^$' >"$fixtures/dump.sql"
+    rmdir "$files"
+}
+
+write_and_kill() {
+    local line
+    coproc writer { RELEASE_TASK=write-and-stay NOEX_STORE=$2 exec "$1"; }
+    local pid=$!
+    read -r line <&"${writer[0]}"
+    kill -9 "$pid"
+    wait "$pid" || [[ $line == written ]]
+}
+
+main "$@"
