@@ -207,7 +207,7 @@ pub fn lane(bytes: &[u8]) {
 
 /// Decodes a message of the membership protocol. If that succeeds, it must survive a round trip.
 pub fn membership(bytes: &[u8]) {
-    if let Ok(message) = rmp_serde::from_slice::<Message>(bytes) {
+    if let Ok(message) = noex_core::codec::decode_value::<Message>(bytes) {
         let again = rmp_serde::to_vec_named(&message).expect("writing to memory does not fail");
         assert!(rmp_serde::from_slice::<Message>(&again).is_ok_and(|read| read == message));
     }

@@ -90,6 +90,17 @@ pub fn immediately<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
+/// Runs `work`, and discards the effects that it holds.
+#[inline]
+pub(crate) fn discarding<T>(work: impl FnOnce() -> T) -> T {
+    let before = are_held().then(|| with_current(|it| it.state.lock().current.len()));
+    let done = work();
+    if let Some(before) = before {
+        drop(with_current(|it| it.state.lock().current.split_off(before)));
+    }
+    done
+}
+
 fn with_current<T>(work: impl FnOnce(&Effects) -> T) -> T {
     CURRENT.with_borrow(|effects| work(effects.as_ref().expect("effects are held")))
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use noex_core::codec::{decode_value, encode_value};
+use noex_core::codec;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::Process;
 use noex_core::{CallError, EventKind, ExitReason, Wire, report};
@@ -15,6 +15,7 @@ use crate::{Context, GenServer, Request};
 pub struct StateCodec<S> {
     encode: fn(&S) -> Result<Bytes, CallError>,
     decode: fn(&[u8]) -> Result<S, CallError>,
+    check: fn(&[u8]) -> Result<(), CallError>,
     /// The format number of the stored state. `None` unless the server is durable.
     pub(crate) format: Option<u32>,
 }
@@ -22,8 +23,9 @@ pub struct StateCodec<S> {
 impl<S: Wire> StateCodec<S> {
     /// Encodes the state like a message, with its `Serialize` and `Deserialize`.
     pub const SERDE: Self = Self {
-        encode: encode_value,
-        decode: decode_value,
+        encode: codec::encode_state,
+        decode: codec::decode_state,
+        check: codec::check_state::<S>,
         format: None,
     };
 
@@ -60,6 +62,19 @@ pub(crate) fn encode_state<S: GenServer>(state: &S) -> Result<Bytes, CallError> 
     (S::STATE_CODEC
         .expect("the server is movable or durable")
         .encode)(state)
+}
+
+/// Checks that the result of `encode_state` can be decoded again.
+pub(crate) fn check_state<S: GenServer>(bytes: &[u8]) -> Result<(), CallError> {
+    (S::STATE_CODEC.expect("the server is durable").check)(bytes)
+}
+
+/// Returns the text of an error of the state codec, which is not about a message.
+pub(crate) fn cause_of(error: &CallError) -> String {
+    match error {
+        CallError::Codec(cause) => cause.to_string(),
+        other => other.to_string(),
+    }
 }
 
 /// Where the initial state of a server comes from.
@@ -110,13 +125,14 @@ pub(crate) fn release_state<S: GenServer>(state: S, reason: &ExitReason, cx: &Co
     // Drop the state before sending it, so that its destructor has finished when the server starts
     // on the new node.
     drop(state);
-    match encoded {
+    let (server, pid) = (S::protocol(), cx.pid());
+    match encoded.map_err(|error| cause_of(&error)) {
         // Ignore the error: sending only fails if the host, which requested the move, has ended.
         Ok(bytes) => drop(tx.send(bytes)),
         Err(error) => report!(
-            error, cx.node(), EventKind::StateLost, %error,
-            "state can't be encoded: the server starts again without it; mark fields that can't \
-             move with #[serde(skip)]"
+            error, cx.node(), EventKind::StateLost, server, %pid, %error,
+            "state can't be encoded: the server starts again without it; change the field, or mark \
+             it with #[serde(skip)]"
         ),
     }
 }

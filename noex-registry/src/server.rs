@@ -96,7 +96,7 @@ impl RegistryServer {
             Info::Node(PeerEvent::Down { peer, .. }) => Input::NodeDown {
                 node: peer.creation,
             },
-            Info::Flood { from, payload } => match rmp_serde::from_slice(&payload) {
+            Info::Flood { from, payload } => match noex_core::codec::decode_value(&payload) {
                 Ok(message) => Input::Message { from, message },
                 Err(error) => {
                     tracing::warn!(

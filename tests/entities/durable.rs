@@ -421,9 +421,12 @@ async fn without_a_store_the_error_says_what_to_set() {
 #[tokio::test(start_paused = true)]
 async fn a_state_that_is_too_deep_to_be_loaded_is_not_stored() {
     on_one_node(async |_net, _store, purse| {
-        for _ in 0..100 {
-            drop(purse.nest().await);
+        for _ in 1..128 {
+            purse.nest().await.unwrap();
         }
+        let error = purse.nest().await.unwrap_err().to_string();
+        assert!(error.contains("at `nested[0]"), "{error}");
+        assert!(error.contains("the limit of 128 levels"), "{error}");
         purse.stop().await.unwrap();
         assert_eq!(purse.coins().await, Ok(0));
     })

@@ -25,3 +25,5 @@ mod simulation;
 mod durable;
 mod durable_cluster;
 mod durable_simulation;
+
+mod values;

@@ -1,6 +1,7 @@
 //! The core's rules for calls, links, monitors, exits and timers. A test runs twice: with its
 //! pairs of processes on one node, and on two nodes in different programs.
 
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
@@ -9,6 +10,10 @@ use noex::prelude::{CallError, GenServer, Node, NodeId, Pid};
 use noex::process::LocalNode;
 use noex::{CastError, ReplyTo};
 use noex_core::Target;
+use noex_core::call::ReplyFuture;
+use noex_core::codec::{self, Payload};
+use noex_core::signal::Encoded;
+use noex_gen_server::entity::protocol_of;
 
 use crate::mesh::Mesh;
 use crate::puppet::Action::{
@@ -16,7 +21,7 @@ use crate::puppet::Action::{
     Link, Monitor, Note, Nothing, Panic, PassKeptReply, PassReply, Register, ReplyAfter, Resume,
     Stop, Suspend, TrapExit, Unlink,
 };
-use crate::puppet::{Puppet, PuppetCall, Seen};
+use crate::puppet::{Filter, Puppet, PuppetCall, Seen};
 use crate::support::{Plan, TIMEOUT, config, eventually};
 
 const SHORT: Duration = Duration::from_millis(30);
@@ -531,6 +536,35 @@ async fn a_message_that_fails_to_decode_after_its_handle_is_a_codec_error() {
         assert_eq!(seen(b).await, [], "the server continues");
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn contract_c66_a_message_of_thousands_of_levels_fails_its_call_and_no_node() {
+    let mesh = Mesh::start_with(config("t").heartbeat_interval(TIMEOUT), [with_puppet("b")]).await;
+    let _inside = mesh.enter();
+    let (node, b) = (
+        LocalNode::current().unwrap(),
+        start_on(&mesh.others[0].id).await,
+    );
+    let is_too_deep = |result: Result<(), CallError>| {
+        let error = result.unwrap_err().to_string();
+        assert!(error.contains("at `Filter[0].Not.Not"), "{error}");
+        assert!(error.contains("the limit of 128 levels"), "{error}");
+    };
+    let word = Filter::Word("x".into());
+    let deep = (0..5_000).fold(word, |inner, _| Filter::Not(Box::new(inner)));
+    is_too_deep(Puppet::call(b, |reply| PuppetCall::Filter(deep, reply)).await);
+
+    // The same message, as a node of version 0.1.0 sends it.
+    let (answer, reply, _guard) = ReplyFuture::<()>::new(&node, TIMEOUT, Waker::noop());
+    let (_, replies) = codec::encode(&node, b.creation(), &reply).unwrap();
+    let nots = b"\x81\xa3Not".repeat(5_000);
+    let bytes = [b"\x81\xa6Filter\x92", &nots[..], b"\x81\xa4Word\xa1x\x00"].concat();
+    let (protocol, payload) = (protocol_of::<Puppet>(), Payload::copy_from_slice(&bytes));
+    let message = Encoded::new(None, protocol, Some(TIMEOUT), replies, payload);
+    node.send_message(&Target::Process(b), message).unwrap();
+    is_too_deep(answer.await);
+    assert_eq!(seen(b).await, [], "the server continues");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

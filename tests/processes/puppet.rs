@@ -71,6 +71,14 @@ pub(crate) enum PuppetCall {
     Zeros(usize, ReplyTo<Bytes>),
     /// Decoding this call fails after its reply handle was decoded.
     Undecodable(ReplyTo<()>, #[serde(deserialize_with = "refuse")] ()),
+    /// Does nothing with the filter.
+    Filter(Filter, ReplyTo<()>),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Filter {
+    Not(Box<Self>),
+    Word(String),
 }
 
 #[derive(Default)]
@@ -109,7 +117,7 @@ impl GenServer for Puppet {
                 reply.send([info.monitored_by, info.links].concat());
             }
             PuppetCall::Zeros(size, reply) => reply.send(vec![0; size].into()),
-            PuppetCall::Undecodable(reply, ()) => reply.send(()),
+            PuppetCall::Undecodable(reply, ()) | PuppetCall::Filter(_, reply) => reply.send(()),
         }
         Flow::Continue
     }

@@ -197,7 +197,7 @@ async fn read_all(
 
 fn event_of(session: SessionId, frame: Frame) -> Result<Option<DriverEvent>, StreamError> {
     match frame {
-        Frame::Control(body) => match rmp_serde::from_slice(&body) {
+        Frame::Control(body) => match noex_core::codec::decode_value(&body) {
             Ok(message) => Ok(Some(DriverEvent::Message { session, message })),
             // Later versions may send messages that this one does not know.
             Err(error) => {

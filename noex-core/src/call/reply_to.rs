@@ -129,7 +129,7 @@ fn drop_replier(replier: Replier) {
 
 impl<R: Send + 'static> Serialize for ReplyTo<R> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // rmp-serde probes the elements of a sequence to see whether they are bytes. The probe must
+        // The encoder probes the elements of a sequence to see whether they are bytes. The probe must
         // not take the handle, so wrap the handle in a newtype, which the probe does not enter.
         serializer.serialize_newtype_struct("ReplyTo", &Export(&self.0))
     }
@@ -142,7 +142,13 @@ impl<R: Send + 'static> Serialize for Export<'_, R> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Check the serializer before taking the handle, so that the handle stays usable if a
         // serializer other than noex's is used.
-        let (node, to) = codec::destination().map_err(S::Error::custom)?;
+        let (node, to) = match codec::destination() {
+            Ok(destination) => destination,
+            Err(outside) => {
+                let index = codec::export_on_trial().ok_or(outside);
+                return serializer.serialize_u32(index.map_err(S::Error::custom)?);
+            }
+        };
         let address = match self.0.take() {
             Some(Replier::Local(replier)) => node.open_call(replier, to),
             Some(Replier::Remote(remote)) => remote.pass_on(to),
@@ -159,8 +165,11 @@ impl<R: Send + 'static> Serialize for Export<'_, R> {
 impl<'de, R: Send + 'static> Deserialize<'de> for ReplyTo<R> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let index = u32::deserialize(deserializer)?;
-        let remote = codec::import(index).map_err(D::Error::custom)?;
-        Ok(Self(Handle::remote(remote)))
+        match codec::import(index) {
+            Ok(remote) => Ok(Self(Handle::remote(remote))),
+            Err(_outside) if codec::is_trial() => Ok(Self(Handle::empty())),
+            Err(error) => Err(D::Error::custom(error)),
+        }
     }
 }
 

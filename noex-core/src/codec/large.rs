@@ -20,6 +20,17 @@ pub(super) fn run_large(work: &mut dyn FnMut()) {
     tokio::task::block_in_place(work);
 }
 
+/// Runs `work`, with [`run_large`] if it `is_large` and another thread can take over.
+#[inline]
+pub(super) fn run_large_if<T>(is_large: bool, mut work: impl FnMut() -> T) -> T {
+    if !(is_large && is_worker()) {
+        return work();
+    }
+    let mut done = None;
+    run_large(&mut || done = Some(work()));
+    done.expect("the closure has run")
+}
+
 #[cfg(test)]
 #[cfg(not(noex_loom))]
 mod tests {

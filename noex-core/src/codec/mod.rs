@@ -1,17 +1,35 @@
-//! The payload codec, which encodes messages for other nodes.
+//! The payload codec, which encodes messages for other nodes, and the states of servers.
 //!
 //! The format is MessagePack with named fields. Reply handles are sent next to the payload, in the
-//! same frame.
+//! same frame. `docs/design/values.md` explains how a value comes back as it was.
 
-mod node_local;
-mod large;
-mod parts;
 mod payload;
+mod state;
+mod node_local;
 mod shared_bytes;
+mod scope;
+mod parts;
+mod large;
+mod limits;
+mod form;
+mod encoder;
+mod only_byte;
+mod token;
+mod decoder;
+mod trial;
+mod loss;
+mod repair;
+mod error;
+mod path;
 
+pub use limits::DEPTH_MAX;
 pub use node_local::NodeLocal;
 pub use parts::Payload;
 pub use payload::{Wire, decode_value, encode, encode_into, encode_value};
 pub use shared_bytes::Bytes;
+pub use state::{check_state, decode_state, encode_state};
 
-pub(crate) use payload::{decode, destination, export, export_again, import, keep_dropped};
+pub(crate) use payload::decode;
+pub(crate) use scope::{
+    destination, export, export_again, export_on_trial, import, is_trial, keep_dropped,
+};

@@ -6,7 +6,7 @@ use serde::de::Error as _;
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::payload::mark_local_only;
+use super::scope::mark_local_only;
 
 /// Wraps a part of a message that can't leave its node, such as a channel or a closure.
 ///

@@ -1,12 +1,13 @@
 //! `Payload`: an encoded value, which can share memory with the `Bytes` in it.
 
 use std::cell::Cell;
-use std::io::{self, Write};
 use std::mem::take;
 
 use bytes::Bytes;
 
+use super::error::Error;
 use super::large::{LARGE_SIZE, is_worker};
+use super::token::Reader;
 
 /// The minimum size at which [`Bytes`](super::Bytes) share their memory with the payload. Smaller
 /// ones are copied, because that is faster.
@@ -101,6 +102,11 @@ impl<const INLINE: usize> Payload<INLINE> {
         }
     }
 
+    #[inline]
+    pub(super) fn reader(&self) -> Reader<'_> {
+        Reader::of_parts(self.parts())
+    }
+
     /// Returns all bytes. A large payload is only copied if it has several parts.
     #[must_use]
     pub fn into_bytes(self) -> Bytes {
@@ -131,6 +137,7 @@ impl Eq for Payload {}
 /// so that the encoding can restart without blocking other tasks.
 pub(super) struct PayloadWriter {
     earlier: Vec<Bytes>,
+    earlier_size: usize,
     last: Vec<u8>,
     /// The maximum size of `last`. Shared parts don't count, because they are not copied and so
     /// cost no time.
@@ -145,6 +152,7 @@ impl PayloadWriter {
         last.clear();
         Self {
             earlier: Vec::new(),
+            earlier_size: 0,
             last,
             limit: LARGE_SIZE,
             has_stopped: false,
@@ -154,6 +162,7 @@ impl PayloadWriter {
     /// Discards the output, and removes the limit.
     pub(super) fn restart(&mut self) {
         self.earlier.clear();
+        self.earlier_size = 0;
         self.last.clear();
         self.limit = usize::MAX;
     }
@@ -170,49 +179,87 @@ impl PayloadWriter {
         let _thread_exits = BUFFER.try_with(|buffer| buffer.set(take(&mut self.last)));
     }
 
-    /// The slow path of `write_all`, for bytes that are large enough to be shared or don't fit into
-    /// the buffer.
+    #[inline]
+    pub(super) fn put(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        if bytes.len() >= SHARED_SIZE_MIN || bytes.len() > self.last.capacity() - self.last.len() {
+            return self.put_large(bytes);
+        }
+        self.last.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    /// Appends about `len` bytes.
+    #[inline]
+    pub(super) fn extend(
+        &mut self,
+        len: usize,
+        bytes: impl Iterator<Item = u8>,
+    ) -> Result<(), Error> {
+        if len > self.last.capacity() - self.last.len() {
+            self.grow(len)?;
+        }
+        self.last.extend(bytes);
+        Ok(())
+    }
+
+    /// Returns the output from `position` on. Shared parts in it are copied first.
+    pub(super) fn since(&mut self, position: usize) -> &mut [u8] {
+        if position < self.earlier_size {
+            self.earlier.push(take(&mut self.last).into());
+            (self.last, self.earlier_size) = (take(&mut self.earlier).concat(), 0);
+        }
+        &mut self.last[position - self.earlier_size..]
+    }
+
+    /// Discards the output from `position` on.
+    pub(super) fn truncate(&mut self, position: usize) {
+        let discarded = self.since(position).len();
+        self.last.truncate(self.last.len() - discarded);
+    }
+
+    /// Returns the size of the output.
+    #[inline]
+    pub(super) const fn position(&self) -> usize {
+        self.earlier_size + self.last.len()
+    }
+
+    /// Returns the output from `position` on, or nothing if that has a shared part.
+    #[inline]
+    pub(super) fn copied_since(&self, position: usize) -> &[u8] {
+        let start = position.wrapping_sub(self.earlier_size);
+        self.last.get(start..).unwrap_or_default()
+    }
+
+    /// The slow path of `put`, for bytes that are large enough to be shared or don't fit into the
+    /// buffer.
     #[cold]
-    fn write_large(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn put_large(&mut self, bytes: &[u8]) -> Result<(), Error> {
         if bytes.len() >= SHARED_SIZE_MIN
             && let Some(shared) = SERIALIZING.take().filter(|it| std::ptr::eq(&**it, bytes))
         {
             self.limit = self.limit.saturating_sub(self.last.len());
+            self.earlier_size += self.last.len() + shared.len();
             self.earlier
                 .extend([Bytes::copy_from_slice(&self.last), shared]);
             self.last.clear();
             return Ok(());
         }
-        let size = self.last.len() + bytes.len();
+        self.grow(bytes.len())?;
+        self.last.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    #[cold]
+    fn grow(&mut self, added: usize) -> Result<(), Error> {
+        let size = self.last.len() + added;
         if size > self.limit && is_worker() {
             self.has_stopped = true;
-            return Err(io::ErrorKind::WouldBlock.into());
+            return Err(Error::STOP);
         }
         // Grow the capacity to a power of two. `LARGE_SIZE` is also a power of two, so a write that
         // crosses it never fits into the buffer, and always reaches the size check above.
         self.last
             .reserve_exact(size.next_power_of_two() - self.last.len());
-        self.last.extend_from_slice(bytes);
-        Ok(())
-    }
-}
-
-impl Write for PayloadWriter {
-    #[inline]
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.write_all(bytes).map(|()| bytes.len())
-    }
-
-    #[inline]
-    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if bytes.len() >= SHARED_SIZE_MIN || bytes.len() > self.last.capacity() - self.last.len() {
-            return self.write_large(bytes);
-        }
-        self.last.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
 }

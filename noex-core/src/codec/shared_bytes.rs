@@ -8,7 +8,7 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::parts::{SERIALIZING, SHARED_SIZE_MIN};
-use super::payload::slice_of_source;
+use super::scope::slice_of_source;
 
 /// Bytes for large messages. Cheap to clone.
 ///

@@ -22,7 +22,7 @@ pub struct TracedMessage {
 /// MessagePack map. Returns `None` for a variant without fields, because its encoding can't be
 /// distinguished from a string with user data.
 pub(super) fn encoded_variant(payload: &[u8]) -> Option<&str> {
-    let (len, rest) = match payload {
+    let (len, rest) = match payload.strip_prefix(&[0xc1]).unwrap_or(payload) {
         [0x81, fixstr @ 0xa0..=0xbf, rest @ ..] => (fixstr - 0xa0, rest),
         [0x81, 0xd9, len, rest @ ..] => (*len, rest),
         _ => return None,

@@ -100,7 +100,7 @@ async fn a_call_binds_two_nodes_until_it_is_answered() {
     assert!(nodes.iter().all(|node| node.dependent_peers().is_empty()));
 }
 
-fn send<T: Serialize>(node: &LocalNode, to: noex_core::Pid, message: &T) {
+fn send<T: noex_core::Wire>(node: &LocalNode, to: noex_core::Pid, message: &T) {
     let (payload, replies) = codec::encode(node, to.creation(), message).unwrap();
     let message = Encoded::new(None, 0, Some(LONG), replies, payload);
     node.send_message(&Target::Process(to), message).unwrap();

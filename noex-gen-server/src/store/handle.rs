@@ -1,11 +1,12 @@
 //! `Store`: the store of a node, and the task that gets a new lease when one is lost.
 
+use std::any::type_name;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
-use noex_core::{EventKind, ExitReason, LocalNode, report, task};
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, report, task};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
@@ -17,6 +18,7 @@ use super::claim::{CLAIMS, Claim};
 use super::connection::{Connection, StoreStats};
 use super::lease::Lease;
 use crate::GenServer;
+use crate::moving::{cause_of, decode_state};
 
 /// The maximum number of states that one listing request returns.
 const PAGE_SIZE: usize = 1_000;
@@ -125,7 +127,12 @@ impl Store {
     where
         S: GenServer + DeserializeOwned,
     {
-        self.read_as(S::protocol(), encode_key(&key)?).await
+        let decode = |bytes: &[u8]| match S::STATE_CODEC {
+            Some(_) => decode_state(bytes).map(|state| *state),
+            None => decode_value(bytes),
+        };
+        let key = encode_key(&key)?;
+        self.read_with(S::protocol(), key, decode).await
     }
 
     /// Returns the protocol names of all servers that have stored states.
@@ -288,11 +295,7 @@ impl Store {
         kind: &str,
         key: EncodedKey,
     ) -> Result<Option<T>, StoreError> {
-        let kind = kind.into();
-        let stored = self.backend().read(&[Key { kind, key }]).await?.pop();
-        let data = stored.flatten().and_then(|stored| stored.row.data);
-        let state = data.map(|data| decode_value(&data)).transpose();
-        state.map_err(|error| StoreError::Codec(error.to_string()))
+        self.read_with(kind, key, decode_value).await
     }
 
     /// Returns a page of a [`Scan`].
@@ -309,6 +312,26 @@ impl Store {
             limit: PAGE_SIZE,
         };
         Ok(self.backend().scan(&scan).await?)
+    }
+
+    async fn read_with<T>(
+        &self,
+        kind: &str,
+        key: EncodedKey,
+        decode: fn(&[u8]) -> Result<T, CallError>,
+    ) -> Result<Option<T>, StoreError> {
+        let keys = [Key {
+            kind: kind.into(),
+            key,
+        }];
+        let stored = self.backend().read(&keys).await?.pop();
+        let data = stored.flatten().and_then(|stored| stored.row.data);
+        data.map(|data| decode(&data)).transpose().map_err(|error| {
+            let (key, name, cause) = (&keys[0].key, type_name::<T>(), cause_of(&error));
+            StoreError::Codec(format!(
+                "the state of {kind} {key:?} can't be loaded as `{name}`: {cause}"
+            ))
+        })
     }
 
     fn lease(&self) -> Option<Arc<Lease>> {

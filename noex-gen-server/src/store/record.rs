@@ -8,17 +8,16 @@ use std::time::Duration;
 use std::{fmt, mem};
 
 use bytes::Bytes;
-use noex_core::codec::decode_value;
 use noex_core::effects::{self, Effects};
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, TimerRef, report};
 use parking_lot::Mutex;
-use serde::de::IgnoredAny;
 use tokio::sync::oneshot;
 
 use super::backend::{BackendError, Key, Row};
 use super::claim::Fenced;
 use super::lease::{Lease, Writer};
+use crate::moving::cause_of;
 
 /// The maximum size of an encoded state.
 const STATE_SIZE_MAX: usize = 1 << 20;
@@ -48,6 +47,9 @@ pub struct NewerFormat {
     pub format: u32,
 }
 
+/// Checks that an encoded state can be decoded as its type.
+type Check = fn(&[u8]) -> Result<(), CallError>;
+
 /// Posted to a server when its alarm may be due.
 pub(crate) struct AlarmTimer;
 
@@ -57,6 +59,7 @@ pub(crate) struct Record {
     pub(crate) effects: Arc<Effects>,
     key: Key,
     format: u32,
+    check: Check,
     /// Hashes the encoded state to detect changes. Its key is random, so that an attacker can't
     /// craft two states with the same hash.
     hasher: RandomState,
@@ -87,6 +90,7 @@ impl Record {
         fenced: Fenced,
         key: Key,
         format: u32,
+        check: Check,
         effects: Arc<Effects>,
     ) -> Result<(Arc<Self>, Option<Row>), BackendError> {
         lock_key(&fenced.claim.lease, &key).await?;
@@ -94,6 +98,7 @@ impl Record {
             effects,
             key: key.clone(),
             format,
+            check,
             hasher: RandomState::new(),
             state: Mutex::default(),
             has_failed: AtomicBool::new(false),
@@ -148,7 +153,7 @@ impl Record {
         encode: &dyn Fn() -> Result<Bytes, CallError>,
     ) -> Result<(), ExitReason> {
         let data = (!self.is_deleted()).then(encode).transpose();
-        let data = data.map_err(|error| self.not_stored(&error.to_string()))?;
+        let data = data.map_err(|error| self.not_stored(&cause_of(&error)))?;
         if let Some(size) = data
             .as_ref()
             .map(Bytes::len)
@@ -166,10 +171,10 @@ impl Record {
         // lease is overdue, write even an unchanged state, and reply only after the store has
         // accepted it.
         if written != state.written || !self.lease().is_valid() {
-            // Check that the state can be decoded again: the decoder limits the nesting depth, but
-            // the encoder does not.
-            if let Some(Err(error)) = data.as_deref().map(decode_value::<IgnoredAny>) {
-                return Err(self.not_stored(&format!("it could not be loaded again: {error}")));
+            // Only its own type knows whether the state can be loaded again.
+            if let Some(Err(error)) = data.as_deref().map(self.check) {
+                let cause = cause_of(&error);
+                return Err(self.not_stored(&format!("it could not be loaded again: {cause}")));
             }
             let row = Row {
                 key: self.key.clone(),

@@ -1,5 +1,6 @@
 //! The life cycle of a durable server, and the methods of its context.
 
+use std::any::type_name;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -14,7 +15,7 @@ use super::backend::{Key, Row, due_of, time_of};
 use super::handle::{Store, encode_key};
 use super::record::{NewerFormat, Place, Record};
 use crate::entity::ExitHook;
-use crate::moving::{FirstState, decode_state, encode_state};
+use crate::moving::{FirstState, cause_of, check_state, decode_state, encode_state};
 use crate::run::{ServerLoop, StartArgs, register, run_loop};
 use crate::{Accepted, Context, Flow, GenServer, Request, StartError};
 
@@ -84,7 +85,7 @@ impl<S: GenServer> Context<S> {
     /// server ends, and the rest of the handler does not run.
     ///
     /// # Panics
-    /// Panics if the state can't be encoded, or is larger than 1 MiB.
+    /// Panics if the state can't be encoded, could not be loaded again, or is larger than 1 MiB.
     #[expect(clippy::panic, reason = "the handler must not continue")]
     pub fn commit(&self, state: &S) -> impl Future<Output = ()> + Send + use<'_, S> {
         let record = self.checked_record();
@@ -266,6 +267,7 @@ async fn load<S: GenServer>(
         claim.fence(cx.pid()),
         Key { kind, key },
         own_format,
+        check_state::<S>,
         Arc::clone(effects),
     );
     let (record, row) = opened.await.map_err(ExitReason::error)?;
@@ -289,8 +291,10 @@ async fn load<S: GenServer>(
         )));
     }
     let state = decode_state::<S>(&data).map_err(|error| {
-        let hint = "give new fields #[serde(default)]";
-        ExitReason::error(format_args!("{record} can't be loaded: {error}; {hint}"))
+        let (name, cause) = (type_name::<S>(), cause_of(&error));
+        ExitReason::error(format_args!(
+            "{record} can't be loaded as `{name}`: {cause}"
+        ))
     })?;
     record.loaded(
         &data,

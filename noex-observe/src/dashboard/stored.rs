@@ -156,6 +156,10 @@ impl<'de> Visitor<'de> for ShownVisitor {
         Ok(Shown::Plain("null".into()))
     }
 
+    fn visit_some<D: Deserializer<'de>>(self, content: D) -> Result<Shown, D::Error> {
+        Shown::deserialize(content)
+    }
+
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Shown, A::Error> {
         let items = std::iter::from_fn(|| list.next_element().transpose());
         items.collect::<Result<_, _>>().map(Shown::List)

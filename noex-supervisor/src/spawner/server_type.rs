@@ -3,15 +3,11 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::codec::{decode_value, encode_state};
 use noex_core::{CallError, LocalNode, Pid, Wire};
 use noex_gen_server::{GenServer, StartError};
-
-/// The maximum nesting depth of a server's arguments. Decoding more deeply nested arguments could
-/// overflow the stack of a worker thread.
-const DEPTH_MAX: usize = 64;
 
 /// How long the `init` of a server may take.
 pub(super) const INIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -57,17 +53,11 @@ fn start<S: GenServer<Args: Wire>>(node: &LocalNode, args: &[u8]) -> Starting {
 
 /// Encodes arguments in the same format as messages: MessagePack with named fields.
 pub(super) fn encode_args<T: Wire>(args: &T) -> Result<Vec<u8>, CallError> {
-    rmp_serde::to_vec_named(args).map_err(codec_error)
+    encode_state(args).map(Vec::from)
 }
 
 fn decode_args<T: Wire>(bytes: &[u8]) -> Result<T, CallError> {
-    let mut decoder = rmp_serde::Deserializer::from_read_ref(bytes);
-    decoder.set_max_depth(DEPTH_MAX);
-    T::deserialize(&mut decoder).map_err(codec_error)
-}
-
-fn codec_error(error: impl fmt::Display) -> CallError {
-    CallError::Codec(Arc::from(error.to_string()))
+    decode_value(bytes)
 }
 
 #[cfg(test)]

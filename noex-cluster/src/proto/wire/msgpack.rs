@@ -56,11 +56,11 @@ fn take_msgpack<T: DeserializeOwned>(
         return Err(WireError::TooLong("reason"));
     }
     let bytes = body.into_rest();
-    match decode_whole(&bytes) {
-        Some(value) => Ok(value),
-        None if decode_whole::<IgnoredAny>(&bytes).is_some() => Ok(unknown()),
-        None => Err(WireError::Field("reason")),
+    // This comes first, because it counts every level. With a type, rmp-serde skips the variants.
+    if decode_whole::<IgnoredAny>(&bytes).is_none() {
+        return Err(WireError::Field("reason"));
     }
+    Ok(decode_whole(&bytes).unwrap_or_else(unknown))
 }
 
 fn decode_whole<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
@@ -121,6 +121,13 @@ mod tests {
             read(vec![0; MSGPACK_SIZE_MAX + 1]),
             Err(WireError::TooLong("reason"))
         );
+    }
+
+    #[test]
+    fn an_error_within_thousands_of_variants_is_refused() {
+        let deep = [&b"\x81\xa9Forwarded".repeat(2_000)[..], b"\xa4Full"].concat();
+        let read = take_call_error(Body::shared(&deep.into()));
+        assert_eq!(read, Err(WireError::Field("reason")));
     }
 
     #[test]

@@ -112,6 +112,14 @@ impl<R> Handle<R> {
         }
     }
 
+    /// Creates a handle that answers no call.
+    pub(in crate::call) const fn empty() -> Self {
+        Self {
+            cell: AtomicPtr::new(std::ptr::null_mut()),
+            reply: PhantomData,
+        }
+    }
+
     /// Creates a handle for a call from another node.
     pub(in crate::call) fn remote(remote: RemoteReplier) -> Self {
         let cell = pool::take();

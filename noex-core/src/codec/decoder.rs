@@ -1,0 +1,625 @@
+//! `Decoder`: reads serde's data model from MessagePack, in any form.
+
+use std::cell::Cell;
+
+use serde::de::value::{BorrowedBytesDeserializer, SeqAccessDeserializer, SeqDeserializer};
+use serde::de::{
+    DeserializeSeed, Deserializer, EnumAccess, Error as _, Expected, IntoDeserializer, MapAccess,
+    SeqAccess, Unexpected, VariantAccess, Visitor,
+};
+
+use super::error::Error;
+use super::form::Doubts;
+use super::limits::Depth;
+use super::repair::{Reading, Replacement};
+use super::token::{EXTENSION, MARK, NIL, Reader, Token};
+
+/// The name of the newtype that serde_json's `RawValue` asks for. It writes itself as a struct.
+const RAW_JSON: &str = "$serde_json::private::RawValue";
+
+/// A probe reads shorter byte strings to the end. That is cheap, and their types then see no error.
+const STOP_SIZE_MIN: usize = 256;
+
+/// All uses share this one type, so that the `Deserialize` of a value is only compiled once.
+#[expect(clippy::struct_excessive_bools, reason = "independent observations")]
+pub(super) struct Decoder<'de> {
+    input: Reader<'de>,
+    is_marked: bool,
+    depth: Depth,
+    /// The number of [doubts](Doubts::open) that were read with their type.
+    settled: Cell<usize>,
+    /// The number of settled doubts at which a probe has seen enough.
+    enough: usize,
+    pub(super) has_stopped: bool,
+    /// Whether a part was read without its type, as serde does for its buffers.
+    pub(super) has_buffered: bool,
+    pub(super) has_ignored: bool,
+    reading: Option<&'de Reading<'de>>,
+}
+
+/// How a value without a type is shown to its visitor.
+enum Untyped<'de> {
+    Token(Token<'de>),
+    List(&'de [u8]),
+    Text(&'de str),
+    Some,
+}
+
+impl<'de> Decoder<'de> {
+    #[inline]
+    pub(super) fn new(mut input: Reader<'de>) -> Self {
+        Self {
+            is_marked: input.eat(MARK),
+            input,
+            depth: Depth::default(),
+            settled: Cell::new(0),
+            enough: 0,
+            has_stopped: false,
+            has_buffered: false,
+            has_ignored: false,
+            reading: None,
+        }
+    }
+
+    /// A decoder that stops as soon as the `doubts` of the encoder are settled.
+    #[inline]
+    pub(super) fn probing(input: Reader<'de>, doubts: Doubts) -> Self {
+        Self {
+            enough: if doubts.are_all_counted() {
+                doubts.open
+            } else {
+                0
+            },
+            ..Self::new(input)
+        }
+    }
+
+    /// A decoder that reads some of the buffered values differently.
+    pub(super) fn repairing(input: Reader<'de>, reading: &'de Reading<'de>) -> Self {
+        Self {
+            reading: Some(reading),
+            ..Self::new(input)
+        }
+    }
+
+    pub(super) fn settled(&self) -> usize {
+        self.settled.get()
+    }
+
+    pub(super) const fn is_marked(&self) -> bool {
+        self.is_marked
+    }
+
+    pub(super) const fn rest(&self) -> Reader<'de> {
+        self.input
+    }
+
+    #[inline]
+    fn settle(&self) {
+        self.settled.update(|it| it + 1);
+    }
+
+    /// Reads a token for a visitor that has said which type it wants.
+    #[inline]
+    fn typed(&mut self) -> Result<Token<'de>, Error> {
+        match self.input.token()? {
+            token @ (Token::Mark | Token::Bytes(_)) => self.typed_bytes(token),
+            token => Ok(token),
+        }
+    }
+
+    fn typed_bytes(&mut self, mut token: Token<'de>) -> Result<Token<'de>, Error> {
+        // A type that has no option here reads a `Some` as its content.
+        while token == Token::Mark && self.is_marked {
+            token = self.input.token()?;
+        }
+        if let Token::Bytes(bytes) = token {
+            self.settle();
+            if self.settled() == self.enough && bytes.len() >= STOP_SIZE_MIN {
+                self.has_stopped = true;
+                return Err(Error::STOP);
+            }
+        }
+        Ok(token)
+    }
+
+    fn untyped(&mut self) -> Result<Untyped<'de>, Error> {
+        self.has_buffered = true;
+        if let Some(reading) = self.reading
+            && let Some((replacement, rest)) = reading.replace(self.input.position())
+        {
+            self.input = rest;
+            return Ok(match replacement {
+                Replacement::List(bytes) => Untyped::List(bytes),
+                Replacement::Text(text) => Untyped::Text(text),
+                Replacement::Unit => Untyped::Token(Token::Nil),
+            });
+        }
+        Ok(match self.input.token()? {
+            Token::Bytes(bytes) if self.is_marked => Untyped::List(bytes),
+            Token::Mark if self.is_marked => match self.input.peek() {
+                Some(NIL | MARK) => Untyped::Some,
+                _ => Untyped::Token(self.input.token()?),
+            },
+            token => Untyped::Token(token),
+        })
+    }
+
+    /// Reads a value, and notes its position in the error.
+    #[inline]
+    fn child<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
+        let position = self.input.position();
+        match seed.deserialize(self) {
+            Err(error) => Err(error.at(position)),
+            read => read,
+        }
+    }
+
+    fn visit<V: Visitor<'de>>(&mut self, token: Token<'de>, visitor: V) -> Result<V::Value, Error> {
+        match token {
+            Token::Array(len) => self.visit_array(len, visitor),
+            Token::Map(len) => self.visit_map(len, visitor),
+            Token::Text(text) => visit_text(text, visitor),
+            Token::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
+            scalar => visit_scalar(scalar, visitor),
+        }
+    }
+
+    #[inline]
+    fn visit_array<V: Visitor<'de>>(&mut self, len: u32, visitor: V) -> Result<V::Value, Error> {
+        let mut children = self.open(len)?;
+        let read = visitor.visit_seq(&mut children);
+        children.close(len, read.is_ok())?;
+        read
+    }
+
+    #[inline]
+    fn visit_map<V: Visitor<'de>>(&mut self, len: u32, visitor: V) -> Result<V::Value, Error> {
+        let mut children = self.open(len)?;
+        let read = visitor.visit_map(&mut children);
+        children.close(len, read.is_ok())?;
+        read
+    }
+
+    #[inline]
+    fn visit_some<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+        self.depth.enter_wrapper()?;
+        let read = visitor.visit_some(&mut *self);
+        self.depth.leave_wrapper();
+        read
+    }
+
+    #[inline]
+    fn open(&mut self, left: u32) -> Result<Children<'_, 'de>, Error> {
+        self.depth.enter()?;
+        Ok(Children {
+            decoder: self,
+            left,
+        })
+    }
+
+    /// Consumes the mark of a `Some`, but not that of a byte string.
+    #[cold]
+    fn eat_mark_of_some(&mut self) {
+        let mut rest = self.input;
+        if rest.eat(MARK) && matches!(rest.peek(), Some(NIL | MARK)) {
+            self.input = rest;
+        }
+    }
+
+    /// Consumes the header of a variant with fields. Returns `false` for any other variant.
+    #[inline]
+    fn open_variant(&mut self) -> Result<bool, Error> {
+        if !self.input.eat(0x81) {
+            if !matches!(self.input.peek(), Some(0x80..=0x8f | 0xde | 0xdf)) {
+                return Ok(false);
+            }
+            if self.input.token()? != Token::Map(1) {
+                return Err(Error::invalid_type(Unexpected::Map, &"one variant"));
+            }
+        }
+        self.depth.enter().map(|()| true)
+    }
+
+    /// Skips a value.
+    fn skip(&mut self) -> Result<(), Error> {
+        let mut token = self.input.token()?;
+        while token == Token::Mark && self.is_marked {
+            token = self.input.token()?;
+        }
+        match token {
+            Token::Mark => Err(mismatch(token, &"a value")),
+            Token::Array(_) | Token::Map(_) => {
+                self.depth.enter()?;
+                let skipped = (0..token.children()).try_for_each(|_| self.skip());
+                self.depth.leave();
+                skipped
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+#[inline]
+fn visit_scalar<'de, V: Visitor<'de>>(token: Token<'de>, visitor: V) -> Result<V::Value, Error> {
+    match token {
+        Token::Nil => visitor.visit_unit(),
+        Token::Bool(value) => visitor.visit_bool(value),
+        Token::U8(value) => visitor.visit_u8(value),
+        Token::U16(value) => visitor.visit_u16(value),
+        Token::U32(value) => visitor.visit_u32(value),
+        Token::U64(value) => visitor.visit_u64(value),
+        Token::I8(value) => visitor.visit_i8(value),
+        Token::I16(value) => visitor.visit_i16(value),
+        Token::I32(value) => visitor.visit_i32(value),
+        Token::I64(value) => visitor.visit_i64(value),
+        Token::F32(value) => visitor.visit_f32(value),
+        Token::F64(value) => visitor.visit_f64(value),
+        other => Err(mismatch(other, &visitor)),
+    }
+}
+
+#[inline]
+fn visit_text<'de, V: Visitor<'de>>(text: &'de [u8], visitor: V) -> Result<V::Value, Error> {
+    match str::from_utf8(text) {
+        Ok(text) => visitor.visit_borrowed_str(text),
+        Err(_not_text) => visitor.visit_borrowed_bytes(text),
+    }
+}
+
+fn visit_list<'de, V: Visitor<'de>>(bytes: &[u8], visitor: V) -> Result<V::Value, Error> {
+    SeqDeserializer::new(bytes.iter().copied()).deserialize_any(visitor)
+}
+
+fn visit_extension<'de, V: Visitor<'de>>(token: Token<'de>, visitor: V) -> Result<V::Value, Error> {
+    let Token::Extension(tag, data) = token else {
+        return Err(mismatch(token, &visitor));
+    };
+    visitor.visit_newtype_struct(SeqAccessDeserializer::new(Extension(Some(tag), Some(data))))
+}
+
+#[cold]
+fn mismatch(token: Token<'_>, expected: &dyn Expected) -> Error {
+    let found = match token {
+        Token::Text(text) => str::from_utf8(text).map_or(Unexpected::Bytes(text), Unexpected::Str),
+        Token::Bytes(bytes) => Unexpected::Bytes(bytes),
+        Token::Array(_) => Unexpected::Seq,
+        Token::Map(_) => Unexpected::Map,
+        Token::Mark => Unexpected::Other("the reserved byte 0xc1"),
+        Token::Extension(..) => Unexpected::Other("extension"),
+        _ => Unexpected::Other("scalar"),
+    };
+    Error::invalid_type(found, expected)
+}
+
+macro_rules! scalars {
+    ($($method:ident)*) => {$(
+        #[inline]
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+            visit_scalar(self.input.token()?, visitor)
+        }
+    )*};
+}
+
+macro_rules! forward {
+    ($($method:ident($($argument:ty),*) => $target:ident;)*) => {$(
+        #[inline]
+        fn $method<V: Visitor<'de>>(
+            self, $(_: $argument,)* visitor: V,
+        ) -> Result<V::Value, Error> {
+            self.$target(visitor)
+        }
+    )*};
+}
+
+type Name = &'static str;
+
+impl<'de> Deserializer<'de> for &mut Decoder<'de> {
+    type Error = Error;
+
+    #[inline]
+    fn is_human_readable(&self) -> bool {
+        self.settle();
+        self.is_marked
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.untyped()? {
+            Untyped::Token(token @ Token::Extension(..)) => visit_extension(token, visitor),
+            Untyped::Token(token) => self.visit(token, visitor),
+            Untyped::List(bytes) => visit_list(bytes, visitor),
+            Untyped::Text(text) => visitor.visit_borrowed_str(text),
+            Untyped::Some => self.visit_some(visitor),
+        }
+    }
+
+    scalars! {
+        deserialize_bool deserialize_f32 deserialize_f64
+        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64
+        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
+    }
+
+    forward! {
+        deserialize_char() => deserialize_str;
+        deserialize_string() => deserialize_str;
+        deserialize_identifier() => deserialize_str;
+        deserialize_bytes() => deserialize_str;
+        deserialize_byte_buf() => deserialize_str;
+        deserialize_unit() => deserialize_map;
+        deserialize_tuple(usize) => deserialize_seq;
+        deserialize_tuple_struct(Name, usize) => deserialize_seq;
+        deserialize_struct(Name, &'static [Name]) => deserialize_seq;
+    }
+
+    fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.typed()? {
+            Token::Bytes(bytes) if let Ok(bytes) = bytes.try_into() => {
+                visitor.visit_i128(i128::from_be_bytes(bytes))
+            }
+            token => match token.integer() {
+                Some(number) => visitor.visit_i128(number),
+                None => visit_scalar(token, visitor),
+            },
+        }
+    }
+
+    fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.typed()? {
+            Token::Bytes(bytes) if let Ok(bytes) = bytes.try_into() => {
+                visitor.visit_u128(u128::from_be_bytes(bytes))
+            }
+            token => match token.integer().map(u128::try_from) {
+                Some(Ok(number)) => visitor.visit_u128(number),
+                Some(Err(_)) | None => visit_scalar(token, visitor),
+            },
+        }
+    }
+
+    #[inline]
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.typed()? {
+            Token::Text(text) => visit_text(text, visitor),
+            token => self.visit(token, visitor),
+        }
+    }
+
+    #[inline]
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let token = self.typed()?;
+        self.visit(token, visitor)
+    }
+
+    #[inline]
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.typed()? {
+            Token::Bytes(bytes) => visit_list(bytes, visitor),
+            token => self.visit(token, visitor),
+        }
+    }
+
+    #[inline]
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if self.input.eat(NIL) {
+            return visitor.visit_none();
+        }
+        if self.is_marked {
+            self.eat_mark_of_some();
+        }
+        self.visit_some(visitor)
+    }
+
+    fn deserialize_unit_struct<V: Visitor<'de>>(
+        self,
+        _name: Name,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.settle();
+        match self.typed()? {
+            Token::Array(0) => visitor.visit_unit(),
+            token => self.visit(token, visitor),
+        }
+    }
+
+    #[inline]
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: Name,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        if name == EXTENSION {
+            self.settle();
+            return visit_extension(self.input.token()?, visitor);
+        }
+        if name == RAW_JSON && self.input.eat(0x81) {
+            return self.visit_map(1, visitor);
+        }
+        self.depth.enter_wrapper()?;
+        let read = visitor.visit_newtype_struct(&mut *self);
+        self.depth.leave_wrapper();
+        read
+    }
+
+    #[inline]
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        _name: Name,
+        _variants: &'static [Name],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        let has_fields = self.open_variant()?;
+        let read = visitor.visit_enum(Variant {
+            decoder: &mut *self,
+            has_fields,
+        });
+        if has_fields {
+            self.depth.leave();
+        }
+        read
+    }
+
+    #[inline]
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.has_ignored = true;
+        self.skip()?;
+        visitor.visit_unit()
+    }
+}
+
+/// The elements of an array, or the entries of a map.
+struct Children<'a, 'de> {
+    decoder: &'a mut Decoder<'de>,
+    left: u32,
+}
+
+impl<'de> Children<'_, 'de> {
+    #[inline]
+    fn next<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+        if self.left == 0 {
+            return Ok(None);
+        }
+        self.left -= 1;
+        self.decoder.child(seed).map(Some)
+    }
+
+    /// A wrong length must not make the visitor allocate more than the input can fill.
+    #[inline]
+    fn left_at_most(&self) -> usize {
+        self.decoder.input.len().min(self.left as usize)
+    }
+
+    #[inline]
+    fn close(self, len: u32, is_read: bool) -> Result<(), Error> {
+        self.decoder.depth.leave();
+        if is_read && self.left > 0 {
+            return Err(too_long(len, len - self.left));
+        }
+        Ok(())
+    }
+}
+
+#[cold]
+fn too_long(len: u32, expected: u32) -> Error {
+    Error::new(format_args!("invalid length {len}, expected {expected}"))
+}
+
+impl<'de> SeqAccess<'de> for Children<'_, 'de> {
+    type Error = Error;
+
+    #[inline]
+    fn next_element_seed<S>(&mut self, seed: S) -> Result<Option<S::Value>, Error>
+    where
+        S: DeserializeSeed<'de>,
+    {
+        self.next(seed)
+    }
+
+    #[inline]
+    fn size_hint(&self) -> Option<usize> {
+        Some(self.left_at_most())
+    }
+}
+
+impl<'de> MapAccess<'de> for Children<'_, 'de> {
+    type Error = Error;
+
+    #[inline]
+    fn next_key_seed<S>(&mut self, seed: S) -> Result<Option<S::Value>, Error>
+    where
+        S: DeserializeSeed<'de>,
+    {
+        self.next(seed)
+    }
+
+    #[inline]
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
+        self.decoder.child(seed)
+    }
+
+    #[inline]
+    fn size_hint(&self) -> Option<usize> {
+        Some(self.left_at_most())
+    }
+}
+
+/// A variant: its name alone, or a map from its name to its fields.
+struct Variant<'a, 'de> {
+    decoder: &'a mut Decoder<'de>,
+    has_fields: bool,
+}
+
+impl Variant<'_, '_> {
+    #[inline]
+    fn expect_fields(&self) -> Result<(), Error> {
+        if self.has_fields {
+            return Ok(());
+        }
+        let expected = &"a variant with fields";
+        Err(Error::invalid_type(Unexpected::UnitVariant, expected))
+    }
+}
+
+impl<'de> EnumAccess<'de> for Variant<'_, 'de> {
+    type Error = Error;
+    type Variant = Self;
+
+    #[inline]
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), Error> {
+        Ok((seed.deserialize(&mut *self.decoder)?, self))
+    }
+}
+
+impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
+    type Error = Error;
+
+    #[inline]
+    fn unit_variant(self) -> Result<(), Error> {
+        if self.has_fields && !self.decoder.input.eat(NIL) {
+            let found = Unexpected::Other("a variant with fields");
+            return Err(Error::invalid_type(found, &"unit variant"));
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Error> {
+        self.expect_fields()?;
+        self.decoder.child(seed)
+    }
+
+    #[inline]
+    fn tuple_variant<V: Visitor<'de>>(self, _len: usize, visitor: V) -> Result<V::Value, Error> {
+        self.expect_fields()?;
+        let position = self.decoder.input.position();
+        match self.decoder.deserialize_seq(visitor) {
+            Err(error) => Err(error.at(position)),
+            read => read,
+        }
+    }
+
+    #[inline]
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        fields: &'static [Name],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.tuple_variant(fields.len(), visitor)
+    }
+}
+
+/// An extension, as the pair of its type and its bytes.
+struct Extension<'de>(Option<i8>, Option<&'de [u8]>);
+
+impl<'de> SeqAccess<'de> for Extension<'de> {
+    type Error = Error;
+
+    fn next_element_seed<S>(&mut self, seed: S) -> Result<Option<S::Value>, Error>
+    where
+        S: DeserializeSeed<'de>,
+    {
+        if let Some(tag) = self.0.take() {
+            return seed.deserialize(tag.into_deserializer()).map(Some);
+        }
+        let data = self.1.take().map(BorrowedBytesDeserializer::new);
+        data.map(|data| seed.deserialize(data)).transpose()
+    }
+}

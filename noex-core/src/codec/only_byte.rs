@@ -1,0 +1,90 @@
+//! Pure: `OnlyByte`, a serializer that finds out whether an element of a list is a `u8`.
+
+use std::fmt::{self, Display};
+
+use serde::ser::{self, Impossible, Serialize, Serializer};
+
+/// Returns a `u8`, and fails for everything else without looking inside.
+pub(super) struct OnlyByte;
+
+#[derive(Debug)]
+pub(super) struct NoByte;
+
+impl Display for NoByte {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("not a byte")
+    }
+}
+
+impl std::error::Error for NoByte {}
+
+impl ser::Error for NoByte {
+    fn custom<T: Display>(_cause: T) -> Self {
+        Self
+    }
+}
+
+macro_rules! refuse {
+    ($($method:ident $(<$value:ident>)? ($($argument:ty),*) -> $output:ty;)*) => {$(
+        #[inline]
+        fn $method $(<$value: Serialize + ?Sized>)? (
+            self, $(_: $argument),*
+        ) -> Result<$output, NoByte> {
+            Err(NoByte)
+        }
+    )*};
+}
+
+type Name = &'static str;
+type Never = Impossible<u8, NoByte>;
+
+impl Serializer for OnlyByte {
+    type Ok = u8;
+    type Error = NoByte;
+    type SerializeSeq = Never;
+    type SerializeTuple = Never;
+    type SerializeTupleStruct = Never;
+    type SerializeTupleVariant = Never;
+    type SerializeMap = Never;
+    type SerializeStruct = Never;
+    type SerializeStructVariant = Never;
+
+    #[inline]
+    fn serialize_u8(self, byte: u8) -> Result<u8, NoByte> {
+        Ok(byte)
+    }
+
+    fn collect_str<T: Display + ?Sized>(self, _text: &T) -> Result<u8, NoByte> {
+        Err(NoByte)
+    }
+
+    refuse! {
+        serialize_bool(bool) -> u8;
+        serialize_i8(i8) -> u8;
+        serialize_i16(i16) -> u8;
+        serialize_i32(i32) -> u8;
+        serialize_i64(i64) -> u8;
+        serialize_u16(u16) -> u8;
+        serialize_u32(u32) -> u8;
+        serialize_u64(u64) -> u8;
+        serialize_f32(f32) -> u8;
+        serialize_f64(f64) -> u8;
+        serialize_char(char) -> u8;
+        serialize_str(&str) -> u8;
+        serialize_bytes(&[u8]) -> u8;
+        serialize_none() -> u8;
+        serialize_some<T>(&T) -> u8;
+        serialize_unit() -> u8;
+        serialize_unit_struct(Name) -> u8;
+        serialize_unit_variant(Name, u32, Name) -> u8;
+        serialize_newtype_struct<T>(Name, &T) -> u8;
+        serialize_newtype_variant<T>(Name, u32, Name, &T) -> u8;
+        serialize_seq(Option<usize>) -> Never;
+        serialize_tuple(usize) -> Never;
+        serialize_tuple_struct(Name, usize) -> Never;
+        serialize_tuple_variant(Name, u32, Name, usize) -> Never;
+        serialize_map(Option<usize>) -> Never;
+        serialize_struct(Name, usize) -> Never;
+        serialize_struct_variant(Name, u32, Name, usize) -> Never;
+    }
+}

@@ -1,0 +1,96 @@
+//! Pure: finds the path of a field, such as `items[3].count`, from its position in the bytes.
+
+use super::limits::DEPTH_MAX;
+use super::token::{Position, Reader, Token};
+
+/// A longer path is shown with this many steps from its start and from its end.
+const STEPS_SHOWN: usize = 6;
+
+/// The maximum number of characters that are shown of a key.
+const KEY_LEN_MAX: usize = 40;
+
+/// An array or a map that has been read in part.
+struct Level<'de> {
+    header: Token<'de>,
+    /// The number of complete children. In a map, both keys and values count.
+    done: u64,
+    key: Token<'de>,
+}
+
+/// Returns the path of the value at `target`, or else of the place where the input ends.
+pub(super) fn to(mut input: Reader<'_>, target: Option<Position>) -> String {
+    let mut levels: Vec<Level<'_>> = Vec::new();
+    while Some(input.position()) != target
+        && levels.len() <= DEPTH_MAX
+        && let Ok(token) = input.token()
+    {
+        if token == Token::Mark {
+            continue;
+        }
+        if token.children() > 0 {
+            levels.push(Level {
+                header: token,
+                done: 0,
+                key: Token::Nil,
+            });
+            continue;
+        }
+        let mut complete = token;
+        while let Some(level) = levels.last_mut() {
+            (level.done, level.key) = (level.done + 1, complete);
+            if level.done < level.header.children() {
+                break;
+            }
+            complete = level.header;
+            levels.pop();
+        }
+        if levels.is_empty() {
+            break;
+        }
+    }
+    let mut steps: Vec<String> = levels.iter().map_while(Level::step).collect();
+    if steps.len() > 2 * STEPS_SHOWN {
+        steps.drain(STEPS_SHOWN..steps.len() - STEPS_SHOWN);
+        steps.insert(STEPS_SHOWN, ".…".to_owned());
+    }
+    steps.concat().trim_start_matches('.').to_owned()
+}
+
+/// Returns the position of the only token that matches within the value at `start`.
+pub(super) fn only_match(
+    mut input: Reader<'_>,
+    start: Position,
+    is_match: &dyn Fn(Token<'_>) -> bool,
+) -> Option<Position> {
+    while input.position() != start {
+        input.token().ok()?;
+    }
+    let (mut left, mut found) = (1_u64, None);
+    while left > 0 {
+        let (position, token) = (input.position(), input.token().ok()?);
+        left = (left - 1).saturating_add(token.children());
+        if is_match(token) && found.replace(position).is_some() {
+            return None;
+        }
+    }
+    found
+}
+
+impl Level<'_> {
+    /// Returns the step to the current child, or `None` if that is the key of a map.
+    fn step(&self) -> Option<String> {
+        Some(match (self.header, self.key) {
+            (Token::Array(_), _) => format!("[{}]", self.done),
+            _ if self.done.is_multiple_of(2) => return None,
+            (_, Token::Text(key)) => {
+                let key = String::from_utf8_lossy(key);
+                let shown: String = key.chars().take(KEY_LEN_MAX).collect();
+                format!(".{}", shown.escape_debug())
+            }
+            (_, key) => match key.integer() {
+                Some(key) => format!("[{key}]"),
+                None => format!("[entry {}]", self.done / 2),
+            },
+        })
+    }
+}

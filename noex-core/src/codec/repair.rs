@@ -1,0 +1,222 @@
+//! Reads the states that version 0.1.0 has written in the compact form, although they don't come
+//! back from it.
+//!
+//! The bytes don't say whether a buffered byte string was a `Vec<u8>` or a UUID, or whether four
+//! numbers were an address. So this file tries out readings, beginning with the likeliest one.
+
+use std::cell::RefCell;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
+
+use serde::de::DeserializeOwned;
+
+use super::decoder::Decoder;
+use super::form::Form;
+use super::loss::lost_tokens;
+use super::token::{Position, Reader, Token};
+use super::trial::{Copier, Write, make_copy, write_as};
+
+/// The search decodes about this many bytes, but tries between 16 and 512 readings.
+const WORK_MAX: usize = 16 << 20;
+
+/// How many of the fields that were read last are candidates for a different reading.
+const FIELDS_MAX: usize = 64;
+
+/// Another way to show a value to a buffer of serde.
+pub(super) enum Replacement<'de> {
+    List(&'de [u8]),
+    Text(&'de str),
+    Unit,
+}
+
+/// The values of a state that have a second reading.
+pub(super) struct Sites<'de> {
+    bytes: &'de [u8],
+    sites: BTreeMap<Position, Site<'de>>,
+}
+
+struct Site<'de> {
+    kind: Kind,
+    /// The last string before the value. Usually, that is the name of its field.
+    field: &'de [u8],
+    bytes: &'de [u8],
+    address: String,
+    rest: Reader<'de>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Bytes,
+    /// Has the size of a UUID, which needs to stay a byte string.
+    SixteenBytes,
+    /// May be a unit struct.
+    EmptyArray,
+    /// An `IpAddr` or a `SocketAddr`, with the name of its variant.
+    NamedAddress,
+    /// Numbers that may be an address of one version.
+    BareAddress,
+}
+
+/// Turns around the guess for all values of a kind, or for those in one field.
+type Switch<'de> = (Kind, Option<&'de [u8]>);
+
+/// A decision for each site.
+pub(super) struct Reading<'de> {
+    sites: &'de Sites<'de>,
+    switches: BTreeSet<Switch<'de>>,
+    /// The sites that the decoder has read without a type.
+    reached: RefCell<Vec<Position>>,
+}
+
+/// Returns `true` unless a byte string of `input` has become something else in the decoded value.
+pub(super) fn keeps_bytes(input: Reader<'_>, decoded: Write<'_>) -> bool {
+    let count = |input: Reader<'_>| {
+        let tokens = input.tokens();
+        tokens.filter(|it| matches!(it, Token::Bytes(_))).count()
+    };
+    let is_less = |again: Reader<'_>| count(again) < count(input);
+    count(input) == 0
+        || !write_as(Form::Compact, decoded).is_ok_and(|again| is_less(again.payload.reader()))
+}
+
+impl<'de> Sites<'de> {
+    pub(super) fn of(bytes: &'de [u8]) -> Self {
+        let (mut input, mut field, mut sites) = (Reader::new(bytes), &[][..], BTreeMap::new());
+        loop {
+            let start = input;
+            let Ok(token) = input.token() else {
+                return Self { bytes, sites };
+            };
+            let (kind, bytes, (address, rest)) = match token {
+                Token::Text(text) => {
+                    field = text;
+                    continue;
+                }
+                Token::Bytes(it) if it.len() == 16 => (Kind::SixteenBytes, it, no_address(input)),
+                Token::Bytes(it) => (Kind::Bytes, it, no_address(input)),
+                Token::Array(0) => (Kind::EmptyArray, &[][..], no_address(input)),
+                _ if let Some((kind, found)) = address(token, start, input) => {
+                    (kind, &[][..], found)
+                }
+                _ => continue,
+            };
+            let site = Site {
+                kind,
+                field,
+                bytes,
+                address,
+                rest,
+            };
+            sites.insert(start.position(), site);
+        }
+    }
+
+    /// Returns the reading whose value, encoded again, is closest to the bytes. Returns `None` if
+    /// no reading is better than the plain one.
+    pub(super) fn best_reading(&'de self, copy: Copier) -> Option<Reading<'de>> {
+        let input = Reader::new(self.bytes);
+        let mut best = (self.loss(&mut Decoder::new(input), copy), None);
+        // The readings that are next to the most successful ones come first.
+        let mut queue = BinaryHeap::from([((Reverse(0), None), Reverse((0, 0)), BTreeSet::new())]);
+        let mut known = BTreeSet::from([BTreeSet::new()]);
+        for _ in 0..(WORK_MAX / self.bytes.len()).clamp(16, 512) {
+            let Some((.., switches)) = queue.pop().filter(|_| best.0 > 0) else {
+                break;
+            };
+            let reading = self.reading(switches.clone());
+            let loss = self.loss(&mut Decoder::repairing(input, &reading), copy);
+            let success = (Reverse(loss), reading.progress());
+            for switch in reading.next_switches() {
+                let mut next = switches.clone();
+                if next.insert(switch) && known.insert(next.clone()) {
+                    queue.push((success, Reverse((next.len(), known.len())), next));
+                }
+            }
+            if loss < best.0 {
+                best = (loss, Some(switches));
+            }
+        }
+        best.1.map(|switches| self.reading(switches))
+    }
+
+    fn reading(&'de self, switches: BTreeSet<Switch<'de>>) -> Reading<'de> {
+        Reading {
+            sites: self,
+            switches,
+            reached: RefCell::default(),
+        }
+    }
+
+    /// Returns the number of tokens that the decoded value has lost, or the maximum if it fails.
+    fn loss(&self, decoder: &mut Decoder<'_>, copy: Copier) -> usize {
+        let mut loss = usize::MAX;
+        let copied = make_copy(copy, decoder, &[], &mut |_, copy| {
+            loss = write_as(Form::Compact, copy).map_or(usize::MAX - 1, |again| {
+                lost_tokens(Reader::new(self.bytes), again.payload.reader())
+            });
+        });
+        copied.map_or(usize::MAX, |()| loss)
+    }
+}
+
+impl<'de> Reading<'de> {
+    /// Returns what to show instead of the value at `position`, and the input after that value.
+    pub(super) fn replace(&self, position: Position) -> Option<(Replacement<'de>, Reader<'de>)> {
+        let site = self.sites.sites.get(&position)?;
+        self.reached.borrow_mut().push(position);
+        let is_on = |field| self.switches.contains(&(site.kind, field));
+        let guess = matches!(site.kind, Kind::Bytes | Kind::NamedAddress);
+        let replacement = match site.kind {
+            Kind::Bytes | Kind::SixteenBytes => Replacement::List(site.bytes),
+            Kind::EmptyArray => Replacement::Unit,
+            Kind::NamedAddress | Kind::BareAddress => Replacement::Text(&site.address),
+        };
+        (guess ^ is_on(None) ^ is_on(Some(site.field))).then_some((replacement, site.rest))
+    }
+
+    /// Returns how far the decoder has come.
+    fn progress(&self) -> Option<Position> {
+        self.reached.borrow().last().copied()
+    }
+
+    /// Returns the switches that would change this reading: whole kinds first, then the fields.
+    fn next_switches(&self) -> Vec<Switch<'de>> {
+        let reached = self.reached.borrow();
+        let reached: Vec<_> = reached.iter().map(|it| &self.sites.sites[it]).collect();
+        let kinds: BTreeSet<_> = reached.iter().map(|it| (it.kind, None)).collect();
+        let mut seen = BTreeSet::new();
+        let fields = reached.iter().rev().map(|it| (it.kind, Some(it.field)));
+        let fields = fields.filter(|it| seen.insert(*it)).take(FIELDS_MAX);
+        kinds.into_iter().chain(fields).collect()
+    }
+}
+
+const fn no_address(rest: Reader<'_>) -> (String, Reader<'_>) {
+    (String::new(), rest)
+}
+
+/// Returns the text of the address at `start`, and the input after it. `inside` is after `first`.
+fn address<'de>(
+    first: Token<'de>,
+    start: Reader<'de>,
+    mut inside: Reader<'de>,
+) -> Option<(Kind, (String, Reader<'de>))> {
+    fn read<T: DeserializeOwned + ToString>(start: Reader<'_>) -> Option<(String, Reader<'_>)> {
+        let mut decoder = Decoder::new(start);
+        let address = T::deserialize(&mut decoder).ok()?;
+        Some((address.to_string(), decoder.rest()))
+    }
+    let found = match (first, inside.token().ok()?) {
+        (Token::Map(1), Token::Text(b"V4" | b"V6")) => {
+            let found = read::<IpAddr>(start).or_else(|| read::<SocketAddr>(start))?;
+            return Some((Kind::NamedAddress, found));
+        }
+        (Token::Array(4), Token::U8(_)) => read::<Ipv4Addr>(start),
+        (Token::Array(16), Token::U8(_)) => read::<Ipv6Addr>(start),
+        (Token::Array(2), Token::Array(4)) => read::<SocketAddrV4>(start),
+        (Token::Array(2), Token::Array(16)) => read::<SocketAddrV6>(start),
+        _ => None,
+    };
+    Some((Kind::BareAddress, found?))
+}

@@ -1,0 +1,74 @@
+//! Encodes and decodes values that outlive the program that wrote them: the states of servers.
+
+use bytes::Bytes;
+
+use super::decoder::Decoder;
+use super::large::{LARGE_SIZE, run_large_if};
+use super::parts::Payload;
+use super::payload::{Wire, read_with, write_faithfully};
+use super::repair::{self, Sites};
+use super::scope;
+use super::token::Reader;
+use super::trial::{Copier, Refusal, copy, make_copy};
+use crate::call::CallError;
+use crate::effects::discarding;
+use crate::process::catch;
+
+/// Encodes a value without reply handles, such as the state of a server. A value that its own type
+/// can't decode is encoded all the same, because the next version of the type may be able to.
+///
+/// # Errors
+/// [`CallError::Codec`] if the value can't be encoded, or if it would come back changed.
+pub fn encode_state<T: Wire>(value: &T) -> Result<Bytes, CallError> {
+    let mut payload = Payload::EMPTY;
+    match write_faithfully(&mut payload, value, || {}) {
+        Ok(()) | Err(Refusal::Unreadable(_) | Refusal::Unknown) => Ok(payload.into_bytes()),
+        Err(Refusal::Unwritable(cause)) => Err(CallError::Codec(cause)),
+    }
+}
+
+/// Checks that the result of [`encode_state`] can be decoded as a `T`.
+///
+/// # Errors
+/// [`CallError::Codec`] with the path of the field that can't be decoded.
+pub fn check_state<T: Wire>(bytes: &[u8]) -> Result<(), CallError> {
+    check(bytes, copy::<T>)
+}
+
+/// Decodes a state. Unlike [`decode_value`](super::decode_value), this also reads the states that
+/// version 0.1.0 has written, but could not read.
+///
+/// # Errors
+/// [`CallError::Codec`] with the path of the field that can't be decoded.
+pub fn decode_state<T: Wire>(bytes: &[u8]) -> Result<T, CallError> {
+    scope::begin_decoding(None, &mut []);
+    let decoded = run_large_if(bytes.len() > LARGE_SIZE, || read_or_repair(bytes));
+    scope::end_decoding(&mut []);
+    decoded
+}
+
+fn check(bytes: &[u8], copy: Copier) -> Result<(), CallError> {
+    let input = Reader::new(bytes);
+    let copied = run_large_if(bytes.len() > LARGE_SIZE, || {
+        make_copy(copy, &mut Decoder::new(input), &[], &mut |_, _| {})
+    });
+    copied.map_err(|error| CallError::Codec(error.describe_decoding(input).into()))
+}
+
+fn read_or_repair<T: Wire>(bytes: &[u8]) -> Result<T, CallError> {
+    let input = Reader::new(bytes);
+    let mut decoder = Decoder::new(input);
+    let plain = read_with::<T>(&mut decoder, bytes);
+    let is_right = |value: &T| repair::keeps_bytes(input, &|out| out.write(value));
+    if decoder.is_marked() || !decoder.has_buffered || plain.as_ref().is_ok_and(is_right) {
+        return plain;
+    }
+    let sites = Sites::of(bytes);
+    match sites.best_reading(copy::<T>) {
+        Some(reading) => {
+            discarding(|| drop(catch(|| drop(plain))));
+            read_with(&mut Decoder::repairing(input, &reading), bytes)
+        }
+        None => plain,
+    }
+}

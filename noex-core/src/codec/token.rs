@@ -1,0 +1,207 @@
+//! Pure: `Token`, one MessagePack value without its children, and the reader that finds them.
+
+use bytes::Bytes;
+
+use super::error::Error;
+
+pub(super) const NIL: u8 = 0xc0;
+
+/// The one byte that MessagePack never uses. It starts a value in a [marked](super::form::Form)
+/// form. Within such a value, it stands for `Some` before nil, and for real bytes before bytes.
+pub(super) const MARK: u8 = 0xc1;
+
+/// The name of the newtype that stands for an extension type in `rmp-serde` and `rmpv`.
+pub(super) const EXTENSION: &str = "_ExtStruct";
+
+/// Numbers keep the width of their encoding, because visitors can tell the widths apart.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Token<'de> {
+    Nil,
+    Mark,
+    Bool(bool),
+    U8(u8),
+    U16(u16),
+    U32(u32),
+    U64(u64),
+    I8(i8),
+    I16(i16),
+    I32(i32),
+    I64(i64),
+    F32(f32),
+    F64(f64),
+    /// Not checked to be UTF-8 yet.
+    Text(&'de [u8]),
+    Bytes(&'de [u8]),
+    Extension(i8, &'de [u8]),
+    Array(u32),
+    Map(u32),
+}
+
+impl Token<'_> {
+    pub(super) fn integer(self) -> Option<i128> {
+        Some(match self {
+            Self::U8(it) => it.into(),
+            Self::U16(it) => it.into(),
+            Self::U32(it) => it.into(),
+            Self::U64(it) => it.into(),
+            Self::I8(it) => it.into(),
+            Self::I16(it) => it.into(),
+            Self::I32(it) => it.into(),
+            Self::I64(it) => it.into(),
+            _ => return None,
+        })
+    }
+
+    /// Returns the number of values that follow as parts of this one.
+    pub(super) fn children(self) -> u64 {
+        match self {
+            Self::Mark => 1,
+            Self::Array(len) => len.into(),
+            Self::Map(len) => 2 * u64::from(len),
+            _ => 0,
+        }
+    }
+}
+
+/// A place in the input of a [`Reader`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Position(usize);
+
+/// Reads tokens from a slice, or from the parts of a payload that was encoded on this node.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Reader<'de> {
+    input: &'de [u8],
+    later: &'de [Bytes],
+}
+
+impl<'de> Reader<'de> {
+    #[inline]
+    pub(super) const fn new(input: &'de [u8]) -> Self {
+        Self { input, later: &[] }
+    }
+
+    /// Parts may only end before or after the content of a byte string.
+    #[inline]
+    pub(super) fn of_parts((input, later): (&'de [u8], &'de [Bytes])) -> Self {
+        let mut reader = Self { input, later };
+        reader.skip_empty_parts();
+        reader
+    }
+
+    #[inline]
+    pub(super) fn token(&mut self) -> Result<Token<'de>, Error> {
+        let [first] = self.fixed()?;
+        Ok(match first {
+            0x00..=0x7f => Token::U8(first),
+            0x80..=0x8f => Token::Map((first & 0x0f).into()),
+            0x90..=0x9f => Token::Array((first & 0x0f).into()),
+            0xa0..=0xbf => Token::Text(self.take((first & 0x1f).into())?),
+            0xc0..=0xdf => return self.long_token(first),
+            0xe0..=0xff => Token::I8(first.cast_signed()),
+        })
+    }
+
+    /// Consumes the next byte if it is `byte`.
+    #[inline]
+    pub(super) fn eat(&mut self, byte: u8) -> bool {
+        let is_next = self.peek() == Some(byte);
+        if is_next {
+            self.input = &self.input[1..];
+        }
+        is_next
+    }
+
+    #[inline]
+    pub(super) fn peek(&mut self) -> Option<u8> {
+        if self.input.is_empty() {
+            self.skip_empty_parts();
+        }
+        self.input.first().copied()
+    }
+
+    #[inline]
+    pub(super) fn position(&self) -> Position {
+        Position(self.input.as_ptr().addr())
+    }
+
+    /// Returns the number of bytes that are left in the current part.
+    #[inline]
+    pub(super) const fn len(&self) -> usize {
+        self.input.len()
+    }
+
+    /// Returns all tokens up to the end, or up to the first incomplete one.
+    pub(super) fn tokens(mut self) -> impl Iterator<Item = Token<'de>> {
+        std::iter::from_fn(move || self.token().ok())
+    }
+
+    fn long_token(&mut self, first: u8) -> Result<Token<'de>, Error> {
+        Ok(match first {
+            NIL => Token::Nil,
+            MARK => Token::Mark,
+            0xc2 | 0xc3 => Token::Bool(first == 0xc3),
+            0xc4..=0xc6 => Token::Bytes(self.with_length(first - 0xc4)?),
+            0xc7..=0xc9 => {
+                let len = self.length(first - 0xc7)?;
+                Token::Extension(i8::from_be_bytes(self.fixed()?), self.take(len as usize)?)
+            }
+            0xca => Token::F32(f32::from_be_bytes(self.fixed()?)),
+            0xcb => Token::F64(f64::from_be_bytes(self.fixed()?)),
+            0xcc => Token::U8(u8::from_be_bytes(self.fixed()?)),
+            0xcd => Token::U16(u16::from_be_bytes(self.fixed()?)),
+            0xce => Token::U32(u32::from_be_bytes(self.fixed()?)),
+            0xcf => Token::U64(u64::from_be_bytes(self.fixed()?)),
+            0xd0 => Token::I8(i8::from_be_bytes(self.fixed()?)),
+            0xd1 => Token::I16(i16::from_be_bytes(self.fixed()?)),
+            0xd2 => Token::I32(i32::from_be_bytes(self.fixed()?)),
+            0xd3 => Token::I64(i64::from_be_bytes(self.fixed()?)),
+            0xd4..=0xd8 => {
+                let len = 1 << (first - 0xd4);
+                Token::Extension(i8::from_be_bytes(self.fixed()?), self.take(len)?)
+            }
+            0xd9..=0xdb => Token::Text(self.with_length(first - 0xd9)?),
+            0xdc | 0xdd => Token::Array(self.length(first - 0xdb)?),
+            _ => Token::Map(self.length(first - 0xdd)?),
+        })
+    }
+
+    /// Reads a length of `1 << width` bytes.
+    #[inline]
+    fn length(&mut self, width: u8) -> Result<u32, Error> {
+        Ok(match width {
+            0 => u8::from_be_bytes(self.fixed()?).into(),
+            1 => u16::from_be_bytes(self.fixed()?).into(),
+            _ => u32::from_be_bytes(self.fixed()?),
+        })
+    }
+
+    #[inline]
+    fn with_length(&mut self, width: u8) -> Result<&'de [u8], Error> {
+        let len = self.length(width)?;
+        self.take(len as usize)
+    }
+
+    #[inline]
+    fn fixed<const N: usize>(&mut self) -> Result<[u8; N], Error> {
+        let bytes = self.take(N)?.first_chunk();
+        bytes.copied().ok_or_else(Error::truncated)
+    }
+
+    #[inline]
+    fn take(&mut self, len: usize) -> Result<&'de [u8], Error> {
+        if self.input.len() < len {
+            self.skip_empty_parts();
+        }
+        let taken = self.input.split_off(..len);
+        taken.ok_or_else(Error::truncated)
+    }
+
+    #[cold]
+    fn skip_empty_parts(&mut self) {
+        while self.input.is_empty()
+            && let Some(next) = self.later.split_off_first()
+        {
+            self.input = next;
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! The sender of a value with doubts tries out whether it comes back, and chooses its form.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::decoder::Decoder;
+use super::encoder::Encoder;
+use super::error::Error;
+use super::form::{Doubts, Form};
+use super::loss::changed_tokens;
+use super::parts::Payload;
+use super::payload::Wire;
+use super::scope::on_trial;
+use crate::effects::discarding;
+use crate::process::catch;
+
+/// The maximum size of a value that is tried in [`Form::Lists`], which can double its size.
+const LISTS_SIZE_MAX: usize = 256 << 10;
+
+/// Serializes one value. With this and [`Copier`], the code in this file is not generic.
+pub(super) type Write<'a> = &'a dyn Fn(&mut Encoder) -> Result<(), Error>;
+
+/// Looks at a copy that was just decoded.
+type Inspect<'a> = &'a mut dyn FnMut(&Decoder<'_>, Write<'_>);
+
+/// The function [`copy`] of one type.
+pub(super) type Copier = fn(&mut Decoder<'_>, Inspect<'_>) -> Result<(), Error>;
+
+/// Why a value is not known to come back.
+pub(super) enum Refusal {
+    /// There are no bytes that stand for the value.
+    Unwritable(Arc<str>),
+    /// The payload has the whole value, but its own type can't decode it.
+    Unreadable(Arc<str>),
+    /// The type fails here for a reason that has nothing to do with the form. It may need
+    /// something that only the receiver has.
+    Unknown,
+}
+
+/// A value in one form.
+pub(super) struct Written {
+    pub(super) payload: Payload,
+    doubts: Doubts,
+}
+
+/// What became of a value in one form.
+enum Outcome {
+    Lost(usize),
+    LostFragile,
+    Failed { cause: String, is_certain: bool },
+}
+
+/// Decodes a `T`, lets `inspect` see it, and drops it.
+pub(super) fn copy<T: Wire>(decoder: &mut Decoder<'_>, inspect: Inspect<'_>) -> Result<(), Error> {
+    let value = T::deserialize(&mut *decoder)?;
+    inspect(decoder, &|out| out.write(&value));
+    Ok(())
+}
+
+/// Runs `copy` so that the copy has no reply handles, and a durable server sends nothing for it.
+/// `parts` are the shared parts of the decoder's input.
+pub(super) fn make_copy(
+    copy: Copier,
+    decoder: &mut Decoder<'_>,
+    parts: &[Bytes],
+    inspect: Inspect<'_>,
+) -> Result<(), Error> {
+    let copied = on_trial(parts, || discarding(|| catch(|| copy(decoder, inspect))));
+    copied.unwrap_or_else(|panic| Err(Error::new(panic)))
+}
+
+/// Keeps the compact form in `payload` if the value comes back from it, or else replaces it.
+pub(super) fn settle(
+    payload: &mut Payload,
+    doubts: Doubts,
+    write: Write<'_>,
+    copy: Copier,
+) -> Result<(), Refusal> {
+    if !doubts.may_hide_scope && comes_back(payload, doubts, copy) {
+        return Ok(());
+    }
+    choose(payload, doubts, write, copy)
+}
+
+/// Writes a value in `form`, whatever its size.
+pub(super) fn write_as(form: Form, write: Write<'_>) -> Result<Written, String> {
+    write_with(Encoder::new(form), write)
+}
+
+fn write_with(mut encoder: Encoder, write: Write<'_>) -> Result<Written, String> {
+    encoder.restart();
+    let written = catch(|| write(&mut encoder)).unwrap_or_else(|panic| Err(Error::new(panic)));
+    let (mut payload, doubts) = (Payload::EMPTY, encoder.doubts());
+    encoder.out.finish(&mut payload);
+    match written {
+        Ok(()) => Ok(Written { payload, doubts }),
+        Err(error) => Err(error.describe_encoding(payload.reader())),
+    }
+}
+
+/// The quick test of the compact form, which nearly all values pass.
+fn comes_back(payload: &Payload, doubts: Doubts, copy: Copier) -> bool {
+    let mut decoder = Decoder::probing(payload.reader(), doubts);
+    let mut is_same = false;
+    let mut inspect = |decoder: &Decoder<'_>, copy: Write<'_>| {
+        let is_typed = !decoder.has_buffered || decoder.settled() == doubts.open;
+        is_same = is_typed && !doubts.hides_some
+            || write_as(Form::Compact, copy).is_ok_and(|again| {
+                again.doubts == doubts
+                    && changed_tokens(payload.reader(), again.payload.reader()) == 0
+            });
+    };
+    let copied = make_copy(copy, &mut decoder, payload.parts().1, &mut inspect);
+    decoder.has_stopped || copied.is_ok() && is_same
+}
+
+#[cold]
+fn choose(
+    payload: &mut Payload,
+    doubts: Doubts,
+    write: Write<'_>,
+    copy: Copier,
+) -> Result<(), Refusal> {
+    // Only this form shows all differences. A type that can't be written in it has no choice.
+    let exact = write_as(Form::Exact, write).map_err(|_cause| Refusal::Unknown)?;
+    let lists = (doubts.lists > 0 && payload.size() <= LISTS_SIZE_MAX).then_some(Form::Lists);
+    let marked = [Form::Exact, Form::ExactOptions, Form::LikeJson];
+    let mut tried = Vec::new();
+    for form in [Form::Compact].into_iter().chain(lists).chain(marked) {
+        let candidate = match form {
+            Form::Compact => payload.clone(),
+            Form::Exact => exact.payload.clone(),
+            _ if let Ok(written) = write_as(form, write) => written.payload,
+            _ => continue,
+        };
+        match try_out(&candidate, &exact, copy) {
+            Outcome::Lost(0) => {
+                *payload = candidate;
+                return Ok(());
+            }
+            outcome => tried.push((form, candidate, outcome)),
+        }
+    }
+    // What every form loses is meant to change, like a field with `skip_deserializing`.
+    let losses = tried.iter().filter_map(|(_, it, outcome)| match outcome {
+        Outcome::Lost(count) => Some((count, it)),
+        Outcome::LostFragile | Outcome::Failed { .. } => None,
+    });
+    if let Some((_, best)) = losses.min_by_key(|(count, _)| **count) {
+        *payload = best.clone();
+        return Ok(());
+    }
+    Err(refuse(payload, &tried, write))
+}
+
+fn try_out(candidate: &Payload, exact: &Written, copy: Copier) -> Outcome {
+    let mut decoder = Decoder::new(candidate.reader());
+    let mut outcome = Outcome::Lost(usize::MAX);
+    let mut inspect = |decoder: &Decoder<'_>, copy: Write<'_>| {
+        let Ok(again) = write_as(Form::Exact, copy) else {
+            return;
+        };
+        outcome = if again.doubts.fragile < exact.doubts.fragile && !decoder.has_ignored {
+            Outcome::LostFragile
+        } else {
+            Outcome::Lost(changed_tokens(
+                exact.payload.reader(),
+                again.payload.reader(),
+            ))
+        };
+    };
+    match make_copy(copy, &mut decoder, candidate.parts().1, &mut inspect) {
+        Ok(()) => outcome,
+        Err(error) => Outcome::Failed {
+            cause: error.describe_decoding(candidate.reader()),
+            is_certain: decoder.has_buffered || error.is_missing_field(),
+        },
+    }
+}
+
+/// Explains why no form works. Leaves the form in `payload` that another version of the type is
+/// most likely to read.
+fn refuse(payload: &mut Payload, tried: &[(Form, Payload, Outcome)], write: Write<'_>) -> Refusal {
+    if tried.iter().any(|it| matches!(it.2, Outcome::LostFragile)) {
+        let mut encoder = Encoder::new(Form::Compact);
+        encoder.refuses_fragile = true;
+        let cause = write_with(encoder, write).err();
+        return Refusal::Unwritable(cause.as_deref().unwrap_or("the value changes").into());
+    }
+    let failure = |wanted: Form| {
+        tried.iter().find_map(|(form, it, outcome)| match outcome {
+            Outcome::Failed { cause, is_certain } if *form == wanted => {
+                Some((it, cause.as_str(), *is_certain))
+            }
+            _ => None,
+        })
+    };
+    let Some((_, compact_cause, true)) = failure(Form::Compact) else {
+        return Refusal::Unknown;
+    };
+    // If the causes differ, the compact form has a problem of its own, which hides the real one.
+    let without_path = |cause: &str| cause.rsplit("`: ").next().map(str::to_owned);
+    match failure(Form::ExactOptions) {
+        Some((marked, cause, _)) if without_path(cause) != without_path(compact_cause) => {
+            *payload = marked.clone();
+            Refusal::Unreadable(cause.into())
+        }
+        _ => Refusal::Unreadable(compact_cause.into()),
+    }
+}

@@ -1,0 +1,8 @@
+//! A value comes back equal, or is refused with the path of its field.
+
+mod model;
+mod random;
+mod released;
+mod codec;
+mod properties;
+mod servers;
