@@ -1,8 +1,9 @@
 //! Random faults: three nodes call twelve durable servers, while nodes crash, freeze, split and are
 //! upgraded, and the store loses answers, delays requests and fails over.
 //!
-//! `NOEX_TEST_SEEDS=0..10000` runs more schedules. The servers are children of a supervisor, except
-//! in each 50th schedule, where they are entities. Their 1,024 slots make a schedule much slower.
+//! `-- --ignored` runs 200 schedules, and `NOEX_TEST_SEEDS=0..10000` selects others. The servers are
+//! children of a supervisor, except in each 50th schedule, where they are entities. Their 1,024
+//! slots make a schedule much slower.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,6 @@
 //! The macros report each mistake with a hint on what to write instead.
+//!
+//! `TRYBUILD=overwrite cargo test --test macros -- --ignored` updates the expected messages.
 
 #[test]
 #[ignore = "takes long: checks noex again, in another build folder"]
