@@ -5,17 +5,22 @@ use std::time::Duration;
 use std::{env, fmt};
 
 use percent_encoding::percent_decode_str;
-use tokio_postgres::Config;
 use tokio_postgres::config::{Host, LoadBalanceHosts, TargetSessionAttrs};
+use tokio_postgres::tls::MakeTlsConnect;
+use tokio_postgres::{Client, Config, Connection, Socket};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::connection::describe;
 use super::tls::TlsOptions;
 
+/// The half of a connection that performs its IO.
+pub(super) type Transport =
+    Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
+
 #[derive(Clone)]
 pub(super) struct Address {
-    pub(super) config: Config,
-    pub(super) tls: MakeRustlsConnect,
+    config: Config,
+    tls: MakeRustlsConnect,
 }
 
 impl Address {
@@ -51,14 +56,14 @@ impl Address {
                 describe(&error)
             }
         })?;
+        let (names, addrs) = (config.get_hosts().len(), config.get_hostaddrs().len());
+        let (hosts, ports) = (names.max(addrs), config.get_ports().len());
+        if hosts == 0 || ![0, hosts].contains(&names.min(addrs)) || ![0, 1, hosts].contains(&ports)
+        {
+            return Err("the URL needs a host, and one port or a port for each host".into());
+        }
         let (mode, tls) = tls.build()?;
         config.ssl_mode(mode);
-        // Connect only to a server that accepts writes, because a standby could return stale
-        // states.
-        config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        // Try the hosts in random order. With a fixed order, a host that hangs during the login
-        // would prevent the later hosts from ever being tried.
-        config.load_balance_hosts(LoadBalanceHosts::Random);
         if config.get_application_name().is_none() {
             config.application_name("noex");
         }
@@ -68,11 +73,61 @@ impl Address {
         Ok(Self { config, tls })
     }
 
+    /// Returns the number of hosts, which is at least one.
+    pub(super) fn hosts(&self) -> usize {
+        let names = self.config.get_hosts().len();
+        names.max(self.config.get_hostaddrs().len())
+    }
+
+    pub(super) fn user(&self) -> &str {
+        self.config.get_user().unwrap_or("user")
+    }
+
+    /// Logs in at the host with the index `host`. Fails unless the session accepts writes, because
+    /// a standby could return stale states.
+    ///
+    /// `default_timeout` limits the opening of each socket, unless the address sets
+    /// `connect_timeout`. The caller limits the time for DNS, TLS and the login.
+    pub(super) async fn connect(
+        &self,
+        host: usize,
+        default_timeout: Duration,
+    ) -> Result<(Client, Transport), String> {
+        let (all, mut one) = (&self.config, Config::new());
+        match all.get_hosts().get(host) {
+            Some(Host::Tcp(name)) => _ = one.host(name),
+            #[cfg(unix)]
+            Some(Host::Unix(path)) => _ = one.host_path(path),
+            None => {}
+        }
+        let ports = all.get_ports();
+        one.port(*ports.get(host).or(ports.first()).unwrap_or(&5432))
+            .connect_timeout(*all.get_connect_timeout().unwrap_or(&default_timeout))
+            .ssl_mode(all.get_ssl_mode())
+            .ssl_negotiation(all.get_ssl_negotiation())
+            .channel_binding(all.get_channel_binding())
+            .keepalives(all.get_keepalives())
+            .keepalives_idle(all.get_keepalives_idle())
+            .load_balance_hosts(LoadBalanceHosts::Random)
+            .target_session_attrs(TargetSessionAttrs::ReadWrite);
+        _ = all.get_hostaddrs().get(host).map(|it| one.hostaddr(*it));
+        _ = all.get_user().map(|it| one.user(it));
+        _ = all.get_password().map(|it| one.password(it));
+        _ = all.get_dbname().map(|it| one.dbname(it));
+        _ = all.get_options().map(|it| one.options(it));
+        _ = (all.get_application_name()).map(|it| one.application_name(it));
+        _ = (all.get_tcp_user_timeout()).map(|it| one.tcp_user_timeout(*it));
+        _ = (all.get_keepalives_interval()).map(|it| one.keepalives_interval(it));
+        _ = (all.get_keepalives_retries()).map(|it| one.keepalives_retries(it));
+        let connected = one.connect(self.tls.clone()).await;
+        connected.map_err(|error| describe(&error))
+    }
+
     /// Returns the sum of the connect time-outs of all hosts. The time-out for each host is
     /// `default`, unless the URL sets `connect_timeout`.
     pub(super) fn time_for_all_hosts(&self, default: Duration) -> Duration {
         let each = self.config.get_connect_timeout().unwrap_or(&default);
-        each.saturating_mul(self.config.get_hosts().len() as u32)
+        each.saturating_mul(self.hosts() as u32)
     }
 }
 

@@ -5,6 +5,7 @@ use std::error::Error as _;
 use std::future::poll_fn;
 use std::time::{Duration, SystemTime};
 
+use noex_core::id::Creation;
 use noex_core::task;
 use noex_gen_server::store::backend::BackendError;
 use parking_lot::Mutex;
@@ -47,12 +48,17 @@ impl Connection {
         address: &Address,
         connect_timeout: Duration,
     ) -> Result<Self, BackendError> {
-        let mut config = address.config.clone();
-        if config.get_connect_timeout().is_none() {
-            config.connect_timeout(connect_timeout);
+        // Begin at a random host. With a fixed order, a host that hangs during the login would
+        // prevent the later hosts from ever being tried.
+        let first = Creation::random().bits() as usize % address.hosts();
+        let mut connected = Err(String::new());
+        for host in (first..address.hosts()).chain(0..first) {
+            connected = address.connect(host, connect_timeout).await;
+            if connected.is_ok() {
+                break;
+            }
         }
-        let connected = config.connect(address.tls.clone()).await;
-        let (client, mut socket) = connected.map_err(|it| unavailable(&it))?;
+        let (client, mut socket) = connected.map_err(BackendError::Unavailable)?;
         let driver = Driver(task::spawn_on(&Handle::current(), async move {
             while let Some(Ok(message)) = poll_fn(|cx| socket.poll_message(cx)).await {
                 // If the server's wait for its standby is cancelled, the commit succeeds with only

@@ -47,7 +47,7 @@ async fn create(connection: &Connection, address: &Address) -> Result<(i64, Sche
             "the tables can't be read ({not_read}) or created ({not_created}); have the owner of \
              the database run this:\n\n{script}\n{} {:?};",
             sql::GRANT,
-            address.config.get_user().unwrap_or("user"),
+            address.user(),
         ))),
         (_, store) => store,
     }

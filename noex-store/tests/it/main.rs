@@ -11,6 +11,7 @@
 mod conformance;
 mod file;
 mod postgres;
+mod address;
 mod cluster;
 mod releases;
 

@@ -1,4 +1,4 @@
-//! Tests the PostgreSQL backend with a single node: the schema, connections, and TLS.
+//! Tests the PostgreSQL backend with a single node: the schema and connections.
 
 use std::collections::BTreeSet;
 
@@ -12,42 +12,19 @@ use crate::conformance::{row, write_all};
 use crate::note::{NoteClient, start_note};
 use crate::postgres_server::{PostgresServer, url_of};
 use crate::proxy::{Cut, Proxy};
-use crate::support::{TIMEOUT, eventually, run};
+use crate::support::{TIMEOUT, eventually};
 
 const CONNECTIONS: &str = "pg_stat_activity WHERE application_name = 'noex'";
 
 /// Checks that opening `url` fails with an error that contains `reason`, but not the password.
 /// Returns the error message.
-async fn refused(url: &str, reason: &str) -> String {
+pub(crate) async fn refused(url: &str, reason: &str) -> String {
     let error = noex_store::open(url).await.expect_err(url).to_string();
     assert!(
         error.contains(reason) && !error.contains("sesame"),
         "{url}: {error}"
     );
     error
-}
-
-#[tokio::test]
-async fn an_invalid_url_is_refused_without_showing_its_password() {
-    for (url, reason) in [
-        ("file:", "file:data.redb"),
-        ("mysql://ann:sesame@localhost", "file:data.redb"),
-        ("postgres://ann:open@sesame@localhost", "%40"),
-        ("postgres://ann:open?sesame=@localhost", "%3F"),
-        ("postgres://ann:sesame", "port"),
-        ("postgres://ann:sesame@localhost?sslmode=on", "verify-full"),
-        (
-            "postgres://ann:sesame@localhost?sslmode=verify-ca",
-            "sslrootcert",
-        ),
-        (
-            "postgres://ann:sesame@localhost?sslrootcert=%2Fmissing",
-            "/missing",
-        ),
-        ("postgres://ann:sesame@127.0.0.1:1/shop", "127.0.0.1:1/shop"),
-    ] {
-        refused(url, reason).await;
-    }
 }
 
 /// These checks share one database server, because creating a server takes longer than all the
@@ -253,93 +230,4 @@ async fn a_server_continues_after_dead_connections_and_after_the_promotion_of_a_
             .unwrap(),
         "first"
     );
-}
-
-#[tokio::test]
-#[ignore = "needs PostgreSQL and openssl"]
-async fn tls_verifies_the_certificate_as_sslmode_says() {
-    let mut server = PostgresServer::new().await;
-    refused(&(server.url() + "?sslmode=require"), "does not support TLS").await;
-    server
-        .execute("CREATE USER ann SUPERUSER PASSWORD 'sesame'")
-        .await;
-    create_certificates(&server);
-    let folder = server.folder.path().display().to_string();
-    server.stop(Signal::INT);
-    server.start(&["--ssl=on"]).await;
-
-    for (host, options, outcome) in [
-        ("admin@127.0.0.1", "sslmode=disable", Ok(false)),
-        ("admin@127.0.0.1", "sslmode=prefer", Ok(true)),
-        ("admin@127.0.0.1", "sslmode=require", Ok(true)),
-        (
-            "admin@127.0.0.1",
-            "sslmode=require&sslrootcert=~/other.crt",
-            Err("UnknownIssuer"),
-        ),
-        (
-            "admin@127.0.0.1",
-            "sslmode=verify-ca&sslrootcert=~/ours.crt",
-            Ok(true),
-        ),
-        (
-            "admin@127.0.0.1",
-            "sslmode=verify-full&sslrootcert=~/ours.crt",
-            Err("not valid for name"),
-        ),
-        (
-            "admin@localhost",
-            "sslmode=verify-full&sslrootcert=~/ours.crt",
-            Ok(true),
-        ),
-        (
-            "admin@localhost",
-            "sslrootcert=~/other.crt&hostaddr=127.0.0.1",
-            Err("UnknownIssuer"),
-        ),
-        (
-            "admin@localhost",
-            "sslmode=verify-full&hostaddr=127.0.0.1",
-            Err("certificate"),
-        ),
-        ("ann:sesame@localhost", "channel_binding=require", Ok(true)),
-        (
-            &format!("admin@{}", folder.replace('/', "%2F")),
-            "sslmode=prefer",
-            Ok(false),
-        ),
-    ] {
-        let (name, options) = (rand::random::<u32>(), options.replace('~', &folder));
-        let url = format!(
-            "postgres://{host}:{}/postgres?{options}&application_name={name}",
-            server.port
-        );
-        match outcome {
-            Err(reason) => drop(refused(&url, reason).await),
-            Ok(is_encrypted) => {
-                let _store = noex_store::open(&url).await.expect(&url);
-                let connections = format!(
-                    "pg_stat_ssl JOIN pg_stat_activity USING (pid)
-                     WHERE application_name = '{name}' AND ssl = {is_encrypted}"
-                );
-                assert_eq!(server.count(&connections).await, 3, "{url}");
-            }
-        }
-    }
-}
-
-/// Creates two certificate authorities, `ours` and `other`, and a server certificate that is signed
-/// by `ours`.
-fn create_certificates(server: &PostgresServer) {
-    let signed = "-CA ours.crt -CAkey ours.key -addext subjectAltName=DNS:localhost \
-                  -addext basicConstraints=CA:FALSE";
-    for (name, more) in [("ours", ""), ("other", ""), ("server", signed)] {
-        let arguments = format!(
-            "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN={name} \
-             -keyout {name}.key -out {name}.crt {more}"
-        );
-        run(server
-            .command("openssl".as_ref())
-            .args(arguments.split_whitespace()));
-    }
 }
