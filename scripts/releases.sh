@@ -96,16 +96,17 @@ list_items() (
         --cap-lints allow --extern "programs=$built/libprograms.rlib" -L "$built/deps"
     cd doc/api
     # shellcheck disable=SC2016 # The variables are those of Perl.
-    find . -name '*.*.html' -print0 | xargs -0 perl -CS -0777 -ne '
+    find . -name '*.*.html' -print0 | xargs -0 perl -0777 -ne '
         next if /http-equiv="refresh"/;
         my $page = $ARGV =~ s{^\./|\.html$}{}gr;
-        s/id="blanket-implementations".*//s;
+        s/id="(blanket-implementations|foreign-impls|implementors)".*//s;
+        s/<section id="method\.[^>]*trait-impl".*?<\/section>//gs;
         print "$page\n";
         my @items = /class="code-header">(.*?)<\/h[34]>/gs;
         push @items, /id="(?:variant\.[\w.]+\.field|structfield)\.\w+".*?(<code>.*?)<\/code>/gs;
         push @items, /class="rust item-decl">(.*?)<\/pre>/s if $page =~ /\b(fn|type|constant)\./;
         for (@items) {
-            s/<div class="where">/ /g; s/<[^>]*>//g;
+            s/<div class="where">/ /g; s/<[^>]*>//g; s/ⓘ//; s/\b([a-z_]+::)+//g;
             s/&lt;/</g; s/&gt;/>/g; s/&amp;/&/g; s/&#39;/\x27/g;
             s/\s+/ /g; s/\( /(/g; s/,? \)/)/g; s/\bconst fn\b/fn/;
             s/\b[a-z_]\w*: //g if /\bfn /;
