@@ -218,7 +218,8 @@ pub use noex_macros::main;
 /// without bodies, `async`, [`Flow`] and [`Context`], which are up to each server. Each server also
 /// decides whether a handler replies at once or takes the [`ReplyTo`]. The trait stays unchanged
 /// and is never implemented. `dyn Store` names the protocol, as in [`ProtocolRef`]`<dyn Store>` and
-/// [`Accepts`]`<dyn Store>`.
+/// [`Accepts`]`<dyn Store>`. A `cfg` on a method or a parameter is evaluated in the crate of the
+/// trait.
 ///
 /// # Calls through a reference
 ///
@@ -230,6 +231,7 @@ pub use noex_macros::main;
 ///
 /// - `name = "store"`: the name of the protocol on the wire, instead of the path of the trait. Set
 ///   it to keep the protocol compatible when the trait moves to another module.
+/// - `crate = actors`: the path of this crate, if the dependency is renamed or re-exported.
 ///
 /// [`Accepts`]: gen_server::Accepts
 /// [`ProtocolRef`]: gen_server::ProtocolRef
@@ -321,6 +323,9 @@ pub use noex_macros::protocol;
 /// the server to be `Sync`; use `&mut self` if it is not. Methods without a marker are ordinary
 /// methods of the type.
 ///
+/// All handlers of a server are in this one block. They can call methods of other impl blocks.
+/// `cfg` and `cfg_attr` work on `init`, on handlers, and on their parameters.
+///
 /// # Arguments
 ///
 /// - `local`: messages stay on this node and can contain anything that is `Send`. Sending one to
@@ -341,6 +346,7 @@ pub use noex_macros::protocol;
 /// - `protocol = "counter"`: the name of the messages on the wire; see [`GenServer::protocol`].
 /// - `vis = pub(crate)`: the visibility of the generated items. The default is `pub`, so that they
 ///   are never less visible than the server. They may contain private types.
+/// - `crate = actors`: the path of this crate, if the dependency is renamed or re-exported.
 ///
 /// # Generics
 ///
@@ -551,9 +557,10 @@ pub mod prelude {
 #[doc(hidden)]
 pub mod __private {
     pub use crate::private::{
-        Module, NoMessage, SameAs, SameReply, convert_back, debug_text, durable_codec, exit_reason,
-        info_as, is_message, refuse_decode, refuse_encode, require_send, same, same_reply,
-        state_codec, unhandled, unhandled_continue,
+        Module, NoMessage, OtherType, Pair, Probe, ReplyOf, SameAs, SameReply, any_info_as,
+        convert_back, debug_text, durable_codec, exit_reason, info_as, is_message, own_info_as,
+        refuse_decode, refuse_encode, require_send, same, same_reply, state_codec, unhandled,
+        unhandled_continue,
     };
     pub use crate::run::run;
     pub use noex_macros::implement;

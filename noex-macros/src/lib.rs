@@ -2,11 +2,17 @@
 //!
 //! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
 
+mod crate_path;
+mod conditions;
 mod main_fn;
 mod protocol;
 mod server;
 
 use proc_macro::TokenStream;
+use proc_macro2::TokenStream as Tokens;
+use quote::quote;
+
+use crate_path::CratePath;
 
 /// Starts the runtime, logging, and the node with its cluster, in this order. Logging and the node
 /// are configured by environment variables. The function runs as soon as the cluster is running.
@@ -26,10 +32,12 @@ use proc_macro::TokenStream;
 /// Without the feature `cluster` of the crate `noex`, the node has no network.
 ///
 /// The argument `worker_threads = N` sets the number of worker threads. The default is one for each
-/// CPU core.
+/// CPU core. If the dependency `noex` is renamed, `crate = actors` gives its path.
 #[proc_macro_attribute]
 pub fn main(arguments: TokenStream, function: TokenStream) -> TokenStream {
-    main_fn::expand(arguments.into(), function.into()).into()
+    with_path(arguments, |arguments| {
+        main_fn::expand(arguments, function.into())
+    })
 }
 
 /// Turns an impl block with handlers into a server. Generates the message types, `impl GenServer`,
@@ -46,7 +54,11 @@ pub fn main(arguments: TokenStream, function: TokenStream) -> TokenStream {
 /// ```
 #[proc_macro_attribute]
 pub fn server(arguments: TokenStream, block: TokenStream) -> TokenStream {
-    server::expand(&arguments.into(), &block.into()).into()
+    let (given, block) = (Tokens::from(arguments.clone()), block.into());
+    with_path(arguments, |arguments| {
+        conditions::split(&quote! { #[__noex::server(#given)] }, &block)
+            .unwrap_or_else(|| server::expand(&arguments, &block))
+    })
 }
 
 /// Turns a trait with calls and casts into a protocol, which servers of several types can accept.
@@ -63,12 +75,25 @@ pub fn server(arguments: TokenStream, block: TokenStream) -> TokenStream {
 /// ```
 #[proc_macro_attribute]
 pub fn protocol(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    protocol::expand(arguments.into(), &item.into()).into()
+    let (given, item) = (Tokens::from(arguments.clone()), item.into());
+    with_path(arguments, |arguments| {
+        conditions::split(&quote! { #[__noex::protocol(#given)] }, &item)
+            .unwrap_or_else(|| protocol::expand(arguments, &item))
+    })
 }
 
 /// Generates `impl Accepts` for a server. Called by the macro that `#[noex::protocol]` generates.
 #[doc(hidden)]
 #[proc_macro]
 pub fn implement(input: TokenStream) -> TokenStream {
-    protocol::implement(input.into()).into()
+    with_path(input, protocol::implement)
+}
+
+/// Runs `expand` with the arguments except `crate = …`, and puts the path of the crate into its
+/// result, in which `__noex` stands for it.
+fn with_path(arguments: TokenStream, expand: impl FnOnce(Tokens) -> Tokens) -> TokenStream {
+    match CratePath::take(arguments.into()) {
+        Ok((path, others)) => path.insert(expand(others)).into(),
+        Err(error) => error.into_compile_error().into(),
+    }
 }

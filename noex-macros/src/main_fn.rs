@@ -17,7 +17,8 @@ impl Parse for Arguments {
         while !input.is_empty() {
             let key: Ident = input.parse()?;
             if key != "worker_threads" {
-                let hint = "unknown argument; write `worker_threads = 4`, or no argument";
+                let hint = "unknown argument; write `worker_threads = 4`, `crate = actors`, or no \
+                            argument";
                 return Err(Error::new(key.span(), hint));
             }
             input.parse::<Token![=]>()?;
@@ -94,7 +95,7 @@ fn rewrite(arguments: &Arguments, function: TokenStream) -> syn::Result<TokenStr
         #(#attrs)*
         #vis fn #name() -> ::std::process::ExitCode {
             async fn body() #output #block
-            ::noex::__private::run(#threads, body)
+            __noex::__private::run(#threads, body)
         }
     })
 }

@@ -3,6 +3,8 @@
 
 #![deny(missing_docs, dead_code, unused)]
 
+mod advice;
+mod conditions;
 mod continues;
 mod counter;
 mod debug;
@@ -11,6 +13,7 @@ mod info;
 mod life;
 mod local;
 mod old_names;
+mod own_names;
 mod pair;
 mod prelude;
 mod protocol;

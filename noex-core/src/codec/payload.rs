@@ -30,7 +30,10 @@ use crate::signal::Encoded;
     message = "`{Self}` can't be sent to other nodes",
     label = "not a message",
     note = "it and the types that it contains need \
-            `#[derive(serde::Serialize, serde::Deserialize)]`, and must be `Send`"
+            `#[derive(serde::Serialize, serde::Deserialize)]`, and must be `Send`",
+    note = "in a message or a reply, an error can be sent as a `String`; a value that stays on \
+            its node, such as a channel, can be wrapped in `noex::gen_server::NodeLocal`; with \
+            `#[noex::server(local)]`, parameters and returned values only need to be `Send`"
 )]
 pub trait Wire: Serialize + DeserializeOwned + Send + 'static {}
 

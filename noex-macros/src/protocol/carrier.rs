@@ -22,8 +22,9 @@ pub(super) fn expand(declaration: &Declaration, item: &ItemTrait) -> TokenStream
         #[allow(unused_macros, non_local_definitions)]
         #export
         macro_rules! #carrier {
-            ($($server:tt)*) => {
-                ::noex::__private::implement! { { #item } $($server)* }
+            // The server passes the path of noex, which can differ from crate to crate.
+            ({ $($noex:tt)* } $($server:tt)*) => {
+                $($noex)*::__private::implement! { crate = $($noex)*, { #item } $($server)* }
             };
         }
         #[doc(hidden)]

@@ -8,9 +8,14 @@ use syn::{
     Visibility, parse_quote,
 };
 
+use crate::conditions::is_removed;
 use crate::server::handler::{Handler, Kind};
 use crate::server::outcome::Outcome;
 use crate::server::owned_type::is_context;
+
+/// The hint for a method that returns `noex::Flow`.
+pub(super) const NO_FLOW: &str = "a protocol can't decide whether a server stops: remove `Flow`; \
+                                  the handler of the server can still return it";
 
 /// The arguments of the attribute.
 #[derive(Default)]
@@ -24,8 +29,8 @@ impl Parse for Arguments {
         if input.is_empty() {
             return Ok(Self::default());
         }
-        let hint = "expected `name = \"store\"`, the name of the protocol on the wire, or no \
-                    argument";
+        let hint = "expected `name = \"store\"`, the name of the protocol on the wire, \
+                    `crate = actors`, or no argument";
         let key: Ident = input
             .parse()
             .map_err(|other| Error::new(other.span(), hint))?;
@@ -59,7 +64,9 @@ impl Declaration {
         let mut errors: Vec<Error> = check_trait(item).err().into_iter().collect();
         let is_protocol = errors.is_empty();
         let mut handlers = Vec::new();
-        for item in &item.items {
+        let exists =
+            |item: &&TraitItem| !matches!(item, TraitItem::Fn(it) if is_removed(&it.attrs));
+        for item in item.items.iter().filter(exists) {
             match method(item) {
                 Ok(handler) => handlers.extend(is_protocol.then_some(handler)),
                 Err(error) => errors.push(error),
@@ -146,20 +153,14 @@ fn method(item: &TraitItem) -> syn::Result<Handler> {
         return Err(Error::new(method.sig.ident.span(), hint));
     };
     check_name(&handler)?;
-    if let Outcome::Flow | Outcome::ReplyAndFlow(_) = handler.outcome {
-        let hint = "a protocol can't decide whether a server stops: remove `Flow`; the handler of \
-                    the server can still return it";
-        return Err(Error::new_spanned(&method.sig.output, hint));
+    if let Outcome::Flow = handler.outcome {
+        return Err(Error::new_spanned(&method.sig.output, NO_FLOW));
     }
     Ok(handler)
 }
 
 fn check_attributes(attrs: &[Attribute]) -> syn::Result<()> {
     for attr in attrs {
-        if attr.path().is_ident("cfg") {
-            let hint = "a protocol must be the same in all programs that use it: remove `cfg`";
-            return Err(Error::new_spanned(attr, hint));
-        }
         if let Some(Kind::Info | Kind::Continue | Kind::Terminate) = Kind::of(attr) {
             let hint = "a protocol can only contain calls and casts: write `#[call]` or `#[cast]`, \
                         or move this handler to the server";

@@ -6,7 +6,7 @@ use syn::{Error, Item, ItemTrait, parse2};
 
 use super::declaration::{Arguments, Declaration, without_markers};
 use super::{carrier, messages, reference};
-use crate::server::uses_prelude;
+use crate::server::imports;
 
 /// Returns the expansion. If there are errors, it also contains everything that can still be
 /// generated, so that code that uses the protocol does not cause more errors.
@@ -30,7 +30,7 @@ pub(crate) fn expand(arguments: TokenStream, item: &TokenStream) -> TokenStream 
     let reference = reference::expand(&declaration);
     let carrier = carrier::expand(&declaration, &item);
     let item = without_markers(item, is_sound);
-    let module = uses_prelude();
+    let module = imports();
     quote! { #(#errors)* #item #messages #reference #carrier #module }
 }
 

@@ -4,10 +4,10 @@ use proc_macro2::{Ident, Span, TokenStream};
 use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::parse::{Parse, ParseStream};
 use syn::spanned::Spanned;
-use syn::{Error, ImplItem, ItemImpl, ItemTrait, Path, braced, parse2};
+use syn::{Error, ItemImpl, ItemTrait, Path, braced, parse2};
 
 use super::declaration::{Arguments, Declaration};
-use crate::server::block::Server;
+use crate::server::block::{Server, functions};
 use crate::server::handler::{Handler, Kind};
 use crate::server::owned_type::type_source;
 
@@ -74,18 +74,18 @@ pub(crate) fn implement(input: TokenStream) -> TokenStream {
         #[automatically_derived]
         #allow_attribute
         #[allow(unreachable_patterns)]
-        impl #parameters ::noex::gen_server::Accepts<dyn #path> for #ty #clause {
-            fn wrap_call(#message: <dyn #path as ::noex::gen_server::Protocol>::Call) -> Self::Call {
+        impl #parameters __noex::gen_server::Accepts<dyn #path> for #ty #clause {
+            fn wrap_call(#message: <dyn #path as __noex::gen_server::Protocol>::Call) -> Self::Call {
                 #wrap_call
             }
 
-            fn wrap_cast(#message: <dyn #path as ::noex::gen_server::Protocol>::Cast) -> Self::Cast {
+            fn wrap_cast(#message: <dyn #path as __noex::gen_server::Protocol>::Cast) -> Self::Cast {
                 #wrap_cast
             }
 
             fn unwrap_cast(
                 #message: Self::Cast,
-            ) -> ::core::option::Option<<dyn #path as ::noex::gen_server::Protocol>::Cast> {
+            ) -> ::core::option::Option<<dyn #path as __noex::gen_server::Protocol>::Cast> {
                 #unwrap_cast
             }
         }
@@ -105,10 +105,7 @@ impl Parts {
         let marker = marker(message.kind);
         let same_name = |handler: &&Handler| handler.name == *name;
         let Some(handler) = self.server.handlers.iter().find(same_name) else {
-            let mut functions = self.block.items.iter().filter_map(|item| match item {
-                ImplItem::Fn(function) => Some(&function.sig.ident),
-                _ => None,
-            });
+            let mut functions = functions(&self.block).map(|function| &function.sig.ident);
             let hint = match functions.find(|function| *function == name) {
                 Some(unmarked) => {
                     let hint = format!("`{protocol}` has a message `{name}`: add `{marker}` here");
@@ -152,22 +149,21 @@ impl Parts {
                 let inputs = handler.caller_inputs().zip(&names);
                 let inputs = inputs.map(|(input, name)| {
                     let (ty, name) = (&input.ty, with_span(name, input.ty.span()));
-                    quote_spanned! { ty.span()=> ::noex::__private::same::<_, #ty>(#name) }
+                    quote_spanned! { ty.span()=> __noex::__private::same::<_, #ty>(#name) }
                 });
                 let inputs: Vec<_> = inputs.collect();
                 let replies = handler.outcome.reply().map(|ty| {
                     let reply = with_span(&reply, ty.span());
-                    quote_spanned! { ty.span()=> ::noex::__private::same_reply::<_, #ty>(#reply) }
+                    quote_spanned! { ty.span()=> __noex::__private::same_reply::<_, #ty>(#reply) }
                 });
                 let pattern = message.message(&given, &names, &reply);
                 let wrapped = handler.message(&own, &inputs, &replies);
-                let cfgs = &handler.cfgs;
-                quote! { #(#cfgs)* #pattern => #wrapped }
+                quote! { #pattern => #wrapped }
             },
         );
         let path = &self.path;
         quote! {
-            type #given = <dyn #path as ::noex::gen_server::Protocol>::#assoc;
+            type #given = <dyn #path as __noex::gen_server::Protocol>::#assoc;
             match #message { #(#arms,)* }
         }
     }
@@ -180,17 +176,16 @@ impl Parts {
             let inputs = handler.caller_inputs().zip(&names);
             let inputs = inputs.map(|(input, name)| {
                 let ty = &input.ty;
-                quote_spanned! { ty.span()=> ::noex::__private::convert_back::<_, #ty>(#name) }
+                quote_spanned! { ty.span()=> __noex::__private::convert_back::<_, #ty>(#name) }
             });
             let inputs: Vec<_> = inputs.collect();
             let pattern = handler.message(&own, &names, &reply);
             let unwrapped = message.message(&given, &inputs, &reply);
-            let cfgs = &handler.cfgs;
-            quote! { #(#cfgs)* #pattern => ::core::option::Option::Some(#unwrapped) }
+            quote! { #pattern => ::core::option::Option::Some(#unwrapped) }
         });
         let (path, message) = (&self.path, local("message"));
         quote! {
-            type #given = <dyn #path as ::noex::gen_server::Protocol>::Cast;
+            type #given = <dyn #path as __noex::gen_server::Protocol>::Cast;
             match #message { #(#arms,)* _ => ::core::option::Option::None }
         }
     }

@@ -4,10 +4,13 @@ use proc_macro2::TokenStream;
 use quote::quote;
 use syn::Generics;
 
-use super::declaration::Declaration;
+use super::declaration::{Declaration, NO_FLOW};
 use crate::server::block::Server;
+use crate::server::flow::refuse;
 use crate::server::handler::Kind;
 use crate::server::messages::{checks, derives, impl_serde, variant};
+use crate::server::outcome::Outcome;
+use crate::server::owned_type::is_flow;
 
 /// Generates `StoreCall`, `StoreCast`, and `impl Protocol for dyn Store`.
 pub(super) fn expand(declaration: &Declaration) -> TokenStream {
@@ -23,13 +26,22 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
             ::core::concat!(::core::module_path!(), "::", ::core::stringify!(#name))
         },
     };
-    let checks = checks(&declaration.handlers);
+    let checks = checks(&declaration.handlers, &Generics::default());
+    let flows = declaration
+        .handlers
+        .iter()
+        .filter_map(|handler| match &handler.outcome {
+            Outcome::Reply(reply) if is_flow(reply) => Some(refuse(reply, NO_FLOW)),
+            Outcome::ReplyAndFlow { flow, .. } => Some(refuse(flow, NO_FLOW)),
+            _ => None,
+        });
     quote! {
+        #(#flows)*
         #call_enum
         #cast_enum
         const _: () = { #checks };
         #[automatically_derived]
-        impl ::noex::gen_server::Protocol for dyn #name {
+        impl __noex::gen_server::Protocol for dyn #name {
             type Call = #calls;
             type Cast = #casts;
             const NAME: &'static str = #wire_name;

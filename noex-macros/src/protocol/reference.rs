@@ -27,12 +27,12 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
         #[doc = #doc]
         #[derive(
             ::core::clone::Clone, ::core::fmt::Debug, ::core::cmp::PartialEq, ::core::cmp::Eq,
-            ::core::hash::Hash, ::noex::__private::serde::Serialize,
-            ::noex::__private::serde::Deserialize
+            ::core::hash::Hash, __noex::__private::serde::Serialize,
+            __noex::__private::serde::Deserialize
         )]
-        #[serde(crate = "::noex::__private::serde", transparent)]
+        #[serde(crate = "__noex::__private::serde", transparent)]
         #allow_attribute
-        #vis struct #name(::noex::gen_server::ProtocolRef<dyn #protocol>);
+        #vis struct #name(__noex::gen_server::ProtocolRef<dyn #protocol>);
         #allow_attribute
         impl #name {
             #(#methods)*
@@ -41,17 +41,17 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
             /// not checked: if the server does not accept it, calls fail with
             /// `CallError::WrongServer`.
             #[must_use]
-            pub fn from_pid(pid: ::noex::Pid) -> Self {
-                Self(::noex::gen_server::ProtocolRef::from_pid(pid))
+            pub fn from_pid(pid: __noex::Pid) -> Self {
+                Self(__noex::gen_server::ProtocolRef::from_pid(pid))
             }
 
             /// Creates a reference to the server that is currently registered as `name`. Fails with
             /// `CallError::NoProcess` if no process has the name. Like `from_pid`, this does not
             /// check the protocol.
             pub fn named(
-                name: impl ::noex::gen_server::Whereis,
-            ) -> ::core::result::Result<Self, ::noex::CallError> {
-                ::noex::gen_server::ProtocolRef::named(name).map(Self)
+                name: impl __noex::gen_server::Whereis,
+            ) -> ::core::result::Result<Self, __noex::CallError> {
+                __noex::gen_server::ProtocolRef::named(name).map(Self)
             }
         }
         #conversions
@@ -73,18 +73,18 @@ fn method(declaration: &Declaration, handler: &Handler) -> TokenStream {
     else {
         let message = handler.message(&casts, &names, &handle);
         return quote! {
-            #head -> ::core::result::Result<(), ::noex::CastError<#casts>> {
+            #head -> ::core::result::Result<(), __noex::CastError<#casts>> {
                 self.0.cast(#message)
             }
         };
     };
     let message = handler.message(&calls, &names, &handle);
     quote! {
-        #head -> ::noex::gen_server::ProtocolCall<
+        #head -> __noex::gen_server::ProtocolCall<
             '_,
             dyn #protocol,
             #reply,
-            impl ::core::ops::FnOnce(::noex::ReplyTo<#reply>) -> #calls + ::core::marker::Send,
+            impl ::core::ops::FnOnce(__noex::ReplyTo<#reply>) -> #calls + ::core::marker::Send,
         > {
             self.0.call(move |#handle| #message)
         }
@@ -93,18 +93,18 @@ fn method(declaration: &Declaration, handler: &Handler) -> TokenStream {
 
 fn conversions(declaration: &Declaration, name: &Ident) -> TokenStream {
     let protocol = &declaration.name;
-    let general = quote! { ::noex::gen_server::ProtocolRef<dyn #protocol> };
+    let general = quote! { __noex::gen_server::ProtocolRef<dyn #protocol> };
     let from = quote! { ::core::convert::From };
     quote! {
         #[automatically_derived]
-        impl<__S: ::noex::gen_server::Accepts<dyn #protocol>> #from<&::noex::ServerRef<__S>> for #name {
-            fn from(server: &::noex::ServerRef<__S>) -> Self {
+        impl<__S: __noex::gen_server::Accepts<dyn #protocol>> #from<&__noex::ServerRef<__S>> for #name {
+            fn from(server: &__noex::ServerRef<__S>) -> Self {
                 Self(#from::from(server))
             }
         }
         #[automatically_derived]
-        impl<__S: ::noex::gen_server::Accepts<dyn #protocol>> #from<::noex::ServerRef<__S>> for #name {
-            fn from(server: ::noex::ServerRef<__S>) -> Self {
+        impl<__S: __noex::gen_server::Accepts<dyn #protocol>> #from<__noex::ServerRef<__S>> for #name {
+            fn from(server: __noex::ServerRef<__S>) -> Self {
                 Self(#from::from(server))
             }
         }

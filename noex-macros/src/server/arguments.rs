@@ -72,7 +72,7 @@ impl Parse for Arguments {
                     let hint = "unknown argument; write `local`, `debug`, `entity`, `movable`, \
                                 `durable`, `format = 1`, `idle_timeout = Duration::from_secs(60)`, \
                                 `protocol = \"name\"`, `implements(Store)`, \
-                                `vis = pub(crate)`, or no argument";
+                                `vis = pub(crate)`, `crate = actors`, or no argument";
                     return Err(Error::new(key.span(), hint));
                 }
             }

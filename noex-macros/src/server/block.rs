@@ -11,6 +11,12 @@ use super::arguments::Arguments;
 use super::handler::{Handler, Kind};
 use super::init::Init;
 use super::owned_type::replace_self;
+use crate::conditions::is_removed;
+
+const NO_INIT: &str = "a server needs an `init` function that creates its state: write \
+    `fn init(start: u64) -> Self { … }`; it can be async, and can return \
+    `Result<Self, ExitReason>`. If another block has `init`, move these handlers there: a server \
+    has one block with #[noex::server], whose handlers can call the methods of plain impl blocks";
 
 /// The parsed impl block and arguments.
 pub(crate) struct Server {
@@ -31,6 +37,8 @@ pub(crate) struct Server {
     pub(crate) implements: Vec<Path>,
     pub(crate) init: Init,
     pub(crate) handlers: Vec<Handler>,
+    /// Whether the enum of continuations is generated.
+    pub(crate) has_continues: bool,
 }
 
 impl Server {
@@ -61,14 +69,11 @@ impl Server {
                         can come from other nodes: remove `local` or `implements`";
             errors.push(Error::new_spanned(protocol, hint));
         }
-        let functions = || block.items.iter().filter_map(as_function);
+        let functions = || functions(block);
         let init = match functions().find(|function| function.sig.ident == "init") {
             Some(init) => Init::read(init, &ty).map_err(|error| errors.push(error)),
             None => {
-                let hint = "a server needs an `init` function that creates its state: write \
-                            `fn init(start: u64) -> Self { … }`; it can be async, and can return \
-                            `Result<Self, ExitReason>`";
-                errors.push(Error::new_spanned(&block.self_ty, hint));
+                errors.push(Error::new_spanned(&block.self_ty, NO_INIT));
                 Err(())
             }
         };
@@ -101,6 +106,7 @@ impl Server {
                 implements,
                 init,
                 handlers,
+                has_continues: has_continues(block),
             }),
             (_, Some(errors)) => Err(errors),
             (Err(()), None) => unreachable!("an invalid `init` adds an error"),
@@ -153,6 +159,19 @@ impl Server {
     fn name_span(&self) -> Span {
         self.name.span().resolved_at(Span::call_site())
     }
+}
+
+/// Returns the functions of the block that `cfg` has not removed.
+pub(crate) fn functions(block: &ItemImpl) -> impl Iterator<Item = &ImplItemFn> {
+    let functions = block.items.iter().filter_map(as_function);
+    functions.filter(|function| !is_removed(&function.attrs))
+}
+
+/// Returns `true` if the block has a `#[continue_]` handler, even one that `cfg` has removed.
+fn has_continues(block: &ItemImpl) -> bool {
+    let functions = block.items.iter().filter_map(as_function);
+    let mut attrs = functions.flat_map(|function| &function.attrs);
+    attrs.any(|attr| Kind::of(attr) == Some(Kind::Continue))
 }
 
 const fn as_function(item: &ImplItem) -> Option<&ImplItemFn> {

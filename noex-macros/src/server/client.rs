@@ -31,27 +31,27 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
     quote! {
         #[doc = #doc]
         #allow_attribute
-        #vis trait #name #generics: ::noex::gen_server::Dest<#ty> #clause {
+        #vis trait #name #generics: __noex::gen_server::Dest<#ty> #clause {
             #(#methods)*
         }
         #[automatically_derived]
         #allow_attribute
-        impl #impl_generics #name #types for ::noex::ServerRef<#ty> #clause {}
+        impl #impl_generics #name #types for __noex::ServerRef<#ty> #clause {}
         #[automatically_derived]
         #allow_attribute
-        impl<#(#parameters,)* __To: ::noex::gen_server::Dest<#ty>> #name #types for ::noex::gen_server::At<#ty, __To>
+        impl<#(#parameters,)* __To: __noex::gen_server::Dest<#ty>> #name #types for __noex::gen_server::At<#ty, __To>
             #clause {}
         #[automatically_derived]
         #allow_attribute
         impl<#(#parameters,)* __Name: ::core::convert::AsRef<str>> #name #types
-            for ::noex::Global<__Name>
+            for __noex::Global<__Name>
         where
-            Self: ::noex::gen_server::Dest<#ty>, #(#predicates,)* {}
+            Self: __noex::gen_server::Dest<#ty>, #(#predicates,)* {}
     }
 }
 
 fn method(server: &Server, handler: &Handler) -> TokenStream {
-    let Handler { name, cfgs, .. } = handler;
+    let name = &handler.name;
     let (ty, enumeration) = (&server.ty, server.messages(handler.kind));
     let (_, types, _) = server.generics.split_for_impl();
     let is_deferred = matches!(handler.outcome, Outcome::DeferredReply { .. });
@@ -59,16 +59,16 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
     let handle = Ident::new("handle", Span::mixed_site());
     let names: Vec<_> = handler.caller_inputs().map(|input| &input.name).collect();
     let given = handler.caller_inputs().map(|input| &input.ty);
-    let head = quote! { #docs #(#cfgs)* fn #name(&self, #(#names: #given),*) };
+    let head = quote! { #docs fn #name(&self, #(#names: #given),*) };
     let message = handler.message(&enumeration, &names, &handle);
     match (handler.kind, reply_type(handler, server.local)) {
         (Kind::Call, Some(reply)) => {
             let make = quote! {
-                impl ::core::ops::FnOnce(::noex::ReplyTo<#reply>) -> #enumeration #types
+                impl ::core::ops::FnOnce(__noex::ReplyTo<#reply>) -> #enumeration #types
                     + ::core::marker::Send
             };
             let call = quote! {
-                <#ty as ::noex::GenServer>::call(
+                <#ty as __noex::GenServer>::call(
                     self,
                     move |#handle| #message,
                 )
@@ -79,18 +79,18 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
                 .filter(|_| server.local && !is_deferred)
             {
                 Some(reply) => quote! {
-                    #head -> ::noex::gen_server::LocalCall<#ty, #reply, &Self, #make> {
+                    #head -> __noex::gen_server::LocalCall<#ty, #reply, &Self, #make> {
                         ::core::convert::From::from(#call)
                     }
                 },
                 None => {
-                    quote! { #head -> ::noex::gen_server::Call<#ty, #reply, &Self, #make> { #call } }
+                    quote! { #head -> __noex::gen_server::Call<#ty, #reply, &Self, #make> { #call } }
                 }
             }
         }
         (Kind::Cast, _) => quote! {
-            #head -> ::core::result::Result<(), ::noex::CastError<#enumeration #types>> {
-                <#ty as ::noex::GenServer>::cast(self, #message)
+            #head -> ::core::result::Result<(), __noex::CastError<#enumeration #types>> {
+                <#ty as __noex::GenServer>::cast(self, #message)
             }
         },
         _ => TokenStream::new(),

@@ -3,9 +3,10 @@
 use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote, quote_spanned};
 use syn::spanned::Spanned;
-use syn::{Ident, ImplItem, ItemImpl};
+use syn::{Ident, ItemImpl};
 
-use super::block::Server;
+use super::block::{Server, functions};
+use super::flow::split;
 use super::handler::{Handler, Kind};
 use super::init::Init;
 use super::messages::{Shape, checks};
@@ -34,7 +35,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
     quote! {
         #[automatically_derived]
         #allow_attribute
-        impl #parameters ::noex::GenServer for #ty #clause {
+        impl #parameters __noex::GenServer for #ty #clause {
             type Args = #arguments;
             type Call = #calls #types;
             type Cast = #casts #types;
@@ -48,29 +49,27 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
 pub(crate) fn stub(block: &ItemImpl) -> TokenStream {
     let ty = &block.self_ty;
     let (parameters, _, clause) = block.generics.split_for_impl();
-    let init = block.items.iter().find_map(|item| match item {
-        ImplItem::Fn(function) if function.sig.ident == "init" => Init::read(function, ty).ok(),
-        _ => None,
-    });
+    let init = functions(block).find(|function| function.sig.ident == "init");
+    let init = init.and_then(|function| Init::read(function, ty).ok());
     let arguments = init.map_or_else(|| quote! { () }, |init| init.arguments());
     let allow_attribute = Server::allow_attribute();
     quote! {
         #allow_attribute
-        impl #parameters ::noex::GenServer for #ty #clause {
+        impl #parameters __noex::GenServer for #ty #clause {
             type Args = #arguments;
             type Call = ();
             type Cast = ();
             async fn init(
                 _: Self::Args,
-                _: &mut ::noex::Context<Self>,
-            ) -> ::core::result::Result<Self, ::noex::ExitReason> {
+                _: &mut __noex::Context<Self>,
+            ) -> ::core::result::Result<Self, __noex::ExitReason> {
                 ::core::unreachable!()
             }
             async fn handle_call(
                 &mut self,
                 _: Self::Call,
-                _: &mut ::noex::Context<Self>,
-            ) -> ::noex::Flow {
+                _: &mut __noex::Context<Self>,
+            ) -> __noex::Flow {
                 ::core::unreachable!()
             }
         }
@@ -95,7 +94,7 @@ fn init(server: &Server) -> TokenStream {
     let waits = server.init.is_async.then(|| quote! { .await });
     let made = quote! { Self::init(#(#names,)* #context) #waits };
     let made = if server.init.is_fallible {
-        quote! { #made.map_err(::noex::__private::exit_reason) }
+        quote! { #made.map_err(__noex::__private::exit_reason) }
     } else {
         quote! { ::core::result::Result::Ok(#made) }
     };
@@ -103,8 +102,8 @@ fn init(server: &Server) -> TokenStream {
     quote! {
         async fn init(
             #arguments: Self::Args,
-            #cx: &mut ::noex::Context<Self>,
-        ) -> ::core::result::Result<Self, ::noex::ExitReason> {
+            #cx: &mut __noex::Context<Self>,
+        ) -> ::core::result::Result<Self, __noex::ExitReason> {
             let #pattern = #arguments;
             #continues
             #made
@@ -118,13 +117,13 @@ fn first_continuation(server: &Server) -> TokenStream {
     let handlers = server.handlers(Kind::Continue);
     let handlers = handlers.filter(|handler| handler.inputs.is_empty());
     let continues = handlers.map(|handler| {
-        let Handler { variant, cfgs, .. } = handler;
+        let variant = &handler.variant;
         let (enumeration, (_, types, _)) = (
             server.messages(Kind::Continue),
             server.generics.split_for_impl(),
         );
         let types = types.as_turbofish();
-        quote! { #(#cfgs)* #cx.continue_with(#enumeration #types::#variant); }
+        quote! { #cx.continue_with(#enumeration #types::#variant); }
     });
     continues.collect()
 }
@@ -138,14 +137,14 @@ fn movable(server: &Server) -> Option<TokenStream> {
             .format
             .as_ref()
             .map_or_else(|| quote! { 0 }, |it| quote! { #it });
-        quote_spanned! { span=> ::noex::__private::durable_codec::<Self>(#format) }
+        quote_spanned! { span=> __noex::__private::durable_codec::<Self>(#format) }
     } else {
-        quote_spanned! { span=> ::noex::__private::state_codec::<Self>() }
+        quote_spanned! { span=> __noex::__private::state_codec::<Self>() }
     };
     let (cx, continues) = (local("cx"), first_continuation(server));
     Some(quote! {
-        const STATE_CODEC: ::core::option::Option<::noex::gen_server::StateCodec<Self>> = #codec;
-        fn after_move(&mut self, #cx: &mut ::noex::Context<Self>) {
+        const STATE_CODEC: ::core::option::Option<__noex::gen_server::StateCodec<Self>> = #codec;
+        fn after_move(&mut self, #cx: &mut __noex::Context<Self>) {
             #continues
         }
     })
@@ -162,16 +161,16 @@ fn handle_messages(server: &Server, kind: Kind) -> TokenStream {
         (format_ident!("handle_cast"), quote! { Self::Cast })
     };
     let (cx, message) = (local("cx"), local("message"));
-    let checks = (is_call && !server.local).then(|| checks(&server.handlers));
+    let checks = (is_call && !server.local).then(|| checks(&server.handlers, &server.generics));
     let arms = server.handlers(kind).map(|handler| arm(server, handler));
     let never = unused_arm(server, kind);
     quote! {
         async fn #method(
             &mut self,
             #message: #ty,
-            #cx: &mut ::noex::Context<Self>,
-        ) -> ::noex::Flow {
-            use ::noex::__private::NoMessage as _;
+            #cx: &mut __noex::Context<Self>,
+        ) -> __noex::Flow {
+            use __noex::__private::NoMessage as _;
             #checks
             match #message { #(#arms)* #never }
         }
@@ -182,8 +181,8 @@ fn handle_messages(server: &Server, kind: Kind) -> TokenStream {
 fn call_name(server: &Server) -> TokenStream {
     let (call, enumeration) = (local("call"), server.messages(Kind::Call));
     let arms = server.handlers(Kind::Call).map(|handler| {
-        let (variant, cfgs, name) = (&handler.variant, &handler.cfgs, handler.name.to_string());
-        quote! { #(#cfgs)* #enumeration::#variant { .. } => #name, }
+        let (variant, name) = (&handler.variant, handler.name.to_string());
+        quote! { #enumeration::#variant { .. } => #name, }
     });
     let never = unused_arm(server, Kind::Call);
     quote! {
@@ -194,7 +193,7 @@ fn call_name(server: &Server) -> TokenStream {
 }
 
 fn arm(server: &Server, handler: &Handler) -> TokenStream {
-    let (variant, cfgs) = (&handler.variant, &handler.cfgs);
+    let variant = &handler.variant;
     let names: Vec<Ident> = (0..handler.inputs.len())
         .map(|index| local(&format!("input_{index}")))
         .collect();
@@ -207,7 +206,7 @@ fn arm(server: &Server, handler: &Handler) -> TokenStream {
     let handled = handled(handler, &names);
     let (answer, flow) = (local("answer"), local("flow"));
     let sent = if server.local {
-        quote! { ::noex::gen_server::NodeLocal(#answer) }
+        quote! { __noex::gen_server::NodeLocal(#answer) }
     } else {
         quote! { #answer }
     };
@@ -215,13 +214,16 @@ fn arm(server: &Server, handler: &Handler) -> TokenStream {
         Outcome::Reply(_) => quote! {
             let #answer = #handled;
             #reply.send(#sent);
-            ::noex::Flow::Continue
+            __noex::Flow::Continue
         },
-        Outcome::ReplyAndFlow(_) => quote! {
-            let (#answer, #flow) = #handled;
-            #reply.send(#sent);
-            #flow
-        },
+        Outcome::ReplyAndFlow { flow: second, .. } => {
+            let split = split(second, &handled);
+            quote! {
+                let (#answer, #flow) = #split;
+                #reply.send(#sent);
+                #flow
+            }
+        }
         Outcome::Nothing | Outcome::Flow | Outcome::DeferredReply { .. } => {
             flow_of(handler, &handled)
         }
@@ -229,7 +231,7 @@ fn arm(server: &Server, handler: &Handler) -> TokenStream {
     let cx = local("cx");
     let read_only =
         (server.durable.is_some() && !handler.is_mut).then(|| quote! { #cx.set_read_only(); });
-    quote! { #(#cfgs)* #pattern => { #read_only #body } }
+    quote! { #pattern => { #read_only #body } }
 }
 
 /// Generates the call of the handler with `inputs`. If its future is not `Send`, the compiler
@@ -240,7 +242,7 @@ fn handled(handler: &Handler, inputs: &[Ident]) -> TokenStream {
     let context = handler.takes_context.then(|| quote! { #cx });
     if handler.is_async {
         quote_spanned! { name.span()=>
-            ::noex::__private::require_send(Self::#name(self, #(#inputs,)* #context)).await
+            __noex::__private::require_send(Self::#name(self, #(#inputs,)* #context)).await
         }
     } else {
         quote! { Self::#name(self, #(#inputs,)* #context) }
@@ -257,8 +259,8 @@ fn flow_of(handler: &Handler, handled: &TokenStream) -> TokenStream {
         Outcome::Nothing
         | Outcome::DeferredReply { .. }
         | Outcome::Reply(_)
-        | Outcome::ReplyAndFlow(_) => {
-            quote! { #handled; ::noex::Flow::Continue }
+        | Outcome::ReplyAndFlow { .. } => {
+            quote! { #handled; __noex::Flow::Continue }
         }
     }
 }
@@ -269,41 +271,40 @@ fn handle_info(server: &Server) -> TokenStream {
     }
     let (cx, info, message) = (local("cx"), local("info"), local("message"));
     let next = local("next");
-    let (others, typed): (Vec<_>, Vec<_>) = server
-        .handlers(Kind::Info)
-        .partition(|handler| is_any(handler));
-    let typed = typed.into_iter().map(|handler| {
-        let (ty, cfgs) = (&handler.inputs[0].ty, &handler.cfgs);
+    let arm = |handler: &Handler, select: &str| {
+        let ty = &handler.inputs[0].ty;
+        let select = Ident::new(select, ty.span());
         let flow = flow_of(handler, &handled(handler, std::slice::from_ref(&message)));
         let flow = quote! { let #next = { #flow }; return #next; };
         quote_spanned! { ty.span()=>
-            #(#cfgs)*
-            let #info = match ::noex::__private::info_as::<#ty>(#info) {
+            let #info = match __noex::__private::#select::<#ty>(#info) {
                 ::core::result::Result::Ok(#message) => { #flow }
                 ::core::result::Result::Err(#next) => #next,
             };
         }
+    };
+    // A type that is named `Info` is either the user's or that of noex, which takes all that is left.
+    let handlers = || server.handlers(Kind::Info);
+    let typed = handlers().map(|handler| match is_named_info(handler) {
+        true => arm(handler, "own_info_as"),
+        false => arm(handler, "info_as"),
     });
-    let others = others.into_iter().map(|handler| {
-        let cfgs = &handler.cfgs;
-        let flow = flow_of(handler, &handled(handler, std::slice::from_ref(&info)));
-        quote! { #(#cfgs)* { let #next = { #flow }; return #next; } }
-    });
+    let others = handlers().filter(|handler| is_named_info(handler));
+    let others = others.map(|handler| arm(handler, "any_info_as"));
     quote! {
         async fn handle_info(
             &mut self,
-            #info: ::noex::Info,
-            #cx: &mut ::noex::Context<Self>,
-        ) -> ::noex::Flow {
+            #info: __noex::Info,
+            #cx: &mut __noex::Context<Self>,
+        ) -> __noex::Flow {
             #(#typed)*
             #(#others)*
-            ::noex::__private::unhandled(#cx, &#info)
+            __noex::__private::unhandled(#cx, &#info)
         }
     }
 }
 
-/// Returns `true` if the handler accepts all messages that have no other handler.
-fn is_any(handler: &Handler) -> bool {
+fn is_named_info(handler: &Handler) -> bool {
     let ty = super::owned_type::last_segment(&handler.inputs[0].ty);
     ty.is_some_and(|(name, _)| name == "Info")
 }
@@ -323,12 +324,12 @@ fn handle_continue(server: &Server) -> TokenStream {
         async fn handle_continue(
             &mut self,
             #value: ::std::boxed::Box<dyn ::core::any::Any + ::core::marker::Send>,
-            #cx: &mut ::noex::Context<Self>,
-        ) -> ::noex::Flow {
+            #cx: &mut __noex::Context<Self>,
+        ) -> __noex::Flow {
             let #message: #enumeration #types = match #value.downcast() {
                 ::core::result::Result::Ok(#message) => *#message,
                 ::core::result::Result::Err(_) => {
-                    return ::noex::__private::unhandled_continue(#cx.pid());
+                    return __noex::__private::unhandled_continue(#cx.pid());
                 }
             };
             match #message { #(#arms)* #never }
@@ -347,15 +348,14 @@ fn terminate(server: &Server) -> TokenStream {
     let Some(handler) = server.handlers(Kind::Terminate).next() else {
         return TokenStream::new();
     };
-    let (cx, reason, cfgs) = (local("cx"), local("reason"), &handler.cfgs);
+    let (cx, reason) = (local("cx"), local("reason"));
     let reasons = vec![reason.clone(); handler.inputs.len()];
     let handled = handled(handler, &reasons);
     quote! {
-        #(#cfgs)*
         async fn terminate(
             &mut self,
-            #reason: &::noex::ExitReason,
-            #cx: &mut ::noex::Context<Self>,
+            #reason: &__noex::ExitReason,
+            #cx: &mut __noex::Context<Self>,
         ) {
             #handled
         }
@@ -366,7 +366,7 @@ fn terminate(server: &Server) -> TokenStream {
 /// keyword `debug`.
 fn describe(server: &Server) -> Option<TokenStream> {
     let debug = server.debug.as_ref()?;
-    let state = quote_spanned! { debug.span()=> ::noex::__private::debug_text(self) };
+    let state = quote_spanned! { debug.span()=> __noex::__private::debug_text(self) };
     Some(quote! {
         fn describe(&self) -> ::core::option::Option<::std::string::String> {
             ::core::option::Option::Some(#state)
@@ -388,10 +388,10 @@ fn protocols(server: &Server) -> TokenStream {
         return TokenStream::new();
     }
     let accepted = server.implements.iter().map(
-        |path| quote_spanned! { path.span()=> ::noex::gen_server::Accepted::of::<dyn #path>() },
+        |path| quote_spanned! { path.span()=> __noex::gen_server::Accepted::of::<dyn #path>() },
     );
     quote! {
-        fn protocols() -> &'static [::noex::gen_server::Accepted<Self>] {
+        fn protocols() -> &'static [__noex::gen_server::Accepted<Self>] {
             const { &[#(#accepted),*] }
         }
     }

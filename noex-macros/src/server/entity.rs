@@ -42,7 +42,7 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
     Ok(quote! {
         #[automatically_derived]
         #allow_attribute
-        impl #parameters ::noex::entity::Entity for #ty #clause {
+        impl #parameters __noex::entity::Entity for #ty #clause {
             type Key = #key;
             type Shared = (#(#shared),*);
             #(
@@ -55,6 +55,6 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
         }
         #[automatically_derived]
         #allow_attribute
-        impl #parameters #client #types for ::noex::entity::EntityRef<#ty> #clause {}
+        impl #parameters #client #types for __noex::entity::EntityRef<#ty> #clause {}
     })
 }

@@ -7,7 +7,7 @@ use syn::{Error, ImplItem, Item, ItemImpl, parse_quote, parse2};
 use super::arguments::Arguments;
 use super::block::Server;
 use super::handler::Kind;
-use super::{client, dispatch, entity, messages};
+use super::{client, dispatch, entity, flow, messages};
 
 /// Returns the expansion, or the errors and a stub of the server.
 pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream {
@@ -28,8 +28,10 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
             // Each protocol has a macro of the same name, which generates `impl Accepts` for this
             // server.
             let protocols = server.implements.iter();
-            let carriers = protocols.map(|path| quote! { #path! { {#path} {#arguments} {#item} } });
-            quote! { #messages #dispatch #client #entity #(#carriers)* }
+            let carriers =
+                protocols.map(|path| quote! { #path! { {__noex} {#path} {#arguments} {#item} } });
+            let flow = flow::checks(&server);
+            quote! { #flow #messages #dispatch #client #entity #(#carriers)* }
         }
         Err(error) => {
             let error = error.to_compile_error();
@@ -37,14 +39,18 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
             quote! { #error #stub }
         }
     };
-    let (block, module) = (without_markers(block), uses_prelude());
+    let (block, module) = (without_markers(block), imports());
     quote! { #block #generated #module }
 }
 
-/// Generates a dummy use of the prelude. Without it, a module that contains only the annotated item
-/// would get an unused-import warning for the prelude.
-pub(crate) fn uses_prelude() -> TokenStream {
-    quote! { const _: fn() = || ::noex::__private::Module.uses_prelude(); }
+/// Generates the import that `Probe` needs, and a dummy use of the prelude. Without this use, a
+/// module that contains only the annotated item would get an unused-import warning for the prelude.
+pub(crate) fn imports() -> TokenStream {
+    quote! {
+        #[allow(unused_imports)]
+        use __noex::__private::OtherType as _;
+        const _: fn() = || __noex::__private::Module.uses_prelude();
+    }
 }
 
 /// Returns `true` if the type can be a server once its errors are fixed.

@@ -32,8 +32,6 @@ pub(crate) struct Handler {
     /// The name of the message's enum variant.
     pub(crate) variant: Ident,
     pub(crate) docs: Vec<Attribute>,
-    /// The `cfg` attributes of the method.
-    pub(crate) cfgs: Vec<Attribute>,
     pub(crate) is_async: bool,
     /// Whether it takes `&mut self`.
     pub(crate) is_mut: bool,
@@ -98,16 +96,12 @@ impl Handler {
                 input.ty = replace_self_type(&input.ty, server)?;
             }
         }
-        let attributes = |name: &str| {
-            let named = attrs.iter().filter(|attr| attr.path().is_ident(name));
-            named.cloned().collect()
-        };
+        let docs = attrs.iter().filter(|attr| attr.path().is_ident("doc"));
         Ok(Some(Self {
             kind,
             variant: variant(&signature.ident),
             name: signature.ident.clone(),
-            docs: attributes("doc"),
-            cfgs: attributes("cfg"),
+            docs: docs.cloned().collect(),
             is_mut: inputs
                 .receiver
                 .is_some_and(|it| matches!(it.kind, ReceiverKind::Reference(.., Some(_)))),
@@ -139,7 +133,9 @@ impl Handler {
     pub(crate) fn caller_inputs(&self) -> impl Iterator<Item = &Input> {
         let taken = match &self.outcome {
             Outcome::DeferredReply { field, .. } => Some(field),
-            Outcome::Nothing | Outcome::Flow | Outcome::Reply(_) | Outcome::ReplyAndFlow(_) => None,
+            Outcome::Nothing | Outcome::Flow | Outcome::Reply(_) | Outcome::ReplyAndFlow { .. } => {
+                None
+            }
         };
         let inputs = self.inputs.iter();
         inputs.filter(move |input| Some(&input.name) != taken)
@@ -169,7 +165,7 @@ impl Handler {
     /// `None` if the handler does not reply, or takes the handle as a parameter.
     pub(crate) fn added_reply_field(&self) -> Option<Ident> {
         match self.outcome {
-            Outcome::Reply(_) | Outcome::ReplyAndFlow(_) => Some(self.reply_field()),
+            Outcome::Reply(_) | Outcome::ReplyAndFlow { .. } => Some(self.reply_field()),
             Outcome::Nothing | Outcome::Flow | Outcome::DeferredReply { .. } => None,
         }
     }
@@ -224,7 +220,8 @@ fn check_inputs(
                 .filter(|input| reply_to_argument(&input.ty).is_some());
             match (kind, replies.next(), replies.next()) {
                 (Kind::Cast, Some(reply), _) => {
-                    let hint = "a cast has no reply: make this a #[call], or remove the `ReplyTo`";
+                    let hint = "a cast has no reply: make this a #[call], or remove the `ReplyTo`; \
+                                if this is your own type, give it another name with `use … as`";
                     Err(Error::new_spanned(&reply.ty, hint))
                 }
                 (_, _, Some(second)) => {
@@ -242,7 +239,7 @@ fn check_inputs(
                             `info: Info` for all others";
                 return Err(Error::new_spanned(&signature.ident, hint));
             };
-            owned_type::check(&message.ty, Place::Local)
+            owned_type::check(&message.ty, Place::Info)
         }
         Kind::Continue => named
             .iter()
@@ -308,9 +305,10 @@ pub(crate) struct Input {
 }
 
 impl<'a> Inputs<'a> {
-    /// Parses the parameters. Handlers and `init` can't be generic or unsafe.
+    /// Parses the parameters. Handlers and `init` can't be unsafe, or have type parameters.
     pub(crate) fn read(signature: &'a Signature) -> syn::Result<Self> {
-        if !signature.generics.params.is_empty() {
+        // Lifetimes are no obstacle themselves. A type that uses one is refused with its own hint.
+        if signature.generics.params.len() > signature.generics.lifetimes().count() {
             let hint = "this function can't be generic: move the parameter to the server, \
                         `impl<T: Wire> Cache<T>`, or use a concrete type";
             return Err(Error::new_spanned(&signature.generics, hint));

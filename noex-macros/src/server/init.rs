@@ -57,9 +57,9 @@ fn is_fallible(function: &ImplItemFn, ty: &Type) -> syn::Result<bool> {
         ReturnType::Default => return Err(Error::new_spanned(&function.sig.ident, hint)),
     };
     match last_segment(output) {
+        _ if is_same_type(output, ty) => Ok(false),
         Some((name, _)) if name.ends_with("Result") => Ok(true),
         Some((name, _)) if name == "Self" => Ok(false),
-        _ if is_same_type(output, ty) => Ok(false),
         _ => Err(Error::new_spanned(output, hint)),
     }
 }

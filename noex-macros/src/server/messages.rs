@@ -8,6 +8,7 @@ use syn::Generics;
 use syn::spanned::Spanned;
 
 use super::block::Server;
+use super::flow::unless_flow;
 use super::handler::{Handler, Kind};
 use super::outcome::Outcome;
 
@@ -24,8 +25,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         Kind::Cast,
         "The casts that a server of this type handles.",
     );
-    let has_continues = server.handlers(Kind::Continue).next().is_some();
-    let continues = has_continues.then(|| {
+    let continues = server.has_continues.then(|| {
         let doc = "The values that a server of this type can pass to `Context::continue_with`.";
         message_enum(server, Kind::Continue, doc)
     });
@@ -37,7 +37,7 @@ pub(crate) fn reply_type(handler: &Handler, local: bool) -> Option<TokenStream> 
     let reply = handler.outcome.reply()?;
     let is_wrapped = local && !matches!(handler.outcome, Outcome::DeferredReply { .. });
     Some(if is_wrapped {
-        quote! { ::noex::gen_server::NodeLocal<#reply> }
+        quote! { __noex::gen_server::NodeLocal<#reply> }
     } else {
         quote! { #reply }
     })
@@ -78,10 +78,7 @@ fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
 /// Generates the variant for one message.
 pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
     let Handler {
-        variant,
-        cfgs,
-        inputs,
-        ..
+        variant, inputs, ..
     } = handler;
     let shape = Shape::of(handler);
     let name = |name: &Ident| (shape == Shape::Named).then(|| quote! { #name: });
@@ -95,7 +92,7 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
         .collect();
     if let Some((field, reply)) = handler.added_reply_field().zip(reply_type(handler, local)) {
         let name = name(&field);
-        fields.push(quote! { #[doc = "Answers the call."] #name ::noex::ReplyTo<#reply> });
+        fields.push(quote! { #[doc = "Answers the call."] #name __noex::ReplyTo<#reply> });
     }
     let fields = match shape {
         Shape::Unit => TokenStream::new(),
@@ -103,7 +100,7 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
         Shape::Named => quote! { { #(#fields),* } },
     };
     let docs = handler.documentation();
-    quote! { #docs #(#cfgs)* #variant #fields }
+    quote! { #docs #variant #fields }
 }
 
 /// Generates a variant that can't be constructed. It uses all type parameters of the server,
@@ -126,15 +123,18 @@ fn unused_variant(server: &Server, is_serializable: bool) -> TokenStream {
 
 /// Generates calls that do nothing. They make the compiler report each type that can't be sent, at
 /// the first place where it is written.
-pub(crate) fn checks(handlers: &[Handler]) -> TokenStream {
+pub(crate) fn checks(handlers: &[Handler], generics: &Generics) -> TokenStream {
     let mut known = BTreeSet::new();
     let sent = |handler: &&Handler| matches!(handler.kind, Kind::Call | Kind::Cast);
     let checks = handlers.iter().filter(sent).flat_map(|handler| {
-        let cfgs = &handler.cfgs;
-        let types = handler.caller_inputs().map(|input| &input.ty);
-        types.chain(handler.outcome.reply()).map(move |ty| {
-            quote_spanned! { ty.span()=> #(#cfgs)* ::noex::__private::is_message::<#ty>(); }
-        })
+        let inputs = handler.caller_inputs();
+        let inputs = inputs.map(|input| (input.ty.span(), input.ty.to_token_stream()));
+        let reply = handler.outcome.reply().map(|ty| match handler.outcome {
+            Outcome::Reply(_) => (ty.span(), unless_flow(ty, generics)),
+            _ => (ty.span(), ty.to_token_stream()),
+        });
+        let types = inputs.chain(reply);
+        types.map(|(span, ty)| quote_spanned! { span=> __noex::__private::is_message::<#ty>(); })
     });
     checks
         .filter(|check| known.insert(check.to_string()))
@@ -150,21 +150,19 @@ pub(crate) fn derives<'a>(
     handlers: impl Iterator<Item = &'a Handler>,
     generics: &Generics,
 ) -> TokenStream {
-    // Skip messages with `cfg` attributes, because a bound can't have attributes.
-    let handlers = handlers.filter(|handler| handler.cfgs.is_empty());
     let types = handlers.flat_map(Handler::caller_inputs);
     let types = types.map(|input| input.ty.to_token_stream().to_string());
     let types: Vec<_> = types.filter(|ty| can_be_bounded(ty, generics)).collect();
     let bounds = |name: &str| -> String {
         // The compiler rejects an unmet bound that has no generic parameter, so add a lifetime.
-        let bound = |ty| format!("for<'__a> {ty}: ::noex::__private::serde::{name},");
+        let bound = |ty| format!("for<'__a> {ty}: __noex::__private::serde::{name},");
         types.iter().map(bound).collect()
     };
     let (serialize, deserialize) = (bounds("Serialize"), bounds("Deserialize<'de>"));
     quote! {
-        #[derive(::noex::__private::serde::Serialize, ::noex::__private::serde::Deserialize)]
+        #[derive(__noex::__private::serde::Serialize, __noex::__private::serde::Deserialize)]
         #[serde(
-            crate = "::noex::__private::serde", remote = "Self",
+            crate = "__noex::__private::serde", remote = "Self",
             bound(serialize = #serialize, deserialize = #deserialize)
         )]
     }
@@ -185,11 +183,11 @@ fn can_be_bounded(ty: &str, generics: &Generics) -> bool {
 /// a compile error elsewhere.
 pub(crate) fn impl_serde(generics: &Generics, name: &Ident) -> TokenStream {
     let serialize = quote! {
-        use ::noex::__private::serde::Serialize as _;
+        use __noex::__private::serde::Serialize as _;
         Self::serialize(self, serializer)
     };
     let deserialize = quote! {
-        use ::noex::__private::serde::Deserialize as _;
+        use __noex::__private::serde::Deserialize as _;
         Self::deserialize(deserializer)
     };
     serde_traits(generics, name, &serialize, &deserialize)
@@ -198,8 +196,8 @@ pub(crate) fn impl_serde(generics: &Generics, name: &Ident) -> TokenStream {
 /// Implements the serde traits for messages that can't leave their node. They always return an
 /// error.
 fn impl_local_serde(generics: &Generics, name: &Ident) -> TokenStream {
-    let serialize = quote! { ::noex::__private::refuse_encode(serializer) };
-    let deserialize = quote! { ::noex::__private::refuse_decode(deserializer) };
+    let serialize = quote! { __noex::__private::refuse_encode(serializer) };
+    let deserialize = quote! { __noex::__private::refuse_decode(deserializer) };
     serde_traits(generics, name, &serialize, &deserialize)
 }
 
@@ -215,8 +213,8 @@ fn serde_traits(
     quote! {
         #[automatically_derived]
         #allow_attribute
-        impl<#(#parameters),*> ::noex::__private::serde::Serialize for #name #types #clause {
-            fn serialize<__S: ::noex::__private::serde::Serializer>(
+        impl<#(#parameters),*> __noex::__private::serde::Serialize for #name #types #clause {
+            fn serialize<__S: __noex::__private::serde::Serializer>(
                 &self,
                 serializer: __S,
             ) -> ::core::result::Result<__S::Ok, __S::Error> {
@@ -225,10 +223,10 @@ fn serde_traits(
         }
         #[automatically_derived]
         #allow_attribute
-        impl<'de, #(#parameters),*> ::noex::__private::serde::Deserialize<'de>
+        impl<'de, #(#parameters),*> __noex::__private::serde::Deserialize<'de>
             for #name #types #clause
         {
-            fn deserialize<__D: ::noex::__private::serde::Deserializer<'de>>(
+            fn deserialize<__D: __noex::__private::serde::Deserializer<'de>>(
                 deserializer: __D,
             ) -> ::core::result::Result<Self, __D::Error> {
                 #deserialize

@@ -14,6 +14,7 @@ pub(crate) mod block;
 mod init;
 pub(crate) mod handler;
 pub(crate) mod outcome;
+pub(crate) mod flow;
 mod reserved_names;
 pub(crate) mod owned_type;
 pub(crate) mod messages;
@@ -21,4 +22,4 @@ mod dispatch;
 mod client;
 mod entity;
 
-pub(crate) use expand::{expand, uses_prelude};
+pub(crate) use expand::{expand, imports};

@@ -1,8 +1,9 @@
 //! `Outcome`: the result of a handler.
 
 use proc_macro2::Ident;
-use syn::{Error, ReturnType, Signature, Type};
+use syn::{Error, ReturnType, Signature, Type, parse2};
 
+use super::flow;
 use super::handler::{Inputs, Kind};
 use super::owned_type::{self, Place, is_flow, replace_self_type, reply_to_argument};
 
@@ -14,8 +15,9 @@ pub(crate) enum Outcome {
     Flow,
     /// The reply. The server continues.
     Reply(Type),
-    /// The reply and a `Flow`.
-    ReplyAndFlow(Type),
+    /// A pair whose second type is named `Flow`. If this is a type of the user, `reply` is the
+    /// whole pair.
+    ReplyAndFlow { reply: Type, flow: Box<Type> },
     /// The handler has a parameter for the reply handle, and replies through it.
     DeferredReply {
         /// The name of this parameter, and of its field in the message.
@@ -49,9 +51,9 @@ impl Outcome {
     /// Returns the type of the reply.
     pub(crate) const fn reply(&self) -> Option<&Type> {
         match self {
-            Self::Reply(reply) | Self::ReplyAndFlow(reply) | Self::DeferredReply { reply, .. } => {
-                Some(reply)
-            }
+            Self::Reply(reply)
+            | Self::ReplyAndFlow { reply, .. }
+            | Self::DeferredReply { reply, .. } => Some(reply),
             Self::Nothing | Self::Flow => None,
         }
     }
@@ -70,7 +72,8 @@ impl Outcome {
             return match output {
                 Some(output) if !is_flow(output) => {
                     let hint = "a call can't have two replies: remove either the return type or \
-                                the `ReplyTo`";
+                                the `ReplyTo`; if this is your own type, give it another name with \
+                                `use … as`";
                     Err(Error::new_spanned(output, hint))
                 }
                 _ => Ok(Self::DeferredReply {
@@ -86,16 +89,14 @@ impl Outcome {
             let nothing = syn::parse_quote_spanned!(signature.ident.span()=> ());
             return Ok(Self::Reply(nothing));
         };
-        if is_flow(output) {
-            let hint = "a call needs a reply: return `((), Flow)`, in which `()` is the reply, or \
-                        make this a #[cast]";
-            return Err(Error::new_spanned(output, hint));
-        }
         owned_type::check(output, Place::Reply)?;
         match output {
-            Type::Tuple(pair) if pair.elems.len() == 2 && is_flow(&pair.elems[1]) => Ok(
-                Self::ReplyAndFlow(replace_self_type(&pair.elems[0], server)?),
-            ),
+            Type::Tuple(pair) if pair.elems.len() == 2 && is_flow(&pair.elems[1]) => {
+                let first = replace_self_type(&pair.elems[0], server)?;
+                let flow = Box::new(replace_self_type(&pair.elems[1], server)?);
+                let reply = parse2(flow::reply_of_pair(&first, &flow))?;
+                Ok(Self::ReplyAndFlow { reply, flow })
+            }
             _ => Ok(Self::Reply(replace_self_type(output, server)?)),
         }
     }

@@ -2,7 +2,9 @@
 
 use proc_macro2::{Group, TokenStream, TokenTree};
 use quote::{ToTokens, quote};
-use syn::{Error, GenericArgument, PathArguments, Type, TypeReference, parse2};
+use syn::{
+    Error, GenericArgument, Lifetime, PathArguments, Type, TypeParamBound, TypeReference, parse2,
+};
 
 /// The place where a type is used.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -11,17 +13,19 @@ pub(crate) enum Place {
     Message,
     /// In a message that stays on its node, or in the arguments of `init`.
     Local,
+    /// In the parameter of an `#[info]` handler.
+    Info,
     /// In a reply.
     Reply,
 }
 
-/// Rejects types that can't be sent: references and `impl Trait`.
+/// Rejects types that can't be sent: references, other types that borrow, and `impl Trait`.
 pub(crate) fn check(ty: &Type, place: Place) -> syn::Result<()> {
     match ty {
         Type::Reference(reference) => check_reference(reference, place),
         Type::ImplTrait(_) => {
             let hint = match place {
-                Place::Message | Place::Local => {
+                Place::Message | Place::Local | Place::Info => {
                     "a message can't contain `impl Trait`: use a concrete type, or a parameter of \
                      the server, `impl<T: Wire> Cache<T>`"
                 }
@@ -36,31 +40,47 @@ pub(crate) fn check(ty: &Type, place: Place) -> syn::Result<()> {
         Type::Tuple(tuple) => tuple.elems.iter().try_for_each(|elem| check(elem, place)),
         Type::Path(path) => {
             let arguments = path.path.segments.iter().map(|segment| &segment.arguments);
-            arguments
-                .flat_map(types_of)
-                .try_for_each(|ty| check(ty, place))
+            let mut types = arguments.clone().flat_map(types_of);
+            types.try_for_each(|ty| check(ty, place))?;
+            let mut lifetimes = arguments.flat_map(lifetimes_of);
+            lifetimes.try_for_each(|lifetime| check_lifetime(lifetime, place))
         }
+        Type::TraitObject(object) => object.bounds.iter().try_for_each(|bound| match bound {
+            TypeParamBound::Lifetime(lifetime) => check_lifetime(lifetime, place),
+            _ => Ok(()),
+        }),
         _ => Ok(()),
     }
 }
 
 fn check_reference(reference: &TypeReference, place: Place) -> syn::Result<()> {
-    let is_static = reference
-        .lifetime
-        .as_ref()
-        .is_some_and(|lifetime| lifetime.ident == "static");
-    if is_static && place == Place::Local {
+    if is_static(reference) && matches!(place, Place::Local | Place::Info) {
         return Ok(());
     }
     let (elem, owned) = (&reference.elem, owned(&reference.elem));
     let hint = match place {
         Place::Reply => format!("a reply can't borrow from the server: return `{owned}`"),
-        Place::Message | Place::Local => format!(
+        Place::Message | Place::Local | Place::Info => format!(
             "a message must own its data: use `{owned}` instead of `&{}`",
             type_source(elem),
         ),
     };
     Err(Error::new_spanned(reference, hint))
+}
+
+fn is_static(reference: &TypeReference) -> bool {
+    let lifetime = reference.lifetime.as_ref();
+    lifetime.is_some_and(|lifetime| lifetime.ident == "static")
+}
+
+fn check_lifetime(lifetime: &Lifetime, place: Place) -> syn::Result<()> {
+    // The type of an `#[info]` parameter is only named in an expression, where `'_` is inferred.
+    if lifetime.ident == "static" || (lifetime.ident == "_" && place == Place::Info) {
+        return Ok(());
+    }
+    let hint = "messages and replies must own their data: write `'static` here, as in \
+                `Cow<'static, str>`, or use a type without a lifetime, such as `String`";
+    Err(Error::new_spanned(lifetime, hint))
 }
 
 /// Returns the owned type to use instead of a reference to `borrowed`.
@@ -78,6 +98,17 @@ fn owned(borrowed: &Type) -> String {
 /// Returns the source of a type for error messages.
 pub(crate) fn type_source(ty: &impl ToTokens) -> String {
     ty.to_token_stream().to_string().replace(' ', "")
+}
+
+fn lifetimes_of(arguments: &PathArguments) -> Vec<&Lifetime> {
+    let PathArguments::AngleBracketed(list) = arguments else {
+        return Vec::new();
+    };
+    let lifetimes = list.args.iter().filter_map(|argument| match argument {
+        GenericArgument::Lifetime(lifetime) => Some(lifetime),
+        _ => None,
+    });
+    lifetimes.collect()
 }
 
 fn types_of(arguments: &PathArguments) -> Vec<&Type> {
@@ -111,17 +142,18 @@ pub(crate) fn reply_to_argument(ty: &Type) -> Option<&Type> {
     }
 }
 
-/// Returns `true` if the type is `&mut Context<…>`.
+/// Returns `true` if the type is `&mut Context<…>`. A `&'static Context` is a type of the user.
 pub(crate) fn is_context(ty: &Type) -> bool {
     let Type::Reference(reference) = ty else {
         return false;
     };
-    last_segment(&reference.elem).is_some_and(|(name, _)| name == "Context")
+    !is_static(reference)
+        && last_segment(&reference.elem).is_some_and(|(name, _)| name == "Context")
 }
 
-/// Returns `true` if the type is `Flow`.
+/// Returns `true` if the type is named `Flow`, and can be that of noex.
 pub(crate) fn is_flow(ty: &Type) -> bool {
-    last_segment(ty).is_some_and(|(name, _)| name == "Flow")
+    last_segment(ty).is_some_and(|(name, types)| name == "Flow" && types.is_empty())
 }
 
 /// Returns `ty` for use outside of the impl block, where `Self` is another type.

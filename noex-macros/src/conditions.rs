@@ -1,0 +1,143 @@
+//! Lets the compiler evaluate `cfg` and `cfg_attr` on handlers and their parameters.
+//!
+//! An attribute macro gets them unevaluated, and can't evaluate them. So it returns the item twice,
+//! once for each value of the first condition, and each with the attribute again:
+//!
+//! ```text
+//!   #[cfg(unix)]      #[noex::server] impl Counter { as if `unix` were true }
+//!   #[cfg(not(unix))] #[noex::server] impl Counter { as if `unix` were false }
+//! ```
+//!
+//! The compiler drops one of them, and expands the other. When no condition is left, the rest of
+//! the macro sees exactly the handlers and parameters that exist. A function that does not exist
+//! stays in the item with `#[cfg(false)]`.
+
+use proc_macro2::{TokenStream, TokenTree};
+use quote::quote;
+use syn::parse::Parser;
+use syn::punctuated::Punctuated;
+use syn::{
+    Attribute, FnArg, ImplItem, Item, Meta, Signature, Token, TraitItem, parse_quote, parse2,
+};
+
+use crate::server::handler::Kind;
+
+/// Returns the two versions of the item, each with `attribute`, or `None` if it has no condition.
+pub(crate) fn split(attribute: &TokenStream, item: &TokenStream) -> Option<TokenStream> {
+    let mut item: Item = parse2(item.clone()).ok()?;
+    let condition = functions(&mut item).into_iter().find_map(first_condition)?;
+    let [if_true, if_false] = [true, false].map(|is_true| {
+        let (mut item, text) = (item.clone(), condition.to_string());
+        let assumption = Assumption { text, is_true };
+        for function in functions(&mut item) {
+            assumption.apply_to_function(function);
+        }
+        item
+    });
+    Some(quote! {
+        #[cfg(#condition)] #attribute #if_true
+        #[cfg(not(#condition))] #attribute #if_false
+    })
+}
+
+/// Returns `true` if these attributes remove their function or parameter.
+pub(crate) fn is_removed(attrs: &[Attribute]) -> bool {
+    let is_false = |(condition, _): (TokenStream, _)| condition.to_string() == "false";
+    let cfgs = attrs.iter().filter(|attr| attr.path().is_ident("cfg"));
+    cfgs.filter_map(|attr| parts(&attr.meta)).any(is_false)
+}
+
+type Function<'a> = (&'a mut Vec<Attribute>, &'a mut Signature);
+
+/// The value of one condition.
+struct Assumption {
+    text: String,
+    is_true: bool,
+}
+
+impl Assumption {
+    fn apply_to_function(&self, (attrs, signature): Function<'_>) {
+        self.apply(attrs);
+        let inputs = std::mem::take(&mut signature.inputs).into_iter();
+        let inputs = inputs.filter_map(|mut input| {
+            let attrs = attributes_of(&mut input);
+            self.apply(attrs);
+            (!is_removed(attrs)).then_some(input)
+        });
+        signature.inputs = inputs.collect();
+    }
+
+    fn apply(&self, attrs: &mut Vec<Attribute>) {
+        for attr in std::mem::take(attrs) {
+            match parts(&attr.meta).filter(|(condition, _)| condition.to_string() == self.text) {
+                None => attrs.push(attr),
+                Some((_, metas)) if self.is_true => {
+                    attrs.extend(metas.into_iter().map(|meta| Attribute {
+                        meta,
+                        ..attr.clone()
+                    }));
+                }
+                Some(_) if attr.path().is_ident("cfg") => attrs.push(parse_quote!(#[cfg(false)])),
+                Some(_) => {}
+            }
+        }
+    }
+}
+
+/// Returns the functions that the macros read, and that are not removed.
+fn functions(item: &mut Item) -> Vec<Function<'_>> {
+    let mut functions = Vec::new();
+    match item {
+        Item::Impl(block) => {
+            for item in &mut block.items {
+                if let ImplItem::Fn(it) = item
+                    && (it.sig.ident == "init" || it.attrs.iter().any(|it| may_mark(&it.meta)))
+                {
+                    functions.push((&mut it.attrs, &mut it.sig));
+                }
+            }
+        }
+        Item::Trait(protocol) => {
+            for item in &mut protocol.items {
+                if let TraitItem::Fn(it) = item {
+                    functions.push((&mut it.attrs, &mut it.sig));
+                }
+            }
+        }
+        _ => {}
+    }
+    functions.retain(|(attrs, _)| !is_removed(attrs));
+    functions
+}
+
+/// Returns `true` if the attribute is a marker such as `#[call]`, or a `cfg_attr` with one.
+fn may_mark(meta: &Meta) -> bool {
+    Kind::of(&parse_quote!(#[#meta])).is_some()
+        || parts(meta).is_some_and(|(_, metas)| metas.iter().any(may_mark))
+}
+
+fn first_condition((attrs, signature): Function<'_>) -> Option<TokenStream> {
+    let inputs = signature.inputs.iter_mut().flat_map(attributes_of);
+    let mut attrs = attrs.iter_mut().chain(inputs);
+    attrs.find_map(|attr| Some(parts(&attr.meta)?.0))
+}
+
+const fn attributes_of(input: &mut FnArg) -> &mut Vec<Attribute> {
+    match input {
+        FnArg::Receiver(receiver) => &mut receiver.attrs,
+        FnArg::Typed(typed) => &mut typed.attrs,
+    }
+}
+
+/// Returns the condition of a `cfg` or `cfg_attr`, and the attributes that follow it.
+fn parts(meta: &Meta) -> Option<(TokenStream, Punctuated<Meta, Token![,]>)> {
+    let list = meta.require_list().ok()?;
+    if !list.path.is_ident("cfg") && !list.path.is_ident("cfg_attr") {
+        return None;
+    }
+    let is_comma = |it: &TokenTree| matches!(it, TokenTree::Punct(it) if it.as_char() == ',');
+    let mut tokens = list.tokens.clone().into_iter();
+    let condition = tokens.by_ref().take_while(|it| !is_comma(it)).collect();
+    let metas = Punctuated::parse_terminated.parse2(tokens.collect());
+    Some((condition, metas.ok()?))
+}
