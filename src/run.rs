@@ -9,7 +9,7 @@ use std::time::Duration;
 
 #[cfg(feature = "cluster")]
 use noex_cluster::{BindError, ClusterConfig};
-use noex_core::{LocalNode, task};
+use noex_core::{LocalNode, setting, task};
 use noex_supervisor::RootFailure;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
@@ -171,15 +171,14 @@ async fn start_node() -> Result<Node, std::convert::Infallible> {
 
 /// Starts the HTTP server and opens the store, if `NOEX_HTTP` and `NOEX_STORE` are set.
 async fn start_services(node: &Node) -> Result<(), String> {
-    let variable = |name| std::env::var_os(name).filter(|it| !it.is_empty());
-    if let Some(address) = variable("NOEX_HTTP") {
-        let served = serve_http(node, &address.to_string_lossy()).await;
-        served.map_err(|error| format!("NOEX_HTTP `{}`: {error}", address.display()))?;
+    let variable = |name| setting::variable(name).map_err(|error| error.to_string());
+    if let Some(address) = variable("NOEX_HTTP")? {
+        let served = serve_http(node, &address).await;
+        served.map_err(|error| format!("NOEX_HTTP `{}`: {error}", address.escape_debug()))?;
     }
-    if let Some(url) = variable("NOEX_STORE") {
+    if let Some(url) = variable("NOEX_STORE")? {
         // The URL is not logged, because it can contain a password.
-        let url = url.to_str().ok_or("NOEX_STORE: not valid UTF-8")?;
-        let opened = open_store(node, url).await;
+        let opened = open_store(node, &url).await;
         opened.map_err(|error| format!("NOEX_STORE: {error}"))?;
     }
     Ok(())
@@ -201,10 +200,10 @@ fn open_store(_node: &Node, _url: &str) -> std::future::Ready<Result<(), &'stati
 async fn serve_http(node: &Node, address: &str) -> Result<(), Box<dyn std::error::Error>> {
     let address = crate::observe::parse_address(address)?;
     let observer = node.observer().await;
-    match std::env::var_os("NOEX_HTTP_TOKEN").filter(|it| !it.is_empty()) {
+    match setting::variable("NOEX_HTTP_TOKEN")? {
         None => observer.listen(address)?,
         Some(token) => {
-            let token = token.to_string_lossy().parse();
+            let token = token.parse();
             let token = token.map_err(|error| format!("NOEX_HTTP_TOKEN {error}"))?;
             observer.listen_with_token(address, token)?
         }

@@ -16,7 +16,7 @@ spec:
     spec:
       # 5 s for preStop, up to 25 s for the node to stop, and 5 s to spare.
       terminationGracePeriodSeconds: 35
-      # Otherwise a Service with the name `noex` would set NOEX_PORT.
+      # Nodes find each other by DNS, and need no variables for the Services of the namespace.
       enableServiceLinks: false
       automountServiceAccountToken: false
       securityContext:

@@ -4,6 +4,7 @@ use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+use noex_core::setting::{clean, is_blank};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -12,8 +13,8 @@ const RESPONSE_SIZE_MAX: u64 = 64 << 20;
 
 pub(crate) struct Client {
     address: String,
-    /// The `Authorization` header line, including its line break. Empty if there is no token.
-    authorization: String,
+    /// The token without the blanks around it.
+    token: Option<String>,
 }
 
 /// Why a request failed. The messages never quote the response, because it could contain terminal
@@ -30,6 +31,7 @@ pub(crate) enum FetchError {
 
 impl Client {
     pub(crate) fn new(address: &str, token: Option<&str>) -> Self {
+        let address = clean(address).to_ascii_lowercase();
         let address = match address.parse::<u16>() {
             Ok(port) => format!("127.0.0.1:{port}"),
             Err(_has_host) => address
@@ -37,18 +39,32 @@ impl Client {
                 .trim_end_matches('/')
                 .to_owned(),
         };
-        let line = token.map(|it| format!("Authorization: Bearer {}\r\n", it.trim()));
         Self {
             address,
-            authorization: line.unwrap_or_default(),
+            token: token.map(|it| it.trim_matches(is_blank).to_owned()),
         }
     }
 
     /// Requests `/api/{route}` and decodes the JSON response. All strings in the result are
     /// sanitized, so they are safe to print to a terminal.
     pub(crate) fn fetch<T: DeserializeOwned>(&self, route: &str) -> Result<T, FetchError> {
+        let token = self.token.as_deref();
+        match self.fetch_with(route, token) {
+            // Quotes around the token are a part of it on some nodes, and not on others.
+            Err(FetchError::Denied) if token.map(clean) != token => {
+                self.fetch_with(route, token.map(clean))
+            }
+            result => result,
+        }
+    }
+
+    fn fetch_with<T: DeserializeOwned>(
+        &self,
+        route: &str,
+        token: Option<&str>,
+    ) -> Result<T, FetchError> {
         let response = self
-            .exchange(route)
+            .exchange(route, token)
             .map_err(|it| FetchError::Unreachable(self.address.clone(), it))?;
         let unexpected = || FetchError::Unexpected(self.address.clone());
         let (head, body) = response.split_once("\r\n\r\n").ok_or_else(unexpected)?;
@@ -61,11 +77,10 @@ impl Client {
 
     /// Sends a GET request and returns the raw response. Uses HTTP/1.0, so that the response simply
     /// ends when the connection closes.
-    fn exchange(&self, route: &str) -> io::Result<String> {
-        let Self {
-            address,
-            authorization,
-        } = self;
+    fn exchange(&self, route: &str, token: Option<&str>) -> io::Result<String> {
+        let address = &self.address;
+        let authorization = token.map(|it| format!("Authorization: Bearer {it}\r\n"));
+        let authorization = authorization.unwrap_or_default();
         let mut stream = Err(io::ErrorKind::AddrNotAvailable.into());
         for addr in address.to_socket_addrs()? {
             stream = stream.or_else(|_| TcpStream::connect_timeout(&addr, TIMEOUT));

@@ -16,6 +16,7 @@ use std::error::Error;
 use std::process::ExitCode;
 
 use client::Client;
+use noex_core::setting::variable;
 
 const USAGE: &str = "\
 Usage: noex top [ADDRESS]              nodes, processes and supervision trees, live
@@ -39,14 +40,13 @@ fn run(arguments: &[String]) -> Result<ExitCode, Box<dyn Error>> {
         .iter()
         .map(String::as_str)
         .partition(|it| it.starts_with('-'));
-    let variable = |name| env::var(name).ok().filter(|it| !it.is_empty());
-    let default = variable("NOEX_HTTP");
+    let default = variable("NOEX_HTTP")?;
     let address = words
         .get(1)
         .copied()
         .or(default.as_deref())
         .unwrap_or("9464");
-    let client = Client::new(address, variable("NOEX_HTTP_TOKEN").as_deref());
+    let client = Client::new(address, variable("NOEX_HTTP_TOKEN")?.as_deref());
     match (&words[..], &flags[..]) {
         (["top"] | ["top", _], []) => top::run(client).map(|()| ExitCode::SUCCESS),
         (["status"] | ["status", _], []) => status::run(&client, status::text),

@@ -234,6 +234,11 @@ async fn contract_c72_status_tells_a_script_what_has_failed() {
     assert!(exits_with(2, &foreign).await.contains("NOEX_HTTP_TOKEN"));
     let with_token = noex(&foreign).env("NOEX_HTTP_TOKEN", TOKEN).output();
     assert_eq!(with_token.unwrap().status.code(), Some(1));
+    let from_env_file = noex(&["status"])
+        .env("NOEX_HTTP", format!("\"127.1:{port}\"\r"))
+        .env("NOEX_HTTP_TOKEN", format!("\"{TOKEN}\"\r"))
+        .output();
+    assert_eq!(from_env_file.unwrap().status.code(), Some(1));
     assert!(
         exits_with(2, &["status", "1"])
             .await

@@ -43,6 +43,8 @@ pub mod node;
 mod old_names;
 pub mod process;
 pub mod router;
+#[doc(hidden)]
+pub mod setting;
 pub mod signal;
 mod sync;
 pub mod task;

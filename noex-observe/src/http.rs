@@ -16,6 +16,7 @@ use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use noex_cluster::Status;
+use noex_core::setting::clean;
 use noex_core::{TraceParent, task};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
@@ -42,12 +43,16 @@ pub(crate) const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 #[non_exhaustive]
 pub struct AddressError;
 
-/// Parses the value of `NOEX_HTTP`. A port without an IP address means that port on `127.0.0.1`.
+/// Parses the value of `NOEX_HTTP`. A port without an IP address means that port on `127.0.0.1`,
+/// and so does `localhost:port`. Blanks and quotes around the text are ignored.
 ///
 /// # Errors
 /// [`AddressError`] if the text is neither a port nor an IP address with a port.
 pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
-    match text.parse::<u16>() {
+    let text = clean(text).to_ascii_lowercase();
+    // The URL of the dashboard is accepted too, as it is by `noex top`.
+    let text = text.trim_start_matches("http://").trim_end_matches('/');
+    match text.trim_start_matches("localhost:").parse::<u16>() {
         Ok(port) => Ok((Ipv4Addr::LOCALHOST, port).into()),
         Err(_not_a_port) => text.parse().or(Err(AddressError)),
     }

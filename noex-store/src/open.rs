@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use noex_core::setting::{self, clean};
 use noex_gen_server::StoreError;
 use noex_gen_server::store::backend::Backend;
 
@@ -9,29 +10,70 @@ use crate::file::FileStore;
 
 /// Opens the store at `file:path` or `postgres://…`, and creates its file or tables if necessary.
 ///
+/// Blanks and quotes around the URL are ignored, unless a store exists whose name contains them.
+///
 /// # Errors
 /// [`StoreError::Invalid`], [`StoreError::Unavailable`] or [`StoreError::Damaged`]. Error messages
 /// never include the full URL, because it can contain a password.
 pub async fn open(url: &str) -> Result<Arc<dyn Backend>, StoreError> {
-    let (scheme, rest) = url.split_once(':').unwrap_or_default();
-    match (scheme, rest.strip_prefix("//")) {
-        ("file", path) if !path.unwrap_or(rest).is_empty() => Ok(Arc::new(
-            FileStore::open(path.unwrap_or(rest).into()).await?,
-        )),
-        ("postgres" | "postgresql", Some(_)) => open_postgres(url).await,
-        _ => Err(StoreError::Invalid(
-            "write `file:data.redb` or `postgres://user:password@host/database`".into(),
-        )),
+    let (scheme, rest) = clean(url).split_once(':').unwrap_or_default();
+    match scheme.to_ascii_lowercase().as_str() {
+        "file" => open_file(url, rest).await,
+        scheme @ ("postgres" | "postgresql") if rest.starts_with("//") => {
+            open_postgres(url, &format!("{scheme}:{rest}")).await
+        }
+        _ => Err(invalid()),
     }
 }
 
+/// Opens the file. `rest` is the part of the cleaned URL after `file:`.
+async fn open_file(url: &str, rest: &str) -> Result<Arc<dyn Backend>, StoreError> {
+    fn path_of(rest: &str) -> &str {
+        rest.strip_prefix("//").unwrap_or(rest)
+    }
+    let cleaned = clean(path_of(rest));
+    let path = setting::path(url.strip_prefix("file:").map_or(cleaned, path_of), cleaned);
+    if path.as_os_str().is_empty() {
+        return Err(invalid());
+    }
+    Ok(Arc::new(FileStore::open(path.to_owned()).await?))
+}
+
+fn invalid() -> StoreError {
+    let hint = "write `file:data.redb` or `postgres://user:password@host/database`";
+    StoreError::Invalid(hint.into())
+}
+
+/// Opens the database. Blanks at the end of the URL can be a part of its name, for example if one
+/// env file with `\r\n` has configured both the database and the node. If the URL works with them,
+/// this database may be in use, so it wins.
 #[cfg(feature = "postgres")]
-async fn open_postgres(url: &str) -> Result<Arc<dyn Backend>, StoreError> {
-    Ok(Arc::new(crate::postgres::PostgresStore::open(url).await?))
+async fn open_postgres(written: &str, cleaned: &str) -> Result<Arc<dyn Backend>, StoreError> {
+    use crate::postgres::PostgresStore;
+
+    let opened = PostgresStore::open(cleaned).await;
+    if written != cleaned && written.starts_with(cleaned) {
+        match PostgresStore::open(written).await {
+            Ok(store) => {
+                tracing::warn!(
+                    other_store = opened.is_ok_and(|other| other.id() != store.id()),
+                    "the URL of the store ends with blanks, and works with them: using it as it \
+                     is; before you remove them, check that they are not a part of a name"
+                );
+                return Ok(Arc::new(store));
+            }
+            Err(_) if opened.is_err() => {}
+            Err(_) => tracing::warn!("the URL of the store ends with blanks: ignoring them"),
+        }
+    }
+    Ok(Arc::new(opened?))
 }
 
 #[cfg(not(feature = "postgres"))]
-fn open_postgres(_url: &str) -> std::future::Ready<Result<Arc<dyn Backend>, StoreError>> {
+fn open_postgres(
+    _written: &str,
+    _cleaned: &str,
+) -> std::future::Ready<Result<Arc<dyn Backend>, StoreError>> {
     std::future::ready(Err(StoreError::Invalid(
         "the program was built without the feature `postgres` of noex".into(),
     )))

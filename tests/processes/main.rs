@@ -62,6 +62,7 @@ mod pod;
 mod stateful_set;
 mod strangers;
 mod secrecy;
+mod settings;
 mod attacks;
 mod rotation;
 mod upgrade;

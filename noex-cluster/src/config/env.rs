@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::env::{self, VarError};
 
+use noex_core::setting::{self, clean};
 use zeroize::Zeroizing;
 
-use super::fields::{FIELDS, FieldValue, Value, apply, names, nearest};
+use super::fields::{FIELDS, FieldValue, Value, apply, names};
+use super::variable_names::{self, is_service_link, variable_of};
 use super::{ClusterConfig, ConfigError};
-
-/// The prefix of all variables.
-const PREFIX: &str = "NOEX_";
 
 /// The variable with the path of the configuration file.
 const FILE: &str = "NOEX_CONFIG";
@@ -22,7 +21,9 @@ impl ClusterConfig {
     ///
     /// Each field of [`from_toml`](Self::from_toml) has a variable with the same name:
     /// `heartbeat_interval` is `NOEX_HEARTBEAT_INTERVAL`. The elements of a list are separated by
-    /// commas. An empty variable counts as unset, except for secrets.
+    /// commas. Blanks and quotes around a value are ignored. An empty variable counts as unset,
+    /// except for secrets. So does a variable that Kubernetes or a Docker link has set for a
+    /// service with the name `noex`, such as `NOEX_PORT=tcp://10.0.0.7:80`.
     ///
     /// A variable overrides the file, and the [methods](Self) of the result override both. A list
     /// replaces the whole list of the file, and a preset replaces the heartbeat interval and the
@@ -34,10 +35,19 @@ impl ClusterConfig {
     /// has the wrong form. A variable with almost the name of a known one is an error too, because
     /// that is probably a typo. [`validate`](Self::validate) checks everything else.
     pub fn from_env() -> Result<Self, ConfigError> {
-        for (variable, _) in env::vars_os() {
+        for (variable, value) in env::vars_os() {
+            let value = Zeroizing::new(value.into_string().unwrap_or_default());
             // Skip names that are not valid UTF-8: they can't be a typo of a known variable.
-            if let Some(variable) = variable.to_str() {
-                check_name(variable)?;
+            let Some(variable) = variable.to_str().filter(|it| !is_service_link(it, &value)) else {
+                continue;
+            };
+            variable_names::check(variable)?;
+            if let Some(nearest) = variable_names::intended(variable) {
+                tracing::warn!(
+                    variable,
+                    nearest,
+                    "unknown variable: ignoring it; check its name"
+                );
             }
         }
         for variable in names()
@@ -58,18 +68,29 @@ impl ClusterConfig {
     /// The errors of [`from_env`](Self::from_env), except for variables with mistyped names: only
     /// known names are looked up.
     pub fn from_vars(lookup: impl Fn(&str) -> Option<String>) -> Result<Self, ConfigError> {
-        let set = |variable: &str| lookup(variable).filter(|value| !value.is_empty());
-        let mut config = Self::new(set(HOST).unwrap_or_else(|| "noex".to_owned()));
+        let set = |variable: &str| lookup(variable).filter(|value| !clean(value).is_empty());
+        let mut config = Self::new(set(HOST).as_deref().map_or("noex", clean));
         if let Some(path) = set(FILE) {
-            config.read_file(path.as_ref())?;
+            config.read_file(setting::path(&path, clean(&path)))?;
         }
+        let has_secret_file = set(&variable_of("secret_file")).is_some();
         // The memory of all values is cleared on drop, because some of them are secrets.
         let values: BTreeMap<&str, Zeroizing<String>> = FIELDS
             .iter()
             .filter_map(|field| {
-                let value = lookup(&variable_of(field.name))?;
-                let is_set = field.is_secret || !value.is_empty();
-                is_set.then(|| (field.name, Zeroizing::new(value)))
+                let variable = variable_of(field.name);
+                let value = Zeroizing::new(lookup(&variable)?);
+                let is_set = match field.name {
+                    _ if is_service_link(&variable, &value) => {
+                        tracing::debug!(variable, "variable of a service link: ignoring it");
+                        false
+                    }
+                    // An empty secret must not result in a node without a secret.
+                    _ if field.is_secret && !has_secret_file => true,
+                    "cluster_name" => !value.is_empty(),
+                    _ => !clean(&value).is_empty(),
+                };
+                is_set.then_some((field.name, value))
             })
             .collect();
         apply(&mut config, |field| {
@@ -84,41 +105,12 @@ impl ClusterConfig {
     }
 }
 
-fn variable_of(field: &str) -> String {
-    format!("{PREFIX}{}", field.to_ascii_uppercase())
-}
-
-/// Refuses a variable that has almost the name of a known one. Other variables with the prefix are
-/// ignored, because they can belong to another program.
-fn check_name(variable: &str) -> Result<(), ConfigError> {
-    let Some(name) = variable.strip_prefix(PREFIX) else {
-        return Ok(());
-    };
-    let name = name.to_ascii_lowercase();
-    let Some((nearest, distance)) = nearest(&name, names().chain(["config"])) else {
-        return Ok(());
-    };
-    let is_exact = variable == variable_of(nearest);
-    if is_exact || distance > (nearest.len() / 5).max(1) {
-        return Ok(());
-    }
-    Err(ConfigError::Unknown {
-        place: variable.to_owned(),
-        nearest: variable_of(nearest),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::config::tests::assert_every_field;
-
-    fn from<const N: usize>(vars: [(&str, &str); N]) -> Result<ClusterConfig, ConfigError> {
-        let find = |name: &str| vars.iter().find(|(known, _)| *known == name);
-        ClusterConfig::from_vars(|name| find(name).map(|(_, value)| (*value).to_owned()))
-    }
+    use crate::config::tests::{assert_every_field, from_vars as from};
 
     #[test]
     fn contract_c01_the_environment_sets_every_field() {
@@ -183,9 +175,9 @@ mod tests {
             (
                 "NOEX_DISCOVERY_INTERVAL",
                 "10",
-                "must be a whole number with its unit, as in",
+                "must be a number with its unit, as in",
             ),
-            ("NOEX_INSECURE", "yes", "must be true or false, or 1 or 0"),
+            ("NOEX_INSECURE", "maybe", "must be true or false, or 1 or 0"),
             (
                 "NOEX_PRESET",
                 "wan",
@@ -193,8 +185,8 @@ mod tests {
             ),
             (
                 "NOEX_HEARTBEAT_INTERVAL",
-                "1.5s",
-                "must be a whole number with its unit, as in",
+                "1,5s",
+                "must be a number with its unit, as in",
             ),
             (
                 "NOEX_MISS_THRESHOLD",
@@ -209,71 +201,38 @@ mod tests {
             (
                 "NOEX_SESSION_IDLE_TIMEOUT",
                 "5",
-                "must be a whole number with its unit, as in 500ms",
+                "must be a number with its unit, as in 500ms",
             ),
             (
                 "NOEX_JOIN_TIMEOUT",
                 "5",
-                "must be a whole number with its unit, as in 500ms",
+                "must be a number with its unit, as in 500ms",
             ),
             (
                 "NOEX_RECONNECT_BASE_DELAY",
-                "1 s",
-                "must be a whole number with its unit",
+                "1m30",
+                "must be a number with its unit",
             ),
             (
                 "NOEX_RECONNECT_MAX_DELAY",
                 "s",
-                "must be a whole number with its unit",
+                "must be a number with its unit",
             ),
-            ("NOEX_RECONNECT_JITTER", "on", "must be full or off"),
+            ("NOEX_RECONNECT_JITTER", "half", "must be full or off"),
             (
                 "NOEX_MESSAGE_SIZE_MAX",
                 "16MB",
-                "must be a whole number of bytes, or of KiB",
+                "must be a number of bytes, or of KiB",
             ),
             (
                 "NOEX_SEND_QUEUE_SIZE_MAX",
                 "-1",
-                "must be a whole number of bytes, or of KiB",
+                "must be a number of bytes, or of KiB",
             ),
         ] {
             let message = from([(variable, value)]).unwrap_err().to_string();
             let expected = format!("{variable} `{value}`: {rule}");
             assert!(message.starts_with(&expected), "{message}");
-        }
-    }
-
-    #[test]
-    fn contract_c01_a_mistyped_variable_is_named_with_the_nearest() {
-        for (variable, nearest) in [
-            ("NOEX_SEED", "NOEX_SEEDS"),
-            ("NOEX_PROT", "NOEX_PORT"),
-            ("NOEX_port", "NOEX_PORT"),
-            ("NOEX_CONFG", "NOEX_CONFIG"),
-            ("NOEX_HEARTBEAT_INTERVALL", "NOEX_HEARTBEAT_INTERVAL"),
-            ("NOEX_RECONECT_MAX_DELY", "NOEX_RECONNECT_MAX_DELAY"),
-        ] {
-            assert_eq!(
-                check_name(variable).unwrap_err().to_string(),
-                format!("{variable}: there is no such field; the nearest is {nearest}")
-            );
-        }
-    }
-
-    #[test]
-    fn variables_of_other_programs_are_ignored() {
-        for variable in [
-            "NOEX_PORT",
-            "NOEX_CONFIG",
-            "NOEX_LOG",
-            "NOEX_SERVICE_HOST",
-            "NOEX_PORT_4369_TCP",
-            "NOEX_EXAMPLE_WORKER",
-            "HOSTNAMES",
-            "NOEX_",
-        ] {
-            assert!(check_name(variable).is_ok(), "{variable}");
         }
     }
 

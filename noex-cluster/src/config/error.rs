@@ -128,7 +128,7 @@ pub enum ConfigError {
     #[error("secret: {0}")]
     Secret(#[from] SecretError),
     /// The value of a variable or of a field in the file has the wrong form.
-    #[error("{place} `{value}`: {rule}")]
+    #[error("{place} `{}`: {rule}", value.replace('\r', "\\r").replace('\n', "\\n"))]
     Form {
         /// Where the value is set: an environment variable, or a field with its file and line.
         place: String,

@@ -1,6 +1,10 @@
 //! The fields that a file and the environment can set, and the form of their values.
-use std::time::Duration;
 
+use std::net::Ipv6Addr;
+
+use noex_core::setting::{self, clean, is_blank};
+
+use super::units::{parse_duration, parse_size};
 use super::{ClusterConfig, ConfigError, Jitter, Preset};
 use crate::secret::{Secret, SecretFile};
 
@@ -46,8 +50,9 @@ enum FieldError {
 }
 
 const TEXT: &str = "must be a string";
-const DURATION: &str = "must be a whole number with its unit, as in 500ms, 5s, 2m or 1h";
-const SIZE: &str = "must be a whole number of bytes, or of KiB, MiB or GiB as in 16MiB";
+const DURATION: &str = "must be a number with its unit, as in 500ms, 1.5s, 1m30s or 1h";
+const SIZE: &str = "must be a number of bytes, or of KiB, MiB or GiB as in 16MiB; units such as \
+                    MB and M are ambiguous";
 
 /// All fields, in the order in which they are applied. `preset` comes before the fields that it
 /// sets, so that they override it. `secret_file` comes before the secrets, because it clears the
@@ -68,12 +73,7 @@ pub(super) static FIELDS: [Field; 23] = [
         text(value).map(|host| config.advertise = Some(host))
     }),
     field("seeds", "must be a list of strings", |config, value| {
-        let seeds = list(value)?
-            .into_iter()
-            .map(str::trim)
-            .filter(|seed| !seed.is_empty());
-        config.seeds = seeds.map(str::to_owned).collect();
-        Ok(())
+        seeds(value).map(|seeds| config.seeds = seeds)
     }),
     field("discovery_interval", DURATION, |config, value| {
         parsed(value, parse_duration).map(|interval| config.discovery_interval = interval)
@@ -82,7 +82,8 @@ pub(super) static FIELDS: [Field; 23] = [
         "secret_file",
         "must be the path of a file",
         |config, value| {
-            let file = SecretFile::read(text(value)?.as_ref());
+            let path = written(value)?;
+            let file = SecretFile::read(setting::path(path, clean(path)));
             config.secret_file = Some(file.map_err(|error| FieldError::Other(error.into()))?);
             config.secret = None;
             config.previous_secrets.clear();
@@ -90,7 +91,7 @@ pub(super) static FIELDS: [Field; 23] = [
         },
     ),
     secret("secret", TEXT, |config, value| {
-        config.secret = Some(Secret::new(text(value)?));
+        config.secret = Some(Secret::new(written(value)?));
         config.secret_file = None;
         Ok(())
     }),
@@ -98,12 +99,12 @@ pub(super) static FIELDS: [Field; 23] = [
         "previous_secrets",
         "must be a list of strings",
         |config, value| {
-            config.previous_secrets = list(value)?.into_iter().map(Secret::new).collect();
+            config.previous_secrets = secrets(value)?;
             Ok(())
         },
     ),
     field("cluster_name", TEXT, |config, value| {
-        text(value).map(|name| config.cluster_name = name)
+        cluster_name(value).map(|name| config.cluster_name = name)
     }),
     field(
         "insecure",
@@ -148,9 +149,7 @@ pub(super) static FIELDS: [Field; 23] = [
     field(
         "reconnect_jitter",
         "must be full or off",
-        |config, value| {
-            parsed(value, Jitter::from_name).map(|jitter| config.reconnect.jitter = jitter)
-        },
+        |config, value| parsed(value, jitter).map(|jitter| config.reconnect.jitter = jitter),
     ),
     field("message_size_max", SIZE, |config, value| {
         parsed(value, parse_size).map(|size| config.message_size_max = size)
@@ -196,12 +195,13 @@ pub(super) fn apply<'a>(
     Ok(())
 }
 
-/// The name in `known` that is most similar to `name`, and their edit distance.
+/// The name in `known` that is most similar to `name` in lower case, and their edit distance.
 pub(super) fn nearest<'a>(
     name: &str,
     known: impl IntoIterator<Item = &'a str>,
 ) -> Option<(&'a str, usize)> {
-    let distance = |known: &'a str| (known, strsim::damerau_levenshtein(name, known));
+    let name = name.to_ascii_lowercase();
+    let distance = |known: &'a str| (known, strsim::damerau_levenshtein(&name, known));
     let known = known.into_iter().map(distance);
     known.min_by_key(|(_, distance)| *distance)
 }
@@ -229,28 +229,67 @@ const fn secret(name: &'static str, rule: &'static str, set: Set) -> Field {
     }
 }
 
-fn text(value: &Value<'_>) -> Result<String, FieldError> {
+fn written<'v>(value: &'v Value<'_>) -> Result<&'v str, FieldError> {
     match value {
-        Value::Text(text) => Ok((*text).to_owned()),
+        Value::Text(text) => Ok(text),
         Value::Plain(_) | Value::List(_) => Err(FieldError::Form),
     }
 }
 
+fn text(value: &Value<'_>) -> Result<String, FieldError> {
+    written(value).map(|text| clean(text).to_owned())
+}
+
 fn parsed<T>(value: &Value<'_>, parse: impl Fn(&str) -> Option<T>) -> Result<T, FieldError> {
     match value {
-        Value::Text(text) => parse(text).ok_or(FieldError::Form),
+        Value::Text(text) => parse(&clean(text).to_lowercase()).ok_or(FieldError::Form),
         Value::Plain(plain) => parse(plain).ok_or(FieldError::Form),
         Value::List(_) => Err(FieldError::Form),
     }
 }
 
-/// The elements of a list. In a single string they are separated by commas; an empty string is an
-/// empty list.
-fn list<'v>(value: &'v Value<'_>) -> Result<Vec<&'v str>, FieldError> {
+/// The name of the cluster is not cleaned, because it is an input to the keys: a node with the
+/// cleaned name could not join a cluster that runs with the written one.
+fn cluster_name(value: &Value<'_>) -> Result<String, FieldError> {
+    let name = written(value)?;
+    if name != clean(name) {
+        tracing::warn!(
+            cluster = name,
+            "cluster name has blanks or quotes around it: using it as it is; nodes with the name \
+             without them are refused"
+        );
+    }
+    Ok(name.to_owned())
+}
+
+/// In a single string, seeds are separated by commas, semicolons or blanks. The string may have
+/// the brackets of a list around it.
+fn seeds(value: &Value<'_>) -> Result<Vec<String>, FieldError> {
+    let seeds = match value {
+        Value::Text(text) => {
+            let text = clean(text);
+            let inner = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+            // `[::1]` is not a list, but an address without a port.
+            let inner = inner.filter(|it| it.parse::<Ipv6Addr>().is_err());
+            let is_separator = |it| it == ',' || it == ';' || is_blank(it);
+            inner.unwrap_or(text).split(is_separator).collect()
+        }
+        Value::List(texts) => texts.clone(),
+        Value::Plain(_) => return Err(FieldError::Form),
+    };
+    let seeds = seeds.into_iter().map(clean).filter(|seed| !seed.is_empty());
+    Ok(seeds.map(str::to_owned).collect())
+}
+
+/// In a single string, secrets are separated by commas. They stay as they are written, because
+/// `SecretRules` derives a key from both spellings.
+fn secrets(value: &Value<'_>) -> Result<Vec<Secret>, FieldError> {
     match value {
-        Value::Text("") => Ok(Vec::new()),
-        Value::Text(text) => Ok(text.split(',').collect()),
-        Value::List(texts) => Ok(texts.clone()),
+        Value::Text(text) => {
+            let secrets = text.split(',').filter(|it| !clean(it).is_empty());
+            Ok(secrets.map(Secret::new).collect())
+        }
+        Value::List(texts) => Ok(texts.iter().copied().map(Secret::new).collect()),
         Value::Plain(_) => Err(FieldError::Form),
     }
 }
@@ -261,99 +300,17 @@ fn number<N: std::str::FromStr>(text: &str) -> Option<N> {
 
 fn boolean(text: &str) -> Option<bool> {
     match text {
-        "1" | "true" => Some(true),
-        "0" | "false" => Some(false),
+        "1" | "true" | "yes" | "y" | "on" => Some(true),
+        "0" | "false" | "no" | "n" | "off" => Some(false),
         _ => None,
     }
 }
 
-/// Parses a whole number that is followed by a unit.
-pub(super) fn parse_duration(text: &str) -> Option<Duration> {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at_checked(digits)?;
-    let number: u64 = number.parse().ok()?;
-    match unit {
-        "ms" => Some(Duration::from_millis(number)),
-        "s" => Some(Duration::from_secs(number)),
-        "m" => number.checked_mul(60).map(Duration::from_secs),
-        "h" => number.checked_mul(3600).map(Duration::from_secs),
-        _ => None,
-    }
-}
-
-/// Parses a size: a whole number of bytes, or of the unit that follows it.
-pub(super) fn parse_size(text: &str) -> Option<usize> {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at_checked(digits)?;
-    let number: usize = number.parse().ok()?;
-    let shift = match unit {
-        "" => 0,
-        "KiB" => 10,
-        "MiB" => 20,
-        "GiB" => 30,
-        _ => return None,
-    };
-    number.checked_mul(1 << shift)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_duration_is_a_whole_number_with_a_unit() {
-        assert_eq!(parse_duration("500ms"), Some(Duration::from_millis(500)));
-        assert_eq!(parse_duration("5s"), Some(Duration::from_secs(5)));
-        assert_eq!(parse_duration("2m"), Some(Duration::from_secs(120)));
-        assert_eq!(parse_duration("1h"), Some(Duration::from_secs(3600)));
-    }
-
-    #[test]
-    fn any_other_text_is_refused_as_a_duration() {
-        for text in [
-            "",
-            "5",
-            "s",
-            "5 s",
-            "-5s",
-            "1.5s",
-            "5sec",
-            "99999999999999999999s",
-            "5š",
-        ] {
-            assert_eq!(parse_duration(text), None, "{text}");
-        }
-        assert_eq!(parse_duration("18446744073709551615h"), None);
-    }
-
-    #[test]
-    fn a_size_is_a_whole_number_with_a_unit_or_a_number_of_bytes() {
-        for (text, size) in [
-            ("0", 0),
-            ("70000", 70_000),
-            ("64KiB", 64 << 10),
-            ("16MiB", 16 << 20),
-            ("1GiB", 1 << 30),
-        ] {
-            assert_eq!(parse_size(text), Some(size), "{text}");
-        }
-    }
-
-    #[test]
-    fn any_other_text_is_refused_as_a_size() {
-        for text in [
-            "",
-            "MiB",
-            "-1",
-            "1.5MiB",
-            "1 MiB",
-            "1MB",
-            "1mib",
-            "1š",
-            "99999999999999999999",
-            "18446744073709551615GiB",
-        ] {
-            assert_eq!(parse_size(text), None, "{text}");
-        }
+/// Also accepts booleans, because YAML turns `off` into `false`.
+fn jitter(text: &str) -> Option<Jitter> {
+    match (text, boolean(text)) {
+        ("full", _) | (_, Some(true)) => Some(Jitter::Full),
+        ("none", _) | (_, Some(false)) => Some(Jitter::Off),
+        (_, None) => None,
     }
 }

@@ -10,6 +10,7 @@ use toml::de::{DeString, DeTable, DeValue};
 use zeroize::Zeroizing;
 
 use super::fields::{FieldValue, Value, apply, names, nearest};
+use super::text_file::decode;
 use super::{ClusterConfig, ConfigError};
 
 /// The maximum size of a configuration file, in bytes. A longer file is probably not a
@@ -45,8 +46,8 @@ impl ClusterConfig {
     /// | `memory_budget` | size | [for messages](Self::memory_budget) | an eighth of the memory |
     /// | `send_queue_size_max` | size | [send queue](Self::send_queue_size_max) | `"64MiB"` |
     ///
-    /// A duration is a string with a unit: `"500ms"`, `"5s"`, `"2m"` or `"1h"`. A size is a number
-    /// of bytes or a string such as `"16MiB"`.
+    /// A duration is a string with a unit: `"500ms"`, `"1.5s"`, `"1m30s"` or `"1h"`. A size is a
+    /// number of bytes or a string such as `"16MiB"` or `"512Mi"`.
     ///
     /// # Errors
     /// [`ConfigError`] with the line, the field, its value and the rule, if a value has the wrong
@@ -78,6 +79,7 @@ impl ClusterConfig {
     }
 
     /// Reads a configuration from a TOML file. See [`from_toml`](Self::from_toml) for its fields.
+    /// The file is UTF-8, or UTF-16 with a byte order mark.
     ///
     /// # Errors
     /// The errors of [`from_toml`](Self::from_toml), and [`ConfigError::File`] if the file can't be
@@ -152,13 +154,16 @@ fn read(path: &Path) -> io::Result<Zeroizing<String>> {
     // memory.
     let size = file.metadata()?.len().min(size_max);
     let reserved = usize::try_from(size).unwrap_or(0) + 1;
-    let mut text = Zeroizing::new(String::with_capacity(reserved));
-    let length = file.take(size_max + 1).read_to_string(&mut text)?;
-    if u64::try_from(length).is_ok_and(|length| length <= size_max) {
-        return Ok(text);
+    let mut bytes = Zeroizing::new(Vec::with_capacity(reserved));
+    let length = file.take(size_max + 1).read_to_end(&mut bytes)?;
+    if !u64::try_from(length).is_ok_and(|length| length <= size_max) {
+        let kind = io::ErrorKind::FileTooLarge;
+        return Err(io::Error::new(kind, "it is longer than 1 MiB"));
     }
-    let kind = io::ErrorKind::FileTooLarge;
-    Err(io::Error::new(kind, "it is longer than 1 MiB"))
+    // Zeros are the sign of UTF-16 without a byte order mark.
+    let text = decode(&bytes).filter(|text| !text.contains('\0'));
+    let kind = io::ErrorKind::InvalidData;
+    text.ok_or_else(|| io::Error::new(kind, "it has an unknown encoding; save it as UTF-8"))
 }
 
 fn value_of<'v>(value: &'v DeValue<'_>) -> Option<Value<'v>> {

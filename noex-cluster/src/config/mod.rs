@@ -5,14 +5,19 @@ mod cluster_config;
 mod preset;
 mod seed;
 mod fields;
+mod units;
 mod file;
+pub(crate) mod text_file;
 mod env;
+mod variable_names;
 mod advertise;
 mod secret_rules;
 mod valid_config;
 mod error;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod spelling_tests;
 
 pub use advertise::Advertise;
 pub use cluster_config::ClusterConfig;

@@ -41,10 +41,10 @@ impl Preset {
 
     /// The preset with this name: `lan`, `kubernetes`, `multi-region` or `unreliable`.
     pub(super) fn from_name(name: &str) -> Option<Self> {
-        match name {
+        match name.replace(['-', '_', ' '], "").as_str() {
             "lan" => Some(Self::Lan),
-            "kubernetes" => Some(Self::Kubernetes),
-            "multi-region" => Some(Self::MultiRegion),
+            "kubernetes" | "k8s" => Some(Self::Kubernetes),
+            "multiregion" => Some(Self::MultiRegion),
             "unreliable" => Some(Self::Unreliable),
             _ => None,
         }
@@ -60,17 +60,6 @@ pub enum Jitter {
     Full,
     /// Each delay has its full length: 1 s, 2 s, 4 s…
     Off,
-}
-
-impl Jitter {
-    /// The setting with this name: `full` or `off`.
-    pub(super) fn from_name(name: &str) -> Option<Self> {
-        match name {
-            "full" => Some(Self::Full),
-            "off" => Some(Self::Off),
-            _ => None,
-        }
-    }
 }
 
 #[cfg(test)]

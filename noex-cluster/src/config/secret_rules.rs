@@ -1,13 +1,13 @@
 //! Pure: `SecretRules`, the rules for a node's secrets.
 
 use super::ConfigError;
-use crate::secret::{Keyring, Secret};
+use crate::secret::{Concern, Keyring, LinkKey, Secret, is_weak};
 
 /// The minimum size of a secret, in bytes, if other machines can reach the node.
 const ROUTABLE_SIZE_MIN: usize = 16;
 
 /// The maximum number of secrets besides the current one. The node tries all of them for each
-/// incoming connection.
+/// incoming connection, some in two spellings.
 const PREVIOUS_MAX: usize = 7;
 
 /// The rules for a node's secrets, which apply at its start and whenever the secrets are replaced.
@@ -23,6 +23,9 @@ pub(crate) struct SecretRules {
 
 impl SecretRules {
     /// Checks the secrets, and derives the keys from them.
+    ///
+    /// A secret with blanks or quotes around it has two keys, because other nodes may have the
+    /// secret with or without them.
     pub(crate) fn keyring(
         &self,
         current: Option<&Secret>,
@@ -42,7 +45,26 @@ impl SecretRules {
         for secret in previous {
             self.check("previous_secret", secret)?;
         }
-        Ok(Keyring::new(&self.cluster_name, current, previous))
+        let mut keys = Keyring::new(&self.cluster_name, current, previous);
+        for (index, written) in current.into_iter().chain(previous).enumerate() {
+            let cleaned = written.cleaned();
+            let is_padded = cleaned.expose() != written.expose();
+            let has_second_key = is_padded && self.check("secret", &cleaned).is_ok();
+            if has_second_key {
+                let key = LinkKey::new(&self.cluster_name, &cleaned);
+                keys.cleaned.push((index, key));
+            }
+            let text = cleaned.expose();
+            let is_misplaced = text.starts_with('#') || text.contains(['\r', '\n']);
+            let concerns = [
+                is_padded.then_some(Concern::Padded),
+                is_misplaced.then_some(Concern::Misplaced),
+                (self.routable.is_some() && is_weak(&cleaned)).then_some(Concern::Weak),
+            ];
+            let concerns = concerns.into_iter().flatten();
+            keys.concerns.extend(concerns.map(|it| (index, it)));
+        }
+        Ok(keys)
     }
 
     fn check(&self, field: &'static str, secret: &Secret) -> Result<(), ConfigError> {

@@ -10,6 +10,14 @@ fn long_secret() -> Secret {
     Secret::new("0123456789abcdef")
 }
 
+/// Reads a configuration from these variables.
+pub(super) fn from_vars<const N: usize>(
+    vars: [(&str, &str); N],
+) -> Result<ClusterConfig, ConfigError> {
+    let find = |name: &str| vars.iter().find(|(known, _)| *known == name);
+    ClusterConfig::from_vars(|name| find(name).map(|(_, value)| (*value).to_owned()))
+}
+
 fn error(config: ClusterConfig) -> String {
     config.validate().unwrap_err().to_string()
 }
@@ -430,7 +438,7 @@ const WRONG_LINES: &[(&str, &str)] = &[
     ),
     (
         "discovery_interval = 10",
-        "discovery_interval `10`: must be a whole number with",
+        "discovery_interval `10`: must be a number with",
     ),
     ("secret = [\"x\"]", "secret `***`: must be a string"),
     (
@@ -443,8 +451,8 @@ const WRONG_LINES: &[(&str, &str)] = &[
     ),
     ("cluster_name = 1", "cluster_name `1`: must be a string"),
     (
-        "insecure = \"yes\"",
-        "insecure `yes`: must be true or false, or 1 or 0",
+        "insecure = \"maybe\"",
+        "insecure `maybe`: must be true or false, or 1 or 0",
     ),
     (
         "preset = \"wan\"",
@@ -452,7 +460,7 @@ const WRONG_LINES: &[(&str, &str)] = &[
     ),
     (
         "heartbeat_interval = 5",
-        "heartbeat_interval `5`: must be a whole number with",
+        "heartbeat_interval `5`: must be a number with",
     ),
     (
         "miss_threshold = -3",
@@ -464,31 +472,31 @@ const WRONG_LINES: &[(&str, &str)] = &[
     ),
     (
         "session_idle_timeout = 5",
-        "session_idle_timeout `5`: must be a whole number with its unit",
+        "session_idle_timeout `5`: must be a number with its unit",
     ),
     (
         "join_timeout = \"5\"",
-        "join_timeout `5`: must be a whole number with its unit",
+        "join_timeout `5`: must be a number with its unit",
     ),
     (
         "reconnect_base_delay = 1",
-        "reconnect_base_delay `1`: must be a whole number",
+        "reconnect_base_delay `1`: must be a number",
     ),
     (
         "reconnect_max_delay = \"x\"",
-        "reconnect_max_delay `x`: must be a whole number",
+        "reconnect_max_delay `x`: must be a number",
     ),
     (
-        "reconnect_jitter = false",
-        "reconnect_jitter `false`: must be full or off",
+        "reconnect_jitter = 5",
+        "reconnect_jitter `5`: must be full or off",
     ),
     (
         "message_size_max = \"1MB\"",
-        "message_size_max `1MB`: must be a whole number of",
+        "message_size_max `1MB`: must be a number of",
     ),
     (
         "send_queue_size_max = -1",
-        "send_queue_size_max `-1`: must be a whole number of",
+        "send_queue_size_max `-1`: must be a number of",
     ),
 ];
 
@@ -509,7 +517,7 @@ fn contract_c01_an_unknown_field_is_named_with_the_nearest() {
             "heartbeat_intervall",
             "heartbeat_interval",
         ),
-        ("SEEDS = []", "SEEDS", "name"),
+        ("SEEDS = []", "SEEDS", "seeds"),
         ("seed = \"a:1\"", "seed", "seeds"),
         ("[cluster]\nname = \"a\"", "cluster", "listen"),
     ] {

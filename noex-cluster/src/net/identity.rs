@@ -54,7 +54,8 @@ impl Identity {
 
     /// Replaces the keys for every handshake from now on.
     pub(crate) fn replace_keys(&self, keys: Keyring) {
-        let (count, node) = (keys.iter().count(), &self.node);
+        let (count, node) = (keys.secret_count(), &self.node);
+        keys.log_concerns(node);
         *self.keys.write() = Arc::new(keys);
         tracing::info!(%node, count, "the secrets were replaced: new connections use them");
     }

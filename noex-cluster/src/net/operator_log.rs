@@ -52,6 +52,7 @@ pub(crate) fn log_start(node: &NodeId, listener: &TcpListener, config: &ValidCon
         memory_budget = config.memory_budget,
         "starting cluster node"
     );
+    config.keys.log_concerns(node);
     if !config.keys.secure {
         if listen.is_some_and(|address| address.ip().to_canonical().is_loopback()) {
             tracing::info!(%node, "no cluster secret set: any process on this machine can join");

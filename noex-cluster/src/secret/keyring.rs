@@ -3,9 +3,10 @@
 use std::fmt;
 use std::iter;
 
+use noex_core::NodeId;
 use zeroize::{Zeroize, Zeroizing};
 
-use super::Secret;
+use super::{Concern, Secret};
 
 /// The context string for key derivation. It is part of the protocol: changing it changes all keys.
 const LINK_CONTEXT: &str = "noex 2026-11-22 v1 link psk";
@@ -75,6 +76,10 @@ pub(crate) struct Keyring {
     pub(crate) current: LinkKey,
     /// Older keys that are still accepted.
     pub(crate) previous: Vec<LinkKey>,
+    /// The keys of secrets without the blanks and quotes around them, with the index of the secret.
+    pub(crate) cleaned: Vec<(usize, LinkKey)>,
+    /// The reasons to warn, with the index of the secret.
+    pub(crate) concerns: Vec<(usize, Concern)>,
     /// Whether the keys are derived from a secret. Without one, the key is public.
     pub(crate) secure: bool,
 }
@@ -92,13 +97,32 @@ impl Keyring {
                 .iter()
                 .map(|secret| LinkKey::new(cluster_name, secret))
                 .collect(),
+            cleaned: Vec::new(),
+            concerns: Vec::new(),
             secure: secret.is_some(),
         }
     }
 
     /// The number of secrets from which the keys are derived.
     pub(crate) fn secret_count(&self) -> usize {
-        if self.secure { self.iter().count() } else { 0 }
+        if self.secure {
+            1 + self.previous.len()
+        } else {
+            0
+        }
+    }
+
+    /// The index of the secret from which the key with this index is derived. 0 is the current one.
+    pub(crate) fn secret_index(&self, key_index: usize) -> usize {
+        let cleaned = key_index.checked_sub(1 + self.previous.len());
+        cleaned.map_or(key_index, |index| self.cleaned[index].0)
+    }
+
+    /// Logs a warning for each concern.
+    pub(crate) fn log_concerns(&self, node: &NodeId) {
+        for (index, concern) in &self.concerns {
+            concern.log(node, *index);
+        }
     }
 
     /// The fingerprints of all keys.
@@ -106,9 +130,10 @@ impl Keyring {
         self.iter().map(LinkKey::mark).collect()
     }
 
-    /// All keys, the current one first. The handshake reports a key by its index in this order.
+    /// All keys, the current one first.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &LinkKey> {
-        iter::once(&self.current).chain(&self.previous)
+        let written = iter::once(&self.current).chain(&self.previous);
+        written.chain(self.cleaned.iter().map(|(_, key)| key))
     }
 }
 
@@ -123,7 +148,8 @@ mod tests {
         assert_eq!(format!("{secret:?}"), "Secret(***)");
         assert_eq!(
             format!("{keys:?}"),
-            "Keyring { current: LinkKey(***), previous: [LinkKey(***)], secure: true }"
+            "Keyring { current: LinkKey(***), previous: [LinkKey(***)], cleaned: [], \
+             concerns: [], secure: true }"
         );
     }
 

@@ -6,12 +6,16 @@
 )]
 mod secret;
 mod secret_file;
+mod strength;
+mod concern;
 mod keyring;
 mod static_key;
 
 pub use secret::Secret;
 pub use secret::SecretError;
 
+pub(crate) use concern::Concern;
 pub(crate) use keyring::{KeyMark, Keyring, LinkKey};
 pub(crate) use secret_file::SecretFile;
 pub(crate) use static_key::StaticKey;
+pub(crate) use strength::is_weak;

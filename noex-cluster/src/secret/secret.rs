@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
+use noex_core::setting::{is_blank, is_quote};
 use rand::TryRng;
 use rand::rngs::SysRng;
 use thiserror::Error;
@@ -13,6 +14,9 @@ use super::SecretFile;
 /// The secret that all nodes of a cluster share, and that authenticates them to each other.
 ///
 /// Its `Debug` output does not show it, and its memory is cleared on drop.
+///
+/// If it has blanks, quotes or a byte order mark around it, a node accepts it both with and without
+/// them, and logs a warning.
 ///
 /// # Examples
 /// ```
@@ -86,6 +90,15 @@ impl Secret {
     pub fn expose(&self) -> &str {
         &self.0
     }
+
+    /// Returns the secret without the blanks and quotes around it. The quotes need not be a pair,
+    /// because a pair may enclose a whole list.
+    pub(crate) fn cleaned(&self) -> Self {
+        let mut cleaned = Self::new(self.0.trim_matches(|it| is_blank(it) || is_quote(it)));
+        // UTF-16 without a byte order mark is read as UTF-8 with zeros between the characters.
+        cleaned.0.retain(|it| it != '\0');
+        cleaned
+    }
 }
 
 impl fmt::Debug for Secret {
@@ -112,7 +125,7 @@ pub enum SecretError {
         /// The underlying error.
         source: io::Error,
     },
-    /// The file is not valid UTF-8, or is longer than 4 KiB.
+    /// The file is neither UTF-8 nor UTF-16, or is longer than 4 KiB.
     #[error("file {} is not UTF-8 text of at most 4 KiB", .0.display())]
     FileNotText(PathBuf),
     /// The file contains only blank lines.

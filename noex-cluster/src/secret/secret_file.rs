@@ -5,9 +5,11 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use noex_core::setting::is_blank;
 use zeroize::Zeroizing;
 
 use super::{Secret, SecretError};
+use crate::config::text_file::decode;
 
 /// The maximum size of a secret file, in bytes. A longer file is probably the wrong file.
 const FILE_SIZE_MAX: u16 = 4096;
@@ -25,13 +27,11 @@ impl SecretFile {
     /// Reads the file.
     pub(crate) fn read(path: &Path) -> Result<Self, SecretError> {
         let bytes = read_bytes(path)?;
-        let text = match std::str::from_utf8(&bytes) {
-            Ok(text) if text.len() <= usize::from(FILE_SIZE_MAX) => text,
-            Ok(_) | Err(_) => return Err(SecretError::FileNotText(path.to_owned())),
-        };
+        let text = decode(&bytes).filter(|_| bytes.len() <= usize::from(FILE_SIZE_MAX));
+        let text = text.ok_or_else(|| SecretError::FileNotText(path.to_owned()))?;
         let mut secrets = text
             .lines()
-            .filter(|line| !line.trim().is_empty())
+            .filter(|line| !line.chars().all(is_blank))
             .map(Secret::new);
         let current = secrets.next();
         Ok(Self {

@@ -283,7 +283,7 @@ fn handle_info(server: &Server) -> TokenStream {
             };
         }
     };
-    // A type that is named `Info` is either the user's or that of noex, which takes all that is left.
+    // A type named `Info` is either the user's, or that of noex, which takes all that is left.
     let handlers = || server.handlers(Kind::Info);
     let typed = handlers().map(|handler| match is_named_info(handler) {
         true => arm(handler, "own_info_as"),

@@ -9,6 +9,7 @@ use std::str::FromStr;
 
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, header};
+use noex_core::setting::{clean, is_blank};
 use serde::Serialize;
 
 /// The minimum length of a token. Failed attempts are not rate-limited, so a token must be too long
@@ -16,8 +17,10 @@ use serde::Serialize;
 const TOKEN_LEN_MIN: usize = 16;
 
 /// The secret that gives access to the dashboard. Parse it from a string. Only its hash is kept.
+///
+/// Blanks around the text are ignored. A text in quotes is accepted with and without them.
 #[derive(Clone)]
-pub struct Token(blake3::Hash);
+pub struct Token([blake3::Hash; 2]);
 
 /// The text is too short for a [`Token`], or can't be sent in an HTTP header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -29,10 +32,15 @@ impl FromStr for Token {
     type Err = TokenError;
 
     fn from_str(text: &str) -> Result<Self, TokenError> {
-        // A token from a file often ends with a line break.
-        let text = text.trim().as_bytes();
-        let is_valid = text.len() >= TOKEN_LEN_MIN && text.iter().all(u8::is_ascii_graphic);
-        is_valid.then(|| Self(blake3::hash(text))).ok_or(TokenError)
+        let hash = |text: &str| {
+            let is_visible = text.bytes().all(|byte| byte.is_ascii_graphic());
+            (is_visible && text.len() >= TOKEN_LEN_MIN).then(|| blake3::hash(text.as_bytes()))
+        };
+        match (hash(text.trim_matches(is_blank)), hash(clean(text))) {
+            (Some(written), Some(cleaned)) => Ok(Self([written, cleaned])),
+            (Some(only), None) | (None, Some(only)) => Ok(Self([only; 2])),
+            (None, None) => Err(TokenError),
+        }
     }
 }
 
@@ -77,7 +85,7 @@ impl Access {
         let offered = offered.and_then(|it| it.as_bytes().strip_prefix(b"Bearer "));
         match (&self.token, offered) {
             // `blake3::Hash` is compared in constant time.
-            (Some(token), Some(offered)) if token.0 == blake3::hash(offered) => Right::Act,
+            (Some(token), Some(offered)) if token.0.contains(&blake3::hash(offered)) => Right::Act,
             _ if self.is_loopback && is_direct(headers) => Right::Read,
             _ => Right::None,
         }
@@ -131,6 +139,19 @@ mod tests {
         ] {
             assert_eq!(right("127.0.0.1", None, header), Right::None, "{header:?}");
         }
+    }
+
+    #[test]
+    fn a_token_in_quotes_acts_with_and_without_them_if_it_is_long_enough() {
+        let with = |token: &str, text: &str| {
+            let header = ("authorization", &*format!("Bearer {text}"));
+            right("0.0.0.0", Some(token), header)
+        };
+        let quoted = format!("\"{TOKEN}\"");
+        assert_eq!(with(&format!("\u{feff}{TOKEN}\r\n"), TOKEN), Right::Act);
+        assert_eq!(with(&quoted, TOKEN), Right::Act);
+        assert_eq!(with(&quoted, &quoted), Right::Act);
+        assert_eq!(with("'0123456789abcd'", "0123456789abcd"), Right::None);
     }
 
     #[test]

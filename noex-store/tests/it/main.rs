@@ -12,6 +12,7 @@ mod conformance;
 mod file;
 mod postgres;
 mod address;
+mod urls;
 mod cluster;
 mod releases;
 

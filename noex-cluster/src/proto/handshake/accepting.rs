@@ -33,7 +33,7 @@ pub(crate) struct Accepted {
     pub(crate) version: u16,
     /// The encrypted stream for all further data.
     pub(crate) channel: Channel,
-    /// The index in the keyring of the pre-shared key that the peer used. 0 is the current key.
+    /// The index of the secret that the peer used. 0 is the current one.
     pub(crate) key_index: usize,
 }
 
@@ -54,6 +54,7 @@ impl Accepting {
         noise::check_size(&first.message)?;
         let prologue = noise::prologue(first.handshake, cluster_name);
         for (key_index, key) in keys.iter().enumerate() {
+            let key_index = keys.secret_index(key_index);
             // A failed read leaves its cipher key in the Noise state, so each key is tried with a
             // new state.
             let mut state = noise::fresh_state(Side::Acceptor, key, own, &prologue);

@@ -1,0 +1,220 @@
+//! Tests of settings as people save and type them.
+
+use std::fs;
+use std::time::Duration;
+
+use super::tests::from_vars;
+use super::{ClusterConfig, Jitter, ValidConfig};
+use crate::secret::{Concern, Keyring, LinkKey, Secret};
+
+const SECRET: &str = "5f1c9e07b3d84a62c0e97f3b18d6a452";
+const OLDER: &str = "e80b4d19c7a35f62091dbe7c4a83f506";
+
+/// The ways in which shells, editors and env files pad a value.
+const PADDINGS: [(&str, &str); 7] = [
+    ("", " "),
+    (" ", ""),
+    ("", "\r"),
+    ("\u{feff}", ""),
+    ("", "\u{a0}\n"),
+    ("\"", "\"\r"),
+    ("'", "'"),
+];
+
+fn valid<const N: usize>(vars: [(&str, &str); N]) -> ValidConfig {
+    from_vars(vars).unwrap().validate().unwrap()
+}
+
+fn has_key(keys: &Keyring, secret: &str) -> bool {
+    let key = LinkKey::new("noex", &Secret::new(secret));
+    keys.marks().contains(&key.mark())
+}
+
+/// The text in the encodings that editors and shells write.
+fn encodings(text: &str) -> [Vec<u8>; 4] {
+    let marked = format!("\u{feff}{text}");
+    [
+        text.into(),
+        marked.clone().into(),
+        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+    ]
+}
+
+#[test]
+fn padding_changes_no_variable() {
+    let vars = [
+        ("HOSTNAME", "a"),
+        ("NOEX_LISTEN", "127.0.0.2"),
+        ("NOEX_PORT", "4370"),
+        ("NOEX_ADVERTISE", "pod.svc:4371"),
+        ("NOEX_SEEDS", "b@h:1,[::1]:2"),
+        ("NOEX_INSECURE", "true"),
+        ("NOEX_PRESET", "lan"),
+        ("NOEX_OBSERVERS", "3"),
+        ("NOEX_JOIN_TIMEOUT", "3s"),
+        ("NOEX_RECONNECT_JITTER", "off"),
+        ("NOEX_MEMORY_BUDGET", "1GiB"),
+        ("NOEX_NAME", ""),
+        ("NOEX_CONFIG", ""),
+        ("NOEX_SECRET_FILE", ""),
+        ("NOEX_PREVIOUS_SECRETS", ""),
+        ("NOEX_MISS_THRESHOLD", ""),
+    ];
+    for (before, after) in PADDINGS {
+        let padded = vars.map(|(name, value)| (name, format!("{before}{value}{after}")));
+        let padded = valid(padded.each_ref().map(|(name, value)| (*name, &**value)));
+        assert_eq!(format!("{padded:?}"), format!("{:?}", valid(vars)));
+    }
+}
+
+#[test]
+fn words_and_units_are_read_in_their_usual_spellings() {
+    let config = valid([
+        ("NOEX_LISTEN", "0.0.0.0"),
+        ("NOEX_INSECURE", "True"),
+        ("NOEX_PRESET", "LAN"),
+        ("NOEX_JOIN_TIMEOUT", "1m30s"),
+        ("NOEX_RECONNECT_BASE_DELAY", "1.5s"),
+        ("NOEX_RECONNECT_JITTER", "False"),
+        ("NOEX_MEMORY_BUDGET", "512Mi"),
+    ]);
+    assert_eq!(config.heartbeat_interval, Duration::from_secs(3));
+    assert_eq!(config.join_timeout, Duration::from_secs(90));
+    assert_eq!(config.reconnect.base, Duration::from_millis(1_500));
+    assert_eq!(config.reconnect.jitter, Jitter::Off);
+    assert_eq!(config.memory_budget, 512 << 20);
+    assert_eq!(valid([("NOEX_PRESET", "Multi_Region")]).miss_threshold, 4);
+}
+
+#[test]
+fn seeds_are_read_in_the_usual_forms_of_a_list() {
+    for list in [
+        "[::1]:1, b:2,",
+        "[::1]:1 b:2",
+        "[::1]:1;b:2",
+        "[::1]:1\r\nb:2\r\n",
+        "\"[::1]:1\",\"b:2\"",
+        "[\"[::1]:1\", \"b:2\"]",
+        "[[::1]:1 b:2]",
+    ] {
+        let config = from_vars([("NOEX_SEEDS", list)]).unwrap();
+        assert_eq!(config.seeds, ["[::1]:1", "b:2"], "{list}");
+    }
+}
+
+#[test]
+fn the_variables_of_a_service_link_count_as_unset() {
+    let config = valid([
+        ("HOSTNAME", "pod-1"),
+        ("NOEX_PORT", "tcp://10.96.0.7:80"),
+        ("NOEX_NAME", "/web/noex"),
+        ("NOEX_CLUSTER_NAME", "/web/noex-cluster"),
+    ]);
+    let read = (&*config.name, config.port, &*config.cluster_name);
+    assert_eq!(read, ("pod-1", 4369, "noex"));
+}
+
+#[test]
+fn the_cluster_name_stays_as_it_is_written() {
+    for name in ["shop\r", "\"shop\"", " "] {
+        assert_eq!(valid([("NOEX_CLUSTER_NAME", name)]).cluster_name, name);
+    }
+}
+
+#[test]
+fn a_padded_secret_has_the_keys_of_both_spellings_and_dials_with_the_written_one() {
+    for (before, after) in PADDINGS {
+        let written = format!("{before}{SECRET}{after}");
+        let keys = valid([("NOEX_SECRET", &written), ("NOEX_PREVIOUS_SECRETS", OLDER)]).keys;
+        let key = LinkKey::new("noex", &Secret::new(written));
+        assert_eq!(keys.current.mark(), key.mark());
+        assert!(has_key(&keys, SECRET));
+        assert_eq!([0, 1, 2].map(|key| keys.secret_index(key)), [0, 1, 0]);
+        assert_eq!(keys.secret_count(), 2);
+        assert_eq!(keys.concerns, [(0, Concern::Padded)]);
+    }
+}
+
+#[test]
+fn previous_secrets_are_read_in_the_usual_forms_of_a_list() {
+    for list in ["A, B", "A,B,", "\"A,B\"", "'A', 'B'\r"] {
+        let list = list.replace('A', SECRET).replace('B', OLDER);
+        let current = ("NOEX_SECRET", "93d0a7c1e65b48f2");
+        let keys = valid([current, ("NOEX_PREVIOUS_SECRETS", &list)]).keys;
+        assert!(has_key(&keys, SECRET) && has_key(&keys, OLDER), "{list}");
+        assert!(list.split_terminator(',').all(|it| has_key(&keys, it)));
+    }
+}
+
+#[test]
+fn cleaning_never_makes_a_short_or_empty_secret_valid() {
+    for (written, cleaned) in [("short           ", "short"), ("                ", "")] {
+        let keys = valid([("NOEX_SECRET", written)]).keys;
+        assert!(has_key(&keys, written) && !has_key(&keys, cleaned));
+    }
+}
+
+#[test]
+fn a_weak_secret_is_a_concern_unless_the_node_listens_on_loopback() {
+    let concerns = |secret, listen| {
+        let config = valid([("NOEX_SECRET", secret), ("NOEX_LISTEN", listen)]);
+        config.keys.concerns
+    };
+    assert_eq!(concerns("passwordpassword", "::"), [(0, Concern::Weak)]);
+    assert_eq!(concerns("passwordpassword", "::1"), []);
+    assert_eq!(concerns(SECRET, "::"), []);
+    assert_eq!(concerns("# of the shop", "::1"), [(0, Concern::Misplaced)]);
+}
+
+#[test]
+fn a_secret_file_is_read_in_each_encoding() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let path = format!("{} ", file.path().display());
+    for start in ["", "\r\n"] {
+        let text = format!("{start}{SECRET} \r\n{OLDER}\r\n");
+        let unmarked = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in encodings(&text).into_iter().chain([unmarked]) {
+            fs::write(file.path(), bytes).unwrap();
+            let keys = valid([("NOEX_SECRET_FILE", &path), ("NOEX_SECRET", "")]).keys;
+            assert!(has_key(&keys, SECRET) && has_key(&keys, OLDER));
+            assert_eq!(keys.secret_count(), 2);
+        }
+    }
+}
+
+#[test]
+fn a_byte_order_mark_in_a_secret_file_is_still_a_part_of_one_key() {
+    let (file, marked) = (
+        tempfile::NamedTempFile::new().unwrap(),
+        format!("\u{feff}{SECRET}"),
+    );
+    fs::write(file.path(), &marked).unwrap();
+    let config = ClusterConfig::new("a").secret_file(file.path()).unwrap();
+    assert!(has_key(&config.validate().unwrap().keys, &marked));
+}
+
+#[test]
+fn a_configuration_file_is_read_in_each_encoding() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for bytes in encodings("port = 7 # žluťoučký\r\npreset = \"LAN \"\r\n") {
+        fs::write(file.path(), bytes).unwrap();
+        let config = ClusterConfig::from_file(file.path()).unwrap();
+        assert_eq!((config.port, config.heartbeat_interval.as_secs()), (7, 3));
+    }
+    for bytes in [&b"# caf\xe9"[..], b"#\0\n\0", b"\xff\xfe#"] {
+        fs::write(file.path(), bytes).unwrap();
+        let error = ClusterConfig::from_file(file.path()).unwrap_err();
+        assert!(error.to_string().ends_with("save it as UTF-8"), "{error}");
+    }
+}
+
+#[test]
+fn a_file_whose_name_really_ends_with_a_blank_is_still_used() {
+    let folder = tempfile::tempdir().unwrap();
+    let padded = format!("{}/noex.toml ", folder.path().display());
+    fs::write(padded.trim_end(), "port = 1").unwrap();
+    assert_eq!(valid([("NOEX_CONFIG", &padded)]).port, 1);
+    fs::write(&padded, "port = 2").unwrap();
+    assert_eq!(valid([("NOEX_CONFIG", &padded)]).port, 2);
+}

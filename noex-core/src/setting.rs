@@ -1,0 +1,114 @@
+//! Cleans settings. Every variable of noex and every value in its files passes through here.
+//!
+//! Editors, shells and env files add characters that nobody can see or has meant: blanks, `\r`, a
+//! byte order mark, and quotes that `docker run --env-file` does not remove.
+
+use std::env::{self, VarError};
+use std::path::Path;
+
+/// The quotes that [`clean`] removes, as opening and closing character.
+const QUOTES: [(char, char); 5] = [('"', '"'), ('\'', '\''), ('“', '”'), ('„', '“'), ('‘', '’')];
+
+/// A variable whose value is not valid UTF-8. Contains its name.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}: is not valid UTF-8")]
+#[non_exhaustive]
+pub struct NotText(pub String);
+
+/// Returns the value of a variable as it is written, or `None` if nothing is left of it after
+/// [`clean`].
+///
+/// # Errors
+/// [`NotText`] if the value is not valid UTF-8.
+pub fn variable(name: &str) -> Result<Option<String>, NotText> {
+    match env::var(name) {
+        Ok(value) => Ok((!clean(&value).is_empty()).then_some(value)),
+        Err(VarError::NotPresent) => Ok(None),
+        Err(VarError::NotUnicode(_)) => Err(NotText(name.to_owned())),
+    }
+}
+
+/// Removes blanks and pairs of quotes from both ends of a value.
+#[must_use]
+pub fn clean(written: &str) -> &str {
+    let mut text = written.trim_matches(is_blank);
+    while let Some(inner) = QUOTES.iter().find_map(|&(open, close)| {
+        let inner = text.strip_prefix(open)?.strip_suffix(close)?;
+        // In `"a","b"`, the first and the last quote are not a pair.
+        (!inner.contains(close)).then_some(inner)
+    }) {
+        text = inner.trim_matches(is_blank);
+    }
+    text
+}
+
+/// Returns the path of the file that a setting means: the [cleaned](clean) one, unless a file has
+/// exactly the name that is written. This file may be in use, so it wins, with a warning.
+#[must_use]
+pub fn path<'a>(written: &'a str, cleaned: &'a str) -> &'a Path {
+    let (written, cleaned) = (Path::new(written), Path::new(cleaned));
+    if written == cleaned || written.symlink_metadata().is_err() {
+        return cleaned;
+    }
+    if cleaned.symlink_metadata().is_ok() {
+        tracing::warn!(
+            used = ?written, ignored = ?cleaned,
+            "two files differ only in blanks or quotes around their name: using the one that the \
+             setting names exactly; check which one is right, and correct the setting"
+        );
+    } else {
+        tracing::warn!(
+            path = ?written,
+            "the name of this file has blanks or quotes around it: using it; to remove them, \
+             rename the file before you correct the setting"
+        );
+    }
+    written
+}
+
+/// Whether a character is white space or invisible, such as a byte order mark.
+#[must_use]
+pub fn is_blank(character: char) -> bool {
+    character.is_whitespace()
+        || matches!(
+            character,
+            '\0' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}'
+        )
+}
+
+/// Whether a character is one of the quotes that [`clean`] removes.
+#[must_use]
+pub fn is_quote(character: char) -> bool {
+    let is_it = |&(open, close): &(char, char)| character == open || character == close;
+    QUOTES.iter().any(is_it)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blanks_and_pairs_of_quotes_are_removed_from_both_ends() {
+        for written in [
+            "a b",
+            " a b\t",
+            "a b\r\n",
+            "\u{feff}a b",
+            "\u{a0}a b\u{200b}",
+            "\"a b\"\r",
+            "' a b '",
+            "'\"a b\"'",
+            "“a b”",
+        ] {
+            assert_eq!(clean(written), "a b", "{written:?}");
+        }
+        assert_eq!(clean("\"\""), "");
+    }
+
+    #[test]
+    fn quotes_that_are_not_a_pair_stay() {
+        for written in ["\"", "\"a", "a'", "\"a'", "\"a\",\"b\""] {
+            assert_eq!(clean(written), written);
+        }
+    }
+}
