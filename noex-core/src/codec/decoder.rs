@@ -17,8 +17,9 @@ use super::token::{EXTENSION, MARK, NIL, Reader, Token};
 /// The name of the newtype that serde_json's `RawValue` asks for. It writes itself as a struct.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
 
-/// A probe reads shorter byte strings to the end. That is cheap, and their types then see no error.
-const STOP_SIZE_MIN: usize = 256;
+/// A probe does not stop at byte strings up to this size. They are cheap, and the types of hashes,
+/// keys and signatures then see no error.
+const READ_SIZE_MAX: usize = 64;
 
 /// All uses share this one type, so that the `Deserialize` of a value is only compiled once.
 #[expect(clippy::struct_excessive_bools, reason = "independent observations")]
@@ -30,10 +31,13 @@ pub(super) struct Decoder<'de> {
     settled: Cell<usize>,
     /// The number of settled doubts at which a probe has seen enough.
     enough: usize,
-    pub(super) has_stopped: bool,
+    /// Whether a byte string has settled the last doubt.
+    pub(super) has_seen_enough: bool,
     /// Whether a part was read without its type, as serde does for its buffers.
     pub(super) has_buffered: bool,
     pub(super) has_ignored: bool,
+    /// The likely name of the next field. Comparing it is faster than checking UTF-8.
+    likely_name: Name,
     reading: Option<&'de Reading<'de>>,
 }
 
@@ -54,9 +58,10 @@ impl<'de> Decoder<'de> {
             depth: Depth::default(),
             settled: Cell::new(0),
             enough: 0,
-            has_stopped: false,
+            has_seen_enough: false,
             has_buffered: false,
             has_ignored: false,
+            likely_name: "",
             reading: None,
         }
     }
@@ -100,27 +105,31 @@ impl<'de> Decoder<'de> {
     }
 
     /// Reads a token for a visitor that has said which type it wants.
-    #[inline]
     fn typed(&mut self) -> Result<Token<'de>, Error> {
-        match self.input.token()? {
-            token @ (Token::Mark | Token::Bytes(_)) => self.typed_bytes(token),
-            token => Ok(token),
-        }
-    }
-
-    fn typed_bytes(&mut self, mut token: Token<'de>) -> Result<Token<'de>, Error> {
+        let mut token = self.input.token()?;
         // A type that has no option here reads a `Some` as its content.
         while token == Token::Mark && self.is_marked {
             token = self.input.token()?;
         }
         if let Token::Bytes(bytes) = token {
             self.settle();
-            if self.settled() == self.enough && bytes.len() >= STOP_SIZE_MIN {
-                self.has_stopped = true;
-                return Err(Error::STOP);
+            if self.settled() == self.enough {
+                self.has_seen_enough = true;
+                if bytes.len() > READ_SIZE_MAX {
+                    return Err(Error::STOP);
+                }
             }
         }
         Ok(token)
+    }
+
+    /// Like [`typed`](Self::typed), and faster for an array or a map.
+    #[inline]
+    fn typed_header(&mut self) -> Result<Token<'de>, Error> {
+        match self.input.short_header() {
+            Some(header) => Ok(header),
+            None => self.typed(),
+        }
     }
 
     fn untyped(&mut self) -> Result<Untyped<'de>, Error> {
@@ -158,10 +167,28 @@ impl<'de> Decoder<'de> {
     fn visit<V: Visitor<'de>>(&mut self, token: Token<'de>, visitor: V) -> Result<V::Value, Error> {
         match token {
             Token::Array(len) => self.visit_array(len, visitor),
-            Token::Map(len) => self.visit_map(len, visitor),
-            Token::Text(text) => visit_text(text, visitor),
-            Token::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
-            scalar => visit_scalar(scalar, visitor),
+            Token::Map(len) => self.visit_map(len, &[], visitor),
+            token => visit_leaf(token, visitor),
+        }
+    }
+
+    #[cold]
+    fn visit_unlikely_scalar<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+        visit_scalar(self.input.token()?, visitor)
+    }
+
+    /// Reads an array, a map or a byte string as a sequence, or as a struct with these `fields`.
+    #[inline]
+    fn visit_fields<V: Visitor<'de>>(
+        &mut self,
+        fields: &'static [Name],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        match self.typed_header()? {
+            Token::Map(len) => self.visit_map(len, fields, visitor),
+            Token::Array(len) => self.visit_array(len, visitor),
+            Token::Bytes(bytes) => visit_list(bytes, visitor),
+            token => visit_leaf(token, visitor),
         }
     }
 
@@ -174,8 +201,14 @@ impl<'de> Decoder<'de> {
     }
 
     #[inline]
-    fn visit_map<V: Visitor<'de>>(&mut self, len: u32, visitor: V) -> Result<V::Value, Error> {
+    fn visit_map<V: Visitor<'de>>(
+        &mut self,
+        len: u32,
+        fields: &'static [Name],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
         let mut children = self.open(len)?;
+        children.fields = fields;
         let read = visitor.visit_map(&mut children);
         children.close(len, read.is_ok())?;
         read
@@ -195,6 +228,7 @@ impl<'de> Decoder<'de> {
         Ok(Children {
             decoder: self,
             left,
+            fields: &[],
         })
     }
 
@@ -240,7 +274,15 @@ impl<'de> Decoder<'de> {
     }
 }
 
-#[inline]
+fn visit_leaf<'de, V: Visitor<'de>>(token: Token<'de>, visitor: V) -> Result<V::Value, Error> {
+    match token {
+        Token::Text(text) => visit_text(text, visitor),
+        Token::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
+        scalar => visit_scalar(scalar, visitor),
+    }
+}
+
+#[inline(always)]
 fn visit_scalar<'de, V: Visitor<'de>>(token: Token<'de>, visitor: V) -> Result<V::Value, Error> {
     match token {
         Token::Nil => visitor.visit_unit(),
@@ -296,7 +338,10 @@ macro_rules! scalars {
     ($($method:ident)*) => {$(
         #[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-            visit_scalar(self.input.token()?, visitor)
+            match self.input.scalar() {
+                Some(token) => visit_scalar(token, visitor),
+                None => self.visit_unlikely_scalar(visitor),
+            }
         }
     )*};
 }
@@ -342,13 +387,11 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     forward! {
         deserialize_char() => deserialize_str;
         deserialize_string() => deserialize_str;
-        deserialize_identifier() => deserialize_str;
         deserialize_bytes() => deserialize_str;
         deserialize_byte_buf() => deserialize_str;
         deserialize_unit() => deserialize_map;
         deserialize_tuple(usize) => deserialize_seq;
         deserialize_tuple_struct(Name, usize) => deserialize_seq;
-        deserialize_struct(Name, &'static [Name]) => deserialize_seq;
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -377,24 +420,46 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
 
     #[inline]
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.typed()? {
-            Token::Text(text) => visit_text(text, visitor),
-            token => self.visit(token, visitor),
+        if let Some(text) = self.input.short_text() {
+            return visit_text(text, visitor);
         }
-    }
-
-    #[inline]
-    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let token = self.typed()?;
         self.visit(token, visitor)
     }
 
     #[inline]
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let Some(text) = self.input.short_text() else {
+            let token = self.typed()?;
+            return self.visit(token, visitor);
+        };
+        let name = match self.likely_name {
+            likely if likely.as_bytes() == text => likely,
+            _ if let Ok(name) = str::from_utf8(text) => name,
+            _ => return visitor.visit_borrowed_bytes(text),
+        };
+        visitor.visit_borrowed_str(name)
+    }
+
+    #[inline]
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let token = self.typed_header()?;
+        self.visit(token, visitor)
+    }
+
+    #[inline]
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.typed()? {
-            Token::Bytes(bytes) => visit_list(bytes, visitor),
-            token => self.visit(token, visitor),
-        }
+        self.visit_fields(&[], visitor)
+    }
+
+    #[inline]
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _name: Name,
+        fields: &'static [Name],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.visit_fields(fields, visitor)
     }
 
     #[inline]
@@ -431,7 +496,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
             return visit_extension(self.input.token()?, visitor);
         }
         if name == RAW_JSON && self.input.eat(0x81) {
-            return self.visit_map(1, visitor);
+            return self.visit_map(1, &[], visitor);
         }
         self.depth.enter_wrapper()?;
         let read = visitor.visit_newtype_struct(&mut *self);
@@ -469,6 +534,8 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
 struct Children<'a, 'de> {
     decoder: &'a mut Decoder<'de>,
     left: u32,
+    /// The fields of a struct that are likely to follow.
+    fields: &'static [Name],
 }
 
 impl<'de> Children<'_, 'de> {
@@ -527,6 +594,9 @@ impl<'de> MapAccess<'de> for Children<'_, 'de> {
     where
         S: DeserializeSeed<'de>,
     {
+        if let Some(name) = self.fields.split_off_first() {
+            self.decoder.likely_name = name;
+        }
         self.next(seed)
     }
 
@@ -588,12 +658,7 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
 
     #[inline]
     fn tuple_variant<V: Visitor<'de>>(self, _len: usize, visitor: V) -> Result<V::Value, Error> {
-        self.expect_fields()?;
-        let position = self.decoder.input.position();
-        match self.decoder.deserialize_seq(visitor) {
-            Err(error) => Err(error.at(position)),
-            read => read,
-        }
+        self.struct_variant(&[], visitor)
     }
 
     #[inline]
@@ -602,7 +667,12 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
         fields: &'static [Name],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.tuple_variant(fields.len(), visitor)
+        self.expect_fields()?;
+        let position = self.decoder.input.position();
+        match self.decoder.visit_fields(fields, visitor) {
+            Err(error) => Err(error.at(position)),
+            read => read,
+        }
     }
 }
 

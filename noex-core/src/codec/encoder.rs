@@ -51,6 +51,8 @@ pub(super) struct Encoder {
     form: Form,
     depth: Depth,
     doubts: Cell<Doubts>,
+    /// The position of the last byte string, and the number of open doubts with it.
+    last_bytes: (usize, usize),
 }
 
 impl Encoder {
@@ -62,6 +64,7 @@ impl Encoder {
             form,
             depth: Depth::default(),
             doubts: Cell::default(),
+            last_bytes: (0, 0),
         }
     }
 
@@ -77,12 +80,25 @@ impl Encoder {
     /// Discards the output, and lifts the limit of the writer.
     pub(super) fn restart(&mut self) {
         self.out.restart();
-        (self.depth, self.doubts) = Default::default();
+        (self.depth, self.doubts, self.last_bytes) = Default::default();
     }
 
     #[inline]
     pub(super) fn doubts(&self) -> Doubts {
         self.doubts.get()
+    }
+
+    /// If a byte string is the last doubt, returns the size of the output before it.
+    #[inline]
+    pub(super) fn lead_size(&self) -> Option<usize> {
+        let ((position, open), doubts) = (self.last_bytes, self.doubts());
+        (open == doubts.open && doubts.are_all_counted()).then_some(position)
+    }
+
+    #[inline]
+    fn add_bytes(&mut self, start: usize) {
+        self.add_doubt();
+        self.last_bytes = (start, self.doubts().open);
     }
 
     #[inline]
@@ -184,6 +200,7 @@ impl Encoder {
 
     /// Gives the array or the map at `start` the length `count`.
     fn correct_header(&mut self, start: usize, is_map: bool, count: usize) -> Written {
+        self.last_bytes = (0, 0);
         let (end, kind) = (self.out.position(), if is_map { MAP } else { ARRAY });
         self.header(kind, count)?;
         let new_size = self.out.position() - end;
@@ -256,7 +273,7 @@ impl Encoder {
         });
         self.out.extend(len, bytes)?;
         if others.is_empty() && self.out.position() == content + len {
-            self.add_doubt();
+            self.add_bytes(start);
             self.doubts.get_mut().lists += 1;
             return Ok(());
         }
@@ -359,7 +376,7 @@ impl<'a> Serializer for &'a mut Encoder {
     }
 
     fn serialize_bytes(self, bytes: &[u8]) -> Written {
-        self.add_doubt();
+        self.add_bytes(self.out.position());
         if self.form == Form::Exact {
             self.out.put(&[MARK])?;
         }

@@ -17,6 +17,7 @@ mod only_byte;
 mod token;
 mod decoder;
 mod trial;
+mod leads;
 mod loss;
 mod repair;
 mod error;

@@ -1,7 +1,5 @@
 //! Encodes and decodes messages, replies and other values.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -9,12 +7,12 @@ use serde::de::DeserializeOwned;
 use super::decoder::Decoder;
 use super::encoder::Encoder;
 use super::error::Error;
-use super::form::{Doubts, Form};
+use super::form::Form;
 use super::large::{LARGE_SIZE, run_large, run_large_if};
 use super::parts::Payload;
 use super::scope;
 use super::token::Reader;
-use super::trial::{self, Refusal, Write, copy};
+use super::trial::{self, Compact, Copier, Refusal, Write, copy};
 use crate::call::{CallError, RemoteReplier, ReplyAddress};
 use crate::id::Creation;
 use crate::node::LocalNode;
@@ -100,8 +98,12 @@ fn encode_payload<T: Wire>(
 /// [`CallError::Codec`] if the value can't be encoded.
 pub fn encode_value<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, CallError> {
     let mut payload = Payload::EMPTY;
-    write_compact(&mut payload, &|out| out.write(value), || {}).map_err(CallError::Codec)?;
-    Ok(payload.into_bytes())
+    match write_erased(&mut payload, &|out| out.write(value), || {}, None) {
+        Ok(()) | Err(Refusal::Unknown) => Ok(payload.into_bytes()),
+        Err(Refusal::Unwritable(cause) | Refusal::Unreadable(cause)) => {
+            Err(CallError::Codec(cause))
+        }
+    }
 }
 
 /// Decodes a value without reply handles.
@@ -121,51 +123,44 @@ pub(super) fn write_faithfully<T: Wire>(
     before_repeat: fn(),
 ) -> Result<(), Refusal> {
     let write = |out: &mut Encoder| out.write(value);
-    let written = write_compact(payload, &write, before_repeat);
-    let (doubts, is_large) = written.map_err(Refusal::Unwritable)?;
-    if doubts.are_none() {
-        return Ok(());
-    }
-    let write = |out: &mut Encoder| {
+    write_erased(payload, &write, before_repeat, Some(copy::<T>))
+}
+
+/// Serializes a value. If it turns out to be large, starts over while another thread takes over
+/// this thread's tasks. Without `copy`, doubts are ignored.
+fn write_erased(
+    payload: &mut Payload,
+    write: Write<'_>,
+    before_repeat: fn(),
+    copy: Option<Copier>,
+) -> Result<(), Refusal> {
+    let write_again = |out: &mut Encoder| {
         before_repeat();
         write(out)
     };
-    settle(payload, doubts, is_large, &write, copy::<T>)
-}
-
-fn settle(
-    payload: &mut Payload,
-    doubts: Doubts,
-    is_large: bool,
-    write: Write<'_>,
-    copy: trial::Copier,
-) -> Result<(), Refusal> {
-    run_large_if(is_large, || trial::settle(payload, doubts, write, copy))
-}
-
-/// Serializes a value. If it turns out to be large, calls `before_restart`, and starts over while
-/// another thread takes over this thread's tasks. Returns the doubts, and whether it was large.
-fn write_compact(
-    payload: &mut Payload,
-    write: Write<'_>,
-    before_restart: fn(),
-) -> Result<(Doubts, bool), Arc<str>> {
     let mut encoder = Encoder::new(Form::Compact);
     let written = catch(|| {
         let mut written = write(&mut encoder);
         if encoder.out.has_stopped {
-            before_restart();
             encoder.restart();
-            run_large(&mut || written = write(&mut encoder));
+            run_large(&mut || written = write_again(&mut encoder));
         }
         written
     });
     encoder.out.finish(payload);
-    match written {
-        Ok(Ok(())) => Ok((encoder.doubts(), encoder.out.has_stopped)),
-        Ok(Err(error)) => Err(error.describe_encoding(payload.reader()).into()),
-        Err(panic) => Err(Error::new(panic).describe_encoding(payload.reader()).into()),
+    if let Err(error) = written.unwrap_or_else(|panic| Err(Error::new(panic))) {
+        let cause = error.describe_encoding(payload.reader());
+        return Err(Refusal::Unwritable(cause.into()));
     }
+    let Some(copy) = copy.filter(|_| !encoder.doubts().are_none()) else {
+        return Ok(());
+    };
+    let compact = Compact {
+        doubts: encoder.doubts(),
+        lead_size: encoder.lead_size(),
+        is_large: encoder.out.has_stopped,
+    };
+    trial::settle(payload, &compact, &write_again, copy)
 }
 
 /// Decodes a `T`, and takes its reply handles out of `replies`.

@@ -88,27 +88,75 @@ impl<'de> Reader<'de> {
         reader
     }
 
-    #[inline]
     pub(super) fn token(&mut self) -> Result<Token<'de>, Error> {
         let [first] = self.fixed()?;
         Ok(match first {
-            0x00..=0x7f => Token::U8(first),
             0x80..=0x8f => Token::Map((first & 0x0f).into()),
             0x90..=0x9f => Token::Array((first & 0x0f).into()),
             0xa0..=0xbf => Token::Text(self.take((first & 0x1f).into())?),
-            0xc0..=0xdf => return self.long_token(first),
-            0xe0..=0xff => Token::I8(first.cast_signed()),
+            MARK => Token::Mark,
+            0xc4..=0xc6 => Token::Bytes(self.with_length(first - 0xc4)?),
+            0xc7..=0xc9 => {
+                let len = self.length(first - 0xc7)?;
+                Token::Extension(i8::from_be_bytes(self.fixed()?), self.take(len as usize)?)
+            }
+            0xd4..=0xd8 => {
+                let len = 1 << (first - 0xd4);
+                Token::Extension(i8::from_be_bytes(self.fixed()?), self.take(len)?)
+            }
+            0xd9..=0xdb => Token::Text(self.with_length(first - 0xd9)?),
+            0xdc | 0xdd => Token::Array(self.length(first - 0xdb)?),
+            0xde | 0xdf => Token::Map(self.length(first - 0xdd)?),
+            _ => {
+                let (token, rest) = scalar(first, self.input).ok_or_else(Error::truncated)?;
+                self.input = rest;
+                token
+            }
+        })
+    }
+
+    /// Consumes a number, a `bool` or nil. This and the next two methods are shortcuts: if they
+    /// return `None`, [`token`](Self::token) may still find such a value.
+    #[inline(always)]
+    pub(super) fn scalar(&mut self) -> Option<Token<'de>> {
+        let (first, rest) = self.input.split_first()?;
+        let token;
+        (token, self.input) = scalar(*first, rest)?;
+        Some(token)
+    }
+
+    #[inline]
+    pub(super) fn short_text(&mut self) -> Option<&'de [u8]> {
+        let [first @ 0xa0..=0xbf, rest @ ..] = self.input else {
+            return None;
+        };
+        let text;
+        (text, self.input) = rest.split_at_checked((first & 0x1f).into())?;
+        Some(text)
+    }
+
+    /// Consumes the header of an array or a map with less than 16 elements.
+    #[inline]
+    pub(super) const fn short_header(&mut self) -> Option<Token<'de>> {
+        let [first @ 0x80..=0x9f, rest @ ..] = self.input else {
+            return None;
+        };
+        self.input = rest;
+        let len = (*first & 0x0f) as u32;
+        Some(if *first < 0x90 {
+            Token::Map(len)
+        } else {
+            Token::Array(len)
         })
     }
 
     /// Consumes the next byte if it is `byte`.
     #[inline]
     pub(super) fn eat(&mut self, byte: u8) -> bool {
-        let is_next = self.peek() == Some(byte);
-        if is_next {
-            self.input = &self.input[1..];
+        if self.peek() != Some(byte) {
+            return false;
         }
-        is_next
+        self.input.split_off_first().is_some()
     }
 
     #[inline]
@@ -133,36 +181,6 @@ impl<'de> Reader<'de> {
     /// Returns all tokens up to the end, or up to the first incomplete one.
     pub(super) fn tokens(mut self) -> impl Iterator<Item = Token<'de>> {
         std::iter::from_fn(move || self.token().ok())
-    }
-
-    fn long_token(&mut self, first: u8) -> Result<Token<'de>, Error> {
-        Ok(match first {
-            NIL => Token::Nil,
-            MARK => Token::Mark,
-            0xc2 | 0xc3 => Token::Bool(first == 0xc3),
-            0xc4..=0xc6 => Token::Bytes(self.with_length(first - 0xc4)?),
-            0xc7..=0xc9 => {
-                let len = self.length(first - 0xc7)?;
-                Token::Extension(i8::from_be_bytes(self.fixed()?), self.take(len as usize)?)
-            }
-            0xca => Token::F32(f32::from_be_bytes(self.fixed()?)),
-            0xcb => Token::F64(f64::from_be_bytes(self.fixed()?)),
-            0xcc => Token::U8(u8::from_be_bytes(self.fixed()?)),
-            0xcd => Token::U16(u16::from_be_bytes(self.fixed()?)),
-            0xce => Token::U32(u32::from_be_bytes(self.fixed()?)),
-            0xcf => Token::U64(u64::from_be_bytes(self.fixed()?)),
-            0xd0 => Token::I8(i8::from_be_bytes(self.fixed()?)),
-            0xd1 => Token::I16(i16::from_be_bytes(self.fixed()?)),
-            0xd2 => Token::I32(i32::from_be_bytes(self.fixed()?)),
-            0xd3 => Token::I64(i64::from_be_bytes(self.fixed()?)),
-            0xd4..=0xd8 => {
-                let len = 1 << (first - 0xd4);
-                Token::Extension(i8::from_be_bytes(self.fixed()?), self.take(len)?)
-            }
-            0xd9..=0xdb => Token::Text(self.with_length(first - 0xd9)?),
-            0xdc | 0xdd => Token::Array(self.length(first - 0xdb)?),
-            _ => Token::Map(self.length(first - 0xdd)?),
-        })
     }
 
     /// Reads a length of `1 << width` bytes.
@@ -204,4 +222,32 @@ impl<'de> Reader<'de> {
             self.input = next;
         }
     }
+}
+
+/// Returns the number, `bool` or nil that starts with `first`, and the input after it.
+#[inline(always)]
+fn scalar(first: u8, rest: &[u8]) -> Option<(Token<'_>, &[u8])> {
+    macro_rules! number {
+        ($variant:ident($number:ty)) => {{
+            let (bytes, rest) = rest.split_first_chunk()?;
+            (Token::$variant(<$number>::from_be_bytes(*bytes)), rest)
+        }};
+    }
+    Some(match first {
+        0x00..=0x7f => (Token::U8(first), rest),
+        NIL => (Token::Nil, rest),
+        0xc2 | 0xc3 => (Token::Bool(first == 0xc3), rest),
+        0xca => number!(F32(f32)),
+        0xcb => number!(F64(f64)),
+        0xcc => number!(U8(u8)),
+        0xcd => number!(U16(u16)),
+        0xce => number!(U32(u32)),
+        0xcf => number!(U64(u64)),
+        0xd0 => number!(I8(i8)),
+        0xd1 => number!(I16(i16)),
+        0xd2 => number!(I32(i32)),
+        0xd3 => number!(I64(i64)),
+        0xe0..=0xff => (Token::I8(first.cast_signed()), rest),
+        _ => return None,
+    })
 }

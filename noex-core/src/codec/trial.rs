@@ -8,6 +8,8 @@ use super::decoder::Decoder;
 use super::encoder::Encoder;
 use super::error::Error;
 use super::form::{Doubts, Form};
+use super::large::run_large_if;
+use super::leads::Lead;
 use super::loss::changed_tokens;
 use super::parts::Payload;
 use super::payload::Wire;
@@ -36,6 +38,13 @@ pub(super) enum Refusal {
     /// The type fails here for a reason that has nothing to do with the form. It may need
     /// something that only the receiver has.
     Unknown,
+}
+
+/// What the encoder has found out while it wrote the compact form.
+pub(super) struct Compact {
+    pub(super) doubts: Doubts,
+    pub(super) lead_size: Option<usize>,
+    pub(super) is_large: bool,
 }
 
 /// A value in one form.
@@ -73,14 +82,19 @@ pub(super) fn make_copy(
 /// Keeps the compact form in `payload` if the value comes back from it, or else replaces it.
 pub(super) fn settle(
     payload: &mut Payload,
-    doubts: Doubts,
+    compact: &Compact,
     write: Write<'_>,
     copy: Copier,
 ) -> Result<(), Refusal> {
-    if !doubts.may_hide_scope && comes_back(payload, doubts, copy) {
-        return Ok(());
+    let doubts = compact.doubts;
+    if !doubts.may_hide_scope {
+        let lead = (compact.lead_size).and_then(|size| Lead::of(payload, size, doubts.open, copy));
+        let probe = || comes_back(payload, doubts, lead.as_ref(), copy);
+        if lead.as_ref().is_some_and(Lead::has_passed) || run_large_if(compact.is_large, probe) {
+            return Ok(());
+        }
     }
-    choose(payload, doubts, write, copy)
+    run_large_if(compact.is_large, || choose(payload, doubts, write, copy))
 }
 
 /// Writes a value in `form`, whatever its size.
@@ -100,7 +114,8 @@ fn write_with(mut encoder: Encoder, write: Write<'_>) -> Result<Written, String>
 }
 
 /// The quick test of the compact form, which nearly all values pass.
-fn comes_back(payload: &Payload, doubts: Doubts, copy: Copier) -> bool {
+#[inline(never)]
+fn comes_back(payload: &Payload, doubts: Doubts, lead: Option<&Lead<'_>>, copy: Copier) -> bool {
     let mut decoder = Decoder::probing(payload.reader(), doubts);
     let mut is_same = false;
     let mut inspect = |decoder: &Decoder<'_>, copy: Write<'_>| {
@@ -112,7 +127,10 @@ fn comes_back(payload: &Payload, doubts: Doubts, copy: Copier) -> bool {
             });
     };
     let copied = make_copy(copy, &mut decoder, payload.parts().1, &mut inspect);
-    decoder.has_stopped || copied.is_ok() && is_same
+    if let Some(lead) = lead.filter(|_| decoder.has_seen_enough) {
+        lead.remember();
+    }
+    decoder.has_seen_enough || copied.is_ok() && is_same
 }
 
 #[cold]

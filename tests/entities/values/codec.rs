@@ -114,6 +114,23 @@ fn contract_c66_an_address_in_a_flattened_struct_comes_back() {
 }
 
 #[test]
+fn a_trial_that_has_passed_does_not_count_for_another_variant_or_type() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(tag = "type", content = "content")]
+    enum Upload {
+        A(Vec<u8>),
+        B(Untagged),
+    }
+    for len in [2, 2, 1_000, 1_000] {
+        let bytes = || vec![b'a'; len];
+        assert_comes_back(&Upload::A(bytes()));
+        assert_comes_back(&Upload::B(Untagged::Binary(bytes())));
+        assert_comes_back(&bytes());
+        assert_comes_back(&Untagged::Binary(bytes()));
+    }
+}
+
+#[test]
 fn a_socket_address_keeps_its_scope() {
     let address = |text: &str| text.parse::<SocketAddr>().unwrap();
     assert!(assert_comes_back(&address("[fe80::1]:80")));
@@ -131,6 +148,7 @@ fn contract_c66_some_around_nothing_comes_back() {
 #[test]
 fn a_field_that_tells_null_from_missing_keeps_its_bytes() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[expect(clippy::option_option, reason = "the point of the type")]
     struct Patch<T> {
         #[serde(deserialize_with = "always_some")]
         name: Option<Option<u8>>,

@@ -1,0 +1,66 @@
+//! Remembers the trials that need no repetition.
+//!
+//! The *lead* of a value is its bytes before its last doubt, if that is a byte string. A decoder of
+//! the same type does the same with the same lead, so one trial is enough for all those values.
+
+use std::cell::RefCell;
+
+use super::parts::Payload;
+use super::trial::Copier;
+
+const LEAD_SIZE_MAX: usize = 64;
+const ENTRIES: usize = 16;
+
+thread_local! {
+    static PASSED: RefCell<[Entry; ENTRIES]> = const { RefCell::new([Entry::NONE; ENTRIES]) };
+}
+
+struct Entry {
+    /// The address of the type's `Copier`, the number of doubts, and the size of the lead.
+    key: [usize; 3],
+    bytes: [u8; LEAD_SIZE_MAX],
+}
+
+impl Entry {
+    const NONE: Self = Self {
+        key: [0; 3],
+        bytes: [0; LEAD_SIZE_MAX],
+    };
+}
+
+pub(super) struct Lead<'a> {
+    key: [usize; 3],
+    bytes: &'a [u8],
+}
+
+impl<'a> Lead<'a> {
+    /// Returns `None` if the lead is too long to be remembered.
+    #[inline]
+    pub(super) fn of(payload: &'a Payload, size: usize, open: usize, copy: Copier) -> Option<Self> {
+        let (copied, shared) = payload.parts();
+        let bytes = shared.first().map_or(copied, |it| it).get(..size)?;
+        let key = [copy as usize, open, size];
+        (size <= LEAD_SIZE_MAX).then_some(Self { key, bytes })
+    }
+
+    #[inline]
+    pub(super) fn has_passed(&self) -> bool {
+        PASSED.with_borrow(|passed| {
+            let entry = &passed[self.index()];
+            entry.key == self.key && entry.bytes.starts_with(self.bytes)
+        })
+    }
+
+    pub(super) fn remember(&self) {
+        PASSED.with_borrow_mut(|passed| {
+            let entry = &mut passed[self.index()];
+            entry.key = self.key;
+            entry.bytes[..self.bytes.len()].copy_from_slice(self.bytes);
+        });
+    }
+
+    #[inline]
+    const fn index(&self) -> usize {
+        ((self.key[0] >> 4) + self.bytes.len()) % ENTRIES
+    }
+}
