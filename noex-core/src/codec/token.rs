@@ -184,7 +184,7 @@ impl<'de> Reader<'de> {
     }
 
     /// Reads a length of `1 << width` bytes.
-    #[inline]
+    #[inline(always)]
     fn length(&mut self, width: u8) -> Result<u32, Error> {
         Ok(match width {
             0 => u8::from_be_bytes(self.fixed()?).into(),
@@ -193,7 +193,7 @@ impl<'de> Reader<'de> {
         })
     }
 
-    #[inline]
+    #[inline(always)]
     fn with_length(&mut self, width: u8) -> Result<&'de [u8], Error> {
         let len = self.length(width)?;
         self.take(len as usize)
