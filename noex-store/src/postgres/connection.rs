@@ -1,22 +1,23 @@
-//! `Connection`: one connection to the primary, with its prepared statements.
+//! `Connection`: one connection to a server, direct or through a pooler.
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::future::poll_fn;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use noex_core::id::Creation;
 use noex_core::task;
 use noex_gen_server::store::backend::BackendError;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use tokio_postgres::types::ToSql;
-use tokio_postgres::{AsyncMessage, Client, Error, Row, Statement};
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{AsyncMessage, Client, Error, Row};
 
 use super::address::Address;
-use super::sql;
+use super::sql::{self, Statement};
+use super::{pooler, settings};
 use crate::schema::Schema;
 
 /// The SQLSTATE classes of errors that are caused by the content of a row: invalid data, a violated
@@ -30,11 +31,29 @@ pub(super) type Parameters<'a> = &'a [&'a (dyn ToSql + Sync)];
 #[derive(Debug)]
 pub(super) struct Connection {
     client: Client,
-    statements: Mutex<BTreeMap<&'static str, Statement>>,
+    prepared: Mutex<BTreeMap<&'static str, tokio_postgres::Statement>>,
     driver: Driver,
-    /// The time at which the database server started. It distinguishes the current primary from a
-    /// former primary, because both have the same store id.
-    pub(super) server_start: SystemTime,
+    pub(super) server: Server,
+    /// If this is set, each statement can run in another session, which other clients use too.
+    pub(super) is_pooled: bool,
+}
+
+/// A running database server.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Server {
+    /// The index of the host through which it was reached.
+    pub(super) host: usize,
+    /// See [`sql::SERVER`].
+    pub(super) id: i64,
+}
+
+/// The tables of a store.
+#[derive(Debug)]
+pub(super) struct Tables {
+    /// The id of the store.
+    pub(super) id: i64,
+    /// The quoted name of the database schema.
+    pub(super) namespace: String,
 }
 
 /// The task that drives the socket of the connection. If it ends, all requests on the connection
@@ -46,18 +65,10 @@ impl Connection {
     /// Opens a connection. `connect_timeout` applies unless the URL sets its own connect time-out.
     pub(super) async fn open(
         address: &Address,
+        host: usize,
         connect_timeout: Duration,
     ) -> Result<Self, BackendError> {
-        // Begin at a random host. With a fixed order, a host that hangs during the login would
-        // prevent the later hosts from ever being tried.
-        let first = Creation::random().bits() as usize % address.hosts();
-        let mut connected = Err(String::new());
-        for host in (first..address.hosts()).chain(0..first) {
-            connected = address.connect(host, connect_timeout).await;
-            if connected.is_ok() {
-                break;
-            }
-        }
+        let connected = address.connect(host, connect_timeout).await;
         let (client, mut socket) = connected.map_err(BackendError::Unavailable)?;
         let driver = Driver(task::spawn_on(&Handle::current(), async move {
             while let Some(Ok(message)) = poll_fn(|cx| socket.poll_message(cx)).await {
@@ -68,17 +79,22 @@ impl Connection {
                 }
             }
         }));
-        let started = client.query_typed_one(sql::SERVER_START, &[]).await;
-        let connection = Self {
-            server_start: started
-                .and_then(|row| row.try_get(0))
-                .map_err(|it| unavailable(&it))?,
+        let identify = format!("SELECT {}, pg_backend_pid()", sql::SERVER);
+        let row = client.query_typed_one(&identify, &[]).await;
+        let row = row.and_then(|row| Ok((row.try_get(0)?, row.try_get(1)?)));
+        let (id, pid) = row.map_err(|it| unavailable(&it))?;
+        let is_pooled = pooler::is_pooled(&client, pid).await;
+        if !is_pooled {
+            let set = client.batch_execute(&settings::for_session()).await;
+            set.map_err(|it| unavailable(&it))?;
+        }
+        Ok(Self {
             client,
-            statements: Mutex::default(),
+            prepared: Mutex::default(),
             driver,
-        };
-        connection.run_script(sql::SETTINGS).await?;
-        Ok(connection)
+            server: Server { host, id },
+            is_pooled,
+        })
     }
 
     /// Closes the connection gracefully, so that the server does not log a lost connection.
@@ -89,29 +105,44 @@ impl Connection {
 
     pub(super) async fn query(
         &self,
-        sql: &'static str,
+        tables: &Tables,
+        statement: &Statement,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
-        let statement = self.prepare(sql).await.map_err(|it| unavailable(&it))?;
-        let rows = self.client.query(&statement, parameters).await;
-        rows.map_err(
-            |error| match error.code().and_then(|it| it.code().get(..2)) {
-                Some(class) if BAD_DATA.contains(&class) => BackendError::BadData(describe(&error)),
-                Some(_) | None => unavailable(&error),
-            },
-        )
+        let rows = if self.is_pooled {
+            self.query_pooled(tables, statement, parameters).await
+        } else {
+            let prepared = self.prepare(tables, statement).await;
+            let prepared = prepared.map_err(|it| unavailable(&it))?;
+            self.client.query(&prepared, parameters).await
+        };
+        rows.map_err(|error| match error.code() {
+            Some(code) if BAD_DATA.iter().any(|class| code.code().starts_with(class)) => {
+                BackendError::BadData(describe(&error))
+            }
+            Some(code) if self.is_pooled && *code == SqlState::UNDEFINED_OBJECT => {
+                BackendError::Unavailable("the pooler now leads to another server or store".into())
+            }
+            Some(_) | None => unavailable(&error),
+        })
     }
 
     /// Runs several statements in one transaction.
     pub(super) async fn run_script(&self, sql: &str) -> Result<(), BackendError> {
-        self.client
-            .batch_execute(sql)
-            .await
+        let script = format!("{} {sql}", settings::for_script());
+        let outcome = self.client.batch_execute(&script).await;
+        outcome.map_err(|it| unavailable(&it))
+    }
+
+    /// Returns the name of the database, and its database schema with the tables, if there is one.
+    pub(super) async fn location(&self) -> Result<(String, Option<String>), BackendError> {
+        let row = self.client.query_typed_one(sql::LOCATION, &[]).await;
+        row.and_then(|row| Ok((row.try_get(0)?, row.try_get(1)?)))
             .map_err(|it| unavailable(&it))
     }
 
-    /// Returns the id and the schema of the store.
-    pub(super) async fn store(&self) -> Result<(i64, Schema), BackendError> {
+    /// Returns the tables and the schema of the store in the database schema `namespace`.
+    pub(super) async fn store(&self, namespace: &str) -> Result<(Tables, Schema), BackendError> {
         let read = |row: Row| {
             let number = |index, default| {
                 let number: Option<i64> = row.try_get(index)?;
@@ -121,10 +152,24 @@ impl Connection {
                 version: number(1, Schema::FIRST.version)?,
                 revision: number(2, Schema::FIRST.revision)?,
             };
-            Ok((row.try_get(0)?, schema))
+            let (id, namespace) = (row.try_get(0)?, namespace.into());
+            Ok((Tables { id, namespace }, schema))
         };
-        let row = self.client.query_typed_one(sql::STORE, &[]).await;
+        let text = sql::STORE.text(namespace, "true");
+        let row = self.client.query_typed_one(&text, &[]).await;
         row.and_then(read).map_err(|it| unavailable(&it))
+    }
+
+    /// See [`settings::HAZARDS`].
+    pub(super) async fn hazards(&self, tables: &Tables) -> Result<Vec<String>, BackendError> {
+        let namespace: &(dyn ToSql + Sync) = &tables.namespace;
+        let parameters = [(namespace, Type::TEXT)];
+        let rows = self
+            .client
+            .query_typed(settings::HAZARDS, &parameters)
+            .await;
+        rows.and_then(|rows| rows.iter().map(|row| row.try_get(0)).collect())
+            .map_err(|it| unavailable(&it))
     }
 
     pub(super) fn abort(&self) {
@@ -135,13 +180,45 @@ impl Connection {
         self.client.is_closed()
     }
 
-    async fn prepare(&self, sql: &'static str) -> Result<Statement, Error> {
-        if let Some(statement) = self.statements.lock().get(sql) {
-            return Ok(statement.clone());
+    /// Sends the text of the statement together with its parameters, and leaves nothing in the
+    /// session. The statement itself checks that the pooler has not changed the server or the store.
+    async fn query_pooled(
+        &self,
+        tables: &Tables,
+        statement: &Statement,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, Error> {
+        let guard = settings::for_statement(&format!(
+            "{} = {} AND (SELECT id FROM {{schema}}.noex_store) = {}",
+            sql::SERVER,
+            self.server.id,
+            tables.id
+        ));
+        let text = statement.text(&tables.namespace, &guard);
+        let types = statement.types.iter().cloned();
+        let parameters = Vec::from_iter(parameters.iter().copied().zip(types));
+        loop {
+            match self.client.query_typed(&text, &parameters).await {
+                Err(error) if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) => {}
+                rows => return rows,
+            }
         }
-        let statement = self.client.prepare(sql).await?;
-        self.statements.lock().insert(sql, statement.clone());
-        Ok(statement)
+    }
+
+    async fn prepare(
+        &self,
+        tables: &Tables,
+        statement: &Statement,
+    ) -> Result<tokio_postgres::Statement, Error> {
+        if let Some(prepared) = self.prepared.lock().get(statement.key()) {
+            return Ok(prepared.clone());
+        }
+        let text = statement.text(&tables.namespace, "true");
+        let prepared = self.client.prepare_typed(&text, statement.types).await?;
+        self.prepared
+            .lock()
+            .insert(statement.key(), prepared.clone());
+        Ok(prepared)
     }
 }
 

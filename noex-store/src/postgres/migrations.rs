@@ -3,70 +3,96 @@
 use noex_gen_server::store::backend::BackendError;
 
 use super::address::Address;
-use super::connection::Connection;
+use super::connection::{Connection, Tables};
 use super::sql;
 use crate::schema::Schema;
 
 /// The tables of [`Schema::FIRST`].
 const TABLES: &str = include_str!("schema.sql");
 
-/// Each migration records the schema that it leads to, and fails if it runs a second time.
+/// Each migration records the schema that it leads to, and fails or changes nothing if it runs a
+/// second time.
 const MIGRATIONS: [&str; Schema::CURRENT.revision as usize] = [
     "ALTER TABLE noex_store ADD version integer NOT NULL DEFAULT 1, \
      ADD revision integer NOT NULL DEFAULT 1;",
+    // By default, a few busy states leave a fifth of a large table dead before it is vacuumed.
+    "ALTER TABLE noex_state SET (autovacuum_vacuum_scale_factor = 0.02, \
+     toast.autovacuum_vacuum_scale_factor = 0.02); \
+     UPDATE noex_store SET revision = 2 WHERE revision < 2;",
 ];
 
 /// While a migration waits for a lock, for example that of a backup, the statements of running
 /// nodes wait for the migration. So it gives up long before they would time out.
 const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '250ms';";
 
-/// Creates or migrates the tables if necessary. Returns the id and the schema of the store.
+/// Creates or migrates the tables if necessary. Returns them, and their schema.
 ///
 /// If several nodes do this at once, one succeeds. The others wait for its transaction, fail, and
 /// then read what it has stored.
 pub(super) async fn prepare(
     connection: &Connection,
     address: &Address,
-) -> Result<(i64, Schema), BackendError> {
-    match connection.store().await {
-        Ok((_, schema)) if schema.check().is_ok() && schema.needs_migration() => {
-            migrate(connection, schema).await
+) -> Result<(Tables, Schema), BackendError> {
+    let script = format!("{TABLES}{}", statements_after(Schema::FIRST));
+    let advice = |problem: String| {
+        BackendError::Unavailable(format!(
+            "{problem}; have the owner of the database run this:\n\n{script}\n{} {:?};",
+            sql::GRANT,
+            address.user(),
+        ))
+    };
+    let namespace = match connection.location().await? {
+        (_, Some(namespace)) => namespace,
+        (_, None) => match (
+            connection.run_script(&script).await,
+            connection.location().await?,
+        ) {
+            (Ok(()), (database, Some(schema))) => {
+                tracing::info!(?address, database, schema, "store created");
+                schema
+            }
+            (Err(_created_by_another_node), (_, Some(namespace))) => namespace,
+            (outcome, (_, None)) => {
+                let cause = outcome.map_or_else(|it| it.to_string(), |()| "not found".into());
+                return Err(advice(format!("the tables can't be created ({cause})")));
+            }
+        },
+    };
+    let store = connection.store(&namespace).await;
+    match store.map_err(|error| advice(format!("the tables can't be read ({error})")))? {
+        (_, schema) if schema.check().is_ok() && schema.needs_migration() => {
+            migrate(connection, &namespace, schema).await
         }
-        Ok(store) => Ok(store),
-        Err(_no_tables) => create(connection, address).await,
+        store => Ok(store),
     }
 }
 
-async fn create(connection: &Connection, address: &Address) -> Result<(i64, Schema), BackendError> {
-    let script = format!("{TABLES}{}", statements_after(Schema::FIRST));
-    match (
-        connection.run_script(&script).await,
-        connection.store().await,
-    ) {
-        (Err(not_created), Err(not_read)) => Err(BackendError::Unavailable(format!(
-            "the tables can't be read ({not_read}) or created ({not_created}); have the owner of \
-             the database run this:\n\n{script}\n{} {:?};",
-            sql::GRANT,
-            address.user(),
-        ))),
-        (_, store) => store,
+/// Waits until the server has shown that it can commit, unless it has no store that this release
+/// can use. [`prepare`] deals with that case.
+pub(super) async fn confirm_primary(connection: &Connection) -> Result<(), BackendError> {
+    if let (_, Some(namespace)) = connection.location().await?
+        && let Ok((tables, schema)) = connection.store(&namespace).await
+        && schema.check().is_ok()
+    {
+        connection.query(&tables, &sql::CONFIRM, &[]).await?;
     }
+    Ok(())
 }
 
 /// A failed migration does not fail the start, because this release works with every revision.
-async fn migrate(connection: &Connection, from: Schema) -> Result<(i64, Schema), BackendError> {
+async fn migrate(
+    connection: &Connection,
+    namespace: &str,
+    from: Schema,
+) -> Result<(Tables, Schema), BackendError> {
     let statements = statements_after(from);
-    let outcome = connection
-        .run_script(&format!("{LOCK_TIMEOUT} {statements}"))
-        .await;
-    let (id, to) = connection.store().await?;
+    let script = format!("SET LOCAL search_path = {namespace}; {LOCK_TIMEOUT} {statements}");
+    let outcome = connection.run_script(&script).await;
+    let (tables, to) = connection.store(namespace).await?;
     match outcome {
         Ok(()) => tracing::info!(%from, %to, "store migrated"),
         Err(error) if to.needs_migration() => {
-            let namespace: String = connection.query(sql::NAMESPACE, &[]).await?[0].get(0);
-            let sql = format!(
-                "BEGIN; SET LOCAL search_path = {namespace}; {LOCK_TIMEOUT} {statements} COMMIT;"
-            );
+            let sql = format!("BEGIN; {script} COMMIT;");
             tracing::warn!(
                 %error, %sql,
                 "store not migrated: this node works without that, and the next start tries \
@@ -75,7 +101,7 @@ async fn migrate(connection: &Connection, from: Schema) -> Result<(i64, Schema),
         }
         Err(_migrated_by_another_node) => {}
     }
-    Ok((id, to))
+    Ok((tables, to))
 }
 
 fn statements_after(schema: Schema) -> String {

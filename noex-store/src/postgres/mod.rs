@@ -4,7 +4,10 @@ mod postgres_store;
 mod sql;
 mod migrations;
 mod channel;
+mod hosts;
 mod connection;
+mod settings;
+mod pooler;
 mod address;
 mod tls;
 

@@ -10,15 +10,15 @@ use noex_gen_server::StoreError;
 use noex_gen_server::store::backend::{
     Answer, Backend, BackendError, Beat, Key, Row, Scan, StateInfo, StoredRow,
 };
-use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::address::Address;
-use super::channel::Channel;
+use super::channel::{Channel, Database, Role};
 use super::connection::{Connection, Parameters, within};
-use super::{migrations, sql};
+use super::{hosts, migrations, sql};
 use crate::schema::NewerSchema;
 
 /// The time-out for opening the initial connections and creating the schema.
@@ -57,29 +57,35 @@ impl PostgresStore {
     }
 
     async fn connect(address: &Address) -> Result<Result<Self, NewerSchema>, BackendError> {
-        let connect = || async {
-            // If one host hangs during the login, the next attempt may choose another one.
-            loop {
-                let attempt = Connection::open(address, OPEN_TIMEOUT / 10);
-                if let Ok(opened) = timeout(OPEN_TIMEOUT / 4, attempt).await {
-                    return opened;
-                }
+        let leases = hosts::first_of(address.hosts(), 0, |host| async move {
+            let connection = open_patiently(address, host).await?;
+            if address.hosts() > 1 {
+                migrations::confirm_primary(&connection).await?;
             }
-        };
-        let (leases, writes, reads) = tokio::try_join!(connect(), connect(), connect())?;
-        let (id, schema) = migrations::prepare(&writes, address).await?;
+            Ok(connection)
+        });
+        let leases = leases.await?;
+        let connect = || open_patiently(address, leases.server.host);
+        let (writes, reads) = tokio::try_join!(connect(), connect())?;
+        let (tables, schema) = migrations::prepare(&writes, address).await?;
         if let Err(newer) = schema.check() {
             return Ok(Err(newer));
         }
-        let primary = Arc::new(Mutex::new(leases.server_start));
-        let channel = |first, timeout| {
-            Channel::new(first, address.clone(), id, Arc::clone(&primary), timeout)
-        };
-        let writes = Arc::new(channel(writes, REQUEST_TIMEOUT));
+        for cause in writes.hazards(&tables).await? {
+            tracing::warn!(cause, "a crash of the database can lose answered changes");
+        }
+        let id = tables.id;
+        let database = Arc::new(Database {
+            address: address.clone(),
+            tables,
+            primary: watch::Sender::new(leases.server),
+        });
+        let channel = |first, role, timeout| Channel::new(first, role, &database, timeout);
+        let writes = Arc::new(channel(writes, Role::States, REQUEST_TIMEOUT));
         Ok(Ok(Self {
             id,
-            leases: channel(leases, RENEWAL_TIMEOUT),
-            reads: channel(reads, REQUEST_TIMEOUT),
+            leases: channel(leases, Role::Leases, RENEWAL_TIMEOUT),
+            reads: channel(reads, Role::States, REQUEST_TIMEOUT),
             purge: task::spawn_on(&Handle::current(), purge(Arc::clone(&writes))),
             writes,
         }))
@@ -101,7 +107,7 @@ impl Backend for PostgresStore {
             // fail-over.
             let lease = Creation::random().bits();
             self.leases
-                .query(sql::BEGIN_LEASE, &[&lease.cast_signed()])
+                .query(&sql::BEGIN_LEASE, &[&lease.cast_signed()])
                 .await?;
             Ok(lease)
         })
@@ -113,7 +119,7 @@ impl Backend for PostgresStore {
             let beats = column(expired, |it| it.beat.cast_signed());
             let rows = self
                 .leases
-                .query(sql::RENEW, &[&lease.cast_signed(), &ids, &beats])
+                .query(&sql::RENEW, &[&lease.cast_signed(), &ids, &beats])
                 .await;
             if rows.is_err() {
                 // Drop the other connections too. They are probably also dead, but their longer
@@ -135,7 +141,7 @@ impl Backend for PostgresStore {
             self.purge.abort();
             let ended = self
                 .leases
-                .query(sql::END_LEASE, &[&lease.cast_signed()])
+                .query(&sql::END_LEASE, &[&lease.cast_signed()])
                 .await;
             tokio::join!(self.leases.close(), self.writes.close(), self.reads.close());
             ended.map(drop)
@@ -153,7 +159,7 @@ impl Backend for PostgresStore {
                 &column(&rows, |it| it.due.map(u64::cast_signed)),
                 &column(&rows, |it| it.data.as_deref()),
             ];
-            let answer = self.writes.execute(sql::WRITE, parameters).await?;
+            let answer = self.writes.execute(&sql::WRITE, parameters).await?;
             let refused: Vec<i64> = answer.first().ok_or(BackendError::LeaseLost)?.get(0);
             Ok(column(&refused, |index| rows[*index as usize].key.clone()))
         })
@@ -168,7 +174,12 @@ impl Backend for PostgresStore {
             });
             let encoded = column(keys, |it| &*it.key.0);
             let mut stored = vec![None; keys.len()];
-            for found in self.reads.query(sql::READ, &[&kinds, &encoded]).await? {
+            let rows = match self.reads.execute(&sql::READ, &[&kinds, &encoded]).await {
+                // The encoding of the database lacks a character of the kind, so no row has it.
+                Err(BackendError::BadData(_)) if keys.len() == 1 => Vec::new(),
+                rows => rows.map_err(|error| BackendError::Unavailable(error.to_string()))?,
+            };
+            for found in rows {
                 let (index, lease) = (number(&found, 0) as usize, optional_number(&found, 5));
                 let row = Row {
                     key: keys[index].clone(),
@@ -193,10 +204,10 @@ impl Backend for PostgresStore {
             let rows = match scan.due_by.map(u64::cast_signed) {
                 Some(by) => {
                     self.reads
-                        .query(sql::ALARMS, &[&kind, &key, &limit, &due, &by])
+                        .query(&sql::ALARMS, &[&kind, &key, &limit, &due, &by])
                         .await
                 }
-                None => self.reads.query(sql::STATES, &[&kind, &key, &limit]).await,
+                None => self.reads.query(&sql::STATES, &[&kind, &key, &limit]).await,
             };
             Ok(column(&rows?, |row| StateInfo {
                 key: row.get::<_, &[u8]>(0).into(),
@@ -210,7 +221,7 @@ impl Backend for PostgresStore {
 
     fn kinds(&self) -> Answer<'_, Vec<String>> {
         Box::pin(async {
-            let rows = self.reads.query(sql::KINDS, &[]).await?;
+            let rows = self.reads.query(&sql::KINDS, &[]).await?;
             Ok(column(&rows, |row| row.get(0)))
         })
     }
@@ -222,9 +233,19 @@ impl Drop for PostgresStore {
     }
 }
 
+/// Repeats a login that hangs, because the next attempt may choose another address of the host.
+async fn open_patiently(address: &Address, host: usize) -> Result<Connection, BackendError> {
+    loop {
+        let attempt = Connection::open(address, host, OPEN_TIMEOUT / 10);
+        if let Ok(opened) = timeout(OPEN_TIMEOUT / 4, Box::pin(attempt)).await {
+            return opened;
+        }
+    }
+}
+
 async fn purge(channel: Arc<Channel>) {
     loop {
-        match channel.query(sql::PURGE, &[]).await {
+        match channel.query(&sql::PURGE, &[]).await {
             Ok(purged) if !purged.is_empty() => continue,
             Ok(_) => {}
             Err(error) => tracing::warn!(%error, "deleted states not purged: trying again later"),

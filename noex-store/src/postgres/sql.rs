@@ -1,60 +1,113 @@
 //! The SQL statements. Each runs as its own transaction, so that a frozen node holds no locks.
 
+use tokio_postgres::types::Type;
+
+/// A statement, with the types of its parameters. Its text can contain these placeholders:
+///
+/// - `{schema}`: the database schema of the tables.
+/// - `{guard}`: a true condition, which sets up the transaction if there is a pooler.
+/// - `{replicated}`: [`REPLICATED`], and the guard.
+///
+/// The server evaluates both conditions once, even if there are no rows.
+#[derive(Debug)]
+pub(super) struct Statement {
+    text: &'static str,
+    pub(super) types: &'static [Type],
+}
+
+impl Statement {
+    /// Identifies the statement.
+    pub(super) const fn key(&self) -> &'static str {
+        self.text
+    }
+
+    pub(super) fn text(&self, namespace: &str, guard: &str) -> String {
+        let text = self.text.replace("{replicated}", REPLICATED);
+        text.replace("{guard}", guard)
+            .replace("{schema}", namespace)
+    }
+}
+
+/// A true condition, which makes a reading transaction wait for the synchronous standby, if the
+/// server has one: the lock on a row is written to the log, after all that the statement can see.
+///
+/// Otherwise a read could return a commit that the standby lacks, because its wait was cancelled or
+/// the server has restarted. And a former primary would answer with stale states.
+const REPLICATED: &str = "{guard} AND (
+    SELECT count(*) >= 0 FROM (
+        SELECT FROM {schema}.noex_store WHERE current_setting('synchronous_standby_names') <> ''
+        FOR KEY SHARE
+    ) locked
+)";
+
 pub(super) const GRANT: &str =
     "GRANT SELECT, INSERT, UPDATE, DELETE ON noex_store, noex_lease, noex_state TO";
 
-pub(super) const SETTINGS: &str = "
-    SELECT set_config('synchronous_commit', CASE current_setting('synchronous_commit')
-        WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, false);
-    SET default_transaction_isolation = 'read committed';
-    SET statement_timeout = '5s';
-    -- The server closes the connections of a lost machine.
-    SET tcp_keepalives_idle = 5;
-    SET tcp_keepalives_interval = 1;
-    SET tcp_keepalives_count = 5;
-    -- Each statement is planned once, and uses an index even if the table is still empty then.
-    SET plan_cache_mode = force_generic_plan;
-    SET enable_seqscan = off;
-    SET enable_bitmapscan = off;
-    SET jit = off";
+/// Identifies a server, by the time at which it started. A primary and a former primary have the
+/// same store id.
+pub(super) const SERVER: &str = "(extract(epoch FROM pg_postmaster_start_time()) * 1e6)::bigint";
 
-pub(super) const SERVER_START: &str = "SELECT pg_postmaster_start_time()";
+/// Returns the database, and the quoted name of the database schema with the tables, if the
+/// `search_path` has one.
+pub(super) const LOCATION: &str = "
+    SELECT current_database()::text,
+        (SELECT relnamespace::regnamespace::text FROM pg_class
+         WHERE oid = to_regclass('noex_store'))";
 
 /// Returns the id and the schema. The first schema does not have the last two columns.
-pub(super) const STORE: &str = "
+pub(super) static STORE: Statement = Statement {
+    text: "
     SELECT id, (to_jsonb(s) ->> 'version')::bigint, (to_jsonb(s) ->> 'revision')::bigint
-    FROM noex_store s";
+    FROM {schema}.noex_store s",
+    types: &[],
+};
 
-/// Returns the quoted name of the database schema that contains the tables.
-pub(super) const NAMESPACE: &str =
-    "SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = 'noex_store'::regclass";
+/// Succeeds only on a server that can commit.
+pub(super) static CONFIRM: Statement = Statement {
+    text: "SELECT WHERE {replicated}",
+    types: &[],
+};
 
-pub(super) const BEGIN_LEASE: &str = "INSERT INTO noex_lease VALUES ($1, 0)";
+pub(super) static BEGIN_LEASE: Statement = Statement {
+    text: "INSERT INTO {schema}.noex_lease SELECT $1, 0 WHERE {guard} RETURNING id",
+    types: &[Type::INT8],
+};
 
-pub(super) const END_LEASE: &str = "DELETE FROM noex_lease WHERE id = $1";
+pub(super) static END_LEASE: Statement = Statement {
+    text: "DELETE FROM {schema}.noex_lease WHERE id = $1 AND {guard} RETURNING id",
+    types: &[Type::INT8],
+};
 
 /// Renews lease `$1`, deletes the expired leases `$2`, and returns all remaining leases. An expired
-/// lease is kept if it was renewed in the meantime, or is locked by a running write.
-pub(super) const RENEW: &str = "
+/// lease is kept if it was renewed in the meantime, or is locked by a running write. Returns no
+/// rows if lease `$1` does not exist.
+pub(super) static RENEW: Statement = Statement {
+    text: "
     WITH own AS (
-        UPDATE noex_lease SET beat = beat + 1 WHERE id = $1 RETURNING id, beat
+        UPDATE {schema}.noex_lease SET beat = beat + 1 WHERE id = $1 AND {guard}
+        RETURNING id, beat
     ), removed AS (
-        DELETE FROM noex_lease WHERE EXISTS (SELECT FROM own) AND id IN (
-            SELECT id FROM noex_lease
+        DELETE FROM {schema}.noex_lease WHERE EXISTS (SELECT FROM own) AND id IN (
+            SELECT id FROM {schema}.noex_lease
             JOIN unnest($2::bigint[], $3::bigint[]) expired (id, beat) USING (id, beat)
             WHERE id <> $1 FOR UPDATE OF noex_lease SKIP LOCKED
         ) RETURNING id
     )
     SELECT id, beat FROM own UNION ALL
-    SELECT id, beat FROM noex_lease WHERE id <> $1 AND id NOT IN (SELECT id FROM removed)";
+    SELECT id, beat FROM {schema}.noex_lease
+    WHERE EXISTS (SELECT FROM own) AND id <> $1 AND id NOT IN (SELECT id FROM removed)",
+    types: &[Type::INT8, Type::INT8_ARRAY, Type::INT8_ARRAY],
+};
 
 /// Writes a batch of states under lease `$1`. Returns an array with the indexes of the refused
 /// states in the batch, or no row if the lease no longer exists.
-pub(super) const WRITE: &str = "
+pub(super) static WRITE: Statement = Statement {
+    text: "
     WITH own AS (
-        SELECT id FROM noex_lease WHERE id = $1 FOR KEY SHARE
+        SELECT id FROM {schema}.noex_lease WHERE id = $1 AND {guard} FOR KEY SHARE
     ), written AS (
-        INSERT INTO noex_state AS stored (kind, key, version, format, due, data, lease, deleted)
+        INSERT INTO {schema}.noex_state AS stored
+            (kind, key, version, format, due, data, lease, deleted)
         SELECT batch.*, own.id, CASE WHEN data IS NULL THEN now() END
         FROM own,
             unnest($2::text[], $3::bytea[], $4::bigint[], $5::bigint[], $6::bigint[], $7::bytea[])
@@ -70,35 +123,64 @@ pub(super) const WRITE: &str = "
         SELECT number - 1 FROM unnest($2, $3) WITH ORDINALITY batch (kind, key, number)
         WHERE (SELECT count(*) FROM written) < cardinality($2)
             AND (kind, key) NOT IN (SELECT kind, key FROM written)
-    ) FROM own";
+    ) FROM own",
+    types: &[
+        Type::INT8,
+        Type::TEXT_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::INT8_ARRAY,
+        Type::INT8_ARRAY,
+        Type::INT8_ARRAY,
+        Type::BYTEA_ARRAY,
+    ],
+};
 
 /// Reads the states with the given kinds and keys. `LIMIT 1` keeps the query planner from turning
 /// the lookups into a join that scans the whole index.
-pub(super) const READ: &str = "
-    SELECT number - 1, version, format, due, data, (SELECT id FROM noex_lease WHERE id = lease)
+pub(super) static READ: Statement = Statement {
+    text: "
+    SELECT number - 1, version, format, due, data,
+        (SELECT id FROM {schema}.noex_lease WHERE id = lease)
     FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY wanted (kind, key, number),
-    LATERAL (SELECT * FROM noex_state WHERE kind = wanted.kind AND key = wanted.key LIMIT 1) s";
+    LATERAL (
+        SELECT * FROM {schema}.noex_state WHERE kind = wanted.kind AND key = wanted.key LIMIT 1
+    ) s
+    WHERE {replicated}",
+    types: &[Type::TEXT_ARRAY, Type::BYTEA_ARRAY],
+};
 
-pub(super) const STATES: &str = "
-    SELECT key, version, format, due, octet_length(data)::bigint FROM noex_state
-    WHERE kind = $1 AND key >= $2 AND data IS NOT NULL ORDER BY key LIMIT $3";
+pub(super) static STATES: Statement = Statement {
+    text: "
+    SELECT key, version, format, due, octet_length(data)::bigint FROM {schema}.noex_state
+    WHERE kind = $1 AND key >= $2 AND data IS NOT NULL AND {replicated} ORDER BY key LIMIT $3",
+    types: &[Type::TEXT, Type::BYTEA, Type::INT8],
+};
 
-pub(super) const ALARMS: &str = "
-    SELECT key, version, format, due, octet_length(data)::bigint FROM noex_state
-    WHERE kind = $1 AND (due, key) >= ($4, $2) AND due <= $5 AND data IS NOT NULL
-    ORDER BY due, key LIMIT $3";
+pub(super) static ALARMS: Statement = Statement {
+    text: "
+    SELECT key, version, format, due, octet_length(data)::bigint FROM {schema}.noex_state
+    WHERE kind = $1 AND (due, key) >= ($4, $2) AND due <= $5 AND data IS NOT NULL AND {replicated}
+    ORDER BY due, key LIMIT $3",
+    types: &[Type::TEXT, Type::BYTEA, Type::INT8, Type::INT8, Type::INT8],
+};
 
 /// Lists the distinct kinds, with one index lookup per kind instead of a full scan.
-pub(super) const KINDS: &str = "
+pub(super) static KINDS: Statement = Statement {
+    text: "
     WITH RECURSIVE kinds (kind) AS (
-        (SELECT kind FROM noex_state ORDER BY kind LIMIT 1) UNION ALL
-        SELECT (SELECT kind FROM noex_state WHERE kind > kinds.kind ORDER BY kind LIMIT 1)
+        (SELECT kind FROM {schema}.noex_state ORDER BY kind LIMIT 1) UNION ALL
+        SELECT (SELECT kind FROM {schema}.noex_state WHERE kind > kinds.kind ORDER BY kind LIMIT 1)
         FROM kinds WHERE kind IS NOT NULL
     )
-    SELECT kind FROM kinds WHERE kind IS NOT NULL ORDER BY kind";
+    SELECT kind FROM kinds WHERE kind IS NOT NULL AND {replicated} ORDER BY kind",
+    types: &[],
+};
 
-pub(super) const PURGE: &str = "
-    DELETE FROM noex_state WHERE ctid = ANY (ARRAY(
-        SELECT ctid FROM noex_state WHERE deleted < now() - interval '1 day'
+pub(super) static PURGE: Statement = Statement {
+    text: "
+    DELETE FROM {schema}.noex_state WHERE {guard} AND ctid = ANY (ARRAY(
+        SELECT ctid FROM {schema}.noex_state WHERE deleted < now() - interval '1 day'
         LIMIT 500 FOR UPDATE SKIP LOCKED
-    )) RETURNING 1";
+    )) RETURNING 1",
+    types: &[],
+};

@@ -13,10 +13,15 @@ use crate::protocol::{Changes, Entry, Event, Run};
 /// Kills all nodes, and checks the events that they recorded. `frozen` lists the nodes that were
 /// frozen at some point in the test.
 pub(crate) async fn check(nodes: &mut Nodes, frozen: &[Run]) {
+    verdict(nodes, frozen).await.unwrap();
+}
+
+/// Like [`check`], but returns the first violation.
+pub(crate) async fn verdict(nodes: &mut Nodes, frozen: &[Run]) -> Result<(), String> {
     nodes.running.clear();
     let stored = stored_changes(&nodes.url).await;
-    check_changes(nodes.history(), &stored).unwrap();
-    check_copies(nodes.history(), frozen).unwrap();
+    check_changes(nodes.history(), &stored)?;
+    check_copies(nodes.history(), frozen)
 }
 
 async fn stored_changes(url: &str) -> BTreeMap<String, Changes> {

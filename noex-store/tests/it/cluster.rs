@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use crate::checker::check;
 use crate::nodes::Nodes;
+use crate::pgbouncer::PgBouncer;
 use crate::postgres_server::{PostgresServer, url_of};
 use crate::protocol::{Event, Order, Plan, Run, Step};
 use crate::proxy::{Cut, Proxy};
@@ -130,6 +131,24 @@ async fn contract_c53_an_auction_with_all_faults_loses_no_bid_ends_once_and_neve
     assert!(bids > 0 && endings > 0);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs PostgreSQL and PgBouncer"]
+async fn contract_c65_faults_behind_a_pooler_lose_no_answered_change() {
+    let server = PostgresServer::new().await;
+    server.configure("synchronous_commit", "off").await;
+    server.configure("wal_writer_delay", "10000").await;
+    let isolation = "default_transaction_isolation";
+    server.configure(isolation, "serializable").await;
+    let pooler = PgBouncer::start(&server, 2).await;
+    let plan = Plan {
+        min_hosts: 2,
+        ..Plan::default()
+    };
+    let mut cluster = Cluster::start_at(server, pooler.port, plan).await;
+    cluster.suffer(&[Fault::DatabaseCrash, Fault::Freeze]).await;
+    check(&mut cluster.nodes, &cluster.frozen).await;
+}
+
 async fn survive(faults: &[Fault]) {
     let plan = Plan {
         min_hosts: 2,
@@ -152,9 +171,15 @@ struct Cluster {
 impl Cluster {
     async fn start(plan: Plan) -> Self {
         let server = PostgresServer::new().await;
+        let port = server.port;
+        Self::start_at(server, port, plan).await
+    }
+
+    /// Starts nodes that reach `server` at `port`.
+    async fn start_at(server: PostgresServer, port: u16, plan: Plan) -> Self {
         noex_store::open(&server.url()).await.unwrap();
         server.execute(RECORD_ENDINGS).await;
-        let (proxy, pause) = (Proxy::start(server.port).await, Duration::from_millis(400));
+        let (proxy, pause) = (Proxy::start(port).await, Duration::from_millis(400));
         let mut nodes = Nodes::new(url_of(proxy.port), Plan { pause, ..plan });
         nodes.fill().await;
         Self {

@@ -27,7 +27,7 @@ async fn the_simulated_store_conforms() {
     conforms(net.open_store("a").await.unwrap().backend()).await;
 }
 
-async fn conforms(store: &dyn Backend) {
+pub(crate) async fn conforms(store: &dyn Backend) {
     kinds_are_distinct_and_sorted(store).await;
     rows_are_read_as_they_were_written(store).await;
     a_row_follows_the_stored_one_or_replaces_one_of_its_lease(store).await;

@@ -13,12 +13,17 @@ mod file;
 mod postgres;
 mod address;
 mod urls;
+mod settings;
+mod pooler;
+mod failover;
 mod cluster;
 mod releases;
 
 mod checker;
 mod nodes;
 mod note;
+mod pgbouncer;
+mod postgres_pair;
 mod postgres_server;
 #[path = "node/protocol.rs"]
 mod protocol;

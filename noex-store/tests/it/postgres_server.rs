@@ -1,7 +1,7 @@
 //! `PostgresServer`: a database server for one test.
 
-use std::fs::{self, File};
-use std::os::unix::fs::chown;
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
@@ -20,6 +20,7 @@ pub(crate) struct PostgresServer {
     pub(crate) folder: TempDir,
     programs: PathBuf,
     process: Option<Child>,
+    frozen: Vec<Pid>,
 }
 
 /// Returns the URL for the superuser, which needs no password.
@@ -33,26 +34,43 @@ impl PostgresServer {
     /// # Panics
     /// If PostgreSQL is not installed.
     pub(crate) async fn new() -> Self {
-        let mut server = Self {
-            programs: find_programs().expect("this needs PostgreSQL: `initdb` and `postgres`"),
-            port: free_port(),
-            folder: TempDir::new().unwrap(),
-            process: None,
-        };
-        chown(
-            &server.folder,
-            geteuid().is_root().then_some(UNPRIVILEGED_USER),
-            None,
-        )
-        .unwrap();
+        let mut server = Self::empty();
         let arguments = "-D . -U admin -E UTF8 --no-locale --no-sync".split(' ');
         run(server
             .command(&server.programs.join("initdb"))
             .args(arguments));
-        let rules = "local all all trust\nhost all admin all trust\nhost all all all scram-sha-256";
+        let rules = "local all all trust\nhost all,replication admin all trust\n\
+                     host all all all scram-sha-256";
         fs::write(server.folder.path().join("pg_hba.conf"), rules).unwrap();
         server.start(&[]).await;
         server
+    }
+
+    /// Copies the server at `port`, and starts a standby that follows it.
+    pub(crate) async fn standby_of(port: u16) -> Self {
+        let mut server = Self::empty();
+        let mut command = server.command(&server.programs.join("pg_basebackup"));
+        command.args(["-D", ".", "-R", "--checkpoint=fast", "--no-sync", "-d"]);
+        command.arg(url_of(port));
+        // The port may be that of a proxy on this thread.
+        let copied = tokio::task::spawn_blocking(move || run(&mut command));
+        copied.await.unwrap();
+        fs::set_permissions(&server.folder, Permissions::from_mode(0o700)).unwrap();
+        server.start(&[]).await;
+        server
+    }
+
+    fn empty() -> Self {
+        let folder = TempDir::new().unwrap();
+        let owner = geteuid().is_root().then_some(UNPRIVILEGED_USER);
+        chown(&folder, owner, None).unwrap();
+        Self {
+            programs: find_programs().expect("this needs PostgreSQL: `initdb` and `postgres`"),
+            port: free_port(),
+            folder,
+            process: None,
+            frozen: Vec::new(),
+        }
     }
 
     pub(crate) async fn start(&mut self, settings: &[&str]) {
@@ -87,10 +105,36 @@ impl PostgresServer {
     /// Stops the server with `signal`. SIGINT shuts it down cleanly. SIGQUIT simulates a crash, so
     /// the server has to recover on its next start.
     pub(crate) fn stop(&mut self, signal: Signal) {
+        for pid in self.frozen.drain(..) {
+            let _already_ended = kill_process(pid, Signal::CONT);
+        }
         if let Some(mut process) = self.process.take() {
             let _already_ended = kill_process(Pid::from_child(&process), signal);
             process.wait().unwrap();
         }
+    }
+
+    /// Suspends all processes of the server. Its port still accepts connections.
+    pub(crate) async fn freeze(&mut self) {
+        let client = self.client().await;
+        let postmaster = Pid::from_child(self.process.as_ref().unwrap());
+        kill_process(postmaster, Signal::STOP).unwrap();
+        self.frozen.push(postmaster);
+        let all = client.query("SELECT pid FROM pg_stat_activity", &[]).await;
+        for row in all.unwrap() {
+            let pid = Pid::from_raw(row.get(0)).unwrap();
+            let _already_ended = kill_process(pid, Signal::STOP);
+            self.frozen.push(pid);
+        }
+    }
+
+    /// Changes a setting of the whole server, and waits until new sessions have it.
+    pub(crate) async fn configure(&self, name: &str, value: &str) {
+        self.execute(&format!("ALTER SYSTEM SET {name} = '{value}'"))
+            .await;
+        self.execute("SELECT pg_reload_conf()").await;
+        let set = format!("pg_settings WHERE name = '{name}' AND setting = '{value}'");
+        eventually("it is set", async || self.count(&set).await == 1).await;
     }
 
     pub(crate) fn url(&self) -> String {

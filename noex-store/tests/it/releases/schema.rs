@@ -11,7 +11,7 @@ use super::program::{Program, Release};
 use crate::conformance::{row, write_all};
 use crate::support::eventually;
 
-const IS_MIGRATED: &str = "noex_store s WHERE to_jsonb(s) @> '{\"version\": 1, \"revision\": 1}'";
+const IS_MIGRATED: &str = "noex_store s WHERE to_jsonb(s) @> '{\"version\": 1, \"revision\": 2}'";
 
 fn first_release() -> Release {
     Release::all().remove(0)
@@ -46,7 +46,7 @@ async fn contract_c80_a_file_is_migrated_and_a_newer_version_is_refused_unchange
     };
 
     Program::current().run("start", &url).unwrap();
-    assert_eq!(stored(), (1, 1));
+    assert_eq!(stored(), (1, 2));
 
     store((1, 9));
     Program::current().run("read", &url).unwrap();
@@ -66,6 +66,15 @@ async fn contract_c80_a_database_is_migrated_and_a_newer_version_is_refused() {
     let stores = join_all((0..6).map(|_| noex_store::open(&url))).await;
     let stores: Vec<_> = stores.into_iter().map(Result::unwrap).collect();
     assert_eq!(server.count(IS_MIGRATED).await, 1);
+
+    // The revision in between is migrated too.
+    let undo = "ALTER TABLE noex_state RESET (autovacuum_vacuum_scale_factor, \
+                toast.autovacuum_vacuum_scale_factor); UPDATE noex_store SET revision = 1";
+    server.execute(undo).await;
+    noex_store::open(&url).await.unwrap();
+    assert_eq!(server.count(IS_MIGRATED).await, 1);
+    let tuned = "pg_class WHERE 'autovacuum_vacuum_scale_factor=0.02' = ANY (reloptions)";
+    assert_eq!(server.count(tuned).await, 2);
 
     server.execute("UPDATE noex_store SET revision = 9").await;
     Program::current().run("read", &url).unwrap();

@@ -1,0 +1,77 @@
+//! The settings of the server that noex relies on, and how it sets or checks them.
+//!
+//! A direct connection sets them once, for its session. Behind a pooler, the session belongs to
+//! other clients too, so each statement sets them for its own transaction.
+
+/// The settings that make a commit durable, each with an expression for its value.
+const DURABLE: [(&str, &str); 2] = [
+    (
+        "synchronous_commit",
+        "CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' \
+         ELSE 'on' END",
+    ),
+    // A warning is the only sign of a cancelled wait for the standby.
+    ("client_min_messages", "'warning'"),
+];
+
+const SESSION: &str = "
+    SET default_transaction_isolation = 'read committed';
+    SET statement_timeout = '5s';
+    -- Older servers don't have all of these.
+    SELECT set_config(name, '0', false)
+    FROM unnest('{lock_timeout, idle_session_timeout, transaction_timeout}'::text[]) name
+    WHERE current_setting(name, true) IS NOT NULL;
+    -- The server closes the connections of a lost machine.
+    SET tcp_keepalives_idle = 5;
+    SET tcp_keepalives_interval = 1;
+    SET tcp_keepalives_count = 5;
+    -- Each statement is planned once, and uses an index even if the table is still empty then.
+    SET plan_cache_mode = force_generic_plan;
+    SET enable_indexscan = on;
+    SET enable_seqscan = off;
+    SET enable_bitmapscan = off;
+    SET jit = off";
+
+/// Lists what no client can set, and makes the server lose commits in a crash. `$1` is the quoted
+/// name of the database schema.
+pub(super) const HAZARDS: &str = "
+    SELECT name || ' is off' FROM unnest('{fsync, full_page_writes}'::text[]) name
+    WHERE current_setting(name) = 'off'
+    UNION ALL
+    SELECT relname::text || ' is unlogged' FROM pg_class
+    WHERE relname IN ('noex_store', 'noex_lease', 'noex_state') AND relpersistence = 'u'
+        AND relnamespace::regnamespace::text = $1";
+
+/// Returns the statements that set up the session of a direct connection.
+pub(super) fn for_session() -> String {
+    format!("SELECT {}; {SESSION}", durable("false"))
+}
+
+/// Returns the first statements of a script.
+pub(super) fn for_script() -> String {
+    format!(
+        "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = '5s'; \
+         SELECT {};",
+        durable("true")
+    )
+}
+
+/// Returns a condition that is true, and sets up the transaction that evaluates it. Unless
+/// `required` is true, it fails with the error `undefined_object`: plain SQL has no `RAISE`, so it
+/// reads a setting that does not exist.
+///
+/// A running statement can't change its `statement_timeout` or its isolation. So `lock_timeout`
+/// limits its waits, and the connection repeats it after a serialization failure.
+pub(super) fn for_statement(required: &str) -> String {
+    format!(
+        "(SELECT ROW({}, set_config('lock_timeout', '5s', true),
+            current_setting(CASE WHEN {required} THEN 'lock_timeout' ELSE 'missing' END)
+        ) IS NOT NULL)",
+        durable("true")
+    )
+}
+
+fn durable(is_local: &str) -> String {
+    let calls = DURABLE.map(|(name, value)| format!("set_config('{name}', {value}, {is_local})"));
+    calls.join(", ")
+}
