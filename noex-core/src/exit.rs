@@ -1,11 +1,16 @@
 //! `ExitReason`: why a process ended.
 
+use std::error::Error;
 use std::fmt;
+use std::iter::successors;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::id::Pid;
+
+/// The maximum number of causes in the text of an error. A chain of sources can be a cycle.
+const CAUSES_MAX: usize = 32;
 
 /// Why a process ended. Links and monitors report the reason to other processes, also on other
 /// nodes.
@@ -64,10 +69,26 @@ impl Panic {
 }
 
 impl ExitReason {
-    /// Creates an [`Error`](Self::Error) with this text.
+    /// Creates an [`Error`](Self::Error) with this text. It is formatted with `{:#}`, so an
+    /// `anyhow::Error` includes its causes.
     #[must_use]
     pub fn error(text: impl fmt::Display) -> Self {
-        Self::Error(text.to_string().into())
+        Self::Error(format!("{text:#}").into())
+    }
+
+    /// Creates an [`Error`](Self::Error) with the text of `error` and of its
+    /// [sources](Error::source), as in `no settings: can't read a.toml: permission denied`.
+    #[must_use]
+    pub fn with_causes(error: &(impl Error + ?Sized)) -> Self {
+        let mut text = error.to_string();
+        for cause in successors(error.source(), |&cause| cause.source()).take(CAUSES_MAX) {
+            let cause = cause.to_string();
+            // Many errors repeat their source at the end of their own text.
+            if !text.ends_with(&cause) && !text.contains(&format!(": {cause}: ")) {
+                text = format!("{text}: {cause}");
+            }
+        }
+        Self::Error(text.into())
     }
 
     /// Returns `true` for a normal end, a shutdown or a move. If a child ended in this way, a
@@ -99,7 +120,7 @@ impl fmt::Display for ExitReason {
 }
 
 /// Lets `main` return the exit reason of a process as its error.
-impl std::error::Error for ExitReason {}
+impl Error for ExitReason {}
 
 impl fmt::Display for Panic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
