@@ -19,7 +19,7 @@ use std::{fmt, mem};
 
 use parking_lot::Mutex;
 
-use crate::process::{AnyProcess, Process, Scope, catch};
+use crate::process::{AnyProcess, Contained, Process, Scope, catch};
 use crate::{CallError, ExitReason, task};
 
 /// The limit on effects (such as replies and casts) that are waiting to be sent. At this limit, the
@@ -30,11 +30,11 @@ const QUEUED_MAX: usize = 1_024;
 const CURRENT_MAX: usize = 65_536;
 
 /// A future that sends a cast. It may have to wait, but only for a limited time.
-type Cast = Pin<Box<dyn Future<Output = ()> + Send>>;
+type Cast = Contained<Pin<Box<dyn Future<Output = ()> + Send>>>;
 
 enum Effect {
     Cast(Cast),
-    Other(Box<dyn FnOnce() + Send>),
+    Other(Contained<Box<dyn FnOnce() + Send>>),
 }
 
 thread_local! {
@@ -52,12 +52,14 @@ pub fn are_held() -> bool {
 /// Holds back an effect of the current handler until the state is stored. Must only be called if
 /// [`are_held`] returns `true`.
 pub fn hold(send: Box<dyn FnOnce() + Send>) {
+    let send = Contained::new(send);
     with_current(|effects| effects.state.lock().current.push(Effect::Other(send)));
 }
 
 /// Like [`hold`], for a cast. If sending the cast has to wait, later casts and calls wait too, but
 /// replies don't.
-pub fn hold_cast(send: Cast) {
+pub fn hold_cast(send: Pin<Box<dyn Future<Output = ()> + Send>>) {
+    let send = Contained::new(send);
     with_current(|effects| effects.state.lock().current.push(Effect::Cast(send)));
 }
 
@@ -218,7 +220,9 @@ impl Effects {
         while let Some(effect) = self.next_due() {
             match effect {
                 Effect::Cast(cast) => self.send_cast(cast),
-                Effect::Other(send) => drop(self.as_process(&CallError::ReplyDropped, send)),
+                Effect::Other(send) => {
+                    self.as_process(&CallError::ReplyDropped, send.into_inner());
+                }
             }
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use noex_core::id::EntityId;
 use noex_core::mailbox::{Incoming, Info};
-use noex_core::process::{Inbox, Process, SpawnOptions, Unstarted};
+use noex_core::process::{Inbox, Process, SpawnOptions, Unstarted, drop_contained};
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Target};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -76,6 +76,12 @@ impl<'a, S: GenServer> Unhandled<'a, S> {
         for item in self.items.extract_if(.., is_passed) {
             next.mailbox().force_push(item);
         }
+    }
+}
+
+impl<S: GenServer> Drop for Unhandled<'_, S> {
+    fn drop(&mut self) {
+        self.items.drain(..).for_each(drop_contained);
     }
 }
 

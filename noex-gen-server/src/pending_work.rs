@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::mailbox::Info;
+use noex_core::process::Contained;
 use noex_core::{LocalNode, Pid, TimerRef};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -32,8 +33,8 @@ pub(crate) struct PendingWork<S: GenServer> {
 }
 
 struct State<S: GenServer> {
-    timers: BTreeMap<TimerRef, Entry<S>>,
-    continuations: VecDeque<Box<dyn Any + Send>>,
+    timers: BTreeMap<TimerRef, Contained<Entry<S>>>,
+    continuations: VecDeque<Contained<Box<dyn Any + Send>>>,
     idle: Option<Idle>,
     hibernate: bool,
     /// The channel on which a moving server sends its encoded state after `terminate`.
@@ -94,7 +95,9 @@ impl<S: GenServer> PendingWork<S> {
         // Lock first, so that the timer can't expire and be looked up before its entry exists.
         let mut state = self.state.lock();
         let timer = node.start_timer(owner, delay);
-        state.timers.insert(timer, Entry::Once(message));
+        state
+            .timers
+            .insert(timer, Contained::new(Entry::Once(message)));
         timer
     }
 
@@ -108,9 +111,8 @@ impl<S: GenServer> PendingWork<S> {
         let mut state = self.state.lock();
         let due = Instant::now() + period;
         let timer = node.start_timer(owner, period);
-        state
-            .timers
-            .insert(timer, Entry::Every { period, due, make });
+        let entry = Entry::Every { period, due, make };
+        state.timers.insert(timer, Contained::new(entry));
         timer
     }
 
@@ -141,6 +143,7 @@ impl<S: GenServer> PendingWork<S> {
     }
 
     pub(crate) fn continue_with(&self, value: Box<dyn Any + Send>) {
+        let value = Contained::new(value);
         self.state.lock().continuations.push_back(value);
         self.pending.store(true, Ordering::Relaxed);
     }
@@ -164,7 +167,8 @@ impl<S: GenServer> PendingWork<S> {
     }
 
     pub(crate) fn next_continuation(&self) -> Option<Box<dyn Any + Send>> {
-        self.state.lock().continuations.pop_front()
+        let next = self.state.lock().continuations.pop_front();
+        next.map(Contained::into_inner)
     }
 
     pub(crate) fn has_continuation(&self) -> bool {
@@ -224,22 +228,16 @@ impl<S: GenServer> State<S> {
             idle.timer = None;
             return Some(Message::Info(Info::Idle));
         }
-        let message = match self.timers.remove(&timer)? {
-            Entry::Once(message) => message,
-            Entry::Every {
-                period,
-                due,
-                mut make,
-            } => {
-                let due = next_due(due, period, now);
-                let message = make();
-                node.restart_timer(owner, timer, due);
-                self.timers
-                    .insert(timer, Entry::Every { period, due, make });
-                message
-            }
-        };
-        Some(message)
+        if let Entry::Every { period, due, make } = &mut **self.timers.get_mut(&timer)? {
+            *due = next_due(*due, *period, now);
+            let message = make();
+            node.restart_timer(owner, timer, *due);
+            return Some(message);
+        }
+        match self.timers.remove(&timer)?.into_inner() {
+            Entry::Once(message) => Some(message),
+            Entry::Every { .. } => None,
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use std::task::{self, Poll};
 use noex_core::call::{CallGuard, Inbound, ReplyTo};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::{Incoming, Info};
-use noex_core::process::{DroppedReplies, Inbox, Receiver, catch};
+use noex_core::process::{Contained, DroppedReplies, Inbox, Receiver, catch, catch_future};
 use noex_core::{CallError, ExitReason, NodeLocal, Panic, Pid, TraceParent, Traced, effects};
 use pin_project_lite::pin_project;
 use tokio::task::coop::consume_budget;
@@ -43,6 +43,7 @@ pub(crate) fn serve<S: GenServer>(
         names,
         ready,
     } = start_args;
+    let first = Contained::new(first);
     Accepted::<S>::register_all();
     let mut server = ServerLoop::new(receiver);
     // Register the names outside of the future, which would otherwise need space for the
@@ -50,7 +51,7 @@ pub(crate) fn serve<S: GenServer>(
     let ready = register(names, &server.cx, ready);
     async move {
         let ready = ready.ok_or(ExitReason::Normal)?;
-        let state = match first {
+        let state = match first.into_inner() {
             FirstState::New(args) => S::init(args, &mut server.cx).await,
             FirstState::Moved(state) => Ok(server.resume(*state)),
         };
@@ -81,9 +82,10 @@ impl<S: GenServer> ServerLoop<S> {
     }
 
     /// Calls `after_move` on a state that has moved here or was loaded from the store.
-    pub(crate) fn resume(&mut self, mut state: S) -> S {
+    pub(crate) fn resume(&mut self, state: S) -> S {
+        let mut state = Contained::new(state);
         state.after_move(&mut self.cx);
-        state
+        state.into_inner()
     }
 
     /// Tells the hook that the server ends. Returns `reason`.
@@ -98,13 +100,20 @@ impl<S: GenServer> ServerLoop<S> {
     }
 
     /// Ends the server after `terminate`.
-    fn finish(&mut self, state: S, reason: ExitReason, hook: &impl ExitHook<S>) -> ExitReason {
+    fn finish(
+        &mut self,
+        state: Contained<S>,
+        reason: ExitReason,
+        hook: &impl ExitHook<S>,
+    ) -> ExitReason {
         if const { is_durable::<S>() }
             && let Err(reason) = self.cx.save(&state, Flow::Continue)
         {
             return self.fail(state, reason, hook);
         }
-        release_state(state, &reason, &self.cx);
+        if let Err(panic) = catch(|| release_state(state.into_inner(), &reason, &self.cx)) {
+            return self.end(ExitReason::Panic(panic), hook);
+        }
         if const { is_durable::<S>() } {
             // The state's destructor may have sent casts. Release them once the state is stored.
             self.cx.record().seal();
@@ -114,9 +123,14 @@ impl<S: GenServer> ServerLoop<S> {
 
     /// Ends the server without `terminate`.
     #[cold]
-    fn fail(&mut self, state: S, reason: ExitReason, hook: &impl ExitHook<S>) -> ExitReason {
-        // Ignore panics of the state's destructor: the exit reason is the first failure.
-        let _dropped = catch(|| drop(state));
+    fn fail(
+        &mut self,
+        state: Contained<S>,
+        reason: ExitReason,
+        hook: &impl ExitHook<S>,
+    ) -> ExitReason {
+        // The exit reason is the first failure, even if the state's destructor panics too.
+        drop(state);
         self.end(reason, hook)
     }
 
@@ -156,16 +170,13 @@ impl<S: GenServer> ServerLoop<S> {
 }
 
 /// Returns the future that runs a server after `init`: it handles one message after the other, then
-/// runs `terminate`.
-#[expect(
-    clippy::manual_async_fn,
-    reason = "an async function stores its arguments twice for as long as it runs"
-)]
+/// runs `terminate`. This is not an async function, which would store its arguments twice.
 pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
     mut server: ServerLoop<S>,
-    mut state: S,
+    state: S,
     hook: O,
 ) -> impl Future<Output = ExitReason> + Send {
+    let mut state = Contained::new(state);
     async move {
         let reason = loop {
             let continues = server.cx.has_pending_work() && server.do_pending_work();
@@ -235,8 +246,10 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
         // Keep the reply handles that the last handler has dropped without a reply until
         // `terminate` has run. Their calls then fail with the exit reason of the server.
         let _unanswered = DroppedReplies::take();
-        state.terminate(&reason, &mut server.cx).await;
-        server.finish(state, reason, &hook)
+        match catch_future(state.terminate(&reason, &mut server.cx)).await {
+            Ok(()) => server.finish(state, reason, &hook),
+            Err(panic) => server.fail(state, ExitReason::Panic(panic), &hook),
+        }
     }
 }
 
@@ -402,9 +415,8 @@ pin_project! {
     /// The future of the current handler. It is one enum for all kinds of handlers, so that their
     /// futures share the same memory.
     ///
-    /// Panics are caught here, close to their source, for two reasons. Unwinding takes time for
-    /// each function that it passes through. Also, the state is then dropped after unwinding has
-    /// ended. A panic in its destructor during unwinding would abort the program.
+    /// Panics are caught here, close to their source, because unwinding takes time for each function
+    /// that it passes through.
     #[project = Running]
     pub(crate) enum HandlerFuture<C, T, I, V, D> {
         Call { #[pin] call: C },

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use super::Incoming;
+use crate::process::drop_contained;
 
 /// Mailbox items in the order in which they arrived. Most processes never have more than one
 /// message at a time, so the buffer is only allocated when it is needed.
@@ -86,6 +87,15 @@ impl<M> Batch<M> {
     pub(super) fn shrink_above(&mut self, kept: usize) {
         if self.has_capacity_above(kept) && self.is_empty() {
             self.0 = None;
+        }
+    }
+}
+
+impl<M> Drop for Batch<M> {
+    #[inline]
+    fn drop(&mut self) {
+        while let Some(item) = self.pop_front() {
+            drop_contained(item);
         }
     }
 }

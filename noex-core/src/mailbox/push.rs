@@ -9,7 +9,7 @@ use super::queue::{State, saturating_u32};
 use super::{CAPACITY_DEFAULT, Incoming, Info, Mailbox, Overflow, PushError};
 use crate::call::Inbound;
 use crate::id::Creation;
-use crate::process::discard;
+use crate::process::{discard, drop_contained};
 use crate::sync::{MutexGuard, Ordering};
 
 impl<M> Mailbox<M> {
@@ -144,12 +144,14 @@ impl<M> Mailbox<M> {
     pub fn force_push(&self, item: Incoming<M>) -> bool {
         let size = saturating_u32(item.encoded_size());
         let state = self.state.lock();
-        let living = !state.closed;
-        if living {
-            self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
-            self.enqueue(state, || item);
+        if state.closed {
+            drop(state);
+            drop_contained(item);
+            return false;
         }
-        living
+        self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
+        self.enqueue(state, || item);
+        true
     }
 
     pub(crate) fn push_info(&self, info: Info) -> bool {

@@ -4,6 +4,7 @@ use std::task::{Context, Poll, Waker};
 
 use super::queue::{State, saturating_u32};
 use super::{Batch, Incoming, Mailbox, Overflow};
+use crate::process::Contained;
 use crate::sync::{MutexGuard, Ordering};
 
 /// The number of messages after which the receiver of a large mailbox updates `taken`.
@@ -170,7 +171,7 @@ impl<M> Mailbox<M> {
         let mut state = self.state.lock();
         (state.sealed, state.closed) = (true, true);
         let rest = std::mem::replace(&mut state.rest, Batch::new());
-        let left = (state.first.take(), rest);
+        let left = (state.first.take().map(Contained::new), rest);
         let control = state.control.as_mut().map(|control| control.close());
         self.taken.store(0, Ordering::Relaxed);
         drop(state);

@@ -11,7 +11,7 @@ use crate::call::deadline_after;
 use crate::effects;
 use crate::id::{Pid, TimerRef};
 use crate::node::LocalNode;
-use crate::process::{AnyProcess, Process};
+use crate::process::{AnyProcess, Contained, Process};
 use crate::timer::TimerMessage;
 
 impl LocalNode {
@@ -108,7 +108,7 @@ impl LocalNode {
         let to = process.map_or_else(missing, |process| Arc::downgrade(&process));
         TimerMessage {
             to,
-            message,
+            message: message.map(Contained::new),
             stored: None,
         }
     }

@@ -7,6 +7,7 @@
 
 mod handle;
 mod panic;
+mod contained;
 mod receiver;
 mod relations;
 mod run;
@@ -15,16 +16,17 @@ mod spawn;
 mod time_slice;
 mod thread;
 
+pub use contained::{Contained, drop_contained};
 pub use handle::Process;
 pub use receiver::{Inbox, Receiver};
-pub use scope::{EnterGuard, current_pid, current_server};
+pub use scope::{EnterGuard, current_pid, current_server, refuse};
 pub use spawn::{FindError, SpawnOptions, Unstarted};
 pub use thread::{DroppedReplies, run_as};
 
 pub(crate) use handle::AnyProcess;
 
-pub use panic::catch;
 pub(crate) use panic::install_hook;
+pub use panic::{catch, catch_future};
 pub(crate) use relations::ExitEffect;
 pub(crate) use scope::{
     Scope, Unanswered, bind_thread, current_node, current_process_addr, discard, enter_node,

@@ -2,8 +2,14 @@
 
 use std::any::Any;
 use std::cell::RefCell;
+use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
+use std::pin::Pin;
 use std::sync::{Arc, Once};
+use std::task::{Context, Poll};
+
+use pin_project_lite::pin_project;
+use tracing::level_filters::LevelFilter;
 
 use crate::exit::Panic;
 
@@ -26,14 +32,36 @@ thread_local! {
 /// assert_eq!(&*broken.message, "no disk");
 /// ```
 pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
-    catch_unwind(AssertUnwindSafe(work)).map_err(|payload| {
-        let location = LOCATION.with_borrow_mut(Option::take);
-        match payload.downcast::<Panic>() {
-            // The panic was caught before, and raised again with `resume_unwind`.
-            Ok(panic) => *panic,
-            Err(payload) => Panic::new(message_of(&*payload), location),
-        }
-    })
+    catch_unwind(AssertUnwindSafe(work)).map_err(panic_of)
+}
+
+/// Like [`catch`], for a future.
+pub fn catch_future<F: Future>(future: F) -> impl Future<Output = Result<F::Output, Panic>> {
+    Catching { future }
+}
+
+pin_project! {
+    struct Catching<F> {
+        #[pin]
+        future: F,
+    }
+}
+
+impl<F: Future> Future for Catching<F> {
+    type Output = Result<F::Output, Panic>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        catch(|| self.project().future.poll(cx))?.map(Ok)
+    }
+}
+
+/// Runs `work` while a panic unwinds. A panic in `work` does not replace the recorded location of
+/// that panic.
+pub(super) fn keeping_location<T>(work: impl FnOnce() -> T) -> T {
+    let location = replace_location(None);
+    let done = work();
+    replace_location(location);
+    done
 }
 
 /// Installs a panic hook that records the location of a panic and then calls the previous hook. The
@@ -41,14 +69,51 @@ pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
 pub(crate) fn install_hook() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
+        if cfg!(panic = "abort") {
+            warn_of_abort();
+        }
         let next = take_hook();
         set_hook(Box::new(move |info| {
-            let location = info.location().map(|place| Arc::from(place.to_string()));
-            // Access fails while the thread exits. No process reads the location then.
-            drop(LOCATION.try_with(|slot| slot.replace(location)));
+            replace_location(info.location().map(|place| Arc::from(place.to_string())));
             next(info);
         }));
     });
+}
+
+fn warn_of_abort() {
+    let text = "this program was built with `panic = \"abort\"`, so supervision can't work: a panic \
+                in any server ends the whole program; remove the setting from the profile in \
+                Cargo.toml";
+    if LevelFilter::current() == LevelFilter::OFF {
+        // There is no log, and no other place to report that this fails.
+        let _ignored = writeln!(std::io::stderr(), "noex: {text}");
+    } else {
+        tracing::warn!("{text}");
+    }
+}
+
+fn replace_location(location: Option<Arc<str>>) -> Option<Arc<str>> {
+    // Access fails while the thread exits. No process reads the location then.
+    let replaced = LOCATION.try_with(|slot| slot.replace(location));
+    replaced.unwrap_or_default()
+}
+
+#[cold]
+fn panic_of(payload: Box<dyn Any + Send>) -> Panic {
+    let location = replace_location(None);
+    let payload = match payload.downcast::<Panic>() {
+        // The panic was caught before, and raised again with `resume_unwind`.
+        Ok(panic) => return *panic,
+        Err(payload) => payload,
+    };
+    let panic = Panic::new(message_of(&*payload), location);
+    // A payload can be any value, so its destructor can panic, with another such payload.
+    if let Err(next) = catch_unwind(AssertUnwindSafe(|| drop(payload)))
+        && !(next.is::<&'static str>() || next.is::<String>())
+    {
+        Box::leak(next);
+    }
+    panic
 }
 
 fn message_of(payload: &(dyn Any + Send)) -> Arc<str> {

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use super::{AnyProcess, Process, catch};
+use super::{AnyProcess, Process, drop_contained};
 use crate::call::{CallError, LocalReplier, RemoteReplier};
 use crate::id::Pid;
 use crate::node::{LocalNode, node_of_runtime};
@@ -48,8 +48,8 @@ thread_local! {
     static CURRENT: RefCell<Current> = const {
         RefCell::new(Current { scope: Scope::None, unanswered: Vec::new() })
     };
-    /// Whether messages are being dropped because a mailbox is full.
-    static DISCARDING: Cell<bool> = const { Cell::new(false) };
+    /// Collects the calls in a message while it is dropped instead of being delivered.
+    static UNDELIVERED: RefCell<Option<Vec<Unanswered>>> = const { RefCell::new(None) };
     /// The start of the current time slice: the time of the first clock check in the current poll
     /// of a process.
     static SLICE_BEGAN: Cell<Option<Duration>> = const { Cell::new(None) };
@@ -96,8 +96,9 @@ impl Drop for ScopeGuard<'_> {
 /// the process receives its next message or the current poll is over, because the error depends on
 /// whether the process ends.
 pub(crate) fn fail_unanswered(call: Unanswered) {
-    if DISCARDING.try_with(Cell::get).unwrap_or_default() {
-        call.fail(CallError::Full);
+    // Access fails while the thread exits.
+    if UNDELIVERED.try_with(|calls| calls.borrow().is_some()) == Ok(true) {
+        UNDELIVERED.with_borrow_mut(|calls| calls.get_or_insert_default().push(call));
     } else if current_pid().is_none() {
         call.fail(CallError::ReplyDropped);
     } else {
@@ -115,19 +116,31 @@ pub(super) fn take_unanswered() -> Vec<Unanswered> {
     CURRENT.with_borrow_mut(|current| std::mem::take(&mut current.unanswered))
 }
 
-/// Drops messages that don't fit into a mailbox. Calls among them fail with [`CallError::Full`].
-pub(crate) fn discard<T>(messages: T) {
-    DISCARDING.with(|discarding| discarding.set(true));
-    // Catch panics of destructors, so that the flag is always reset.
-    let dropped = catch(|| drop(messages));
-    DISCARDING.with(|discarding| discarding.set(false));
-    if let Err(panic) = dropped {
-        tracing::error!(
-            %panic,
-            "ignoring a panic in the destructor of a message that was dropped because its mailbox \
-             was full"
-        );
+/// Drops a message that doesn't fit into a mailbox. Its calls fail with [`CallError::Full`].
+pub(crate) fn discard<T>(message: T) {
+    for call in calls_in(message) {
+        call.fail(CallError::Full);
     }
+}
+
+/// Drops a message that can't be delivered, and fails its calls with `error`. Unless the message is
+/// a call with a single reply handle, its handles are forwarded ones.
+pub fn refuse<T>(message: T, is_call: bool, error: &CallError) {
+    let calls = calls_in(message);
+    let error = match calls.len() {
+        1 if is_call => error.clone(),
+        _ => error.clone().forwarded(),
+    };
+    for call in calls {
+        call.fail(error.clone());
+    }
+}
+
+/// Drops a message, and returns the calls that its reply handles would have answered.
+fn calls_in<T>(message: T) -> Vec<Unanswered> {
+    let outer = UNDELIVERED.replace(Some(Vec::new()));
+    drop_contained(message);
+    UNDELIVERED.replace(outer).unwrap_or_default()
 }
 
 /// Begins a new time slice, because the runtime polls a process.

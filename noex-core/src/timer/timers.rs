@@ -16,14 +16,14 @@ use tokio::time::{Instant, sleep_until};
 use super::queue::TimerQueue;
 use crate::id::{Pid, TimerRef};
 use crate::mailbox::Info;
-use crate::process::AnyProcess;
+use crate::process::{AnyProcess, Contained};
 use crate::task;
 
 /// What a timer does when it is due.
 pub(crate) struct TimerMessage {
     pub(crate) to: Weak<dyn AnyProcess>,
     /// The message to post. If `None`, the number of the timer is posted.
-    pub(crate) message: Option<Box<dyn Any + Send>>,
+    pub(crate) message: Option<Contained<Box<dyn Any + Send>>>,
     /// Set if a durable server started the timer. Completes when the state of that server is
     /// stored; the message is not posted before then.
     pub(crate) stored: Option<oneshot::Receiver<()>>,
@@ -35,17 +35,18 @@ impl TimerMessage {
         let Some(process) = self.to.upgrade() else {
             return;
         };
-        let info = self.message.map_or(Info::Timer(timer), Info::Other);
+        let message = self.message;
+        let info = move || message.map_or(Info::Timer(timer), |it| Info::Other(it.into_inner()));
         if let Some(mut stored) = self.stored
             && let Err(error) = stored.try_recv()
         {
             // Post the message once the state is stored. The task ends by itself, at the latest
             // when the server has ended.
             return drop(task::spawn(&process.node().clone(), async move {
-                error == TryRecvError::Empty && stored.await.is_ok() && process.post(info)
+                error == TryRecvError::Empty && stored.await.is_ok() && process.post(info())
             }));
         }
-        process.post(info);
+        process.post(info());
     }
 }
 

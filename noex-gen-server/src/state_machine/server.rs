@@ -4,6 +4,7 @@ use std::any::Any;
 use std::fmt;
 
 use noex_core::mailbox::Info;
+use noex_core::process::Contained;
 use noex_core::{ExitReason, TimerRef};
 use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
@@ -16,7 +17,7 @@ use crate::{Flow, GenServer};
 /// The server that runs a [`GenStateMachine`]. Started by [`GenStateMachine::start`].
 pub struct StateMachine<M: GenStateMachine> {
     data: M,
-    machine: Machine<M::State, EventWithDeadline<M>>,
+    machine: Contained<Machine<M::State, EventWithDeadline<M>>>,
     /// The timer for the earliest time-out of the machine, and when it expires.
     timer: Option<(TimerRef, std::time::Instant)>,
 }
@@ -25,16 +26,20 @@ pub struct StateMachine<M: GenStateMachine> {
 /// while the server handles an unrelated message.
 #[derive(Debug)]
 struct EventWithDeadline<M: GenStateMachine> {
-    event: Event<M>,
+    event: Contained<Event<M>>,
     deadline: Deadline,
+}
+
+impl<M: GenStateMachine> EventWithDeadline<M> {
+    const fn new(event: Event<M>, deadline: Deadline) -> Self {
+        let event = Contained::new(event);
+        Self { event, deadline }
+    }
 }
 
 impl<M: GenStateMachine> From<TimeoutKey> for EventWithDeadline<M> {
     fn from(key: TimeoutKey) -> Self {
-        Self {
-            event: key.into(),
-            deadline: Deadline::NONE,
-        }
+        Self::new(key.into(), Deadline::NONE)
     }
 }
 
@@ -57,7 +62,7 @@ impl<M: GenStateMachine> GenServer for StateMachine<M> {
         }
         Ok(Self {
             data,
-            machine: Machine::new(state, M::ENTER_CALLS),
+            machine: Contained::new(Machine::new(state, M::ENTER_CALLS)),
             timer: None,
         })
     }
@@ -114,7 +119,7 @@ impl<M: GenStateMachine> StateMachine<M> {
     async fn handle(&mut self, event: Event<M>, cx: &mut StateContext<M>) -> Flow {
         let now = Instant::now().into_std();
         let deadline = cx.stored_deadline();
-        let with_deadline = EventWithDeadline { event, deadline };
+        let with_deadline = EventWithDeadline::new(event, deadline);
         self.machine.handle_input(Input::Event(with_deadline), now);
         self.run(cx).await
     }
@@ -127,18 +132,19 @@ impl<M: GenStateMachine> StateMachine<M> {
                     let enter = Event::Enter { from: from.clone() };
                     let transition = self.data.handle_event(state, enter, cx).await;
                     let deadline = cx.stored_deadline();
-                    let with_deadline = |event| EventWithDeadline { event, deadline };
+                    let with_deadline = |event| EventWithDeadline::new(event, deadline);
                     let step = transition.into_step().map(with_deadline);
                     Input::Entered { from, step }
                 }
                 Output::Handle(EventWithDeadline { event, deadline }) => {
                     let skip_reason = cx.restore_deadline(deadline);
-                    if let (Some(reason), Event::Call(_)) = (skip_reason, &event) {
+                    if let (Some(reason), Event::Call(_)) = (skip_reason, &*event) {
                         cx.count_skipped(reason);
                         Input::Handled(Step::new(Next::Keep))
                     } else {
-                        let transition = self.data.handle_event(state, event, cx).await;
-                        let with_deadline = |event| EventWithDeadline { event, deadline };
+                        let transition =
+                            self.data.handle_event(state, event.into_inner(), cx).await;
+                        let with_deadline = |event| EventWithDeadline::new(event, deadline);
                         Input::Handled(transition.into_step().map(with_deadline))
                     }
                 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
+use noex_core::process::Contained;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo};
 use noex_gen_server::task::Task;
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, Start, StartError};
@@ -29,7 +30,7 @@ const HOOK_TIMEOUT: Duration = Duration::from_secs(5);
 /// If a hook panics or takes longer than 5 s, no other hooks run. The children are still stopped.
 pub struct ApplicationServer {
     /// The application, or `None` after one of its hooks has failed.
-    application: Option<Box<dyn AnyApplication>>,
+    application: Option<Contained<Box<dyn AnyApplication>>>,
     /// The root supervisor, while it runs.
     root: Option<Pid>,
     /// How the root supervisor is stopped.
@@ -107,7 +108,7 @@ impl ApplicationServer {
             return;
         };
         let mut task = Task::spawn_unlinked(async move {
-            hook(&mut *application).await;
+            hook(&mut **application).await;
             application
         });
         match task.yield_for(HOOK_TIMEOUT).await {
@@ -135,8 +136,9 @@ impl GenServer for ApplicationServer {
 
     async fn init(args: ApplicationArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         cx.trap_exit(true);
-        let mut application = args.0;
-        let supervisor = application.start().await.map_err(ExitReason::error)?;
+        let mut application = Contained::new(args.0);
+        let supervisor = application.start().await;
+        let supervisor = supervisor.map_err(|error| ExitReason::with_causes(&*error))?;
         let root = supervisor.start_link().await.map_err(|error| match error {
             StartError::Init(reason) => reason,
             other => ExitReason::error(other),

@@ -3,10 +3,10 @@
 use std::any::Any;
 use std::fmt;
 use std::future::{Future, ready};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 
+use noex_core::process::{Contained, catch};
 use noex_core::{CallError, ExitReason, LocalNode, Pid};
 use noex_gen_server::moving::{LastState, decode_state, seal_and_stop};
 use noex_gen_server::store::{Claim, format_of};
@@ -52,7 +52,7 @@ impl Movable {
                         ExitReason::Moved,
                     ))
                 },
-                decode: |bytes| Ok(decode_state::<S>(bytes)?),
+                decode: |bytes| Ok(Box::new(Contained::new(decode_state::<S>(bytes)?))),
                 format: format_of::<S>(),
             }),
             None => None,
@@ -170,6 +170,8 @@ impl ChildSpec {
         id: ChildId,
         start: impl Fn(Pid, Option<Placed>) -> StartFuture + Send + Sync + 'static,
     ) -> Self {
+        // The supervisor drops the closure, and must not end if a captured value panics then.
+        let start = Contained::new(start);
         Self {
             id,
             restart: Restart::default(),
@@ -177,7 +179,7 @@ impl ChildSpec {
             kind: ChildKind::Worker,
             is_significant: false,
             movable: None,
-            start: Some(Arc::new(start)),
+            start: Some(Arc::new(move |parent, placed| start(parent, placed))),
         }
     }
 
@@ -273,7 +275,10 @@ fn spawn_task(
 fn with_placement<S: GenServer>(start: Start<S>, (item, state, claim): Placed) -> Start<S> {
     let start = claim.into_iter().fold(start.first_name(item), Start::name);
     match state {
-        Some(state) => start.moved(state.downcast().expect("the same child has decoded it")),
+        Some(state) => {
+            let state = state.downcast::<Contained<Box<S>>>();
+            start.moved(state.expect("the same child has decoded it").into_inner())
+        }
         None => start,
     }
 }
@@ -281,9 +286,9 @@ fn with_placement<S: GenServer>(start: Start<S>, (item, state, claim): Placed) -
 /// Calls the closure that starts a child, and converts a panic into an error. The closure can
 /// safely be called again after a panic, because it has only shared access to its captures.
 fn catch_panic<T>(make: &impl Fn() -> T) -> Result<T, StartError> {
-    catch_unwind(AssertUnwindSafe(make)).map_err(|_payload| {
-        let reason = ExitReason::error("the closure that starts the child panicked");
-        StartError::Init(reason)
+    catch(make).map_err(|panic| {
+        let text = format_args!("the closure that starts the child {panic}");
+        StartError::Init(ExitReason::error(text))
     })
 }
 

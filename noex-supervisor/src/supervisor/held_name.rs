@@ -2,12 +2,14 @@
 
 use std::fmt;
 
-use noex_core::{Creation, LocalNode, Pid};
+use noex_core::process::{Contained, catch};
+use noex_core::{Creation, ExitReason, LocalNode, Pid};
 use noex_gen_server::{HolderChange, Name, StartError};
 
 /// A cluster-wide name that another process holds, which prevented a child from starting.
 pub(crate) struct HeldName {
-    pub(super) name: Box<dyn Name>,
+    /// The `Debug` output of the name.
+    pub(super) name: String,
     pub(super) holder: Pid,
     /// The node on which the child should have started.
     pub(super) node: Creation,
@@ -26,23 +28,28 @@ impl FailedStart {
     /// Classifies the error of a child's start. If the start failed because a name could not be
     /// registered, `refused_name` contains the node that refused the name, and the name itself.
     pub(super) fn new(error: StartError, refused_name: Option<(LocalNode, Box<dyn Name>)>) -> Self {
-        if let (StartError::AlreadyStarted(holder), Some((node, name))) = (&error, refused_name)
-            && let Some(released) = name.released(&node, *holder)
-        {
-            return Self::NameHeld(HeldName {
+        let refused_name = refused_name.map(|(node, name)| (node, Contained::new(name)));
+        let (&StartError::AlreadyStarted(holder), Some((node, name))) = (&error, refused_name)
+        else {
+            return Self::Other(error);
+        };
+        // The name can be a type of the user, and this code runs in the supervisor.
+        match catch(|| Some((name.released(&node, holder)?, format!("{name:?}")))) {
+            Ok(Some((released, name))) => Self::NameHeld(HeldName {
                 name,
-                holder: *holder,
+                holder,
                 node: node.creation(),
                 released,
-            });
+            }),
+            Ok(None) => Self::Other(error),
+            Err(panic) => Self::Other(StartError::Init(ExitReason::Panic(panic))),
         }
-        Self::Other(error)
     }
 }
 
 impl fmt::Debug for HeldName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} of {}", self.name, self.holder)
+        write!(f, "{} of {}", self.name, self.holder)
     }
 }
 

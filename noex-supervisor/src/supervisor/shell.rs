@@ -184,7 +184,7 @@ impl Shell {
         } = held;
         if holder.creation() == node {
             tracing::warn!(
-                supervisor = %self.pid, %child, ?name, %holder,
+                supervisor = %self.pid, %child, %name, %holder,
                 "child stands by: its name is held on the same node; if two children have this \
                  name, rename one of them"
             );
@@ -192,7 +192,7 @@ impl Shell {
             let holder_node = self.node.node_of(holder.creation());
             let holder_node = holder_node.as_ref().map(tracing::field::display);
             tracing::info!(
-                supervisor = %self.pid, %child, ?name, %holder, holder_node,
+                supervisor = %self.pid, %child, %name, %holder, holder_node,
                 "child stands by: its name is held"
             );
         }

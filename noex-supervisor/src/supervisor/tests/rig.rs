@@ -37,7 +37,7 @@ pub(super) fn spec(id: &str) -> ChildSpec {
 /// Returns a `HeldName` for a name that the process `holder` holds.
 pub(super) fn held_by(holder: Pid) -> HeldName {
     HeldName {
-        name: Box::new("held"),
+        name: "held".into(),
         holder,
         node: Creation::from_bits(1),
         released: Box::pin(std::future::pending()),

@@ -1,0 +1,85 @@
+//! `Contained`: a value of the user whose destructor may panic.
+//!
+//! Rust aborts the program if a panic leaves a destructor that runs because of an earlier panic.
+//! And a panic in a destructor that one of noex's own tasks runs would end this task. So wherever
+//! noex owns several values of the user, or owns one outside of its process, it drops each of them
+//! by itself and catches the panic.
+
+use std::any::type_name;
+use std::ops::{Deref, DerefMut};
+use std::{fmt, mem, thread};
+
+use super::catch;
+use super::panic::keeping_location;
+use crate::exit::Panic;
+
+/// Owns a value, and drops it with [`drop_contained`].
+pub struct Contained<T>(Option<T>);
+
+const HAS_VALUE: &str = "the value is only taken when its owner is consumed";
+
+impl<T> Contained<T> {
+    /// Wraps `value`.
+    pub const fn new(value: T) -> Self {
+        Self(Some(value))
+    }
+
+    /// Returns the value.
+    #[expect(clippy::missing_panics_doc, reason = "it can't panic")]
+    pub fn into_inner(mut self) -> T {
+        self.0.take().expect(HAS_VALUE)
+    }
+}
+
+impl<T> Deref for Contained<T> {
+    type Target = T;
+
+    #[inline]
+    fn deref(&self) -> &T {
+        self.0.as_ref().expect(HAS_VALUE)
+    }
+}
+
+impl<T> DerefMut for Contained<T> {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut T {
+        self.0.as_mut().expect(HAS_VALUE)
+    }
+}
+
+impl<T> Drop for Contained<T> {
+    #[inline]
+    fn drop(&mut self) {
+        if let Some(value) = self.0.take() {
+            drop_contained(value);
+        }
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for Contained<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        T::fmt(self, f)
+    }
+}
+
+/// Drops `value`. A panic of its destructor is logged, and has no other effect.
+pub fn drop_contained<T>(value: T) {
+    if !mem::needs_drop::<T>() {
+        return;
+    }
+    let mut value = Some(value);
+    drop_and_log(&mut || drop(value.take()), type_name::<T>());
+}
+
+/// The part of [`drop_contained`] that is compiled only once.
+fn drop_and_log(drop_value: &mut dyn FnMut(), value: &str) {
+    let dropped: Result<(), Panic> = if thread::panicking() {
+        keeping_location(|| catch(drop_value))
+    } else {
+        catch(drop_value)
+    };
+    if let Err(panic) = dropped {
+        let panic = panic.to_string();
+        tracing::error!(value, panic, "destructor panicked: ignoring the panic");
+    }
+}
