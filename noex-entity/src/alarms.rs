@@ -43,7 +43,7 @@ pub(crate) async fn start_due<E: Entity>(node: LocalNode, table: Arc<Table<E>>, 
             .into_iter()
             .flat_map(|it| key::id_of(protocol_of::<E>(), it.key))
         {
-            table.local_process(&node, &id);
+            let _started_if_here = table.local_process(&node, &id);
         }
         sleep(PAGE_DELAY).await;
     }

@@ -10,6 +10,7 @@ use noex_gen_server::entity::{locate, protocol_of, retry, table_address};
 use noex_gen_server::{Address, Call, CastError, CastWait, Dest, HolderChange, ServerRef, Stop};
 use serde::Serialize;
 
+use crate::slot::Route;
 use crate::table::Table;
 use crate::{Entity, key};
 
@@ -119,9 +120,11 @@ impl<E: Entity> Dest<E> for EntityRef<E> {
             return Err(CallError::NoNode);
         };
         let id = self.id()?;
-        match Table::<E>::with_protocol(&node, id.protocol)?.local_process(&node, id) {
-            Some(process) => process.map(Address::Local),
-            None => Ok(table_address(node, id)),
+        let table = Table::<E>::with_protocol(&node, id.protocol)?;
+        match table.local_process(&node, id) {
+            Ok(process) => process.map(Address::Local),
+            Err(Route::Hold) => Ok(Address::Unplaced(table.unplaced(&node, id))),
+            Err(_elsewhere) => Ok(table_address(node, id)),
         }
     }
 

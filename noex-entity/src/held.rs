@@ -21,18 +21,42 @@ const HOLD_TIMEOUT: Duration = Duration::from_mins(1);
 /// error, which does not tell the caller that the call was never handled.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
 
-/// A message that waits until its slot has a node.
-pub(crate) struct Held {
+/// A message that waits until its slot has a node. `R` is a request that is not encoded.
+pub(crate) struct Held<R> {
     /// The node of the sender.
     pub(crate) from: Creation,
     pub(crate) to: Arc<EntityId>,
     pub(crate) message: Encoded,
+    pub(crate) content: Content<R>,
     pub(crate) since: Instant,
+    /// The number of bytes that the message counts for.
+    pub(crate) size: usize,
 }
 
-impl Held {
-    pub(crate) fn size(&self) -> usize {
-        self.message.payload.size() + self.to.key.0.len() + OVERHEAD
+/// Where the content of a held message is.
+///
+/// ```text
+///   Request ── its slot is on another node ──► Encoding ──► Encoded
+/// ```
+pub(crate) enum Content<R> {
+    /// Here. The message has no payload yet.
+    Request(R),
+    /// In the task that encodes it.
+    Encoding,
+    /// In the payload of the message.
+    Encoded,
+}
+
+impl<R> Held<R> {
+    pub(crate) fn new(from: Creation, to: Arc<EntityId>, message: Encoded, since: Instant) -> Self {
+        Self {
+            size: message.payload.size() + to.key.0.len() + OVERHEAD,
+            from,
+            to,
+            message,
+            content: Content::Encoded,
+            since,
+        }
     }
 
     pub(crate) fn is_expired(&self, now: Instant) -> bool {

@@ -4,6 +4,7 @@ use std::any::type_name;
 use std::fmt;
 use std::pin::Pin;
 
+use noex_core::process::Contained;
 use noex_core::{ExitReason, LocalNode};
 use noex_gen_server::store::is_durable;
 use noex_gen_server::{ServerRef, Start, StartError, Store};
@@ -105,7 +106,7 @@ impl<E: Entity> Host<E> {
         start_host(host_name::<E>().into(), settings, move |node, host| {
             let hosting = Hosting {
                 host,
-                shared,
+                shared: Contained::new(shared),
                 limit,
             };
             let store = is_durable::<E>().then(|| Store::of(node)).transpose();

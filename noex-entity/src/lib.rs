@@ -18,6 +18,7 @@ mod entity_ref;
 mod table;
 mod slot;
 mod held;
+mod held_requests;
 mod life;
 mod problems;
 mod host;

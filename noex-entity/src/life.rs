@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
-use noex_core::process::Unstarted;
+use noex_core::process::{Contained, Unstarted};
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::Request;
 use noex_gen_server::entity::{ExitHook, Unhandled, start, start_durable};
@@ -24,7 +24,7 @@ pub(crate) enum Origin<E> {
     /// Messages arrived while the entity's previous process was stopping.
     Restart,
     /// The entity has moved to this node. Contains its state.
-    Moved(Box<E>),
+    Moved(Contained<Box<E>>),
     /// The entity's slot has moved to this node, but the entity is still busy on its old node.
     /// Contains the pid of the keeper, the process from which the state can be fetched.
     Late(Pid),
@@ -55,7 +55,7 @@ impl<E: Entity> NewEntity<E> {
         let first = async move {
             let moved = match origin {
                 Origin::FirstUse | Origin::Restart => None,
-                Origin::Moved(state) => Some(state),
+                Origin::Moved(state) => Some(state.into_inner()),
                 // Boxed, because the future is large and rarely needed.
                 Origin::Late(keeper) => Box::pin(late_state::fetch(keeper, &key)).await,
             };

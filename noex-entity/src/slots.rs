@@ -9,6 +9,7 @@ use bytes::Bytes;
 use noex_core::codec::{decode_value, encode_value};
 use noex_core::id::EncodedKey;
 use noex_core::node::EntityTable;
+use noex_core::process::Contained;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_gen_server::Store;
 use noex_gen_server::moving::{LastState, decode_state};
@@ -182,7 +183,9 @@ impl<E: Entity> Servers for Slots<E> {
         let entities = decode_value::<SlotState>(state).map_err(|error| errors.push(error));
         let decode = |(key, state): (Bytes, EntityState)| {
             let origin = match state {
-                EntityState::Encoded(bytes) => decode_state::<E>(&bytes).map(Origin::Moved),
+                EntityState::Encoded(bytes) => decode_state::<E>(&bytes)
+                    .map(Contained::new)
+                    .map(Origin::Moved),
                 EntityState::Late(keeper) => Ok(Origin::Late(keeper)),
             };
             let key = EncodedKey::from(&*key);

@@ -15,18 +15,20 @@ use std::time::{Duration, Instant};
 use noex_core::flow::Waiting;
 use noex_core::id::{EncodedKey, EntityId};
 use noex_core::node::{EntityCall, EntityTable};
-use noex_core::process::Process;
+use noex_core::process::{Contained, Process};
 use noex_core::signal::Calls;
 use noex_core::{CallError, Creation, Encoded, ExitReason, LocalNode, Pid, Signal, Target, task};
 use noex_gen_server::Request;
 use noex_gen_server::entity::{Unhandled, create, protocol_of};
 use noex_gen_server::moving::{LastState, seal_and_stop};
+use noex_gen_server::unencoded::{Unencoded, Unplaced};
 use noex_registry::{ItemHolder, ItemObserver, Registry};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::sleep;
 
 use crate::Entity;
-use crate::held::{HELD_BYTES_MAX, Held};
+use crate::held::{Content, HELD_BYTES_MAX, Held};
+use crate::held_requests::Taken;
 use crate::key::SLOTS;
 use crate::life::{EntryGuard, NewEntity, Origin};
 use crate::problems::{Problem, Problems};
@@ -48,6 +50,8 @@ pub(crate) struct Table<E: Entity> {
     shards: Box<[Mutex<Shard<E>>]>,
     /// The settings for starting entities. `None` if this node does not host the entity type.
     hosting: RwLock<Option<Arc<Hosting<E>>>>,
+    /// Whether this node hosts the entity type, or has done so.
+    is_host: AtomicBool,
     running: AtomicUsize,
     held_bytes: AtomicUsize,
     /// Whether the `check_held` task, which retries and expires held messages, is running.
@@ -56,10 +60,12 @@ pub(crate) struct Table<E: Entity> {
 }
 
 /// The data of one slot, protected by the slot's lock.
-struct Shard<E: Entity> {
-    number: u16,
+pub(crate) struct Shard<E: Entity> {
+    pub(crate) number: u16,
     slot: Slot<EntityProcess<E>>,
-    held: VecDeque<Held>,
+    pub(crate) held: VecDeque<Held<Unencoded<E>>>,
+    /// Whether a task is encoding requests of `held`.
+    pub(crate) is_encoding: bool,
     /// The entities that were added under the lock. Their tasks are spawned after it is released.
     new: Vec<NewEntity<E>>,
 }
@@ -67,7 +73,7 @@ struct Shard<E: Entity> {
 /// What a node needs to start entities.
 pub(crate) struct Hosting<E: Entity> {
     pub(crate) host: Pid,
-    pub(crate) shared: E::Shared,
+    pub(crate) shared: Contained<E::Shared>,
     pub(crate) limit: usize,
 }
 
@@ -109,12 +115,14 @@ impl<E: Entity> Table<E> {
             number,
             slot: Slot::new(),
             held: VecDeque::new(),
+            is_encoding: false,
             new: Vec::new(),
         };
         let table = Arc::new_cyclic(|this| Self {
             this: Weak::clone(this),
             shards: (0..SLOTS).map(shard).map(Mutex::new).collect(),
             hosting: RwLock::new(None),
+            is_host: AtomicBool::new(false),
             running: AtomicUsize::new(0),
             held_bytes: AtomicUsize::new(0),
             is_checking: AtomicBool::new(false),
@@ -135,6 +143,7 @@ impl<E: Entity> Table<E> {
     }
 
     pub(crate) fn set_hosting(&self, hosting: Option<Hosting<E>>) {
+        self.is_host.fetch_or(hosting.is_some(), Ordering::Relaxed);
         // The old value is dropped after the lock is released.
         let _old = std::mem::replace(&mut *self.hosting.write(), hosting.map(Arc::new));
     }
@@ -142,7 +151,7 @@ impl<E: Entity> Table<E> {
     /// Runs `work` under the lock of a slot. After releasing the lock, starts the entities that
     /// `work` has added.
     #[inline]
-    fn locked<T>(&self, slot: u16, work: impl FnOnce(&mut Shard<E>) -> T) -> T {
+    pub(crate) fn locked<T>(&self, slot: u16, work: impl FnOnce(&mut Shard<E>) -> T) -> T {
         let mut shard = self.shards[usize::from(slot)].lock();
         let result = work(&mut shard);
         if !shard.new.is_empty() {
@@ -156,21 +165,28 @@ impl<E: Entity> Table<E> {
     // ---- processes ----
 
     /// Returns the local process of an entity, and starts the entity if it is not running. Returns
-    /// `None` if messages for the entity are not currently routed to this node.
+    /// the route as an error if messages for the entity are not currently routed to this node.
     #[inline]
     pub(crate) fn local_process(
         &self,
         node: &LocalNode,
         id: &EntityId,
-    ) -> Option<Result<EntityProcess<E>, CallError>> {
-        self.locked(id.slot, |shard| {
-            let is_here = shard.slot.outgoing_route(node.creation()) == Route::Here;
-            is_here.then(|| self.find_or_add(node, shard, &id.key))
+    ) -> Result<Result<EntityProcess<E>, CallError>, Route> {
+        self.locked(id.slot, |shard| match shard.route(node, node.creation()) {
+            Route::Here => Ok(self.find_or_add(node, shard, &id.key)),
+            other => Err(other),
         })
     }
 
+    /// Returns the address of an entity whose messages are held.
+    #[cold]
+    pub(crate) fn unplaced(&self, node: &LocalNode, id: &EntityId) -> Unplaced<E> {
+        let is_host = self.is_host.load(Ordering::Relaxed);
+        Unplaced::new(node.clone(), id, self.to_arc(), is_host)
+    }
+
     #[inline]
-    fn find_or_add(
+    pub(crate) fn find_or_add(
         &self,
         node: &LocalNode,
         shard: &mut Shard<E>,
@@ -359,24 +375,24 @@ impl<E: Entity> Table<E> {
         if self.held_bytes() >= HELD_BYTES_MAX && message.flow.account().is_none() {
             return Err(CallError::Full);
         }
-        let held = Held {
-            from,
-            to: Arc::clone(to),
-            message,
-            since: now(),
-        };
+        let held = Held::new(from, Arc::clone(to), message, now());
         self.count_held(node, &held);
         shard.held.push_back(held);
         Ok(None)
     }
 
     /// Counts a message that is about to be held, and makes sure that `check_held` is running.
-    fn count_held(&self, node: &LocalNode, held: &Held) {
-        self.held_bytes.fetch_add(held.size(), Ordering::SeqCst);
+    pub(crate) fn count_held(&self, node: &LocalNode, held: &Held<Unencoded<E>>) {
+        self.held_bytes.fetch_add(held.size, Ordering::SeqCst);
         if !self.is_checking.swap(true, Ordering::SeqCst) {
             // The task ends by itself when no more messages are held.
             drop(task::spawn(node, self.to_arc().check_held(node.clone())));
         }
+    }
+
+    /// Counts a message that is no longer held.
+    pub(crate) fn count_released(&self, held: &Held<Unencoded<E>>) {
+        self.held_bytes.fetch_sub(held.size, Ordering::SeqCst);
     }
 
     async fn check_held(self: Arc<Self>, node: LocalNode) {
@@ -393,57 +409,87 @@ impl<E: Entity> Table<E> {
     }
 
     /// Passes on the held messages that have a route now, and fails those that have expired.
-    fn flush(&self, node: &LocalNode, shard: &mut Shard<E>) {
+    pub(crate) fn flush(&self, node: &LocalNode, shard: &mut Shard<E>) {
         if shard.held.is_empty() {
             return;
         }
-        let now = now();
-        for held in std::mem::take(&mut shard.held) {
-            // Held local messages must not block held messages from other nodes. Once the slot is
-            // open, new messages from those nodes are delivered at once, and would overtake them.
-            let is_blocked = match shard.route(node, held.from) {
-                Route::Hold => true,
-                Route::Node(_) => !shard.held.is_empty(),
-                Route::Here | Route::Refuse => false,
-            };
-            let result = if node.is_cancelled(&held.message) {
-                Ok(None)
-            } else if is_blocked {
-                Err(CallError::NoHost)
-            } else {
-                self.pass_on(node, shard, held.from, &held.to, held.message_at(now))
-            };
-            match result {
-                Ok(waiting) => waiting.into_iter().for_each(Waiting::detach),
-                Err(CallError::NoHost | CallError::Full | CallError::NoConnection { .. })
-                    if !held.is_expired(now) =>
-                {
-                    shard.held.push_back(held);
-                    continue;
+        let (now, mut taken) = (now(), Taken::new());
+        for mut held in std::mem::take(&mut shard.held) {
+            let stays = match held.content {
+                Content::Encoded => self.flush_encoded(node, shard, &held, now),
+                Content::Request(_) | Content::Encoding => {
+                    self.flush_request(node, shard, &mut held, &mut taken, now)
                 }
-                Err(error) => self.fail(node, held.message.calls(), &error),
+            };
+            if stays {
+                shard.held.push_back(held);
+            } else {
+                self.count_released(&held);
             }
-            self.held_bytes.fetch_sub(held.size(), Ordering::SeqCst);
         }
+        self.finish_requests(node, shard, taken);
+    }
+
+    /// Passes on an encoded message or fails it, unless it has to wait. Returns `true` if it stays
+    /// in the queue.
+    fn flush_encoded(
+        &self,
+        node: &LocalNode,
+        shard: &mut Shard<E>,
+        held: &Held<Unencoded<E>>,
+        now: Instant,
+    ) -> bool {
+        // Held local messages must not block held messages from other nodes. Once the slot is open,
+        // new messages from those nodes are delivered at once, and would overtake them.
+        let is_blocked = match shard.route(node, held.from) {
+            Route::Hold => true,
+            Route::Node(_) => !shard.held.is_empty(),
+            Route::Here | Route::Refuse => false,
+        };
+        let result = if node.is_cancelled(&held.message) {
+            Ok(None)
+        } else if is_blocked {
+            Err(CallError::NoHost)
+        } else {
+            self.pass_on(node, shard, held.from, &held.to, held.message_at(now))
+        };
+        match result {
+            Ok(waiting) => waiting.into_iter().for_each(Waiting::detach),
+            Err(CallError::NoHost | CallError::Full | CallError::NoConnection { .. })
+                if !held.is_expired(now) =>
+            {
+                return true;
+            }
+            Err(error) => self.fail(node, held.message.calls(), &error),
+        }
+        false
     }
 
     /// Fails the calls in a message that is being dropped. If the message is a cast, counts it for
     /// the log.
     fn fail(&self, node: &LocalNode, calls: Calls, error: &CallError) {
         if matches!(calls, Calls::Forwarded(_)) {
-            self.problems.count(node, Problem::dropped_cast(error));
+            self.count_dropped_cast(node, error);
         }
         node.fail_calls(calls, error);
+    }
+
+    pub(crate) fn count_dropped_cast(&self, node: &LocalNode, error: &CallError) {
+        self.problems.count(node, Problem::dropped_cast(error));
     }
 }
 
 impl<E: Entity> Shard<E> {
     /// Returns where a message from the node `from` goes.
-    fn route(&self, node: &LocalNode, from: Creation) -> Route {
-        if from == node.creation() {
-            self.slot.outgoing_route(from)
-        } else {
-            self.slot.incoming_route(node.creation())
+    #[inline]
+    pub(crate) fn route(&self, node: &LocalNode, from: Creation) -> Route {
+        if from != node.creation() {
+            return self.slot.incoming_route(node.creation());
+        }
+        match self.slot.outgoing_route(from) {
+            // The message would overtake the requests that are being encoded.
+            Route::Here if self.is_encoding => Route::Hold,
+            route => route,
         }
     }
 
@@ -477,12 +523,7 @@ impl<E: Entity> EntityTable for Table<E> {
     }
 
     fn take_back(&self, node: &LocalNode, call: Box<EntityCall>) {
-        let held = Held {
-            from: node.creation(),
-            to: call.to,
-            message: call.message,
-            since: call.since,
-        };
+        let held = Held::new(node.creation(), call.to, call.message, call.since);
         // The call was already accepted, so it is exempt from the limit for held messages.
         self.locked(held.to.slot, |shard| {
             self.count_held(node, &held);
@@ -546,7 +587,7 @@ impl<E: Entity> fmt::Debug for Table<E> {
     }
 }
 
-fn now() -> Instant {
+pub(crate) fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
@@ -586,7 +627,7 @@ mod tests {
         let (table, host) = (Table::<Idle>::of(&node).unwrap(), node.pid());
         table.set_hosting(Some(Hosting {
             host,
-            shared: (),
+            shared: Contained::new(()),
             limit: 1,
         }));
         let id = Arc::new(key::id_of(0, key::encode(&1).unwrap()).unwrap());

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use crate::call_stats::Meter;
 use crate::handover_retry::HandoverRetry;
 use crate::request::protocol_of;
+use crate::unencoded::Unplaced;
 use crate::{Address, Dest, GenServer, Request};
 
 /// A future that sends a request to a server and waits for the reply. Created by
@@ -163,6 +164,13 @@ where
                 }
             }
             Ok(Address::Remote { node, target }) => self.send_encoded(&node, &target, make, cx),
+            Ok(Address::Unplaced(entity)) => {
+                let (reply, reply_to, guard) =
+                    self.options.open(CallEdge::remote(), &entity.node, caller);
+                self.reply = Some(reply);
+                let call = self.meter.wrap::<S, _, _>(make, S::call_name)(reply_to);
+                self.hold(&entity, Request::call(call, guard))
+            }
             Err(error) => {
                 self.make = Some(make);
                 self.wait(error, cx)
@@ -204,6 +212,17 @@ where
             Err(error) if self.can_send_again() => self.wait(error, cx),
             outcome => outcome.map(|waiting| self.waiting = waiting),
         }
+    }
+
+    /// Leaves the request with the table of an entity whose node is not known yet.
+    #[cold]
+    fn hold(&mut self, entity: &Unplaced<S>, request: Request<S>) -> Result<(), CallError> {
+        let encoded = entity.hold_call(request, self.options.timeout())?;
+        let handover = self
+            .handover
+            .get_or_insert_with(|| Box::new(HandoverRetry::new()));
+        handover.record_held(entity, encoded);
+        Ok(())
     }
 
     /// Whether this call still has its request, so that it can be sent again if it was not handled.
@@ -288,6 +307,7 @@ where
                 self.parked = Some(Box::new(Parked { process, request }));
                 Ok(())
             }
+            (Address::Unplaced(entity), request) => self.hold(&entity, request),
             (Address::Remote { node, target }, Request::Call(call, _guard)) => {
                 self.encode_and_send(&node, &target, &call, cx)
             }

@@ -14,9 +14,9 @@ use noex_core::{CallError, Encoded, LocalNode, Target, codec, effects};
 use tokio::time::{Sleep, sleep};
 
 use crate::call_stats::count_refused_cast;
-use crate::entity::table_address;
 use crate::request::protocol_of;
 use crate::store::hold_cast;
+use crate::unencoded::Unplaced;
 use crate::{Address, CastError, Dest, GenServer, Request};
 
 /// How long a cast waits for room, unless it sets another time-out.
@@ -46,13 +46,22 @@ fn send_to<S: GenServer, D: Dest<S>>(
 ) -> Result<(), CastError<S::Cast>> {
     match address {
         Ok(Address::Local(process)) => match (push(&process, message), to.as_entity()) {
-            // The entity's process has just ended. Send the cast to the entity table, which finds
-            // or starts the next process.
-            (Err(CastError::NoProcess(message)), Some(id)) => {
-                send_to(to, Ok(table_address(process.node().clone(), id)), message)
-            }
+            // The entity's process has just ended. It has left the table before it has sealed its
+            // mailbox, so the table now finds or starts the next process.
+            (Err(CastError::NoProcess(message)), Some(_)) => send_to(to, to.resolve(), message),
             (outcome, _) => outcome,
         },
+        Ok(Address::Unplaced(entity)) if entity.is_host => {
+            entity.hold_cast(message).map_err(|request| {
+                count_refused_cast::<S>();
+                CastError::Full(into_cast(request))
+            })
+        }
+        // Encode the cast now, while its sender can still be told if that fails.
+        Ok(Address::Unplaced(entity)) => {
+            let (target, node) = (entity.target(), entity.node);
+            send_to(to, Ok(Address::Remote { node, target }), message)
+        }
         Ok(Address::Remote { node, target }) => {
             let sent = send_encoded::<S>(&node, &target, &message, to.order());
             if sent == Err(CallError::Full) {
@@ -217,6 +226,8 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
             self.wait = match address {
                 Ok(Address::Local(process)) => return self.poll_push(process, cx),
                 Ok(Address::Remote { node, target }) => self.send(&node, &target)?,
+                Ok(Address::Unplaced(entity)) if entity.is_host => self.hold(&entity),
+                Ok(Address::Unplaced(entity)) => self.send(&entity.node, &entity.target())?,
                 // The name is moving to another node.
                 Err(CallError::Draining) => Wait::retry(),
                 Err(error) => return Poll::Ready(Err(error)),
@@ -258,6 +269,17 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
         };
         self.message = Some(into_cast(request));
         outcome
+    }
+
+    /// Leaves the message with the table of an entity whose node is not known yet, and returns what
+    /// the cast has to wait for next.
+    fn hold(&mut self, entity: &Unplaced<S>) -> Wait<S> {
+        let message = self.message.take().expect("the cast is not finished");
+        let Err(request) = entity.hold_cast(message) else {
+            return Wait::Nothing;
+        };
+        self.message = Some(into_cast(request));
+        Wait::retry()
     }
 
     /// Sends the message to another node, and returns what the cast has to wait for next.

@@ -10,6 +10,7 @@ use noex_core::id::EntityId;
 use noex_core::process::{FindError, Process};
 use noex_core::{CallError, LocalNode, NodeId, Pid, Target};
 
+use crate::unencoded::Unplaced;
 use crate::{GenServer, Request, ServerRef};
 
 /// An address for calls and casts to an `S`: a [`ServerRef`], a [`Pid`], a local name, a local name
@@ -90,6 +91,9 @@ pub enum Address<S: GenServer> {
         /// The server on the other node.
         target: Target,
     },
+    /// The server is an entity whose node is not known yet.
+    #[doc(hidden)]
+    Unplaced(Unplaced<S>),
 }
 
 impl<S: GenServer> Address<S> {
@@ -118,6 +122,7 @@ impl<S: GenServer> fmt::Debug for Address<S> {
         match self {
             Self::Local(process) => write!(f, "Local({})", process.pid()),
             Self::Remote { target, .. } => write!(f, "Remote({target:?})"),
+            Self::Unplaced(entity) => entity.fmt(f),
         }
     }
 }

@@ -10,6 +10,7 @@ use noex_core::{CallError, Encoded, LocalNode, Pid, ReplyTo, Target, Wire, codec
 use tokio::time::Instant;
 
 use crate::call::CallOptions;
+use crate::unencoded::{EncodedLater, Unplaced};
 use crate::{Address, GenServer, HolderChange};
 
 /// State for retrying a call to a cluster-wide name. The holder is the process that has the name.
@@ -19,14 +20,17 @@ pub(crate) struct HandoverRetry<R: Send + 'static> {
     /// time-out was last reduced by the time that had passed.
     began: Instant,
     sent: Option<Sent>,
+    /// Set instead of `sent` while the table of an entity has the request. It encodes the request if
+    /// it has to leave this node.
+    held: Option<Box<Sent<EncodedLater>>>,
     waiting: Option<WaitingForHolder<R>>,
 }
 
 /// A request that was sent and can be sent again.
-struct Sent {
+struct Sent<M = Encoded> {
     node: LocalNode,
     to: Target,
-    message: Encoded,
+    message: M,
 }
 
 /// The wait for the next holder of the name.
@@ -45,6 +49,7 @@ impl<R: Wire> HandoverRetry<R> {
         Self {
             began: Instant::now(),
             sent: None,
+            held: None,
             waiting: None,
         }
     }
@@ -60,9 +65,16 @@ impl<R: Wire> HandoverRetry<R> {
         });
     }
 
+    /// Like [`record_sent`](Self::record_sent), for a request that was not encoded yet.
+    pub(crate) fn record_held<S: GenServer>(&mut self, to: &Unplaced<S>, message: EncodedLater) {
+        let (node, to) = (to.node.clone(), to.target());
+        self.held = Some(Box::new(Sent { node, to, message }));
+    }
+
     /// Whether a request was sent and is stored for a retry.
-    pub(crate) const fn is_sent(&self) -> bool {
-        self.sent.is_some()
+    pub(crate) fn is_sent(&self) -> bool {
+        let is_encoded = |held: &Sent<EncodedLater>| held.message.get().is_some();
+        self.sent.is_some() || self.held.as_deref().is_some_and(is_encoded)
     }
 
     /// Returns the process to which the stored request was sent, if it was addressed by its pid.
@@ -86,6 +98,11 @@ impl<R: Wire> HandoverRetry<R> {
         let now = Instant::now();
         options.reduce_timeout(now - self.began);
         self.began = now;
+        if let Some(held) = self.held.take()
+            && let Some(message) = held.message.get()
+        {
+            self.record_sent(&held.node, &held.to, message);
+        }
         let node = match &self.sent {
             Some(sent) => sent.node.clone(),
             None => LocalNode::current().ok_or(CallError::NoNode)?,
@@ -144,6 +161,7 @@ impl<R: Wire> HandoverRetry<R> {
             }
             Address::Local(process) => Target::Process(process.pid()),
             Address::Remote { target, .. } => target.clone(),
+            Address::Unplaced(entity) => entity.target(),
         };
         sent.to = target.clone();
         // Reply handles are not part of the payload, so the stored payload can be sent with a new

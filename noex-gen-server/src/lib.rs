@@ -47,6 +47,8 @@ pub mod state_machine;
 pub mod store;
 pub mod task;
 mod timers;
+#[doc(hidden)]
+pub mod unencoded;
 
 pub use agent::{Agent, AgentCall, AgentInit, AgentWork};
 pub use at::At;

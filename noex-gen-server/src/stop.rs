@@ -86,6 +86,10 @@ impl<S: GenServer, D: Dest<S>> Stop<S, D> {
                 let stopped = stop_entity(id.clone(), reason, timeout);
                 Ok(Waiting::Remote(Box::pin(stopped)))
             }
+            (Address::Unplaced(entity), None) => {
+                let stopped = stop_entity((*entity.id).clone(), reason, timeout);
+                Ok(Waiting::Remote(Box::pin(stopped)))
+            }
             (Address::Local(process), None) => self.ask_process(&process, caller),
             (Address::Remote { node, target }, None) => Ok(Waiting::Remote(Box::pin(async move {
                 stop_remote(node, target, reason, timeout).await

@@ -15,6 +15,9 @@ mod calls;
 mod life;
 mod moving;
 mod versions;
+mod held;
+mod destructors;
+mod init_errors;
 
 mod history;
 mod load;

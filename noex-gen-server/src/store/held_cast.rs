@@ -69,6 +69,7 @@ fn owned<S: GenServer>(to: &dyn Dest<S>) -> Result<Box<dyn Dest<S> + Send + Sync
     }
     let address = to.resolve().and_then(|address| match &address {
         Address::Local(process) => check_room(process.mailbox()).map(|()| address),
+        Address::Unplaced(_) => Ok(address),
         Address::Remote { node, target } => {
             let is_up = node.node_of(target.creation()).is_some();
             is_up
@@ -91,6 +92,7 @@ impl<S: GenServer> Dest<S> for Resolved<S> {
     fn resolve(&self) -> Result<Address<S>, CallError> {
         Ok(match &self.0 {
             Address::Local(process) => Address::Local(Arc::clone(process)),
+            Address::Unplaced(entity) => Address::Unplaced(entity.clone()),
             Address::Remote { node, target } => Address::Remote {
                 node: node.clone(),
                 target: target.clone(),
