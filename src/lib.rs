@@ -564,6 +564,7 @@ pub mod __private {
         refuse_encode, require_send, same, same_reply, state_codec, unhandled, unhandled_continue,
     };
     pub use crate::run::run;
+    pub use noex_core::key::KeyCodec;
     pub use noex_macros::implement;
     pub use serde;
 }

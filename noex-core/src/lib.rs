@@ -38,6 +38,8 @@ pub mod exit;
 pub mod flow;
 pub mod id;
 pub mod inspect;
+#[doc(hidden)]
+pub mod key;
 pub mod mailbox;
 pub mod node;
 mod old_names;

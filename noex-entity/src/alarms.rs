@@ -41,7 +41,7 @@ pub(crate) async fn start_due<E: Entity>(node: LocalNode, table: Arc<Table<E>>, 
         after = page.last().cloned();
         for id in page
             .into_iter()
-            .flat_map(|it| key::id_of(protocol_of::<E>(), it.key))
+            .map(|it| key::id_of_encoded(protocol_of::<E>(), it.key))
         {
             let _started_if_here = table.local_process(&node, &id);
         }

@@ -51,7 +51,8 @@ use crate::{AsKey, EntityRef, Host};
 /// ```
 pub trait Entity: GenServer {
     /// Identifies an entity. Keys are compared in their encoded form, which is limited to 1,024
-    /// bytes.
+    /// bytes. Messages for a key that would not reach `init` equal fail with
+    /// [`CallError::Codec`](noex_core::CallError::Codec).
     type Key: Wire + Eq + Hash;
 
     /// A value that all entities of this type on one node share, such as a database connection

@@ -8,11 +8,10 @@ use noex_core::id::EntityId;
 use noex_core::{CallError, LocalNode, Pid, ReplyTo};
 use noex_gen_server::entity::{locate, protocol_of, retry, table_address};
 use noex_gen_server::{Address, Call, CastError, CastWait, Dest, HolderChange, ServerRef, Stop};
-use serde::Serialize;
 
 use crate::slot::Route;
 use crate::table::Table;
-use crate::{Entity, key};
+use crate::{AsKey, Entity, key};
 
 /// The time-out of [`EntityRef::locate`]. It equals the default time-out of a call.
 const LOCATE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -60,9 +59,9 @@ pub struct EntityRef<E> {
 
 impl<E: Entity> EntityRef<E> {
     #[inline]
-    pub(crate) fn new(key: &impl Serialize) -> Self {
+    pub(crate) fn new(key: &impl AsKey<E::Key>) -> Self {
         Self {
-            id: key::encode(key).and_then(|key| key::id_of(protocol_of::<E>(), key)),
+            id: key::id_of(protocol_of::<E>(), key),
             entity: PhantomData,
         }
     }

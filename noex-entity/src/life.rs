@@ -4,7 +4,6 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
 use noex_core::process::{Contained, Unstarted};
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
@@ -62,8 +61,8 @@ impl<E: Entity> NewEntity<E> {
             if let Some(state) = moved {
                 return Ok(FirstState::Moved(state));
             }
-            let invalid = |error| ExitReason::error(format_args!("invalid key: {error}"));
-            let key = decode_value(&key.0).map_err(invalid)?;
+            let invalid = |error| ExitReason::error(format_args!("invalid key {key:?}: {error}"));
+            let key = key.decode().map_err(invalid)?;
             Ok(FirstState::New(E::init_args(key, hosting.shared.clone())))
         };
         if const { is_durable::<E>() } {

@@ -630,7 +630,7 @@ mod tests {
             shared: Contained::new(()),
             limit: 1,
         }));
-        let id = Arc::new(key::id_of(0, key::encode(&1).unwrap()).unwrap());
+        let id = Arc::new(key::id_of::<u8, _>(0, &1).unwrap());
         let mut holder = ItemHolder::new(node.creation(), false);
         holder.is_arriving = true;
         table.holder_changed(&node, &id.slot.to_string(), Some((holder, host)));

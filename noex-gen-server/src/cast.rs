@@ -14,6 +14,7 @@ use noex_core::{CallError, Encoded, LocalNode, Target, codec, effects};
 use tokio::time::{Sleep, sleep};
 
 use crate::call_stats::count_refused_cast;
+use crate::entity::table_address;
 use crate::request::protocol_of;
 use crate::store::hold_cast;
 use crate::unencoded::Unplaced;
@@ -46,9 +47,14 @@ fn send_to<S: GenServer, D: Dest<S>>(
 ) -> Result<(), CastError<S::Cast>> {
     match address {
         Ok(Address::Local(process)) => match (push(&process, message), to.as_entity()) {
-            // The entity's process has just ended. It has left the table before it has sealed its
-            // mailbox, so the table now finds or starts the next process.
-            (Err(CastError::NoProcess(message)), Some(_)) => send_to(to, to.resolve(), message),
+            // The entity's process has just ended. Ask the table for the next process. If that has
+            // ended too, as while the runtime shuts down, leave the cast to the table.
+            (Err(CastError::NoProcess(message)), Some(id)) => match to.resolve() {
+                Ok(Address::Local(next)) if next.mailbox().is_sealed() => {
+                    send_to(to, Ok(table_address(next.node().clone(), id)), message)
+                }
+                address => send_to(to, address, message),
+            },
             (outcome, _) => outcome,
         },
         Ok(Address::Unplaced(entity)) if entity.is_host => {

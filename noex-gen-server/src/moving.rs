@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use noex_core::codec;
 use noex_core::mailbox::{Incoming, Info};
-use noex_core::process::Process;
+use noex_core::process::{Process, drop_contained};
 use noex_core::{CallError, EventKind, ExitReason, Wire, report};
 use tokio::sync::oneshot;
 
@@ -124,7 +124,7 @@ pub(crate) fn release_state<S: GenServer>(state: S, reason: &ExitReason, cx: &Co
     let encoded = encode_state(&state);
     // Drop the state before sending it, so that its destructor has finished when the server starts
     // on the new node.
-    drop(state);
+    drop_contained(state);
     let (server, pid) = (S::protocol(), cx.pid());
     match encoded.map_err(|error| cause_of(&error)) {
         // Ignore the error: sending only fails if the host, which requested the move, has ended.

@@ -3,6 +3,7 @@
 use std::any::{Any, type_name};
 use std::future::Future;
 
+use noex_core::key::KeyCodec;
 use noex_core::mailbox::Info;
 use noex_core::process::catch;
 use noex_core::{ExitReason, ReplyTo, Wire};
@@ -76,6 +77,10 @@ pub trait GenServer: Sized + Send + 'static {
     ///
     /// With [`StateCodec::durable`], or `#[noex::server(durable)]`, the state also survives a crash.
     const STATE_CODEC: Option<StateCodec<Self>> = None;
+
+    /// Encodes the key that is passed to [`Store::read`](crate::Store::read).
+    #[doc(hidden)]
+    const KEY_CODEC: KeyCodec = KeyCodec::UNTYPED;
 
     /// Creates the state. The server handles no messages before this has finished.
     ///

@@ -15,6 +15,7 @@ mod calls;
 mod life;
 mod moving;
 mod versions;
+mod keys;
 mod held;
 mod destructors;
 mod init_errors;

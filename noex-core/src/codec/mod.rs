@@ -34,3 +34,4 @@ pub(crate) use payload::decode;
 pub(crate) use scope::{
     destination, export, export_again, export_on_trial, import, is_trial, keep_dropped,
 };
+pub(crate) use token::MARK;

@@ -8,7 +8,7 @@ pub(super) const NIL: u8 = 0xc0;
 
 /// The one byte that MessagePack never uses. It starts a value in a [marked](super::form::Form)
 /// form. Within such a value, it stands for `Some` before nil, and for real bytes before bytes.
-pub(super) const MARK: u8 = 0xc1;
+pub(crate) const MARK: u8 = 0xc1;
 
 /// The name of the newtype that stands for an extension type in `rmp-serde` and `rmpv`.
 pub(super) const EXTENSION: &str = "_ExtStruct";

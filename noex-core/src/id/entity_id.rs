@@ -2,8 +2,13 @@
 
 use std::fmt;
 
-use serde::Deserialize;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use smallvec::SmallVec;
+
+use crate::call::CallError;
+use crate::codec::decode_value;
+use crate::key::{self, Tree};
 
 /// Identifies an entity: a server that is addressed by a key, and started on first use.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -28,6 +33,14 @@ pub struct EncodedKey(pub SmallVec<[u8; 16]>);
 impl EncodedKey {
     /// The maximum size of a key, in bytes.
     pub const SIZE_MAX: usize = 1_024;
+
+    /// Returns the key as the `init` of its entity gets it.
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] if the key is not a `K`.
+    pub fn decode<K: Serialize + DeserializeOwned>(&self) -> Result<K, CallError> {
+        key::decode(self)
+    }
 }
 
 impl From<&[u8]> for EncodedKey {
@@ -36,33 +49,11 @@ impl From<&[u8]> for EncodedKey {
     }
 }
 
-/// Shows strings and integers by their value, and structs as lists. Other keys are shown as escaped
-/// bytes.
+/// Shows the key as a person would write it, such as `"ann"`, `["shop", 7]` or `Id(1)`. Text is
+/// quoted and escaped.
 impl fmt::Debug for EncodedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match crate::codec::decode_value::<Shown>(&self.0) {
-            Ok(shown) => shown.fmt(f),
-            Err(_other) => write!(f, "{}", self.0.escape_ascii()),
-        }
-    }
-}
-
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Shown {
-    Text(String),
-    Unsigned(u64),
-    Signed(i64),
-    List(Vec<Self>),
-}
-
-impl fmt::Debug for Shown {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Text(text) => text.fmt(f),
-            Self::Unsigned(number) => number.fmt(f),
-            Self::Signed(number) => number.fmt(f),
-            Self::List(parts) => parts.fmt(f),
-        }
+        let tree = decode_value(&self.0).unwrap_or_else(|_invalid| Tree::Bytes(self.0.to_vec()));
+        write!(f, "{tree}")
     }
 }

@@ -131,7 +131,8 @@ impl Store {
             Some(_) => decode_state(bytes).map(|state| *state),
             None => decode_value(bytes),
         };
-        let key = encode_key(&key)?;
+        let key = S::KEY_CODEC.encode(&key);
+        let key = key.map_err(|error| StoreError::Codec(cause_of(&error)))?;
         self.read_with(S::protocol(), key, decode).await
     }
 
@@ -390,7 +391,7 @@ impl Store {
     }
 }
 
-/// Encodes a key in the same way as noex-entity.
+/// Encodes the name of a server, or a key in the compact form.
 ///
 /// # Errors
 /// [`StoreError::Codec`] if that fails.

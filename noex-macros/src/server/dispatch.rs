@@ -30,6 +30,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         protocol(server).unwrap_or_default(),
         protocols(server),
         call_name(server),
+        super::entity::key_codec(server),
     ];
     let allow_attribute = Server::allow_attribute();
     quote! {

@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
 use noex_core::{LocalNode, Pid};
-use serde_json::Value;
 
 use crate::processes::global_names;
 
@@ -56,10 +54,11 @@ pub(super) fn for_each_name(node: &LocalNode, mut visit: impl FnMut(Pid, &dyn Fn
 }
 
 fn key_text(key: &EncodedKey) -> String {
-    match decode_value(&key.0) {
-        Ok(Value::String(text)) => text,
-        Ok(value) => value.to_string(),
-        Err(_binary) => key.0.iter().map(|byte| format!("{byte:02x}")).collect(),
+    let text = format!("{key:?}");
+    // A string that needs no escapes is shown without its quotes.
+    match text.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
+        Some(plain) if !plain.contains('\\') => plain.to_owned(),
+        Some(_) | None => text,
     }
 }
 

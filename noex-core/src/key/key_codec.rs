@@ -1,0 +1,67 @@
+//! `KeyCodec`: finds the bytes of a key from any value that is serialized like it.
+
+use std::any::type_name;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::encoding::{Compact, are_alike, decode, explain};
+use super::recorder::record;
+use super::tree::{Form, Tree};
+use crate::call::CallError;
+use crate::id::EncodedKey;
+
+/// Encodes keys for code that does not know their type, such as `Store::read`.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyCodec(fn(&Value<'_>) -> Result<EncodedKey, CallError>);
+
+/// A value of any type, as a function that returns its tree.
+type Value<'a> = dyn Fn(Form) -> Result<Tree, CallError> + 'a;
+
+impl KeyCodec {
+    /// For keys of an unknown type. It uses the form that almost all types get.
+    pub const UNTYPED: Self = Self(encode_untyped);
+
+    /// For keys of the type `K`.
+    #[must_use]
+    pub const fn of<K: Serialize + DeserializeOwned + Eq>() -> Self {
+        Self(encode_as::<K>)
+    }
+
+    /// Returns the bytes of the key that is serialized like `value`.
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] or [`CallError::TooLarge`] if no entity can have this key.
+    pub fn encode(self, value: &impl Serialize) -> Result<EncodedKey, CallError> {
+        self.0(&|form| record(value, form))
+    }
+}
+
+fn encode_untyped(value: &Value<'_>) -> Result<EncodedKey, CallError> {
+    let tree = value(Form::Compact)?;
+    let has_gap = !tree.find(Tree::has_gap).is_empty();
+    Ok(tree.encode(if has_gap { Form::Named } else { Form::Compact }))
+}
+
+fn encode_as<K>(value: &Value<'_>) -> Result<EncodedKey, CallError>
+where
+    K: Serialize + DeserializeOwned + Eq,
+{
+    let given = value(Form::Compact)?;
+    let bytes = given.encode(Form::Compact);
+    for form in [Form::Named, Form::Readable, Form::Compact] {
+        let Ok(key) = decode::<K>(&value(form)?.encode(form)) else {
+            continue;
+        };
+        let (compact, tree) = (Compact::of(&key)?, record(&key, Form::Compact)?);
+        if !are_alike(&compact.bytes, &bytes) {
+            continue;
+        }
+        if given.find(Tree::is_hidden_some).len() > tree.find(Tree::is_hidden_some).len() {
+            return Err(explain(given, Ok(tree), type_name::<K>()));
+        }
+        return Ok(compact.settle(&key)?.0);
+    }
+    // The value is no `K`, but an earlier version of the program may have had such keys.
+    encode_untyped(value)
+}
