@@ -475,3 +475,29 @@ async fn a_durable_server_drops_each_cast_of_a_handler_that_has_panicked() {
     };
     assert_eq!((message(&reason), drops.count()), ("first", 2));
 }
+
+#[derive(Serialize, Deserialize)]
+struct Ledger(Faulty);
+
+#[noex::server(durable, protocol = "ledger")]
+impl Ledger {
+    fn init(argument: Faulty) -> Self {
+        Self(argument)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_durable_server_drops_the_arguments_that_it_does_not_need() {
+    let (net, drops) = (cluster(1).await, Drops::default());
+    net.open_store("a").await.unwrap();
+    let start = || Ledger::start(drops.faulty()).name("ledger");
+    let test = async {
+        start().await.unwrap().stop().await.unwrap_err();
+        // The state is loaded now, so `init` does not run.
+        start().await.unwrap();
+        let refused = Ledger::start(drops.faulty()).name(FaultyName::Register);
+        refused.await.unwrap_err();
+    };
+    net.run_on("a", test).await;
+    assert_eq!(drops.count(), 3);
+}

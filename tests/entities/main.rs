@@ -19,6 +19,7 @@ mod keys;
 mod held;
 mod destructors;
 mod init_errors;
+mod remote_start;
 
 mod history;
 mod load;
