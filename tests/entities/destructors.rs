@@ -477,12 +477,16 @@ async fn a_durable_server_drops_each_cast_of_a_handler_that_has_panicked() {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Ledger(Faulty);
+struct Ledger {
+    #[serde(skip)]
+    _argument: Option<Faulty>,
+}
 
 #[noex::server(durable, protocol = "ledger")]
 impl Ledger {
     fn init(argument: Faulty) -> Self {
-        Self(argument)
+        let _argument = Some(argument);
+        Self { _argument }
     }
 }
 

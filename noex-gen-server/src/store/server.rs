@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use noex_core::effects::Effects;
 use noex_core::mailbox::Info;
-use noex_core::process::{DroppedReplies, Receiver};
+use noex_core::process::{Contained, DroppedReplies, Receiver};
 use noex_core::{ExitReason, NodeLocal};
 use tokio::time::timeout;
 
@@ -186,6 +186,7 @@ pub(crate) fn serve_named<S: GenServer>(
         ready,
     }: StartArgs<S>,
 ) -> impl Future<Output = Result<impl Future<Output = ExitReason> + Send, ExitReason>> + Send {
+    let first = Contained::new(first);
     Accepted::<S>::register_all();
     let server = ServerLoop::new(receiver);
     let item: Option<Arc<str>> = names.iter().find_map(|it| it.as_key()).map(Arc::from);
@@ -196,7 +197,7 @@ pub(crate) fn serve_named<S: GenServer>(
             let unnamed = "a durable server needs a name as the key of its state: add `.name(…)`";
             let item = item.ok_or_else(|| ExitReason::error(unnamed))?;
             let key = encode_key(&item).map_err(ExitReason::error)?;
-            start(server, Place { item, key }, Ok(first), ()).await
+            start(server, Place { item, key }, Ok(first.into_inner()), ()).await
         };
         let started = started.await;
         let failed = |reason: &ExitReason| Box::new((StartError::Init(reason.clone()), None));
@@ -220,9 +221,11 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
 ) -> Result<impl Future<Output = ExitReason> + Send, ExitReason> {
     let effects = Effects::new(Arc::clone(server.cx.process()));
     let state = async {
-        let state = match (first?, load(&server.cx, place, &effects).await?) {
-            (_, Some(state)) | (FirstState::Moved(state), None) => server.resume(*state),
-            (FirstState::New(args), None) => S::init(args, &mut server.cx).await?,
+        let first = Contained::new(first?);
+        let stored = load(&server.cx, place, &effects).await?;
+        let state = match stored.map_or_else(|| first.into_inner(), FirstState::Moved) {
+            FirstState::Moved(state) => server.resume(*state),
+            FirstState::New(args) => S::init(args, &mut server.cx).await?,
         };
         // The state from `init` is stored too, because `init` may return a different state next
         // time.
