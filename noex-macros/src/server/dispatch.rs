@@ -95,7 +95,8 @@ fn init(server: &Server) -> TokenStream {
     let waits = server.init.is_async.then(|| quote! { .await });
     let made = quote! { Self::init(#(#names,)* #context) #waits };
     let made = if server.init.is_fallible {
-        quote! { #made.map_err(|error| __noex::__private::exit_reason(error).reason()) }
+        let error = local("error");
+        quote! { #made.map_err(|#error| __noex::__private::exit_reason(#error).reason()) }
     } else {
         quote! { ::core::result::Result::Ok(#made) }
     };

@@ -61,8 +61,8 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
 
 /// Generates the constant of `impl GenServer` that lets `Store::read` encode the keys of an entity.
 pub(crate) fn key_codec(server: &Server) -> TokenStream {
-    let codec = quote! { ::noex::__private::KeyCodec };
-    let key = quote! { <Self as ::noex::entity::Entity>::Key };
+    let codec = quote! { __noex::__private::KeyCodec };
+    let key = quote! { <Self as __noex::entity::Entity>::Key };
     let entity = server.entity.iter().filter(|_| expand(server).is_ok());
     entity
         .map(|_| quote! { const KEY_CODEC: #codec = #codec::of::<#key>(); })
