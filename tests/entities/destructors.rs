@@ -216,7 +216,7 @@ async fn the_payload_of_a_panic_can_panic_when_it_is_dropped() {
     server.cast(work(|_cx| panic_any(Endless))).unwrap();
     assert!(message(&server.ended().await).contains("not a string"));
     let task = Task::spawn_unlinked(async { panic_any(Endless) });
-    let reason = task.await.map(|()| ()).unwrap_err();
+    let reason = task.await.unwrap_err();
     assert!(message(&reason).contains("not a string"));
 }
 

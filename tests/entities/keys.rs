@@ -326,6 +326,7 @@ async fn a_key_can_be_as_deep_as_any_value() {
 
 #[test]
 fn contract_c66_keys_of_the_released_version_keep_their_bytes() {
+    #[expect(clippy::needless_pass_by_value, reason = "the cases are shorter")]
     fn keeps<K: Wire + Eq + Clone + Debug>(key: K) {
         assert_eq!(bytes(&key), Ok(released(&key)), "{key:?}");
         let read = KeyCodec::of::<K>().encode(&key).unwrap();
@@ -476,6 +477,7 @@ async fn contract_c66_calls_alarms_and_reads_find_the_same_state_for_a_key() {
 
 #[test]
 fn a_key_is_shown_as_a_person_would_write_it() {
+    #[expect(clippy::needless_pass_by_value, reason = "the cases are shorter")]
     fn shown<K: Wire + Eq>(key: K) -> String {
         let (bytes, _) = Compact::of(&key).unwrap().settle(&key).unwrap();
         format!("{bytes:?}")
