@@ -84,7 +84,13 @@ compare_items() {
     local missing
     missing=$(comm -23 "$folder/old/items" "$folder/new/items")
     [[ -z $missing ]] || fail "$1 has items that the working tree lacks:"$'\n'"$missing"
+    missing=$(comm -23 <(list_features "$folder/source") <(list_features "$tree"))
+    [[ -z $missing ]] || fail "$1 has features that the working tree lacks: $missing"
     echo "all $(wc -l <"$folder/old/items") lines of its API are there"
+}
+
+list_features() {
+    sed -n '/^\[features\]/,/^$/s/ = .*//p' "$1/Cargo.toml" | sort
 }
 
 # Prints each documented item, member and trait implementation, without the names of parameters.
@@ -105,6 +111,13 @@ list_items() (
         my @items = /class="code-header">(.*?)<\/h[34]>/gs;
         push @items, /id="(?:variant\.[\w.]+\.field|structfield)\.\w+".*?(<code>.*?)<\/code>/gs;
         push @items, /class="rust item-decl">(.*?)<\/pre>/s if $page =~ /\b(fn|type|constant)\./;
+        # What programs may have listed completely is one line, so that an addition is noticed.
+        my ($declaration) = /class="rust item-decl">(.*?)<\/pre>/s;
+        push @items, $declaration =~ s/<summary.*?<\/summary>//gsr
+            if $page =~ /\b(enum|struct)\./ && $declaration !~ /non_exhaustive|private field/;
+        push @items, join " ", "requires", sort(/id="tymethod\.(\w+)"/g,
+            map { /id="associated\w+\.(\w+)"/g } /id="required-associated-\w+"(.*?)<h2/gs)
+            if $page =~ /\btrait\./;
         for (@items) {
             s/<div class="where">/ /g; s/<[^>]*>//g; s/ⓘ//; s/\b([a-z_]+::)+//g;
             s/&lt;/</g; s/&gt;/>/g; s/&amp;/&/g; s/&#39;/\x27/g;

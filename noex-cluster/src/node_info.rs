@@ -101,8 +101,7 @@ pub struct SessionStats {
     #[serde(default)]
     pub unhandled_received_bytes: usize,
     /// The flow control window: how many bytes of messages the other node may have in this node's
-    /// mailboxes. It applies separately to small and to large messages. 0 if the other node has no
-    /// flow control.
+    /// mailboxes. It applies separately to small and to large messages.
     #[serde(default)]
     pub window_bytes: usize,
 }

@@ -90,8 +90,8 @@ pub(crate) async fn serve() -> Result<(), Box<dyn Error>> {
     let child = |number: u32| ChildSpec::new(number.to_string(), || Child::start(()));
     let children = DistributedSupervisor::builder("children").children((0..ITEMS).map(child));
     children.min_hosts(3).start().await?;
-    // Only one node stands by. In `afe9743`, two would take the name at once, and the calls to the
-    // loser would fail.
+    // Only one node stands by. Two can take the name at once, and the calls to the loser then fail.
+    // No later release can prevent that between two nodes of `afe9743`.
     if *RUN % 3 != 2 {
         let named = ChildSpec::new("named", || Named::start(()).name(Global("named")));
         Supervisor::builder().child(named).start().await?;

@@ -1,4 +1,4 @@
-//! Pure: the frames of the flow control. They are only sent if both nodes support flow control.
+//! Pure: the frames of the flow control.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use noex_core::Target;

@@ -86,12 +86,9 @@ async fn contract_c80_the_routes_metrics_and_flags_of_each_release_stay() {
         let (old, new) = (metrics(old), metrics(new));
         assert!(old.len() > 30, "{old:?}");
         for (metric, labels) in old {
-            let new_labels = new.get(&metric).expect(&metric);
-            // A metric without samples shows no labels.
-            assert!(
-                new_labels.is_empty() || labels.is_subset(new_labels),
-                "{metric}"
-            );
+            if let (Some(old), Some(new)) = (labels, new.get(&metric).expect(&metric)) {
+                assert!(old.is_subset(new), "{metric}: {old:?}\n{new:?}");
+            }
         }
 
         for run in 0..2 {
@@ -137,14 +134,20 @@ fn body(port: u16, request: &str) -> String {
     rest.split_once("\r\n\r\n").unwrap().1.into()
 }
 
-/// Returns the keys of a JSON object, or nothing for any other text.
+/// Returns the paths in the nested objects of a JSON text, or nothing for any other text. The
+/// contents of lists are left out, because they differ from node to node.
 fn keys(text: &str) -> BTreeSet<String> {
     let object: BTreeMap<String, Value> = serde_json::from_str(text).unwrap_or_default();
-    object.into_keys().collect()
+    let paths = object.into_iter().flat_map(|(key, value)| {
+        let inner = keys(&value.to_string()).into_iter();
+        let inner: Vec<_> = inner.map(|it| format!("{key}.{it}")).collect();
+        inner.into_iter().chain([key])
+    });
+    paths.collect()
 }
 
-/// Returns the name and type of each metric, with the names of its labels.
-fn metrics(port: u16) -> BTreeMap<String, BTreeSet<String>> {
+/// Returns the name and type of each metric, with the names of its labels if it has samples.
+fn metrics(port: u16) -> BTreeMap<String, Option<BTreeSet<String>>> {
     let text = body(port, "GET /metrics");
     let metrics = text.split("# TYPE ").skip(1).map(|metric| {
         let (name, samples) = metric.split_once('\n').unwrap();
@@ -152,7 +155,9 @@ fn metrics(port: u16) -> BTreeMap<String, BTreeSet<String>> {
             .split_inclusive("=\"")
             .filter_map(|it| it.strip_suffix("=\""));
         let labels = before_values.filter_map(|it| it.rsplit(['{', ',']).next());
-        (name.into(), labels.map(String::from).collect())
+        let has_samples = samples.starts_with("noex_");
+        let labels = has_samples.then(|| labels.map(String::from).collect());
+        (name.into(), labels)
     });
     metrics.collect()
 }

@@ -19,10 +19,11 @@ fn first_release() -> Release {
 
 async fn assert_is_refused_as_newer(url: &str) {
     let error = noex_store::open(url).await.unwrap_err();
-    let StoreError::Invalid(message) = error else {
-        panic!("{error}")
-    };
-    assert!(message.contains("2.9 of a newer release"), "{message}");
+    let says_so = error.to_string().contains("2.9 of a newer release");
+    assert!(
+        says_so && matches!(error, StoreError::Invalid(_)),
+        "{error}"
+    );
 }
 
 #[tokio::test]

@@ -45,6 +45,6 @@ async fn contract_c80_the_latest_release_reads_what_was_migrated_and_written_sin
     let file = format!("file:{}/new.redb", folder.path().display());
     for url in [file, server.url() + "?options=-csearch_path%3Dnew"] {
         Program::current().run("write", &url).unwrap();
-        release.program().run("read", &url).unwrap();
+        release.program().run("read-again", &url).unwrap();
     }
 }
