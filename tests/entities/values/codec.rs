@@ -177,6 +177,9 @@ fn an_old_state_with_values_that_need_different_readings_loads() {
         rest: parts.into(),
     };
     assert_old_state_loads(&Internal::Made { value });
+    let nested = Value::Id(Id(7));
+    let list = [Untagged::Nested { nested }, Untagged::Binary(vec![1; 16])];
+    assert_old_state_loads(&list);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Values as messages, replies, and the states of movable and durable servers.
 
+use std::hash::{Hash, Hasher};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -75,6 +76,32 @@ impl Vault {
     #[call]
     fn value(&self) -> String {
         format!("{:?}", self.0)
+    }
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+struct AnyKey(Value);
+
+/// No random value has a NaN.
+impl Eq for AnyKey {}
+
+impl Hash for AnyKey {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        std::mem::discriminant(&self.0).hash(hasher);
+    }
+}
+
+struct Keyed(AnyKey);
+
+#[noex::server(entity)]
+impl Keyed {
+    fn init(key: AnyKey) -> Self {
+        Self(key)
+    }
+
+    #[call]
+    fn is_made_from(&self, seed: u64) -> bool {
+        self.0.0 == random::value(seed)
     }
 }
 
@@ -190,6 +217,28 @@ async fn contract_c66_random_messages_and_replies_come_back_equal_or_are_refused
             Err(error) => assert_rightly_refused(&value, &error),
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c66_random_keys_reach_init_unchanged_or_are_refused() {
+    let net = cluster(2).await;
+    net.run_on("a", Keyed::host(())).await.unwrap();
+    let mut reached = 0;
+    for seed in seeds(SEEDS) {
+        println!("seed {seed}");
+        let asked = async {
+            Keyed::of(AnyKey(random::value(seed)))
+                .is_made_from(seed)
+                .await
+        };
+        match net.run_on("b", asked).await {
+            Ok(true) => reached += 1,
+            Err(CallError::Codec(_) | CallError::TooLarge { .. }) => {}
+            other => panic!("{other:?}"),
+        }
+    }
+    println!("{reached} keys have reached their entities");
+    assert!(reached >= seeds(SEEDS).count() / 3);
 }
 
 #[tokio::test(start_paused = true)]
