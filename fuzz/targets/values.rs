@@ -14,7 +14,13 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| check(bytes));
 
 fn check(bytes: &[u8]) {
     let is_well_formed = decode_value::<IgnoredAny>(bytes).is_ok();
-    let Ok(value) = decode_state::<Value>(bytes) else {
+    // The repair of a state decodes it hundreds of times, so only some inputs get it.
+    let decoded = if bytes.len().is_multiple_of(16) {
+        decode_state::<Value>(bytes)
+    } else {
+        decode_value::<Value>(bytes)
+    };
+    let Ok(value) = decoded else {
         return;
     };
     assert!(is_well_formed);
