@@ -13,12 +13,16 @@ use serde::de::DeserializeOwned;
 
 use super::decoder::Decoder;
 use super::form::Form;
+use super::limits::DEPTH_MAX;
 use super::loss::lost_tokens;
 use super::token::{Position, Reader, Token};
 use super::trial::{Copier, Write, make_copy, write_as};
 
 /// The search decodes about this many bytes, but tries between 16 and 512 readings.
 const WORK_MAX: usize = 16 << 20;
+
+/// Limits the memory of the search. Later values keep their plain reading.
+const SITES_MAX: usize = 1 << 19;
 
 /// How many of the fields that were read last are candidates for a different reading.
 const FIELDS_MAX: usize = 64;
@@ -38,7 +42,7 @@ pub(super) struct Sites<'de> {
 
 struct Site<'de> {
     kind: Kind,
-    /// The last string before the value. Usually, that is the name of its field.
+    /// The name of the innermost field or variant around the value.
     field: &'de [u8],
     bytes: &'de [u8],
     address: String,
@@ -82,17 +86,15 @@ pub(super) fn keeps_bytes(input: Reader<'_>, decoded: Write<'_>) -> bool {
 
 impl<'de> Sites<'de> {
     pub(super) fn of(bytes: &'de [u8]) -> Self {
-        let (mut input, mut field, mut sites) = (Reader::new(bytes), &[][..], BTreeMap::new());
+        let (mut input, mut fields, mut sites) = (Reader::new(bytes), Vec::new(), BTreeMap::new());
         loop {
             let start = input;
-            let Ok(token) = input.token() else {
+            let has_room = sites.len() < SITES_MAX && fields.len() <= DEPTH_MAX;
+            let Some(token) = input.token().ok().filter(|_| has_room) else {
                 return Self { bytes, sites };
             };
+            let field = field_of(token, &mut fields);
             let (kind, bytes, (address, rest)) = match token {
-                Token::Text(text) => {
-                    field = text;
-                    continue;
-                }
                 Token::Bytes(it) if it.len() == 16 => (Kind::SixteenBytes, it, no_address(input)),
                 Token::Bytes(it) => (Kind::Bytes, it, no_address(input)),
                 Token::Array(0) => (Kind::EmptyArray, &[][..], no_address(input)),
@@ -190,6 +192,34 @@ impl<'de> Reading<'de> {
         let fields = fields.filter(|it| seen.insert(*it)).take(FIELDS_MAX);
         kinds.into_iter().chain(fields).collect()
     }
+}
+
+/// An array or a map that has been read in part.
+struct Level<'de> {
+    left: u64,
+    is_map: bool,
+    field: &'de [u8],
+}
+
+/// Returns the name of the field that the next `token` is in, and updates the open `levels`.
+fn field_of<'de>(token: Token<'de>, levels: &mut Vec<Level<'de>>) -> &'de [u8] {
+    let mut field = &[][..];
+    if let Some(level) = levels.last_mut() {
+        if let Token::Text(key) = token
+            && level.is_map
+            && level.left.is_multiple_of(2)
+        {
+            level.field = key;
+        }
+        (level.left, field) = (level.left - 1, level.field);
+    }
+    levels.push(Level {
+        left: token.children(),
+        is_map: matches!(token, Token::Map(_)),
+        field,
+    });
+    while levels.pop_if(|it| it.left == 0).is_some() {}
+    field
 }
 
 const fn no_address(rest: Reader<'_>) -> (String, Reader<'_>) {
