@@ -79,10 +79,24 @@ impl Connection {
                 }
             }
         }));
-        let identify = format!("SELECT {}, pg_backend_pid()", sql::SERVER);
+        Self::set_up(client, driver, host).await
+    }
+
+    async fn set_up(client: Client, driver: Driver, host: usize) -> Result<Self, BackendError> {
+        let identify = format!(
+            "SELECT {}, pg_backend_pid(), current_setting('synchronous_standby_names') <> ''",
+            sql::SERVER
+        );
         let row = client.query_typed_one(&identify, &[]).await;
-        let row = row.and_then(|row| Ok((row.try_get(0)?, row.try_get(1)?)));
-        let (id, pid) = row.map_err(|it| unavailable(&it))?;
+        let row = row.and_then(|row| Ok((row.try_get(0)?, row.try_get(1)?, row.try_get(2)?)));
+        let (id, pid, has_standby): (_, _, bool) = row.map_err(|it| unavailable(&it))?;
+        // A wait for the standby goes on after its client has left. If each retry added one, they
+        // would use up the server's connections. A user that may not see the waits goes on.
+        if has_standby && let Ok(Some(_)) = client.query_typed_opt(sql::STALLED, &[]).await {
+            return Err(BackendError::Unavailable(
+                "commits are waiting for the synchronous standby".into(),
+            ));
+        }
         let is_pooled = pooler::is_pooled(&client, pid).await;
         if !is_pooled {
             let set = client.batch_execute(&settings::for_session()).await;

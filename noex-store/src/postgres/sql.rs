@@ -47,6 +47,14 @@ pub(super) const GRANT: &str =
 /// same store id.
 pub(super) const SERVER: &str = "(extract(epoch FROM pg_postmaster_start_time()) * 1e6)::bigint";
 
+/// Returns a row if a request of this application has been waiting for the standby for most of the
+/// shortest time-out.
+pub(super) const STALLED: &str = "
+    SELECT FROM pg_stat_activity
+    WHERE wait_event = 'SyncRep' AND query_start < now() - interval '1.5 s'
+        AND usename = session_user AND application_name = current_setting('application_name')
+    LIMIT 1";
+
 /// Returns the database, and the quoted name of the database schema with the tables, if the
 /// `search_path` has one.
 pub(super) const LOCATION: &str = "

@@ -71,6 +71,35 @@ async fn fails_if_cancelled<T: Debug>(pair: &PostgresPair, request: Answer<'_, T
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn retries_without_the_standby_do_not_use_up_the_connections_of_the_server() {
+    let pair = PostgresPair::start(Replication::Synchronous).await;
+    let store = noex_store::open(&pair.url()).await.unwrap();
+    let lease = store.begin_lease().await.unwrap();
+    pair.proxy.cut(Cut::All);
+    let is_refused = async || {
+        let (renewed, kinds) = tokio::join!(store.renew(lease, &[]), store.kinds());
+        let errors = [renewed.unwrap_err(), kinds.unwrap_err()];
+        errors
+            .iter()
+            .all(|it| it.to_string().contains("synchronous standby"))
+    };
+    eventually("the cause is named", &is_refused).await;
+    let waiting = "pg_stat_activity WHERE wait_event = 'SyncRep'";
+    let before = pair.primary.count(waiting).await;
+    for _ in 0..3 {
+        is_refused().await;
+    }
+    assert_eq!(pair.primary.count(waiting).await, before);
+
+    pair.proxy.cut(Cut::Nothing);
+    eventually("the lease is renewed", async || {
+        store.renew(lease, &[]).await.is_ok()
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn contract_c65_a_former_primary_that_still_runs_answers_nothing() {
     let pair = PostgresPair::start(Replication::Synchronous).await;
     let only_old = noex_store::open(&pair.primary.url()).await.unwrap();
@@ -84,8 +113,10 @@ async fn contract_c65_a_former_primary_that_still_runs_answers_nothing() {
     let lease = write_all(&*late, [account.clone()]).await;
 
     let keys = [account.key.clone()];
-    fails_if_cancelled(&pair, only_old.renew(lease, &[])).await;
-    fails_if_cancelled(&pair, only_old.read(&keys)).await;
+    let (stored, renewed) = tokio::join!(only_old.read(&keys), only_old.renew(lease, &[]));
+    assert!(stored.is_err(), "{stored:?}");
+    let is_unknown = matches!(renewed, Err(BackendError::Unavailable(_)));
+    assert!(is_unknown, "{renewed:?}");
     eventually("the read is answered", async || {
         let (stored, _renewed) = tokio::join!(both.read(&keys), both.renew(own, &[]));
         let stored = stored.map(|mut it| it.remove(0).map(|it| it.row));
