@@ -11,6 +11,8 @@ use noex_core::process::EnterGuard;
 use noex_core::{ExitReason, LocalNode, NodeId};
 #[cfg(feature = "store")]
 use noex_gen_server::StoreError;
+#[cfg(feature = "cluster")]
+use noex_gen_server::store::ClusterName;
 use noex_gen_server::{ServerRef, Store};
 #[cfg(feature = "observe")]
 use noex_observe::Observer;
@@ -154,6 +156,7 @@ impl Node {
     pub async fn start(config: ClusterConfig) -> Result<Self, BindError> {
         let bound = Cluster::bind(config)?;
         let local = LocalNode::start(bound.node_id().clone());
+        local.extend(Arc::new(ClusterName(bound.cluster_name().into())));
         let registry = start_servers(&local).await;
         let cluster = bound.start_with_sync(&local, Arc::clone(&registry).initial_sync());
         Ok(Self::new(local, registry, cluster))
@@ -239,7 +242,8 @@ impl Node {
     /// Needs the feature `store`.
     ///
     /// # Errors
-    /// - [`StoreError::Invalid`] if the URL is not valid, or the node already has a store.
+    /// - [`StoreError::Invalid`] if the URL is not valid, if a running cluster with another name
+    ///   uses the store, or if the node already has a store.
     /// - [`StoreError::Unavailable`] if the file is in use or can't be written, or if the database
     ///   does not accept the connection. This method does not retry.
     /// - [`StoreError::Damaged`] if the file is damaged.

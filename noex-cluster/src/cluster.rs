@@ -94,6 +94,13 @@ impl BoundCluster {
         &self.node_id
     }
 
+    /// The name of the cluster.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cluster_name(&self) -> &str {
+        &self.config.cluster_name
+    }
+
     /// Joins `node` to the cluster.
     ///
     /// Messages to and from other nodes are handled on the current tokio runtime, and callbacks run

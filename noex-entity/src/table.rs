@@ -21,6 +21,7 @@ use noex_core::{CallError, Creation, Encoded, ExitReason, LocalNode, Pid, Signal
 use noex_gen_server::Request;
 use noex_gen_server::entity::{Unhandled, create, protocol_of};
 use noex_gen_server::moving::{LastState, seal_and_stop};
+use noex_gen_server::store::{Store, is_durable};
 use noex_gen_server::unencoded::{Unencoded, Unplaced};
 use noex_registry::{ItemHolder, ItemObserver, Registry};
 use parking_lot::{Mutex, RwLock};
@@ -174,6 +175,7 @@ impl<E: Entity> Table<E> {
     ) -> Result<Result<EntityProcess<E>, CallError>, Route> {
         self.locked(id.slot, |shard| match shard.route(node, node.creation()) {
             Route::Here => Ok(self.find_or_add(node, shard, &id.key)),
+            _ if is_durable::<E>() && has_lost_store(node) => Ok(Err(CallError::NoHost)),
             other => Err(other),
         })
     }
@@ -352,6 +354,9 @@ impl<E: Entity> Table<E> {
                 Ok(None)
             }
             Route::Node(holder) => {
+                if is_durable::<E>() {
+                    self.check_store(node, holder)?;
+                }
                 let target = Target::Entity {
                     node: holder,
                     id: Arc::clone(to),
@@ -360,6 +365,23 @@ impl<E: Entity> Table<E> {
             }
             Route::Hold | Route::Refuse => Err(CallError::NoProcess),
         }
+    }
+
+    /// Fails if this node has a store for these entities, and `holder` is not known to have the
+    /// same one. After [`CallError::NoConnection`], the message is held until that is known, or
+    /// until the slot has another holder.
+    fn check_store(&self, node: &LocalNode, holder: Creation) -> Result<(), CallError> {
+        let Some(store) = node.extension::<Store>() else {
+            return Ok(());
+        };
+        store
+            .check_not_lost()
+            .map_err(|_logged| CallError::NoHost)?;
+        let is_for_entities = self.hosting.read().is_some() || store.had_states_of(E::protocol());
+        if is_for_entities && !store.is_used_by(node, holder) {
+            return Err(CallError::NoConnection { sent: false });
+        }
+        Ok(())
     }
 
     fn hold(
@@ -585,6 +607,12 @@ impl<E: Entity> fmt::Debug for Table<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Table({})", E::protocol())
     }
+}
+
+/// Returns `true` if the node's store has lost against that of another node.
+fn has_lost_store(node: &LocalNode) -> bool {
+    let store = node.extension::<Store>();
+    store.is_some_and(|store| store.check_not_lost().is_err())
 }
 
 pub(crate) fn now() -> Instant {

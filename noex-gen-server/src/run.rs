@@ -254,7 +254,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
 }
 
 /// Registers the server under its names, or reports the error to the starter.
-pub(crate) fn register<S: GenServer>(
+fn register<S: GenServer>(
     names: Vec<Box<dyn Name>>,
     cx: &Context<S>,
     ready: ReplyTo<Result<(), FailedStart>>,

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use noex_core::{CallError, LocalNode, NameError, Pid};
+use noex_gen_server::store::{Store, is_durable};
 use noex_gen_server::{Address, Dest, GenServer, HolderChange, Name, Whereis};
 use tokio::time::timeout;
 
@@ -91,6 +92,9 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
     fn resolve(&self) -> Result<Address<S>, CallError> {
         let (node, registry) = current_registry()?;
         let name = registry.find(self.0.as_ref());
+        if is_durable::<S>() && Store::of(&node).is_ok_and(|it| it.check_not_lost().is_err()) {
+            return Err(CallError::NoHost);
+        }
         match name.holder {
             Some(holder) => Address::of_pid(node, holder),
             None if name.is_awaited => Err(CallError::Draining),

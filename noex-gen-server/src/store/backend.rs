@@ -17,6 +17,7 @@ use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
+use tokio::runtime::Handle;
 
 /// The answer of a backend. If the future is dropped, the request may still take effect.
 pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, BackendError>> + Send + 'a>>;
@@ -30,6 +31,12 @@ pub trait Backend: Debug + Send + Sync + 'static {
     /// Returns `true` if several nodes can use the store. Otherwise there is only one lease at a
     /// time, which needs no renewal and has a higher number than all earlier ones.
     fn is_shared(&self) -> bool;
+
+    /// Returns a runtime that runs no code of the application, if the backend has one. Then
+    /// `begin_lease` and `renew` are called on it, and must not depend on any other runtime.
+    fn lease_runtime(&self) -> Option<&Handle> {
+        None
+    }
 
     /// Creates a lease with a number that was never used before.
     fn begin_lease(&self) -> Answer<'_, u64>;

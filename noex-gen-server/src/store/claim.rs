@@ -21,6 +21,11 @@ use crate::Name;
 /// The `Key::kind` of the rows that store claims.
 pub(super) const CLAIMS: &str = "noex.claim";
 
+/// The first bytes of the keys of other rows of that kind. No name of an item starts with them,
+/// because they are not valid UTF-8.
+pub(super) const PROBE: u8 = 0xfe;
+pub(super) const ROSTER: u8 = 0xff;
+
 /// The limits of the delay between two attempts to take a claim that another node has.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
@@ -28,6 +33,14 @@ const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
 /// How long a node waits for a claim before it logs a warning. The lease of a crashed holder has
 /// expired by then.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
+
+/// Returns the key of a row that belongs to a lease. `prefix` is [`PROBE`] or [`ROSTER`].
+pub(super) fn reserved_key(prefix: u8, lease: u64) -> Key {
+    Key {
+        kind: CLAIMS.into(),
+        key: [&[prefix][..], &lease.to_be_bytes()].concat()[..].into(),
+    }
+}
 
 /// The exclusive right of this node to run an item (a slot of entities, or a named server). It
 /// lasts until all clones are dropped, or the node loses its lease.
@@ -161,9 +174,7 @@ impl Holder {
             due: None,
             data: Some(holder),
         };
-        let (tx, mut rx) = mpsc::channel(1);
-        self.lease.write(row, Arc::new(tx)).ok()?;
-        rx.recv().await
+        self.lease.write_and_wait(row).await
     }
 
     // The next two methods take the lock of the lease, because servers subscribe to `epoch` under

@@ -1,13 +1,16 @@
 //! `Connection`: retries the requests to a backend, and logs its outages.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use noex_core::{EventKind, LocalNode, report};
+use noex_core::{EventKind, LocalNode, report, task};
 use parking_lot::Mutex;
+use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
-use super::backend::{Backend, BackendError};
+use super::backend::{Backend, BackendError, Row};
+use super::claim::CLAIMS;
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -37,6 +40,15 @@ pub(super) struct Connection {
     reported: Mutex<Option<Instant>>,
     /// Counts the requests that are being retried: each of them holds a clone of this `Arc`.
     retrying: Arc<()>,
+    has_written_states: AtomicBool,
+}
+
+struct AbortOnDrop(AbortHandle);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }
 
 impl Connection {
@@ -46,7 +58,23 @@ impl Connection {
             stats: Mutex::default(),
             reported: Mutex::default(),
             retrying: Arc::default(),
+            has_written_states: AtomicBool::new(false),
         }
+    }
+
+    /// Runs `work` on the backend's runtime for leases, or in the current task if there is none.
+    /// Dropping the future stops the work.
+    pub(super) async fn on_lease_runtime<T: Send + 'static>(
+        &self,
+        node: &LocalNode,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        let Some(runtime) = self.backend.lease_runtime() else {
+            return work.await;
+        };
+        let running = task::spawn_on(runtime, task::within(node, work));
+        let _abort = AbortOnDrop(running.abort_handle());
+        running.await.expect("the backend keeps its runtime")
     }
 
     /// Repeats a request until its outcome is known.
@@ -76,11 +104,18 @@ impl Connection {
         outcome
     }
 
-    pub(super) fn count_commit(&self, rows: usize, time: Duration) {
+    pub(super) fn count_commit(&self, rows: &[Row], time: Duration) {
+        if !self.has_written_states() && rows.iter().any(|it| &*it.key.kind != CLAIMS) {
+            self.has_written_states.store(true, Ordering::Relaxed);
+        }
         let mut stats = self.stats.lock();
         stats.commits += 1;
-        stats.rows += rows as u64;
+        stats.rows += rows.len() as u64;
         stats.commit_time += time;
+    }
+
+    pub(super) fn has_written_states(&self) -> bool {
+        self.has_written_states.load(Ordering::Relaxed)
     }
 
     pub(super) fn stats(&self) -> StoreStats {

@@ -11,17 +11,22 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::backend::{Backend, BackendError, Key, Scan, StateInfo, due_of};
 use super::claim::{CLAIMS, Claim};
+use super::comparison::Comparisons;
 use super::connection::{Connection, StoreStats};
 use super::lease::Lease;
+use super::roster;
 use crate::GenServer;
 use crate::moving::{cause_of, decode_state};
 
 /// The maximum number of states that one listing request returns.
 const PAGE_SIZE: usize = 1_000;
+
+/// The delay before a probe that the store has refused is written again.
+const PROBE_DELAY: Duration = Duration::from_millis(500);
 
 /// The file or the database that keeps the states of a node's durable servers.
 ///
@@ -45,7 +50,8 @@ const PAGE_SIZE: usize = 1_000;
 /// ```
 #[derive(Debug, Clone)]
 pub struct Store {
-    connection: Arc<Connection>,
+    pub(super) connection: Arc<Connection>,
+    pub(super) comparisons: Arc<Comparisons>,
     status: watch::Sender<Status>,
     /// Counts the casts of durable servers that have not been sent yet: each of them holds a
     /// receiver of this channel.
@@ -55,8 +61,8 @@ pub struct Store {
 /// The status of this node's lease.
 ///
 /// ```text
-///   Leased ── lease removed ──────────────► Lost ───┬── new lease ──► Leased
-///      └───── another node reports that ──► CutOff ─┘
+///   Leased ── lease removed ─────────────────► Lost ── new lease ────────────────► Leased
+///      └───── only other nodes reach the store ──► CutOff ── new lease, and a write ──► Leased
 ///   any status ── the node stops ──► Closed
 /// ```
 #[derive(Debug, Clone)]
@@ -64,8 +70,8 @@ enum Status {
     Leased(Arc<Lease>),
     /// The lease with this number was lost. Servers that start wait for the next one.
     Lost(u64),
-    /// Other nodes can reach the store, but this node can't. It hands its slots and named servers
-    /// over to other nodes.
+    /// Other nodes can use the store, but this node can't renew, read or write. It hands its slots
+    /// and named servers over to other nodes.
     CutOff,
     Closed,
 }
@@ -81,7 +87,7 @@ pub enum StoreError {
     )]
     NoStore,
     /// The address of the store is not valid, the store has the schema of a newer release of noex,
-    /// or the node already has a store.
+    /// another cluster uses the store, or the node already has a store.
     #[error("invalid store: {0}")]
     Invalid(String),
     /// The store can't be used at the moment.
@@ -190,11 +196,28 @@ impl Store {
         }
         let connection = Arc::new(Connection::new(backend));
         let lease = Lease::begin(node, &connection).await?;
-        let status = watch::Sender::new(Status::Leased(Arc::clone(&lease)));
-        let store = Self {
-            connection,
-            status,
-            held_casts: watch::Sender::new(()),
+        let checked = async {
+            roster::check(&lease).await?;
+            let store = Self {
+                comparisons: Arc::new(Comparisons::new(node, lease.backend()).await?),
+                connection,
+                status: watch::Sender::new(Status::Leased(Arc::clone(&lease))),
+                held_casts: watch::Sender::new(()),
+            };
+            store.answer_comparisons(node).await?;
+            Ok::<_, StoreError>(store)
+        };
+        let checked = tokio::select! {
+            biased;
+            checked = Box::pin(checked) => checked,
+            () = Box::pin(lease.run()) => Err(BackendError::LeaseLost.into()),
+        };
+        let store = match checked {
+            Ok(store) => store,
+            Err(error) => {
+                let _expires_otherwise = lease.backend().close(lease.number).await;
+                return Err(error);
+            }
         };
         node.extend(Arc::new(store.clone()));
         // The task ends when the store is closed.
@@ -229,9 +252,7 @@ impl Store {
 
     /// Stops using the store at once.
     pub fn abort(&self) {
-        if let Status::Leased(lease) = self.status.send_replace(Status::Closed) {
-            lease.end(&ExitReason::Shutdown);
-        }
+        self.end(&ExitReason::Shutdown);
     }
 
     /// Waits until this node holds the claim on `item`, which is a slot of entities or the name of
@@ -244,6 +265,7 @@ impl Store {
                 Status::Leased(lease) => Claim::acquire(lease, item).await,
                 Status::Lost(_) | Status::CutOff => None,
                 Status::Closed => {
+                    self.check_not_lost()?;
                     return Err(StoreError::Unavailable("this node has stopped".into()));
                 }
             };
@@ -279,7 +301,32 @@ impl Store {
         }
     }
 
-    /// Returns `true` from [`cut_off`](Self::cut_off) until the node has a new lease.
+    /// Returns the number of this node's lease if its reads or writes fail.
+    #[must_use]
+    pub fn stalled_lease(&self) -> Option<u64> {
+        let lease = self.lease().filter(|it| it.is_stalled());
+        lease.map(|it| it.number)
+    }
+
+    /// Returns `true` after this node has written and read a row, and `false` if it can't now.
+    pub async fn probe(&self) -> bool {
+        match self.lease().filter(|it| !it.is_stalled()) {
+            Some(lease) => lease.probe().await,
+            None => false,
+        }
+    }
+
+    /// Records that another node has [probed](Self::probe) the store while `lease` was stalled.
+    /// Gives up the lease if that shows that only this node fails.
+    pub fn other_wrote(&self, lease: u64) {
+        let own = self.lease().filter(|it| it.number == lease);
+        if own.is_some_and(|it| it.handle_other_wrote()) {
+            self.set_status(Status::CutOff);
+        }
+    }
+
+    /// Returns `true` from the time that the node gives up its lease, until it has written under a
+    /// new one.
     #[must_use]
     pub fn is_cut_off(&self) -> bool {
         matches!(*self.status.borrow(), Status::CutOff)
@@ -342,6 +389,17 @@ impl Store {
         }
     }
 
+    /// Stops using the store, and ends its servers with `reason`.
+    pub(super) fn end(&self, reason: &ExitReason) {
+        if let Status::Leased(lease) = self.status.send_replace(Status::Closed) {
+            lease.end(reason);
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        matches!(*self.status.borrow(), Status::Closed)
+    }
+
     fn set_status(&self, next: Status) {
         self.status.send_modify(|status| {
             if !matches!(status, Status::Closed) {
@@ -354,6 +412,16 @@ impl Store {
         drop(self.status.subscribe().wait_for(is_reached).await);
     }
 
+    /// Lets servers use `lease`, and returns when it is given up. A node that was cut off must
+    /// write first, because it may be able to renew a lease without being able to write.
+    async fn offer(&self, lease: &Arc<Lease>) {
+        while self.is_cut_off() && !lease.probe().await {
+            sleep(PROBE_DELAY).await;
+        }
+        self.set_status(Status::Leased(Arc::clone(lease)));
+        self.until(|status| matches!(status, Status::CutOff)).await;
+    }
+
     /// Runs the current lease, and gets a new one whenever it is lost, until the store is closed.
     async fn run(self, mut lease: Arc<Lease>) {
         let node = lease.node.clone();
@@ -361,21 +429,24 @@ impl Store {
             loop {
                 tokio::select! {
                     biased;
-                    () = self.until(|status| matches!(status, Status::CutOff)) => {}
-                    () = lease.run() => self.set_status(Status::Lost(lease.number)),
+                    () = self.offer(&lease) => {}
+                    () = lease.run() => {}
+                    never = roster::keep(&lease) => match never {},
+                }
+                if !self.is_cut_off() {
+                    self.set_status(Status::Lost(lease.number));
                 }
                 report!(
                     warn,
                     node,
                     EventKind::LeaseLost,
-                    "lease in the store lost, because this node was paused or could not reach the \
+                    "lease in the store lost, because this node was paused or could not use the \
                      store: ending its servers; they start again from their stored states"
                 );
                 lease.end(&ExitReason::error(BackendError::LeaseLost));
                 let begin = || Lease::begin(&node, &self.connection);
                 let next = self.connection.retry(&node, begin).await;
                 lease = next.expect("`begin` only fails if the store is unavailable");
-                self.set_status(Status::Leased(Arc::clone(&lease)));
             }
         };
         tokio::select! {

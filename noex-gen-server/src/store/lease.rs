@@ -7,20 +7,30 @@ use std::convert::Infallible;
 use std::fmt;
 use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 
 use noex_core::{ExitReason, LocalNode};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::coop::consume_budget;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::backend::{BackendError, Key, Row, StoredRow};
+use super::backend::{Backend, BackendError, Key, Row, StoredRow};
+use super::claim::{PROBE, reserved_key};
 use super::connection::Connection;
 use super::lease_watch::{LeaseWatch, OWN_LEASE_TIME};
+use super::stall::Stall;
 use super::write_queue::WriteQueue;
 
 /// The maximum number of keys in one read.
 const READ_KEYS_MAX: usize = 64;
+
+/// For how long the lease is renewed while the application's runtime runs no tasks. It then expires
+/// after 15 s in all, when other nodes consider this one down by default.
+const BLOCKED_TIME_MAX: Duration = Duration::from_secs(12);
+
+/// How often the application's runtime shows that it runs tasks.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Returns `true` if a server has ended only because its node has lost its lease. Supervisors do
 /// not count this as a failure of the server.
@@ -56,6 +66,8 @@ pub(super) struct Lease {
     /// Used to wait for all pending writes: each write holds a receiver of this channel until its
     /// writer knows the outcome.
     unconfirmed: watch::Sender<()>,
+    /// When the application's runtime last ran the task of this lease.
+    progress: watch::Sender<Instant>,
 }
 
 /// The mutable state of a lease. Its queues need no size limit, because each server has at most one
@@ -71,6 +83,8 @@ pub(super) struct State {
     /// The time until which this node may rely on the lease. `None` if the lease needs no renewal.
     valid_until: Option<Instant>,
     watch: LeaseWatch,
+    read_stall: Stall,
+    write_stall: Stall,
 }
 
 impl Lease {
@@ -79,7 +93,9 @@ impl Lease {
         connection: &Arc<Connection>,
     ) -> Result<Arc<Self>, BackendError> {
         let sent = Instant::now();
-        let number = connection.backend.begin_lease().await;
+        let backend = Arc::clone(&connection.backend);
+        let begin = async move { backend.begin_lease().await };
+        let number = connection.on_lease_runtime(node, begin).await;
         let state = State {
             claims: BTreeMap::new(),
             locked: BTreeMap::new(),
@@ -87,6 +103,8 @@ impl Lease {
             reads: VecDeque::new(),
             valid_until: None,
             watch: LeaseWatch::default(),
+            read_stall: Stall::Working,
+            write_stall: Stall::Working,
         };
         let lease = Self {
             number: number.map_err(|error| BackendError::Unavailable(error.to_string()))?,
@@ -96,6 +114,7 @@ impl Lease {
             has_writes: Notify::new(),
             has_reads: Notify::new(),
             unconfirmed: watch::Sender::new(()),
+            progress: watch::Sender::new(Instant::now()),
         };
         if lease.is_shared() {
             lease.extend(sent);
@@ -104,10 +123,13 @@ impl Lease {
     }
 
     /// Renews the lease, and sends the queued requests. Returns when the lease is lost.
-    pub(super) async fn run(&self) {
+    pub(super) async fn run(self: &Arc<Self>) {
+        let lease = Arc::clone(self);
+        let renew = async move { lease.renew_forever().await };
         tokio::select! {
             biased;
-            _lost = self.renew_forever() => {}
+            never = self.show_progress() => match never {},
+            _lost = self.connection.on_lease_runtime(&self.node, renew) => {}
             _lost = self.read_forever() => {}
             _lost = self.write_forever() => {}
         }
@@ -125,6 +147,10 @@ impl Lease {
         self.state.lock().as_mut().map(work)
     }
 
+    pub(super) fn backend(&self) -> &dyn Backend {
+        &*self.connection.backend
+    }
+
     pub(super) fn is_shared(&self) -> bool {
         self.connection.backend.is_shared()
     }
@@ -136,6 +162,47 @@ impl Lease {
 
     pub(super) fn is_removed(&self, other: u64) -> bool {
         self.with(|state| state.watch.is_removed(other, Instant::now().into_std())) == Some(true)
+    }
+
+    /// See [`LeaseWatch::beats`].
+    pub(super) fn beats(&self) -> Option<BTreeMap<u64, u64>> {
+        self.with(|state| state.watch.beats())?
+    }
+
+    /// Returns `true` if the last read or the last write has failed.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.with(|state| [state.read_stall, state.write_stall] != [Stall::Working; 2])
+            == Some(true)
+    }
+
+    /// See [`Stall::handle_other_wrote`].
+    pub(super) fn handle_other_wrote(&self) -> bool {
+        let now = Instant::now().into_std();
+        self.with(|state| {
+            state.read_stall.handle_other_wrote(now) | state.write_stall.handle_other_wrote(now)
+        }) == Some(true)
+    }
+
+    /// Writes and reads a row without data. Returns `false` if the lease has ended, or if an
+    /// earlier probe is still queued.
+    pub(super) async fn probe(&self) -> bool {
+        let key = reserved_key(PROBE, self.number);
+        let row = Row {
+            key: key.clone(),
+            version: 1,
+            format: 0,
+            due: None,
+            data: None,
+        };
+        self.write_and_wait(row).await == Some(true) && self.read(key).await.is_ok()
+    }
+
+    /// Writes a row. Returns whether it is stored, or `None` if the lease has ended, or if the row
+    /// has replaced a queued one.
+    pub(super) async fn write_and_wait(&self, row: Row) -> Option<bool> {
+        let (tx, mut rx) = mpsc::channel::<bool>(1);
+        self.write(row, Arc::new(tx)).ok()?;
+        rx.recv().await
     }
 
     /// Queues a row, and returns its version. See [`WriteQueue::push`].
@@ -164,8 +231,58 @@ impl Lease {
     /// Records that a renewal that was `sent` at this time has succeeded.
     fn extend(&self, sent: Instant) {
         let end = sent + OWN_LEASE_TIME;
-        self.with(|state| state.valid_until = Some(end));
-        self.node.renew_store_lease(end - self.node.started());
+        // Under the lock, because a lease that has ended must not extend the next one.
+        self.with(|state| {
+            state.valid_until = Some(end);
+            self.node.renew_store_lease(end - self.node.started());
+        });
+    }
+
+    async fn show_progress(&self) -> Infallible {
+        while self.backend().lease_runtime().is_some() {
+            self.progress.send_replace(Instant::now());
+            sleep(PROGRESS_INTERVAL).await;
+        }
+        pending().await
+    }
+
+    /// Waits while the application's runtime has been blocked for too long.
+    async fn wait_for_progress(&self) {
+        let mut progress = self.progress.subscribe();
+        let waited = progress.borrow_and_update().elapsed();
+        if self.backend().lease_runtime().is_some() && waited > BLOCKED_TIME_MAX {
+            tracing::warn!(
+                ?waited,
+                "runtime blocked or paused: the lease in the store is not renewed until it runs \
+                 tasks again, and other nodes may take over the durable servers"
+            );
+            progress.changed().await.expect("`self` has the sender");
+        }
+    }
+
+    /// Repeats a read or a write until its outcome is known, and records its failures in `stall`.
+    async fn retry<T, F>(
+        &self,
+        stall: fn(&mut State) -> &mut Stall,
+        request: impl Fn() -> F,
+    ) -> Result<T, BackendError>
+    where
+        F: Future<Output = Result<T, BackendError>>,
+    {
+        let attempt = || async {
+            let sent = Instant::now().into_std();
+            let outcome = request().await;
+            let has_failed = matches!(outcome, Err(BackendError::Unavailable(_)));
+            self.with(|state| {
+                if has_failed {
+                    stall(state).handle_failure(sent);
+                } else {
+                    stall(state).handle_success();
+                }
+            });
+            outcome
+        };
+        self.connection.retry(&self.node, attempt).await
     }
 
     async fn renew_forever(&self) -> Option<Infallible> {
@@ -173,17 +290,18 @@ impl Lease {
             return pending().await;
         }
         let renew = || async {
+            self.wait_for_progress().await;
             let sent = Instant::now();
             let expired = self.with(|state| state.watch.expired(sent.into_std()));
             let expired = expired.ok_or(BackendError::LeaseLost)?;
             let beats = self.connection.backend.renew(self.number, &expired).await?;
             self.extend(sent);
-            Ok(beats)
+            Ok((sent.into_std(), beats))
         };
         loop {
-            let beats = self.connection.retry(&self.node, renew).await.ok()?;
+            let (sent, beats) = self.connection.retry(&self.node, renew).await.ok()?;
             let now = Instant::now().into_std();
-            let next = self.with(|state| state.watch.handle_answer(&beats, now))?;
+            let next = self.with(|state| state.watch.handle_answer(sent, &beats, now))?;
             sleep_until(next.into()).await;
         }
     }
@@ -199,7 +317,7 @@ impl Lease {
                 continue;
             }
             let read = || self.read_batch(&keys);
-            let rows = self.connection.retry(&self.node, read).await.ok()?;
+            let rows = self.retry(|it| &mut it.read_stall, read).await.ok()?;
             for (reader, row) in readers.into_iter().zip(rows) {
                 let _reader_has_ended = reader.send(row);
             }
@@ -266,16 +384,15 @@ impl Lease {
                 .write(self.number, Arc::clone(&rows))
         };
         let began = Instant::now();
-        let refused = self.connection.retry(&self.node, write).await?;
-        self.connection.count_commit(rows.len(), began.elapsed());
+        let refused = self.retry(|it| &mut it.write_stall, write).await?;
+        self.connection.count_commit(&rows, began.elapsed());
         Ok(refused)
     }
 
     async fn confirm(stored: Vec<Write>) {
         for (row, (writer, _unconfirmed)) in stored {
             writer.stored(row.version);
-            // Yield regularly, so that a large batch does not delay the lease renewal or the next
-            // batch.
+            // Yield regularly, so that a large batch does not delay the reads or the next batch.
             consume_budget().await;
         }
     }

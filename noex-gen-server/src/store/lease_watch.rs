@@ -19,10 +19,14 @@ pub(super) const OWN_LEASE_TIME: Duration = Duration::from_millis(2_940);
 
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The longest tolerated gap between two answers of the store. After a longer gap, the expiry of
-/// all leases starts over, because the store may have been down, so that no node could renew its
-/// lease.
+/// The longest tolerated gap between an answer of the store and the next request that succeeds.
+/// After a longer gap, the expiry of all leases starts over, because the store may have been down,
+/// so that no node could renew its lease.
 const GAP_MAX: Duration = Duration::from_millis(1_500);
+
+/// The most that the time between two answers counts towards an expiry. So if the store is slow,
+/// other nodes still have several attempts to renew their leases.
+const STEP_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct LeaseWatch {
@@ -32,16 +36,25 @@ pub(super) struct LeaseWatch {
 }
 
 impl LeaseWatch {
-    /// Records the answer to a renewal. Returns the time at which the next renewal is due.
-    pub(super) fn handle_answer(&mut self, beats: &[Beat], now: Instant) -> Instant {
+    /// Records the answer to a renewal that was `sent` at this time. Returns the time at which the
+    /// next renewal is due.
+    pub(super) fn handle_answer(&mut self, sent: Instant, beats: &[Beat], now: Instant) -> Instant {
+        let counted_until = self.answered.map_or(now, |at| at + STEP_MAX);
+        let not_counted = now.saturating_duration_since(counted_until);
         let expiry = |beat: &Beat| match self.beats.get(beat) {
-            Some(at) if self.is_current(now) => (*beat, *at),
+            Some(at) if self.is_current(sent) => (*beat, *at + not_counted),
             Some(_) | None => (*beat, now + LEASE_TIME),
         };
         self.beats = beats.iter().map(expiry).collect();
         self.answered = Some(now);
         let expiries = self.beats.values().copied().filter(|at| *at > now);
-        expiries.fold(now + RENEWAL_INTERVAL, Instant::min)
+        expiries.fold(sent + RENEWAL_INTERVAL, Instant::min)
+    }
+
+    /// Returns the beat of each lease in the store's last answer, if there was one.
+    pub(super) fn beats(&self) -> Option<BTreeMap<u64, u64>> {
+        let beats = self.beats.keys().map(|it| (it.lease, it.beat));
+        self.answered.map(|_| beats.collect())
     }
 
     pub(super) fn expired(&self, now: Instant) -> Vec<Beat> {
@@ -74,10 +87,8 @@ mod tests {
             tokio::time::Instant::now().into_std(),
         );
         for &(at, beat) in answers {
-            watch.handle_answer(
-                &[Beat { lease: 7, beat }],
-                start + Duration::from_millis(at),
-            );
+            let at = start + Duration::from_millis(at);
+            watch.handle_answer(at, &[Beat { lease: 7, beat }], at);
         }
         !watch
             .expired(start + Duration::from_millis(millis))
@@ -89,6 +100,24 @@ mod tests {
         let answers = [(0, 1), (1_000, 2), (2_000, 2), (3_000, 2)];
         assert!(!has_expired(&answers, 3_999));
         assert!(has_expired(&answers, 4_000));
+    }
+
+    #[test]
+    fn a_lease_expires_after_four_answers_however_slow_they_are() {
+        for millis in [1_100, 1_900, 10_000] {
+            let (mut watch, mut sent) = (
+                LeaseWatch::default(),
+                tokio::time::Instant::now().into_std(),
+            );
+            for _ in 0..4 {
+                assert_eq!(watch.expired(sent), []);
+                let now = sent + Duration::from_millis(millis);
+                let due = watch.handle_answer(sent, &[Beat { lease: 7, beat: 1 }], now);
+                assert!(due <= now, "the next renewal is sent at once");
+                sent = now;
+            }
+            assert_eq!(watch.expired(sent).len(), 1);
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The life cycle of a durable server, and the methods of its context.
 
 use std::any::type_name;
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -8,20 +9,24 @@ use std::time::{Duration, SystemTime};
 use noex_core::effects::Effects;
 use noex_core::mailbox::Info;
 use noex_core::process::{Contained, DroppedReplies, Receiver};
-use noex_core::{ExitReason, NodeLocal};
+use noex_core::{ExitReason, LocalNode, NameError, NodeLocal, Pid, effects};
 use tokio::time::timeout;
 
 use super::backend::{Key, Row, due_of, time_of};
+use super::comparison::Subject;
 use super::handle::{Store, encode_key};
 use super::record::{NewerFormat, Place, Record};
 use crate::entity::ExitHook;
 use crate::moving::{FirstState, cause_of, check_state, decode_state, encode_state};
-use crate::run::{ServerLoop, StartArgs, register, run_loop};
-use crate::{Accepted, Context, Flow, GenServer, Request, StartError};
+use crate::run::{ServerLoop, StartArgs, run_loop};
+use crate::{Accepted, Context, Flow, GenServer, Name, Request, StartError};
 
 /// How long an ending server waits for its remaining casts to be sent. The wait is limited because
 /// their receivers may be moving, and may themselves be waiting for this server to move.
 const LAST_CASTS_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// How long a starting server waits for a name that a node with the wrong store is releasing.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The message that a durable server receives when its [alarm](Context::alarm_at) is due. Handle it
 /// with `#[info] fn ring(&mut self, _alarm: Alarm)`.
@@ -190,9 +195,13 @@ pub(crate) fn serve_named<S: GenServer>(
     Accepted::<S>::register_all();
     let server = ServerLoop::new(receiver);
     let item: Option<Arc<str>> = names.iter().find_map(|it| it.as_key()).map(Arc::from);
-    let ready = register(names, &server.cx, ready);
+    let (node, pid, mut names) = (server.cx.node().clone(), server.cx.pid(), names.into());
+    let registered = register(&node, pid, &mut names);
     Box::pin(async move {
-        let ready = ready.ok_or(ExitReason::Normal)?;
+        if let Err(refused) = take_from_wrong_store(&node, pid, names, registered).await {
+            effects::immediately(|| ready.send(Err(NodeLocal(Box::new(refused)))));
+            return Err(ExitReason::Normal);
+        }
         let started = async {
             let unnamed = "a durable server needs a name as the key of its state: add `.name(…)`";
             let item = item.ok_or_else(|| ExitReason::error(unnamed))?;
@@ -210,6 +219,48 @@ pub(crate) fn serve_named<S: GenServer>(
         );
         started
     })
+}
+
+/// Registers and removes `names`. After an error, the refused name is the first one.
+fn register(
+    node: &LocalNode,
+    pid: Pid,
+    names: &mut VecDeque<Box<dyn Name>>,
+) -> Result<(), NameError> {
+    while let Some(name) = names.front() {
+        name.register(node, pid)?;
+        names.pop_front();
+    }
+    Ok(())
+}
+
+/// If another node holds one of the `names`, compares the stores of the two nodes. If that node
+/// loses, registers the name when it is released. Returns the error of the start otherwise.
+async fn take_from_wrong_store(
+    node: &LocalNode,
+    pid: Pid,
+    mut names: VecDeque<Box<dyn Name>>,
+    mut registered: Result<(), NameError>,
+) -> Result<(), (StartError, Option<Box<dyn Name>>)> {
+    while let Err(error) = registered {
+        let mut is_released = false;
+        if let (&NameError::Taken(holder), Ok(store)) = (&error, Store::of(node))
+            && holder.creation() != node.creation()
+        {
+            let has_won = store.contest(node, holder.creation(), Subject::Name).await;
+            let lost = |error| (StartError::Init(ExitReason::error(error)), None);
+            store.check_not_lost().map_err(lost)?;
+            let released = has_won.then(|| names[0].released(node, holder)).flatten();
+            if let Some(released) = released {
+                is_released = timeout(RELEASE_TIMEOUT, released).await.is_ok();
+            }
+        }
+        if !is_released {
+            return Err((StartError::of_name(&error, pid), names.pop_front()));
+        }
+        registered = register(node, pid, &mut names);
+    }
+    Ok(())
 }
 
 /// Loads or creates the state of a server, and returns the future that runs its message loop.

@@ -8,6 +8,7 @@ mod hosts;
 mod connection;
 mod settings;
 mod pooler;
+mod lease_thread;
 mod address;
 mod tls;
 

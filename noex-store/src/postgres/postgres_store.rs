@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::address::Address;
 use super::channel::{Channel, Database, Role};
 use super::connection::{Connection, Parameters, within};
+use super::lease_thread::LeaseThread;
 use super::{hosts, migrations, sql};
 use crate::schema::NewerSchema;
 
@@ -44,6 +45,7 @@ pub(crate) struct PostgresStore {
     writes: Arc<Channel>,
     reads: Channel,
     purge: JoinHandle<()>,
+    lease_thread: LeaseThread,
 }
 
 impl PostgresStore {
@@ -57,14 +59,11 @@ impl PostgresStore {
     }
 
     async fn connect(address: &Address) -> Result<Result<Self, NewerSchema>, BackendError> {
-        let leases = hosts::first_of(address.hosts(), 0, |host| async move {
-            let connection = open_patiently(address, host).await?;
-            if address.hosts() > 1 {
-                migrations::confirm_primary(&connection).await?;
-            }
-            Ok(connection)
-        });
-        let leases = leases.await?;
+        let lease_thread = LeaseThread::start().await;
+        let lease_thread = lease_thread.map_err(|it| BackendError::Unavailable(it.to_string()))?;
+        // A connection is driven by the runtime on which it was opened.
+        let leases = task::spawn_on(&lease_thread.runtime, open_primary(address.clone()));
+        let leases = leases.await.expect("the thread runs")?;
         let connect = || open_patiently(address, leases.server.host);
         let (writes, reads) = tokio::try_join!(connect(), connect())?;
         let (tables, schema) = migrations::prepare(&writes, address).await?;
@@ -88,6 +87,7 @@ impl PostgresStore {
             reads: channel(reads, Role::States, REQUEST_TIMEOUT),
             purge: task::spawn_on(&Handle::current(), purge(Arc::clone(&writes))),
             writes,
+            lease_thread,
         }))
     }
 }
@@ -99,6 +99,10 @@ impl Backend for PostgresStore {
 
     fn is_shared(&self) -> bool {
         true
+    }
+
+    fn lease_runtime(&self) -> Option<&Handle> {
+        Some(&self.lease_thread.runtime)
     }
 
     fn begin_lease(&self) -> Answer<'_, u64> {
@@ -231,6 +235,18 @@ impl Drop for PostgresStore {
     fn drop(&mut self) {
         self.purge.abort();
     }
+}
+
+async fn open_primary(address: Address) -> Result<Connection, BackendError> {
+    let address = &address;
+    let connection = hosts::first_of(address.hosts(), 0, |host| async move {
+        let connection = open_patiently(address, host).await?;
+        if address.hosts() > 1 {
+            migrations::confirm_primary(&connection).await?;
+        }
+        Ok(connection)
+    });
+    connection.await
 }
 
 /// Repeats a login that hangs, because the next attempt may choose another address of the host.

@@ -17,8 +17,11 @@ mod settings;
 mod pooler;
 mod failover;
 mod cluster;
+mod leases;
+mod mixed_stores;
 mod releases;
 
+mod bank;
 mod checker;
 mod nodes;
 mod note;

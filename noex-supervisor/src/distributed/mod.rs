@@ -24,6 +24,7 @@ mod host_order;
 mod placement;
 mod builder;
 mod server;
+mod host_store;
 #[doc(hidden)]
 #[expect(
     clippy::exhaustive_enums,

@@ -8,15 +8,17 @@ use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report, task};
-use noex_gen_server::store::NewerFormat;
+use noex_gen_server::store::{NewerFormat, Store};
 use noex_gen_server::{CastError, Context, Flow, GenServer, ServerRef, Start};
 use noex_registry::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder, Registry};
 use serde::{Deserialize, Serialize};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::builder::DistributedSupervisorBuilder;
 use super::client::{DistributedChildInfo, DistributedSupervisorCall};
 use super::host_order::Seed;
+use super::host_store::HostStore;
 use super::placement::{Input, ItemId, Offer, Output, OwnOffer, Placement, Settings};
 use super::servers::{AnyState, Cause, Change, Decoded, End, ItemEnded, Servers};
 use super::transfers::Transfers;
@@ -124,40 +126,6 @@ enum Role {
     Stopping,
 }
 
-/// The store of a host, and the format numbers of its durable items.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-struct HostStore {
-    id: u64,
-    /// Whether the store is shared between nodes. If hosts use different stores, a shared store
-    /// wins over a local one. Otherwise the store of the oldest host wins.
-    is_shared: bool,
-    since: Duration,
-    formats: BTreeMap<ItemId, u32>,
-}
-
-impl HostStore {
-    fn of(servers: &dyn Servers, node: &LocalNode) -> Option<Self> {
-        let backend = servers.store()?.backend();
-        let with_format = |item: ItemId| servers.format(&item).map(|format| (item, format));
-        let formats: BTreeMap<_, _> = servers
-            .items()
-            .into_iter()
-            .filter_map(with_format)
-            .collect();
-        (!formats.is_empty()).then(|| Self {
-            id: backend.id(),
-            is_shared: backend.is_shared(),
-            since: node.wall_clock(),
-            formats,
-        })
-    }
-
-    fn wins_over(&self, other: &Self) -> bool {
-        let rank = |it: &Self| (!it.is_shared, it.since, it.id);
-        self.id != other.id && rank(self) < rank(other)
-    }
-}
-
 /// Posted to a host when it is time to check its store.
 struct CheckStore;
 
@@ -187,6 +155,10 @@ pub struct HostMessage {
     /// host leaves the process group of the hosts.
     #[serde(default)]
     host: Option<Pid>,
+    /// The sender's lease, if its reads or writes fail. This is a field instead of a kind of
+    /// content, because older releases ignore unknown fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    stalled_lease: Option<u64>,
     content: Content,
 }
 
@@ -217,11 +189,13 @@ enum Content {
     /// Asks the receiver to send `Store` and `Items` again. The sender either never received them,
     /// or discarded them while it considered the receiver down.
     Introduce,
-    /// The sender could not renew this lease in the store.
+    /// The sender could not renew this lease in the store, or could not read or write under it.
     LeaseOverdue(u64),
     /// The reply to `LeaseOverdue`. Sent only if the sender can reach the store, and the lease has
     /// been removed from it.
     LeaseRemoved(u64),
+    /// The reply to a message with this `stalled_lease`: the sender has just written and read.
+    Wrote(u64),
 }
 
 /// A message that a background task posts to its supervisor.
@@ -233,6 +207,8 @@ enum Posted {
     StateSent(OwnOffer, Option<usize>),
     /// It is time to log the items that were taken over.
     LogTakeovers,
+    /// This node could write and read, after another host has reported that this lease is stalled.
+    Probed(Creation, u64),
 }
 
 impl Posted {
@@ -586,6 +562,10 @@ impl DistributedSupervisor {
         let message = HostMessage {
             from: cx.node().creation(),
             host: Some(cx.pid()),
+            stalled_lease: match content {
+                Content::LeaseOverdue(_) => self.servers.store().and_then(Store::stalled_lease),
+                _ => None,
+            },
             content,
         };
         // If the message is lost, the placement tries again after a time-out.
@@ -611,17 +591,16 @@ impl DistributedSupervisor {
             Content::Store(store) => return self.store_announced(from, store, cx),
             Content::Introduce => return self.introduce(from, cx),
             Content::LeaseOverdue(lease) => {
-                if self.servers.store().is_some_and(|it| it.is_removed(lease)) {
+                if self.store_of(from).is_some_and(|it| it.is_removed(lease)) {
                     self.send(from, Content::LeaseRemoved(lease), cx);
                 }
                 return;
             }
             Content::LeaseRemoved(lease) => {
-                return self
-                    .servers
-                    .store()
-                    .into_iter()
-                    .for_each(|it| it.cut_off(lease));
+                return self.store_of(from).map_or((), |it| it.cut_off(lease));
+            }
+            Content::Wrote(lease) => {
+                return self.store_of(from).map_or((), |it| it.other_wrote(lease));
             }
             Content::Offer {
                 item,
@@ -667,7 +646,7 @@ impl DistributedSupervisor {
     }
 
     fn introduce(&self, node: Creation, cx: &Context<Self>) {
-        if let Some(store) = self.own_store.clone() {
+        if let Some(store) = self.announced_store() {
             self.send(node, Content::Store(store), cx);
         }
         self.send(node, Content::Items(self.servers.items()), cx);
@@ -770,6 +749,7 @@ impl DistributedSupervisor {
             match *posted.downcast()? {
                 Posted::HandoverAnnounced(items) => self.handover_announced(items, cx),
                 Posted::StateSent(offer, size) => self.send_offer(offer, size, cx),
+                Posted::Probed(asker, lease) => self.send(asker, Content::Wrote(lease), cx),
                 Posted::LogTakeovers => {
                     let items = std::mem::take(&mut self.taken_over);
                     self.servers.log(Change::TakenOver, &items);
@@ -800,16 +780,76 @@ impl DistributedSupervisor {
         stores.is_some_and(|(own, other)| own.backend().id() != other.id)
     }
 
-    fn store_announced(&mut self, from: Creation, store: HostStore, cx: &Context<Self>) {
-        self.stores.insert(from, store);
-        if self.has_other_store(from) {
-            let (supervisor, other) = (&self.name, cx.node().node_of(from));
-            report!(
-                error, cx.node(), EventKind::WrongStore, %supervisor, other?,
-                "another node runs the same durable servers with another store: one of the two \
-                 stops hosting them; give all nodes the same PostgreSQL database"
-            );
+    /// Returns this node's store, unless the host on `node` has another one.
+    fn store_of(&self, node: Creation) -> Option<&Store> {
+        self.servers.store().filter(|_| !self.has_other_store(node))
+    }
+
+    fn announced_store(&self) -> Option<HostStore> {
+        Some(self.own_store.as_ref()?.announced(self.servers.store()?))
+    }
+
+    fn store_announced(&mut self, from: Creation, other: HostStore, cx: &Context<Self>) {
+        let (own, store) = (self.announced_store(), self.servers.store().cloned());
+        if let Some((own, store)) = own.zip(store) {
+            store.note_other(cx.node(), from, other.id);
+            if other.id != own.id && other.can_compare {
+                drop(self.compare_stores(&store, from, cx));
+            } else if other.wins_over(&own) {
+                store.lose_against(cx.node(), from);
+            } else if other.id != own.id {
+                let (supervisor, other) = (&self.name, cx.node().node_of(from));
+                report!(
+                    error, cx.node(), EventKind::WrongStore, %supervisor, other?,
+                    "another node runs the same durable servers with another store: that node \
+                     stops running them; give all nodes the same PostgreSQL database"
+                );
+            }
         }
+        self.stores.insert(from, other);
+    }
+
+    /// Compares the stores of this node and of `other` in a task, which ends after a time-out.
+    fn compare_stores(&self, store: &Store, other: Creation, cx: &Context<Self>) -> JoinHandle<()> {
+        let (store, node, name) = (store.clone(), cx.node().clone(), Arc::clone(&self.name));
+        task::spawn(cx.node(), async move {
+            store.compare_hosts(&node, other, name).await;
+        })
+    }
+
+    /// Returns a future that compares this node's store with those of the running hosts. If one of
+    /// them has the wrong store, its servers have ended before the program calls them.
+    fn compare_at_start(
+        &self,
+        cx: &Context<Self>,
+    ) -> impl Future<Output = Result<(), ExitReason>> + use<> {
+        let store = self.own_store.as_ref().and(self.servers.store()).cloned();
+        let mut comparisons = Vec::new();
+        if let Some(store) = &store {
+            store.add_host(&self.name);
+            let compare = |other: &Creation| self.compare_stores(store, *other, cx);
+            comparisons.extend(self.hosts.keys().map(compare));
+        }
+        async move {
+            for compared in comparisons {
+                compared.await.map_err(ExitReason::error)?;
+            }
+            let checked = store.as_ref().map_or(Ok(()), Store::check_not_lost);
+            checked.map_err(ExitReason::error)
+        }
+    }
+
+    /// Tells the host on `asker`, whose `lease` is stalled, if this node can write and read.
+    fn probe_for(&mut self, asker: Creation, lease: u64, cx: &Context<Self>) {
+        let Some(store) = self.store_of(asker).cloned() else {
+            return;
+        };
+        let (node, host) = (cx.node().clone(), cx.pid());
+        self.tasks.spawn(async move {
+            if store.probe().await {
+                Posted::Probed(asker, lease).post(&node, host);
+            }
+        });
     }
 
     fn give_to_newer_host(
@@ -825,14 +865,15 @@ impl DistributedSupervisor {
         }
     }
 
-    /// Checks the connection to the store. If this node is cut off from the store while other hosts
-    /// can reach it, hands over the items to those hosts. If no host can reach the store, all items
-    /// stay where they are.
+    /// Checks the connection to the store. If this node can't renew, read or write while other
+    /// hosts can, hands over the items to those hosts. If no host can use the store, all items stay
+    /// where they are.
     fn check_store(&mut self, cx: &Context<Self>) -> Result<(), ExitReason> {
         let store = self
             .servers
             .store()
             .expect("only hosts with a store check it");
+        store.check_not_lost().map_err(ExitReason::error)?;
         let others = self
             .hosts
             .keys()
@@ -841,7 +882,7 @@ impl DistributedSupervisor {
         for node in others.clone().filter(|it| !self.lists.contains_key(it)) {
             self.send(node, Content::Introduce, cx);
         }
-        if let Some(lease) = store.overdue_lease() {
+        if let Some(lease) = store.overdue_lease().or_else(|| store.stalled_lease()) {
             let turn = cx.node().uptime().div_duration_f64(STORE_CHECK_INTERVAL) as usize;
             let first = turn * ASKED_HOSTS % self.hosts.len().max(1);
             for node in others.cycle().skip(first).take(ASKED_HOSTS) {
@@ -916,6 +957,7 @@ impl GenServer for DistributedSupervisor {
         for host in hosts.map_err(ExitReason::error)? {
             supervisor.host_joined(host, cx);
         }
+        supervisor.compare_at_start(cx).await?;
         // Join the group of hosts only if this supervisor has children, because the children are
         // distributed among the members of that group.
         if has_items {
@@ -961,20 +1003,16 @@ impl GenServer for DistributedSupervisor {
         let HostMessage {
             from,
             host,
+            stalled_lease,
             content,
         } = message;
         if let Some(host) = host {
             self.hosts.entry(from).or_insert(host);
         }
-        // Stop at once if the other host's store wins. If this check were delayed and the other
-        // host left in the meantime, this host would run its items with the wrong store.
-        let has_wrong_store = matches!(
-            (&content, &self.own_store), (Content::Store(other), Some(own)) if other.wins_over(own)
-        );
-        self.handle_message(from, content, cx);
-        if has_wrong_store {
-            return Flow::Stop(ExitReason::error("the other hosts have another store"));
+        if let Some(lease) = stalled_lease {
+            self.probe_for(from, lease, cx);
         }
+        self.handle_message(from, content, cx);
         Flow::Continue
     }
 

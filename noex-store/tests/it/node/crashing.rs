@@ -9,6 +9,7 @@ use noex_gen_server::store::backend::{
 };
 use parking_lot::Mutex;
 use rustix::process::{Signal, getpid, kill_process};
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 use crate::protocol::Step;
@@ -68,6 +69,10 @@ impl Backend for Crashing {
 
     fn is_shared(&self) -> bool {
         self.0.is_shared()
+    }
+
+    fn lease_runtime(&self) -> Option<&Handle> {
+        self.0.lease_runtime()
     }
 
     fn begin_lease(&self) -> Answer<'_, u64> {

@@ -14,12 +14,14 @@ mod room;
 mod release;
 
 mod program;
+mod bank;
 mod crashing;
 mod protocol;
 
 fn main() -> std::process::ExitCode {
     match std::env::var_os("RELEASE_TASK") {
         Some(_) => release::main(),
+        None if std::env::var_os("TEST_BANK").is_some() => bank::main(),
         None => program::main(),
     }
 }

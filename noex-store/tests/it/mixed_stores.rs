@@ -1,0 +1,104 @@
+//! Tests a cluster with two stores, and a store with two clusters.
+
+use crate::bank::Bank;
+use crate::postgres_server::PostgresServer;
+
+async fn new_database(server: &PostgresServer, name: &str) -> String {
+    server.execute(&format!("CREATE DATABASE {name}")).await;
+    format!("postgres://admin@127.0.0.1:{}/{name}", server.port)
+}
+
+/// Stores a balance of 100 at `right`. Then starts the node "b" with the store `wrong`: first
+/// before the node "a" with the right store, and then after it.
+async fn the_right_store_stays(role: &'static str, right: &str, wrong: [&str; 2]) {
+    let mut bank = Bank::new(role);
+    bank.start("a", right).await;
+    assert_eq!(bank.add("a", 100).await, "100 on a");
+    bank.stop("a").await;
+
+    bank.start("b", wrong[0]).await;
+    // Alone, the node can't know better. From now on its store has a state too.
+    assert_eq!(bank.add("b", 0).await, "0 on b");
+    assert_eq!(bank.start("a", right).await, "started Ok(())");
+    assert_eq!(bank.add("a", 5).await, "105 on a", "{role}");
+    assert!(bank.add("b", 1).await.starts_with("failed"), "{role}");
+    bank.logs("a", "wrong_store").await;
+    bank.logs("b", "wrong_store").await;
+
+    bank.kill("b");
+    assert_ne!(bank.start("b", wrong[1]).await, "started Ok(())", "{role}");
+    assert!(bank.add("b", 1).await.starts_with("failed"), "{role}");
+    assert_eq!(bank.add("a", 0).await, "105 on a", "{role}");
+
+    if role == "entity" {
+        bank.role = "caller";
+        bank.start("c", "").await;
+        assert_eq!(bank.add("c", 0).await, "105 on a");
+    }
+    bank.stop("a").await;
+    assert!(bank.add("b", 1).await.starts_with("failed"), "{role}");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn contract_c65_an_empty_store_never_displaces_one_with_states() {
+    let server = PostgresServer::new().await;
+    let mistyped = new_database(&server, "mistyped").await;
+    let other = new_database(&server, "other").await;
+    let third = new_database(&server, "third").await;
+    let (right, fourth) = (server.url(), new_database(&server, "fourth").await);
+    the_right_store_stays("entity", &right, [&mistyped, "file:own"]).await;
+    // A shared store has no advantage.
+    the_right_store_stays("named", "file:data", [&other, "file:own"]).await;
+    the_right_store_stays("child", &fourth, ["file:own", &third]).await;
+}
+
+#[tokio::test]
+async fn a_node_does_not_call_a_host_with_another_store_before_it_hosts_itself() {
+    let mut bank = Bank::new("entity");
+    bank.start("a", "file:right").await;
+    assert_eq!(bank.add("a", 100).await, "100 on a");
+    bank.stop("a").await;
+    bank.start("b", "file:wrong").await;
+    assert_eq!(bank.add("b", 0).await, "0 on b");
+    bank.role = "caller";
+    bank.start("a", "file:right").await;
+    let waiting = bank.order("a", [1, 5, 0]);
+
+    // A node whose store is for other servers can call.
+    bank.start("c", "file:unrelated").await;
+    assert_eq!(bank.add("c", 0).await, "0 on b");
+    bank.stop("a").await;
+    assert!(bank.answer(waiting).await.starts_with("failed"));
+    assert_eq!(bank.add("c", 0).await, "0 on b");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn contract_c65_a_second_cluster_is_refused_until_the_first_has_ended() {
+    let (server, mut bank) = (PostgresServer::new().await, Bank::new("entity"));
+    bank.start("a", &server.url()).await;
+    assert_eq!(bank.add("a", 100).await, "100 on a");
+    bank.has_seeds = false;
+    bank.cluster_name += "-renamed";
+    assert_eq!(
+        bank.start("b", &server.url()).await,
+        "failed: exit status: 1"
+    );
+    let advice = "give each cluster its own database or schema";
+    assert!(bank.log("b").contains(advice));
+    assert_eq!(bank.add("a", 0).await, "100 on a");
+
+    // The lease of the killed node is still in the store.
+    bank.kill("a");
+    assert_eq!(bank.start("c", &server.url()).await, "started Ok(())");
+    assert_eq!(bank.add("c", 0).await, "100 on c");
+
+    // With the same name, the node could be on the other side of a partition.
+    bank.kill("b");
+    assert_eq!(bank.start("d", &server.url()).await, "started Ok(())");
+    bank.logs("c", advice).await;
+    bank.logs("d", advice).await;
+    let roster = "noex_state WHERE get_byte(key, 0) = 255 AND data IS NOT NULL";
+    assert_eq!(server.count(roster).await, 2);
+}
