@@ -10,6 +10,7 @@ use crate::file::FileStore;
 
 /// Opens the store at `file:path` or `postgres://…`, and creates its file or tables if necessary.
 ///
+/// An address of PostgreSQL is read as `psql` reads it, and can also be `host=… dbname=…`.
 /// Blanks and quotes around the URL are ignored, unless a store exists whose name contains them.
 ///
 /// # Errors
@@ -22,6 +23,7 @@ pub async fn open(url: &str) -> Result<Arc<dyn Backend>, StoreError> {
         scheme @ ("postgres" | "postgresql") if rest.starts_with("//") => {
             open_postgres(url, &format!("{scheme}:{rest}")).await
         }
+        _ if is_keywords(clean(url)) => open_postgres(clean(url), clean(url)).await,
         _ => Err(invalid()),
     }
 }
@@ -37,6 +39,12 @@ async fn open_file(url: &str, rest: &str) -> Result<Arc<dyn Backend>, StoreError
         return Err(invalid());
     }
     Ok(Arc::new(FileStore::open(path.to_owned()).await?))
+}
+
+/// Returns whether `text` begins like PostgreSQL's `host=… dbname=…`.
+fn is_keywords(text: &str) -> bool {
+    let is_word = |it: &str| it.bytes().all(|it| it.is_ascii_lowercase() || it == b'_');
+    (text.split_once('=')).is_some_and(|(keyword, _)| is_word(keyword.trim()))
 }
 
 fn invalid() -> StoreError {

@@ -1,86 +1,85 @@
-//! `Address`: a parsed `postgres://` URL.
+//! `Address`: where a store is, and how to log in there.
 
-use std::iter::repeat;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
-use std::{env, fmt};
 
-use percent_encoding::percent_decode_str;
-use tokio_postgres::config::{Host, LoadBalanceHosts, TargetSessionAttrs};
-use tokio_postgres::tls::MakeTlsConnect;
-use tokio_postgres::{Client, Config, Connection, Socket};
-use tokio_postgres_rustls::MakeRustlsConnect;
+use noex_core::id::Creation;
+use noex_core::task;
+use tokio::net::lookup_host;
+use tokio::runtime::Handle;
+use tokio_postgres::config::{ChannelBinding, TargetSessionAttrs};
+use tokio_postgres::{Client, Config};
 
-use super::connection::describe;
-use super::tls::TlsOptions;
+use super::libpq::{Keywords, PasswordFile, default_socket_folder};
+use super::login::{Cause, LoginError, Transport, log_in};
+use super::tls::Tls;
 
-/// The half of a connection that performs its IO.
-pub(super) type Transport =
-    Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
+const DEFAULT_PORT: u16 = 5432;
+
+/// The keywords that affect where or how safely libpq connects, with the values that noex can
+/// honour. Keywords that no code reads have no such effect, and are ignored.
+const LIMITED: [(&str, &[&str]); 9] = [
+    (
+        "target_session_attrs",
+        &["any", "read-write", "primary", "prefer-standby"],
+    ),
+    ("load_balance_hosts", &["disable", "random"]),
+    ("gssencmode", &["disable", "prefer"]),
+    ("replication", &["0", "false", "off", "no"]),
+    ("require_auth", &[]),
+    ("scram_client_key", &[]),
+    ("scram_server_key", &[]),
+    ("oauth_issuer", &[]),
+    ("oauth_client_id", &[]),
+];
 
 #[derive(Clone)]
 pub(super) struct Address {
+    hosts: Vec<Host>,
+    /// The settings that are the same for all hosts.
     config: Config,
-    tls: MakeRustlsConnect,
+    password_file: Option<PasswordFile>,
+    tls: Arc<Tls>,
+}
+
+#[derive(Clone, PartialEq)]
+struct Host {
+    /// A DNS name, an IP address, or the folder of a Unix socket.
+    name: String,
+    /// The value of `hostaddr`, which replaces the DNS lookup.
+    addr: Option<IpAddr>,
+    port: u16,
 }
 
 impl Address {
-    pub(super) fn parse(url: &str) -> Result<Self, String> {
-        let (base, query) = url.split_once('?').unwrap_or((url, ""));
-        // Reject URLs in which a password may contain an unescaped `@` or `?`. A part of the
-        // password could be parsed as a host name, and appear in error messages.
-        if base.matches('@').count() > 1 || query.contains('@') || base.contains("password=") {
-            return Err(
-                "in a user name, password or option, write `@` as %40 and `?` as %3F".into(),
-            );
+    pub(super) fn new(keywords: &Keywords, tls: Tls) -> Result<Self, String> {
+        for (keyword, supported) in LIMITED {
+            keywords.allow_only(keyword, supported)?;
         }
-        // Extract the TLS options, because tokio-postgres leaves certificate verification to its
-        // caller.
-        let (mut tls, mut others) = (TlsOptions::default(), Vec::new());
-        (tls.mode, tls.roots) = (env::var("PGSSLMODE").ok(), env::var("PGSSLROOTCERT").ok());
-        for option in query.split('&') {
-            match option.split_once('=') {
-                Some(("sslmode", mode)) => tls.mode = Some(mode.into()),
-                Some(("sslrootcert", path)) => {
-                    tls.roots = Some(percent_decode_str(path).decode_utf8_lossy().into());
-                }
-                Some(_) | None => others.push(option),
-            }
+        let hosts = hosts(keywords)?;
+        if hosts.iter().any(|it| it.socket_folder().is_some()) {
+            keywords.allow_only("requirepeer", &[])?;
         }
-        let url = format!("{base}?{}", others.join("&"));
-        let mut config: Config = url.parse().map_err(|error| {
-            // Hide the parse error if the options contain a password, because it could quote a part
-            // of the password.
-            if query.contains("password=") {
-                "an option is not valid".into()
-            } else {
-                describe(&error)
-            }
-        })?;
-        let (names, addrs) = (config.get_hosts().len(), config.get_hostaddrs().len());
-        let (hosts, ports) = (names.max(addrs), config.get_ports().len());
-        if hosts == 0 || ![0, hosts].contains(&names.min(addrs)) || ![0, 1, hosts].contains(&ports)
-        {
-            return Err("the URL needs a host, and one port or a port for each host".into());
+        if hosts.iter().any(|it| it.socket_folder().is_none()) {
+            tls.check()?;
         }
-        let (mode, tls) = tls.build()?;
-        config.ssl_mode(mode);
-        if config.get_application_name().is_none() {
-            config.application_name("noex");
-        }
-        if let (None, Ok(password)) = (config.get_password(), env::var("PGPASSWORD")) {
-            config.password(password);
-        }
-        Ok(Self { config, tls })
+        Ok(Self {
+            hosts,
+            config: config(keywords)?,
+            password_file: PasswordFile::of(keywords),
+            tls: Arc::new(tls),
+        })
     }
 
     /// Returns the number of hosts, which is at least one.
     pub(super) fn hosts(&self) -> usize {
-        let names = self.config.get_hosts().len();
-        names.max(self.config.get_hostaddrs().len())
+        self.hosts.len()
     }
 
     pub(super) fn user(&self) -> &str {
-        self.config.get_user().unwrap_or("user")
+        self.config.get_user().expect("`config` sets the user")
     }
 
     /// Logs in at the host with the index `host`. Fails unless the session accepts writes, because
@@ -93,61 +92,206 @@ impl Address {
         host: usize,
         default_timeout: Duration,
     ) -> Result<(Client, Transport), String> {
-        let (all, mut one) = (&self.config, Config::new());
-        match all.get_hosts().get(host) {
-            Some(Host::Tcp(name)) => _ = one.host(name),
-            #[cfg(unix)]
-            Some(Host::Unix(path)) => _ = one.host_path(path),
+        let session = Box::pin(self.log_in(host, default_timeout)).await;
+        session.map_err(|error| error.text)
+    }
+
+    /// Like [`connect`](Self::connect), but the error has a cause.
+    pub(super) async fn log_in(
+        &self,
+        host: usize,
+        default_timeout: Duration,
+    ) -> Result<(Client, Transport), LoginError> {
+        let (host, mut config) = (&self.hosts[host], self.config.clone());
+        let timeout = *config.get_connect_timeout().unwrap_or(&default_timeout);
+        config.port(host.port).connect_timeout(timeout);
+        let mut hint = None;
+        match self.password_from_file(host).await {
+            Some(Ok(password)) => _ = config.password(password),
+            Some(Err(reason)) => hint = Some(reason),
             None => {}
         }
-        let ports = all.get_ports();
-        one.port(*ports.get(host).or(ports.first()).unwrap_or(&5432))
-            .connect_timeout(*all.get_connect_timeout().unwrap_or(&default_timeout))
-            .ssl_mode(all.get_ssl_mode())
-            .ssl_negotiation(all.get_ssl_negotiation())
-            .channel_binding(all.get_channel_binding())
-            .keepalives(all.get_keepalives())
-            .keepalives_idle(all.get_keepalives_idle())
-            .load_balance_hosts(LoadBalanceHosts::Random)
-            .target_session_attrs(TargetSessionAttrs::ReadWrite);
-        _ = all.get_hostaddrs().get(host).map(|it| one.hostaddr(*it));
-        _ = all.get_user().map(|it| one.user(it));
-        _ = all.get_password().map(|it| one.password(it));
-        _ = all.get_dbname().map(|it| one.dbname(it));
-        _ = all.get_options().map(|it| one.options(it));
-        _ = (all.get_application_name()).map(|it| one.application_name(it));
-        _ = (all.get_tcp_user_timeout()).map(|it| one.tcp_user_timeout(*it));
-        _ = (all.get_keepalives_interval()).map(|it| one.keepalives_interval(it));
-        _ = (all.get_keepalives_retries()).map(|it| one.keepalives_retries(it));
-        let connected = one.connect(self.tls.clone()).await;
-        connected.map_err(|error| describe(&error))
+        let session = self.log_in_at(host, config).await;
+        session.map_err(|mut error| {
+            if let Some(hint) = hint.filter(|_| error.text.contains("password missing")) {
+                error.text = format!("{} ({hint})", error.text);
+            }
+            error
+        })
     }
 
     /// Returns the sum of the connect time-outs of all hosts. The time-out for each host is
-    /// `default`, unless the URL sets `connect_timeout`.
+    /// `default`, unless the address sets `connect_timeout`.
     pub(super) fn time_for_all_hosts(&self, default: Duration) -> Duration {
         let each = self.config.get_connect_timeout().unwrap_or(&default);
         each.saturating_mul(self.hosts() as u32)
+    }
+
+    /// Returns whether both addresses are sure to lead to the same tables.
+    pub(super) fn is_same_place(&self, other: &Self) -> bool {
+        let (ours, theirs) = (&self.config, &other.config);
+        self.hosts == other.hosts
+            && self.user() == other.user()
+            && self.database() == other.database()
+            && ours.get_options() == theirs.get_options()
+            && ours.get_password() == theirs.get_password()
+    }
+
+    /// Returns what `Debug` shows, and the user and options, which select the schema.
+    pub(super) fn place(&self) -> String {
+        let options = self.config.get_options();
+        let options = options.map(|it| format!(" with the options {it:?}"));
+        let (user, options) = (self.user(), options.unwrap_or_default());
+        format!("{self:?} as {user:?}{options}")
+    }
+
+    fn database(&self) -> &str {
+        self.config.get_dbname().unwrap_or_else(|| self.user())
+    }
+
+    /// Reads the password file, unless the address has a password or there is no home folder.
+    async fn password_from_file(&self, host: &Host) -> Option<Result<Vec<u8>, String>> {
+        let is_needed = self.config.get_password().is_none();
+        let file = self.password_file.clone().filter(|_| is_needed)?;
+        let (name, port) = (host.name.clone(), host.port.to_string());
+        let (database, user) = (self.database().into(), self.user().into());
+        let mut login = [name, port, database, user];
+        let found = task::run_blocking_on(&Handle::current(), move || {
+            if login[0] == default_socket_folder() {
+                login[0] = "localhost".into();
+            }
+            file.find(&login)
+        });
+        Some(found.await.unwrap_or_else(|error| Err(error.to_string())))
+    }
+
+    async fn log_in_at(
+        &self,
+        host: &Host,
+        mut config: Config,
+    ) -> Result<(Client, Transport), LoginError> {
+        #[cfg(unix)]
+        if let Some(folder) = host.socket_folder() {
+            // libpq ignores `sslmode` for a Unix socket.
+            config.host_path(folder);
+            return log_in(config, &Arc::default(), &host.name).await;
+        }
+        config.host(&host.name);
+        let mut error = LoginError::new(Cause::Unreachable, "the host has no IP address");
+        for addr in host.resolve().await? {
+            let mut config = config.clone();
+            config.hostaddr(addr);
+            match log_in(config, &self.tls, &host.name).await {
+                Ok(session) => return Ok(session),
+                Err(next) if next.cause >= error.cause => error = next,
+                Err(_says_less) => {}
+            }
+        }
+        Err(error)
     }
 }
 
 /// Shows only the hosts, ports and database name, so that the password is never logged.
 impl fmt::Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let hosts = self.config.get_hosts().iter().map(|host| match host {
-            Host::Tcp(name) => name.clone(),
-            #[cfg(unix)]
-            Host::Unix(path) => path.display().to_string(),
+        let hosts = self.hosts.iter().map(|Host { name, addr, port }| {
+            match addr.filter(|addr| addr.to_string() != *name) {
+                Some(addr) => format!("{name}({addr}):{port}"),
+                None if name.contains(':') => format!("[{name}]:{port}"),
+                None => format!("{name}:{port}"),
+            }
         });
-        let ports = self.config.get_ports().iter().cycle().chain(repeat(&5432));
-        let hosts = hosts
-            .zip(ports)
-            .map(|(host, port)| format!("{host}:{port}"));
-        let database = self.config.get_dbname().unwrap_or_default();
-        write!(
-            f,
-            "postgres://{}/{database}",
-            Vec::from_iter(hosts).join(",")
-        )
+        let place = format!("{}/{}", Vec::from_iter(hosts).join(","), self.database());
+        write!(f, "postgres://{}", place.escape_debug())
     }
+}
+
+impl Host {
+    /// Returns the folder of the Unix socket. `@` selects the abstract namespace.
+    fn socket_folder(&self) -> Option<String> {
+        match self.name.split_at_checked(1) {
+            _ if self.addr.is_some() || cfg!(not(unix)) => None,
+            Some(("/", _)) => Some(self.name.clone()),
+            Some(("@", name)) => Some(format!("\0{name}")),
+            Some(_) | None => None,
+        }
+    }
+
+    /// Returns the IP addresses, beginning at a random one. With a fixed order, one that hangs
+    /// during the login would prevent the later ones from ever being tried.
+    async fn resolve(&self) -> Result<Vec<IpAddr>, LoginError> {
+        if let Some(addr) = self.addr {
+            return Ok(vec![addr]);
+        }
+        let found = lookup_host((&*self.name, self.port)).await;
+        let found = found.map_err(|error| LoginError::new(Cause::Unreachable, error))?;
+        let mut addrs = Vec::from_iter(found.map(|it| it.ip()));
+        let first = Creation::random().bits() as usize % addrs.len().max(1);
+        addrs.rotate_left(first);
+        Ok(addrs)
+    }
+}
+
+fn hosts(keywords: &Keywords) -> Result<Vec<Host>, String> {
+    let [names, addrs, ports] = ["host", "hostaddr", "port"].map(|it| keywords.list(it));
+    let count = names.len().max(addrs.len()).max(1);
+    if ![0, count].contains(&names.len().min(addrs.len())) {
+        return Err("hostaddr (PGHOSTADDR) needs one IP address for each host".into());
+    }
+    if ![0, 1, count].contains(&ports.len()) {
+        return Err("port (PGPORT) needs one number, or one for each host".into());
+    }
+    let host = |index: usize| -> Result<Host, String> {
+        let [name, addr, port] = [names.get(index), addrs.get(index), ports.get(index)];
+        let [name, addr, port] = [name, addr, port.or_else(|| ports.first())]
+            .map(|it| it.copied().filter(|it| !it.is_empty()));
+        let port = port.map_or(Some(DEFAULT_PORT), |it| it.trim().parse().ok());
+        Ok(Host {
+            name: name
+                .or(addr)
+                .unwrap_or_else(|| default_socket_folder())
+                .into(),
+            addr: (addr.map(str::parse).transpose())
+                .map_err(|_invalid| "hostaddr (PGHOSTADDR) must be an IP address")?,
+            port: (port.filter(|it| *it > 0))
+                .ok_or("port (PGPORT) must be a number from 1 to 65535")?,
+        })
+    };
+    (0..count).map(host).collect()
+}
+
+fn config(keywords: &Keywords) -> Result<Config, String> {
+    let user = match keywords.get("user") {
+        Some(user) => user.into(),
+        None => whoami::username().map_err(|error| format!("set user (PGUSER): {error}"))?,
+    };
+    let application = ["application_name", "fallback_application_name"].map(|it| keywords.get(it));
+    let bindings = [
+        ("disable", ChannelBinding::Disable),
+        ("prefer", ChannelBinding::Prefer),
+        ("require", ChannelBinding::Require),
+    ];
+    let binding = keywords.choice("channel_binding", &bindings)?;
+    let mut config = Config::new();
+    config
+        .user(user)
+        .application_name(application.into_iter().flatten().next().unwrap_or("noex"))
+        .channel_binding(binding.unwrap_or(ChannelBinding::Prefer))
+        .keepalives(keywords.number::<i64>("keepalives")? != Some(0))
+        .target_session_attrs(TargetSessionAttrs::ReadWrite);
+    _ = keywords.get("dbname").map(|it| config.dbname(it));
+    _ = keywords.get("password").map(|it| config.password(it));
+    _ = keywords.get("options").map(|it| config.options(it));
+    // Zero and less select the default.
+    let positive = |keyword: &str| {
+        let number = keywords.number::<i32>(keyword)?.filter(|it| *it > 0);
+        Ok::<_, String>(number.map(i32::unsigned_abs))
+    };
+    let seconds = |number: u32| Duration::from_secs(number.into());
+    _ = positive("connect_timeout")?.map(|it| config.connect_timeout(seconds(it)));
+    _ = positive("tcp_user_timeout")?.map(|it| config.tcp_user_timeout(seconds(it) / 1000));
+    _ = positive("keepalives_idle")?.map(|it| config.keepalives_idle(seconds(it)));
+    _ = positive("keepalives_interval")?.map(|it| config.keepalives_interval(seconds(it)));
+    _ = positive("keepalives_count")?.map(|it| config.keepalives_retries(it));
+    Ok(config)
 }

@@ -10,6 +10,11 @@ mod settings;
 mod pooler;
 mod lease_thread;
 mod address;
+mod locate;
+mod libpq;
+mod login;
 mod tls;
+mod verifier;
+mod certificate;
 
 pub(crate) use postgres_store::PostgresStore;

@@ -50,7 +50,7 @@ pub(crate) struct PostgresStore {
 
 impl PostgresStore {
     pub(crate) async fn open(url: &str) -> Result<Self, StoreError> {
-        let address = Address::parse(url).map_err(StoreError::Invalid)?;
+        let address = Box::pin(super::locate::locate(url)).await?;
         tracing::info!(?address, "opening the store");
         let opened = within(OPEN_TIMEOUT, Box::pin(Self::connect(&address))).await;
         opened

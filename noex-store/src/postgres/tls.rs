@@ -1,144 +1,297 @@
-//! `TlsOptions`: the options `sslmode` and `sslrootcert` of libpq.
+//! `Tls`: libpq's keywords for TLS, and the files that they name.
 
 use std::error::Error;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{
-    WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
-};
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
-use tokio_postgres::config::SslMode;
-use tokio_postgres_rustls::MakeRustlsConnect;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConfig, SupportedProtocolVersion};
+use tokio_postgres::Config;
+use tokio_postgres::config::{SslMode, SslNegotiation};
 
+use super::libpq::{self, Keywords};
+use super::verifier::{Check, Roots, Verifier};
+
+/// The value of `sslrootcert` for the authorities of the operating system.
+const SYSTEM: &str = "system";
+
+/// The default is `sslmode=disable`.
 #[derive(Default)]
-pub(super) struct TlsOptions {
-    pub(super) mode: Option<String>,
-    /// The value of `sslrootcert`: the path of a PEM file, or `system` for the system's root
-    /// certificates.
-    pub(super) roots: Option<String>,
+pub(super) struct Tls {
+    mode: Mode,
+    keywords: Keywords,
+    versions: Vec<&'static SupportedProtocolVersion>,
+    has_fallback_without_home: bool,
 }
 
-/// Which checks are applied to the server's certificate.
-#[derive(Debug)]
-enum Check {
-    Nothing,
-    Issuer(RootCertStore),
-    IssuerAndName(RootCertStore),
+/// One way to log in.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Attempt {
+    Plain,
+    Encrypted,
+    /// Encrypted, as if `~/.postgresql` were empty.
+    WithoutHome,
 }
 
-#[derive(Debug)]
-struct Verifier {
-    check: Check,
-    algorithms: WebPkiSupportedAlgorithms,
+#[derive(Clone, Copy, Default, PartialEq, PartialOrd)]
+enum Mode {
+    #[default]
+    Disable,
+    Allow,
+    Prefer,
+    Require,
+    VerifyCa,
+    VerifyFull,
 }
 
-impl TlsOptions {
-    pub(super) fn build(&self) -> Result<(SslMode, MakeRustlsConnect), String> {
-        let (mode, check) = self.parse()?;
+impl Tls {
+    pub(super) fn new(keywords: &Keywords) -> Result<Self, String> {
+        let modes = [
+            ("disable", Mode::Disable),
+            ("allow", Mode::Allow),
+            ("prefer", Mode::Prefer),
+            ("require", Mode::Require),
+            ("verify-ca", Mode::VerifyCa),
+            ("verify-full", Mode::VerifyFull),
+        ];
+        let mode = match (
+            keywords.choice("sslmode", &modes)?,
+            keywords.get("sslrootcert"),
+        ) {
+            (Some(mode @ (Mode::Disable | Mode::VerifyFull)), _) => mode,
+            (Some(_), Some(SYSTEM)) => {
+                return Err("sslrootcert=system needs sslmode=verify-full".into());
+            }
+            (Some(mode), _) => mode,
+            (None, Some(_)) => Mode::VerifyFull,
+            (None, None) => Mode::Prefer,
+        };
+        keywords.allow_only("sslcertmode", &["disable", "allow"])?;
+        keywords.allow_only("sslnegotiation", &["postgres", "direct"])?;
+        let tls = Self {
+            mode,
+            keywords: keywords.clone(),
+            versions: versions(keywords)?,
+            has_fallback_without_home: false,
+        };
+        if tls.is("sslnegotiation", "direct") && matches!(mode, Mode::Allow | Mode::Prefer) {
+            return Err("sslnegotiation=direct needs sslmode=require or stronger".into());
+        }
+        Ok(tls)
+    }
+
+    /// Lets a login that fails with the files in `~/.postgresql` try again without them.
+    pub(super) fn with_fallback_without_home(mut self) -> Self {
+        self.has_fallback_without_home = ["root.crt", "root.crl", "postgresql.crt"]
+            .iter()
+            .any(|name| libpq::tls_file(name).is_some_and(|it| it.exists()));
+        self
+    }
+
+    /// Fails if TLS is required, and its files can't be used now.
+    pub(super) fn check(&self) -> Result<(), String> {
+        if self.mode < Mode::VerifyCa && self.is_missing("sslrootcert") {
+            tracing::warn!(
+                sslrootcert = ?self.keywords.get("sslrootcert"),
+                "the file does not exist: the certificate of the database is not checked"
+            );
+        }
+        if self.mode < Mode::Require {
+            return Ok(());
+        }
+        match self.load(Attempt::Encrypted) {
+            Err(_) if self.has_fallback_without_home => self.load(Attempt::WithoutHome).map(drop),
+            loaded => loaded.map(drop),
+        }
+    }
+
+    /// Returns the ways to log in, in their order.
+    pub(super) fn attempts(&self) -> Vec<Attempt> {
+        let mut attempts = vec![Attempt::Encrypted];
+        attempts.extend(
+            self.has_fallback_without_home
+                .then_some(Attempt::WithoutHome),
+        );
+        match self.mode {
+            Mode::Disable => attempts = vec![Attempt::Plain],
+            Mode::Allow => attempts.insert(0, Attempt::Plain),
+            Mode::Prefer => attempts.push(Attempt::Plain),
+            Mode::Require | Mode::VerifyCa | Mode::VerifyFull => {}
+        }
+        attempts
+    }
+
+    pub(super) fn configure(&self, config: &mut Config, attempt: Attempt) {
+        config.ssl_mode(match attempt {
+            Attempt::Plain => SslMode::Disable,
+            Attempt::Encrypted | Attempt::WithoutHome if self.mode == Mode::Prefer => {
+                SslMode::Prefer
+            }
+            Attempt::Encrypted | Attempt::WithoutHome => SslMode::Require,
+        });
+        if self.is("sslnegotiation", "direct") {
+            config.ssl_negotiation(SslNegotiation::Direct);
+        }
+    }
+
+    /// Reads the files for one handshake, so that they can be replaced while the node runs.
+    pub(super) fn load(&self, attempt: Attempt) -> Result<ClientConfig, String> {
         #[expect(
             deprecated,
             reason = "ring has no post-quantum algorithms, but the cluster already builds it"
         )]
-        let provider = ring::default_provider();
-        let algorithms = provider.signature_verification_algorithms;
-        let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
-            .with_safe_default_protocol_versions()
-            .expect("ring supports the default versions")
+        let provider = Arc::new(ring::default_provider());
+        let verifier = Verifier {
+            check: self.server_check(attempt)?,
+            algorithms: provider.signature_verification_algorithms,
+        };
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
+            .with_protocol_versions(&self.versions)
+            .map_err(|error| error.to_string())?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Verifier { check, algorithms }))
-            .with_no_client_auth();
+            .with_custom_certificate_verifier(Arc::new(verifier));
+        let mut config = match self.identity(attempt, &provider)? {
+            Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
+            None => builder.with_no_client_auth(),
+        };
         config.alpn_protocols = vec![b"postgresql".into()];
-        Ok((mode, MakeRustlsConnect::new(config)))
+        config.enable_sni = self
+            .keywords
+            .get("sslsni")
+            .is_none_or(|it| it.starts_with('1'));
+        Ok(config)
     }
 
-    fn parse(&self) -> Result<(SslMode, Check), String> {
-        let load = |roots| load(roots).map_err(|error| format!("sslrootcert={roots}: {error}"));
-        Ok(match (self.mode.as_deref(), self.roots.as_deref()) {
-            (Some("disable"), _) => (SslMode::Disable, Check::Nothing),
-            (None | Some("allow" | "prefer"), None) => (SslMode::Prefer, Check::Nothing),
-            (Some("require"), None) => (SslMode::Require, Check::Nothing),
-            (None | Some("verify-full"), roots) => (
-                SslMode::Require,
-                Check::IssuerAndName(load(roots.unwrap_or("system"))?),
+    fn server_check(&self, attempt: Attempt) -> Result<Check, String> {
+        let named = self.keywords.get("sslrootcert");
+        let file = self.path("sslrootcert", "root.crt", attempt);
+        // As in libpq, a missing file is only an error in the modes that promise a check.
+        let is_required = named.is_some() && self.mode >= Mode::VerifyCa;
+        let file = file.filter(|it| named != Some(SYSTEM) && (is_required || it.exists()));
+        let roots = match (file, self.mode) {
+            (Some(file), _) => Roots::File(
+                certificates(&file).map_err(|error| format!("sslrootcert={file:?}: {error}"))?,
             ),
-            (Some("allow" | "prefer" | "require" | "verify-ca"), None | Some("system")) => {
+            (None, Mode::VerifyFull) => {
+                Roots::System(rustls_native_certs::load_native_certs().certs)
+            }
+            (None, Mode::VerifyCa) => {
                 return Err(
-                    "the system's certificates need sslmode=verify-full; for other modes, \
-                            set sslrootcert to a file"
-                        .into(),
+                    "sslmode=verify-ca needs sslrootcert, or ~/.postgresql/root.crt".into(),
                 );
             }
-            (Some("allow" | "prefer"), Some(file)) => (SslMode::Prefer, Check::Issuer(load(file)?)),
-            (Some("require" | "verify-ca"), Some(file)) => {
-                (SslMode::Require, Check::Issuer(load(file)?))
+            (None, Mode::Disable | Mode::Allow | Mode::Prefer | Mode::Require) => {
+                return Ok(Check::Nothing);
             }
-            (Some(_), _) => {
-                return Err(
-                    "sslmode must be disable, prefer, require, verify-ca or verify-full".into(),
-                );
-            }
+        };
+        self.keywords.allow_only("sslcrldir", &[])?;
+        if let Some(list) = self
+            .path("sslcrl", "root.crl", attempt)
+            .filter(|it| it.exists())
+        {
+            return Err(format!(
+                "sslcrl={list:?}: revocation lists are not supported"
+            ));
+        }
+        Ok(match self.mode == Mode::VerifyFull {
+            true => Check::IssuerAndName(roots),
+            false => Check::Issuer(roots),
         })
     }
-}
 
-fn load(source: &str) -> Result<RootCertStore, Box<dyn Error>> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(match source {
-        "system" => rustls_native_certs::load_native_certs().certs,
-        file => CertificateDer::pem_file_iter(file)?.collect::<Result<_, _>>()?,
-    });
-    if roots.is_empty() {
-        return Err("no certificates found".into());
-    }
-    Ok(roots)
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
+    /// Returns the client certificate and its key. As in libpq, a missing certificate is no error.
+    fn identity(
         &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        let (parsed, all) = (
-            ParsedCertificate::try_from(certificate)?,
-            self.algorithms.all,
+        attempt: Attempt,
+        provider: &CryptoProvider,
+    ) -> Result<Option<CertifiedKey>, String> {
+        let file = self.path("sslcert", "postgresql.crt", attempt);
+        let Some(file) = file.filter(|it| it.exists() && !self.is("sslcertmode", "disable")) else {
+            return Ok(None);
+        };
+        let chain = certificates(&file).map_err(|error| format!("sslcert={file:?}: {error}"))?;
+        let file = self.path("sslkey", "postgresql.key", Attempt::Encrypted);
+        let file = file.ok_or("sslcert needs sslkey")?;
+        let key =
+            private_key(&file).and_then(|it| Ok(provider.key_provider.load_private_key(it)?));
+        let key = key.map_err(|error| format!("sslkey={file:?}: {error}"))?;
+        // `CertifiedKey::from_der` would refuse a certificate of X.509 version 1.
+        Ok(Some(CertifiedKey::new(chain, key)))
+    }
+
+    /// Returns the path that `keyword` has, or else that of `default` in `~/.postgresql`.
+    fn path(&self, keyword: &str, default: &str, attempt: Attempt) -> Option<PathBuf> {
+        let named = self.keywords.get(keyword).map(PathBuf::from);
+        named.or_else(|| libpq::tls_file(default).filter(|_| attempt != Attempt::WithoutHome))
+    }
+
+    fn is(&self, keyword: &str, value: &str) -> bool {
+        (self.keywords.get(keyword)).is_some_and(|it| it.eq_ignore_ascii_case(value))
+    }
+
+    fn is_missing(&self, keyword: &str) -> bool {
+        self.mode != Mode::Disable
+            && (self.keywords.get(keyword)).is_some_and(|it| !Path::new(it).exists())
+    }
+}
+
+impl Attempt {
+    /// Logs that this attempt has succeeded, if a safer one has failed before it with `errors`.
+    pub(super) fn warn_after(self, errors: &[String], host: &str) {
+        match self {
+            Self::Plain if !errors.is_empty() => tracing::warn!(
+                ?host,
+                ?errors,
+                "the login with TLS failed: connected to the database without encryption; \
+                 sslmode=require forbids that"
+            ),
+            Self::WithoutHome => tracing::warn!(
+                ?host,
+                ?errors,
+                "the login with the files in ~/.postgresql failed: connected to the database \
+                 without them; to enforce them, name them with sslrootcert and sslcert"
+            ),
+            Self::Plain | Self::Encrypted => {}
+        }
+    }
+}
+
+fn versions(keywords: &Keywords) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
+    let names = [("TLSv1", 0), ("TLSv1.1", 1), ("TLSv1.2", 2), ("TLSv1.3", 3)];
+    let min = keywords.choice("ssl_min_protocol_version", &names)?;
+    let max = keywords.choice("ssl_max_protocol_version", &names)?;
+    let allowed = [(2, &TLS12), (3, &TLS13)].into_iter();
+    let allowed = allowed.filter(|it| (min.unwrap_or(2)..=max.unwrap_or(3)).contains(&it.0));
+    let versions = Vec::from_iter(allowed.map(|it| it.1));
+    if versions.is_empty() {
+        return Err(
+            "ssl_min_protocol_version and ssl_max_protocol_version must allow TLSv1.2 or \
+                    TLSv1.3"
+                .into(),
         );
-        if let Check::Issuer(roots) | Check::IssuerAndName(roots) = &self.check {
-            verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, all)?;
-        }
-        if let Check::IssuerAndName(_) = self.check {
-            verify_server_name(&parsed, name)?;
-        }
-        Ok(ServerCertVerified::assertion())
     }
+    Ok(versions)
+}
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
-    }
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Box<dyn Error>> {
+    let text = libpq::read(path)?;
+    let found = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
+    // The error of the parser can quote a line, and the file can contain a key too.
+    let found = found.ok().filter(|it| !it.is_empty());
+    Ok(found.ok_or("no certificates found")?)
+}
 
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Box<dyn Error>> {
+    libpq::check_private(path, 0o040)?;
+    let bytes = libpq::read(path)?;
+    if String::from_utf8_lossy(&bytes).contains("ENCRYPTED") {
+        return Err("the key is encrypted, and sslpassword is not supported".into());
     }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
+    let key = PrivateKeyDer::from_pem_slice(&bytes).ok();
+    let key = key.or_else(|| PrivateKeyDer::try_from(bytes).ok());
+    Ok(key.ok_or("no private key found")?)
 }

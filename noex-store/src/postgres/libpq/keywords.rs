@@ -1,0 +1,186 @@
+//! `Keywords`: the values of libpq's keywords, from the address, its service and the environment.
+
+use std::collections::BTreeMap;
+use std::env::{self, VarError};
+use std::str::FromStr;
+
+use super::{service_file, syntax};
+
+/// The keywords of libpq 18 that have an environment variable.
+const VARIABLES: [(&str, &str); 35] = [
+    ("service", "PGSERVICE"),
+    ("host", "PGHOST"),
+    ("hostaddr", "PGHOSTADDR"),
+    ("port", "PGPORT"),
+    ("dbname", "PGDATABASE"),
+    ("user", "PGUSER"),
+    ("password", "PGPASSWORD"),
+    ("passfile", "PGPASSFILE"),
+    ("options", "PGOPTIONS"),
+    ("application_name", "PGAPPNAME"),
+    ("connect_timeout", "PGCONNECT_TIMEOUT"),
+    ("client_encoding", "PGCLIENTENCODING"),
+    ("target_session_attrs", "PGTARGETSESSIONATTRS"),
+    ("load_balance_hosts", "PGLOADBALANCEHOSTS"),
+    ("channel_binding", "PGCHANNELBINDING"),
+    ("require_auth", "PGREQUIREAUTH"),
+    ("requirepeer", "PGREQUIREPEER"),
+    ("sslmode", "PGSSLMODE"),
+    ("sslnegotiation", "PGSSLNEGOTIATION"),
+    ("sslcompression", "PGSSLCOMPRESSION"),
+    ("sslcert", "PGSSLCERT"),
+    ("sslkey", "PGSSLKEY"),
+    ("sslcertmode", "PGSSLCERTMODE"),
+    ("sslrootcert", "PGSSLROOTCERT"),
+    ("sslcrl", "PGSSLCRL"),
+    ("sslcrldir", "PGSSLCRLDIR"),
+    ("sslsni", "PGSSLSNI"),
+    ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION"),
+    ("ssl_max_protocol_version", "PGSSLMAXPROTOCOLVERSION"),
+    ("min_protocol_version", "PGMINPROTOCOLVERSION"),
+    ("max_protocol_version", "PGMAXPROTOCOLVERSION"),
+    ("gssencmode", "PGGSSENCMODE"),
+    ("krbsrvname", "PGKRBSRVNAME"),
+    ("gsslib", "PGGSSLIB"),
+    ("gssdelegation", "PGGSSDELEGATION"),
+];
+
+/// The other keywords of libpq 18.
+const WITHOUT_VARIABLE: [&str; 15] = [
+    "fallback_application_name",
+    "keepalives",
+    "keepalives_idle",
+    "keepalives_interval",
+    "keepalives_count",
+    "tcp_user_timeout",
+    "replication",
+    "sslpassword",
+    "sslkeylogfile",
+    "scram_client_key",
+    "scram_server_key",
+    "oauth_issuer",
+    "oauth_client_id",
+    "oauth_client_secret",
+    "oauth_scope",
+];
+
+/// Has no `Debug`, because it contains the password. Errors name keywords, but never quote values.
+#[derive(Clone, Default)]
+pub(crate) struct Keywords(BTreeMap<&'static str, String>);
+
+impl Keywords {
+    /// Reads a URL, or a string of `keyword=value`. The last value of a keyword wins.
+    pub(crate) fn parse(address: &str) -> Result<Self, String> {
+        let (mut keywords, mut follows_password) = (Self::default(), false);
+        for (name, value) in syntax::options(address)? {
+            let (name, value) = match (&*name, &*value) {
+                ("ssl", "true") => ("sslmode", "require"),
+                ("requiressl", value) if value.starts_with('1') => ("sslmode", "require"),
+                ("requiressl", _) => ("sslmode", "prefer"),
+                ("keepalives_retries", value) => ("keepalives_count", value),
+                other => other,
+            };
+            let Some(keyword) = find(name) else {
+                // The name may be a part of a password that is not quoted or escaped.
+                return Err(match follows_password || value.contains('@') {
+                    true => format!("an option is not known; {}", syntax::ESCAPE),
+                    false => format!("unknown option {name:?}"),
+                });
+            };
+            // A password before the host of a URL ends at `@`, so no option is a part of it.
+            follows_password |= address.contains("password") && keyword.ends_with("password");
+            keywords.set(keyword, value);
+        }
+        Ok(keywords)
+    }
+
+    /// Adds the keywords that are still missing: from the service, and then from the environment.
+    pub(crate) fn complete(&mut self) -> Result<(), String> {
+        self.add_variables(&["service"])?;
+        if let Some(service) = self.get("service") {
+            for (keyword, value) in service_file::options(service)? {
+                self.0.entry(keyword).or_insert(value);
+            }
+        }
+        self.add_variables(&VARIABLES.map(|(keyword, _)| keyword))?;
+        if env::var("PGREQUIRESSL").is_ok_and(|it| it.starts_with('1')) {
+            self.0.entry("sslmode").or_insert_with(|| "require".into());
+        }
+        Ok(())
+    }
+
+    /// Takes those of `keywords` that are still missing from the environment.
+    pub(crate) fn add_variables(&mut self, keywords: &[&str]) -> Result<(), String> {
+        for (keyword, variable) in VARIABLES {
+            if self.0.contains_key(keyword) || !keywords.contains(&keyword) {
+                continue;
+            }
+            match env::var(variable) {
+                Ok(value) => self.set(keyword, value),
+                Err(VarError::NotPresent) => {}
+                Err(VarError::NotUnicode(_)) => return Err(format!("{variable} is not UTF-8")),
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets a value. An empty one selects the default, whatever the environment says.
+    pub(crate) fn set(&mut self, keyword: &'static str, value: impl Into<String>) {
+        self.0.insert(keyword, value.into());
+    }
+
+    /// Returns the value, unless it is missing or empty.
+    pub(crate) fn get(&self, keyword: &str) -> Option<&str> {
+        let value = self.0.get(keyword);
+        value.map(String::as_str).filter(|it| !it.is_empty())
+    }
+
+    /// Returns the elements of a value with commas. They can be empty.
+    pub(crate) fn list(&self, keyword: &str) -> Vec<&str> {
+        Vec::from_iter(self.get(keyword).into_iter().flat_map(|it| it.split(',')))
+    }
+
+    pub(crate) fn number<T: FromStr>(&self, keyword: &str) -> Result<Option<T>, String> {
+        let number = self.get(keyword).map(|it| it.trim().parse());
+        (number.transpose()).map_err(|_invalid| format!("{} must be a number", Self::name(keyword)))
+    }
+
+    /// Returns the meaning of the value, which must be one of `choices`.
+    pub(crate) fn choice<T: Copy>(
+        &self,
+        keyword: &str,
+        choices: &[(&str, T)],
+    ) -> Result<Option<T>, String> {
+        let Some(value) = self.get(keyword) else {
+            return Ok(None);
+        };
+        let chosen = choices.iter().find(|it| it.0.eq_ignore_ascii_case(value));
+        chosen.map(|it| Some(it.1)).ok_or_else(|| {
+            let names = Vec::from_iter(choices.iter().map(|it| it.0)).join(", ");
+            format!("{}: noex supports only {names}", Self::name(keyword))
+        })
+    }
+
+    /// Fails if the keyword has a value that is not one of `supported`.
+    pub(crate) fn allow_only(&self, keyword: &str, supported: &[&str]) -> Result<(), String> {
+        if supported.is_empty() && self.get(keyword).is_some() {
+            return Err(format!("{} is not supported", Self::name(keyword)));
+        }
+        let choices = Vec::from_iter(supported.iter().map(|it| (*it, ())));
+        self.choice(keyword, &choices).map(drop)
+    }
+
+    /// Returns the keyword and its variable, for an error message.
+    pub(crate) fn name(keyword: &str) -> String {
+        match VARIABLES.iter().find(|it| it.0 == keyword) {
+            Some((_, variable)) => format!("{keyword} ({variable})"),
+            None => keyword.into(),
+        }
+    }
+}
+
+/// Returns the keyword with this name, if libpq has one.
+pub(super) fn find(name: &str) -> Option<&'static str> {
+    let keywords = VARIABLES.iter().map(|it| it.0);
+    keywords.chain(WITHOUT_VARIABLE).find(|it| *it == name)
+}

@@ -1,0 +1,142 @@
+//! Logs in at one socket, with and without TLS in the order that `sslmode` gives.
+
+use std::convert::Infallible;
+use std::error::Error;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fmt, io};
+
+use noex_core::task;
+use tokio::runtime::Handle;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
+use tokio_postgres::{Client, Config, Connection, Socket};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use super::connection::describe;
+use super::tls::{Attempt, Tls};
+
+/// The half of a connection that performs its IO.
+pub(super) type Transport = Connection<Socket, Stream>;
+
+type Stream = <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream;
+
+#[derive(Debug)]
+pub(super) struct LoginError {
+    pub(super) cause: Cause,
+    pub(super) text: String,
+}
+
+/// Ordered by how much it says about the server.
+#[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
+pub(super) enum Cause {
+    /// No socket was opened.
+    Unreachable,
+    /// For example, the server is starting, or is a standby.
+    Other,
+    /// The server does not have this database, or does not accept this user and password.
+    Refused,
+}
+
+/// The TLS handshake of one attempt. It reads the files only if the server accepts TLS, as libpq
+/// does, and records how far the attempt got.
+#[derive(Clone)]
+struct Handshake {
+    tls: Arc<Tls>,
+    attempt: Attempt,
+    host: String,
+    has_socket: Arc<AtomicBool>,
+    has_begun: Arc<AtomicBool>,
+}
+
+impl LoginError {
+    pub(super) fn new(cause: Cause, text: impl fmt::Display) -> Self {
+        let text = text.to_string();
+        Self { cause, text }
+    }
+}
+
+/// Logs in at the one socket of `config`. `host` is the name that the certificate must have.
+pub(super) async fn log_in(
+    mut config: Config,
+    tls: &Arc<Tls>,
+    host: &str,
+) -> Result<(Client, Transport), LoginError> {
+    let (mut cause, mut errors) = (Cause::Unreachable, Vec::new());
+    for attempt in tls.attempts() {
+        let handshake = Handshake {
+            tls: Arc::clone(tls),
+            attempt,
+            host: host.into(),
+            has_socket: Arc::default(),
+            has_begun: Arc::default(),
+        };
+        tls.configure(&mut config, attempt);
+        let error = match Box::pin(config.connect(handshake.clone())).await {
+            Ok(session) => {
+                attempt.warn_after(&errors, host);
+                return Ok(session);
+            }
+            Err(error) => error,
+        };
+        let text = describe(&error);
+        cause = match error.code().map(SqlState::code) {
+            _ if !handshake.has_socket.load(Ordering::Relaxed) => Cause::Unreachable,
+            Some("3D000" | "28000" | "28P01") => Cause::Refused,
+            // PgBouncer has one code for all of its errors.
+            Some("08P01") if text.contains("no such") || text.contains("authentication") => {
+                Cause::Refused
+            }
+            None if text.contains("password missing") => Cause::Refused,
+            Some(_) | None => Cause::Other,
+        };
+        if !errors.contains(&text) {
+            errors.push(text);
+        }
+        let lacks_tls = attempt != Attempt::Plain && !handshake.has_begun.load(Ordering::Relaxed);
+        if cause == Cause::Unreachable || lacks_tls || !may_depend_on_tls(&error) {
+            break;
+        }
+    }
+    Err(LoginError::new(cause, errors.join("; then: ")))
+}
+
+/// Returns whether the handshake or the authentication has failed, and not something after them.
+fn may_depend_on_tls(error: &tokio_postgres::Error) -> bool {
+    if let Some(state) = error.code() {
+        return state.code().starts_with("28") || *state == SqlState::PROTOCOL_VIOLATION;
+    }
+    // tokio-postgres reports a read-only session as `PermissionDenied`.
+    let source = error.source().and_then(|it| it.downcast_ref::<io::Error>());
+    error.is_closed() || source.is_some_and(|it| it.kind() != io::ErrorKind::PermissionDenied)
+}
+
+impl MakeTlsConnect<Socket> for Handshake {
+    type Stream = Stream;
+    type TlsConnect = Self;
+    type Error = Infallible;
+
+    /// tokio-postgres calls this when it has opened the socket.
+    fn make_tls_connect(&mut self, _host: &str) -> Result<Self, Infallible> {
+        self.has_socket.store(true, Ordering::Relaxed);
+        Ok(self.clone())
+    }
+}
+
+impl TlsConnect<Socket> for Handshake {
+    type Stream = Stream;
+    type Error = io::Error;
+    type Future = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send>>;
+
+    fn connect(self, socket: Socket) -> Self::Future {
+        self.has_begun.store(true, Ordering::Relaxed);
+        Box::pin(async move {
+            let (tls, attempt) = (self.tls, self.attempt);
+            let config = task::run_blocking_on(&Handle::current(), move || tls.load(attempt));
+            let mut rustls = MakeRustlsConnect::new(config.await?.map_err(io::Error::other)?);
+            let connector = MakeTlsConnect::<Socket>::make_tls_connect(&mut rustls, &self.host);
+            connector.map_err(io::Error::other)?.connect(socket).await
+        })
+    }
+}
