@@ -1,8 +1,9 @@
-//! `noex top` and `noex status`: commands that show the state of a running cluster in the terminal.
+//! The program `noex`: shows the state of a running cluster in the terminal, and copies stores.
 //!
-//! Both commands query the HTTP API of one node, as the dashboard does. They don't join the
-//! cluster, so they don't need the cluster secret.
+//! `top` and `status` query the HTTP API of one node, as the dashboard does. They don't join the
+//! cluster, so they don't need the cluster secret. `store` opens the stores themselves.
 
+mod arguments;
 mod client;
 mod moment;
 mod format;
@@ -10,51 +11,44 @@ mod listing;
 mod status;
 mod screen;
 mod top;
+mod store;
 
 use std::env;
 use std::error::Error;
 use std::process::ExitCode;
 
+use arguments::Task;
 use client::Client;
 use noex_core::setting::variable;
 
-const USAGE: &str = "\
-Usage: noex top [ADDRESS]              nodes, processes and supervision trees, live
-       noex status [--json] [ADDRESS]  nodes and problems, once
-
-ADDRESS is the HTTP port of any node, as PORT or HOST:PORT. The default is NOEX_HTTP, or 9464.
-If the node needs a token, set NOEX_HTTP_TOKEN.
-
-`status` exits with 0 if nothing has failed, with 1 if something has, and with 2 if it can't tell.";
-
 fn main() -> ExitCode {
-    let arguments: Vec<String> = env::args().skip(1).collect();
-    run(&arguments).unwrap_or_else(|error| {
+    run().unwrap_or_else(|error| {
         eprintln!("noex: {error}");
         ExitCode::from(2)
     })
 }
 
-fn run(arguments: &[String]) -> Result<ExitCode, Box<dyn Error>> {
-    let (flags, words): (Vec<_>, Vec<_>) = arguments
-        .iter()
-        .map(String::as_str)
-        .partition(|it| it.starts_with('-'));
-    let default = variable("NOEX_HTTP")?;
-    let address = words
-        .get(1)
-        .copied()
-        .or(default.as_deref())
-        .unwrap_or("9464");
-    let client = Client::new(address, variable("NOEX_HTTP_TOKEN")?.as_deref());
-    match (&words[..], &flags[..]) {
-        (["top"] | ["top", _], []) => top::run(client).map(|()| ExitCode::SUCCESS),
-        (["status"] | ["status", _], []) => status::run(&client, status::text),
-        (["status"] | ["status", _], ["--json"]) => status::run(&client, status::json),
-        (_, ["-h" | "--help"]) => {
-            println!("{USAGE}");
-            Ok(ExitCode::SUCCESS)
+fn run() -> Result<ExitCode, Box<dyn Error>> {
+    match arguments::parse(&Vec::from_iter(env::args_os()))? {
+        Task::Print(text) => println!("{}", text.trim_end()),
+        Task::Top { address } => top::run(client(address)?)?,
+        Task::Status { address, is_json } => {
+            let render = if is_json { status::json } else { status::text };
+            return status::run(&client(address)?, render);
         }
-        _ => Err(format!("expected one of these commands\n\n{USAGE}").into()),
+        Task::Copy { from, to } => store::run(async |it| noex_store::copy(&from, &to, it).await)?,
+        Task::Backup { from, to } => {
+            store::run(async |it| noex_store::backup(&from, &to, it).await)?;
+        }
     }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn client(address: Option<String>) -> Result<Client, Box<dyn Error>> {
+    let address = address.or(variable("NOEX_HTTP")?);
+    let token = variable("NOEX_HTTP_TOKEN")?;
+    Ok(Client::new(
+        address.as_deref().unwrap_or("9464"),
+        token.as_deref(),
+    ))
 }

@@ -2,6 +2,8 @@
 //!
 //! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
 //!
+//! `copy` and `backup` are the commands of `noex store`.
+//!
 //! A backend only executes requests. The logic for batches, retries, leases and claims is in
 //! `noex-gen-server/src/store/`.
 
@@ -10,5 +12,7 @@ mod schema;
 mod file;
 #[cfg(feature = "postgres")]
 mod postgres;
+mod copy;
 
+pub use copy::{CopyError, Progress, Step, backup, copy};
 pub use open::open;

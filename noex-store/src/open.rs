@@ -1,12 +1,21 @@
 //! Chooses the backend for a URL.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use noex_core::setting::{self, clean};
 use noex_gen_server::StoreError;
 use noex_gen_server::store::backend::Backend;
 
+use crate::copy::check_is_whole;
 use crate::file::FileStore;
+
+/// What to do if a database has no store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IfMissing {
+    Create,
+    Fail,
+}
 
 /// Opens the store at `file:path` or `postgres://…`, and creates its file or tables if necessary.
 ///
@@ -17,28 +26,40 @@ use crate::file::FileStore;
 /// [`StoreError::Invalid`], [`StoreError::Unavailable`] or [`StoreError::Damaged`]. Error messages
 /// never include the full URL, because it can contain a password.
 pub async fn open(url: &str) -> Result<Arc<dyn Backend>, StoreError> {
-    let (scheme, rest) = clean(url).split_once(':').unwrap_or_default();
-    match scheme.to_ascii_lowercase().as_str() {
-        "file" => open_file(url, rest).await,
-        scheme @ ("postgres" | "postgresql") if rest.starts_with("//") => {
-            open_postgres(url, &format!("{scheme}:{rest}")).await
-        }
-        _ if is_keywords(clean(url)) => open_postgres(clean(url), clean(url)).await,
-        _ => Err(invalid()),
-    }
+    let store = match file_of(url) {
+        Some(path) => Arc::new(FileStore::open(path).await?),
+        None => open_database(url, IfMissing::Create).await?,
+    };
+    check_is_whole(&*store).await?;
+    Ok(store)
 }
 
-/// Opens the file. `rest` is the part of the cleaned URL after `file:`.
-async fn open_file(url: &str, rest: &str) -> Result<Arc<dyn Backend>, StoreError> {
+/// Returns the path if `url` names a file.
+pub(crate) fn file_of(url: &str) -> Option<PathBuf> {
     fn path_of(rest: &str) -> &str {
         rest.strip_prefix("//").unwrap_or(rest)
     }
-    let cleaned = clean(path_of(rest));
+    let (scheme, rest) = clean(url).split_once(':')?;
+    let cleaned = scheme
+        .eq_ignore_ascii_case("file")
+        .then(|| clean(path_of(rest)))?;
     let path = setting::path(url.strip_prefix("file:").map_or(cleaned, path_of), cleaned);
-    if path.as_os_str().is_empty() {
-        return Err(invalid());
+    (!path.as_os_str().is_empty()).then(|| path.into())
+}
+
+/// Opens a store that is not a file, even if it is an unfinished copy.
+pub(crate) async fn open_database(
+    url: &str,
+    if_missing: IfMissing,
+) -> Result<Arc<dyn Backend>, StoreError> {
+    let (scheme, rest) = clean(url).split_once(':').unwrap_or_default();
+    match scheme.to_ascii_lowercase().as_str() {
+        scheme @ ("postgres" | "postgresql") if rest.starts_with("//") => {
+            open_postgres(url, &format!("{scheme}:{rest}"), if_missing).await
+        }
+        _ if is_keywords(clean(url)) => open_postgres(clean(url), clean(url), if_missing).await,
+        _ => Err(invalid()),
     }
-    Ok(Arc::new(FileStore::open(path.to_owned()).await?))
 }
 
 /// Returns whether `text` begins like PostgreSQL's `host=… dbname=…`.
@@ -56,12 +77,22 @@ fn invalid() -> StoreError {
 /// env file with `\r\n` has configured both the database and the node. If the URL works with them,
 /// this database may be in use, so it wins.
 #[cfg(feature = "postgres")]
-async fn open_postgres(written: &str, cleaned: &str) -> Result<Arc<dyn Backend>, StoreError> {
-    use crate::postgres::PostgresStore;
+async fn open_postgres(
+    written: &str,
+    cleaned: &str,
+    if_missing: IfMissing,
+) -> Result<Arc<dyn Backend>, StoreError> {
+    use crate::postgres::{PostgresStore, check_exists};
 
-    let opened = PostgresStore::open(cleaned).await;
+    let open = |url| async move {
+        if if_missing == IfMissing::Fail {
+            check_exists(url).await?;
+        }
+        PostgresStore::open(url).await
+    };
+    let opened = open(cleaned).await;
     if written != cleaned && written.starts_with(cleaned) {
-        match PostgresStore::open(written).await {
+        match open(written).await {
             Ok(store) => {
                 tracing::warn!(
                     other_store = opened.is_ok_and(|other| other.id() != store.id()),
@@ -81,6 +112,7 @@ async fn open_postgres(written: &str, cleaned: &str) -> Result<Arc<dyn Backend>,
 fn open_postgres(
     _written: &str,
     _cleaned: &str,
+    _if_missing: IfMissing,
 ) -> std::future::Ready<Result<Arc<dyn Backend>, StoreError>> {
     std::future::ready(Err(StoreError::Invalid(
         "the program was built without the feature `postgres` of noex".into(),

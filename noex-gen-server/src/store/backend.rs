@@ -91,6 +91,31 @@ pub struct Key {
     pub key: EncodedKey,
 }
 
+impl Key {
+    /// Returns the key of a row that a copied store has. The version of this row is the highest
+    /// epoch of the original, and all epochs in the copy are higher.
+    #[must_use]
+    pub fn epoch_floor() -> Self {
+        // This is not UTF-8, so it is not the name of an item.
+        Self::claim(b"\xfdepoch")
+    }
+
+    /// Returns a key of the kind of claims, which are not states.
+    #[must_use]
+    pub fn claim(item: &[u8]) -> Self {
+        Self {
+            kind: super::claim::CLAIMS.into(),
+            key: item.into(),
+        }
+    }
+}
+
+/// Returns `true` if the rows of this kind are states, and not claims.
+#[must_use]
+pub fn is_state(kind: &str) -> bool {
+    kind != super::claim::CLAIMS
+}
+
 /// A row of the store. It contains the state of a server, or a node's claim on an item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {

@@ -138,7 +138,11 @@ impl Holder {
         let (mut since, mut is_reported) = (Instant::now(), false);
         while !self.remove_if_unwanted()? {
             let stored = self.lease.read(self.key()).await.ok()?;
-            let epoch = stored.as_ref().map_or(0, |it| it.row.version) + 1;
+            let last = match stored.clone() {
+                None => self.lease.read(Key::epoch_floor()).await.ok()?,
+                stored => stored,
+            };
+            let epoch = last.map_or(0, |it| it.row.version) + 1;
             let name = Bytes::from(self.lease.node.id().to_string());
             if let Some(holder) = stored.and_then(|it| self.other_holder(it)) {
                 if !is_reported && since.elapsed() >= REPORT_DELAY {
@@ -191,10 +195,7 @@ impl Holder {
     }
 
     fn key(&self) -> Key {
-        Key {
-            kind: CLAIMS.into(),
-            key: self.item.as_bytes().into(),
-        }
+        Key::claim(self.item.as_bytes())
     }
 
     fn report_taken(&self, holder: &[u8]) {

@@ -1,6 +1,6 @@
 //! `FileStore`: passes requests to the thread that owns the database file.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -9,9 +9,13 @@ use noex_gen_server::StoreError;
 use noex_gen_server::store::backend::{
     Answer, Backend, BackendError, Beat, Key, Row, Scan, StateInfo, StoredRow,
 };
+use redb::Error;
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
+use super::access;
+use super::compactor::Compactor;
 use super::locked_file::LockedFile;
 use super::tables::Tables;
 
@@ -29,29 +33,44 @@ pub(crate) struct FileStore {
 }
 
 enum Request {
-    Run(Box<dyn FnOnce(&mut LockedFile) + Send>),
+    Run(Box<dyn FnOnce(&mut LockedFile, &mut Compactor) + Send>),
     Close,
 }
 
 impl FileStore {
     pub(crate) async fn open(path: PathBuf) -> Result<Self, StoreError> {
         tracing::info!(?path, "opening the store");
+        Self::start(path, None).await
+    }
+
+    /// Opens the target of a copy. If the file is missing, it is created with the row `mark`.
+    pub(crate) async fn open_target(path: PathBuf, mark: Row) -> Result<Self, StoreError> {
+        Self::start(path, Some(mark)).await
+    }
+
+    /// Takes all permissions from the group and from other users.
+    pub(crate) fn make_private(path: &Path) -> Result<(), StoreError> {
+        let failed = |error| StoreError::Unavailable(format!("{}: {error}", path.display()));
+        access::make_private(path).map_err(failed)
+    }
+
+    async fn start(path: PathBuf, copy_mark: Option<Row>) -> Result<Self, StoreError> {
         let (requests, mut rx) = mpsc::channel(QUEUE_CAPACITY);
         let (opened, id) = oneshot::channel();
         // `close` waits until `rx` is dropped. `file` is dropped before `rx`, so the file is
         // unlocked when `close` returns.
-        let serve = move || match LockedFile::open(&path) {
-            Ok((mut file, id)) => {
-                let _caller_has_ended = opened.send(Ok(id));
-                while let Some(Request::Run(work)) = rx.blocking_recv() {
-                    work(&mut file);
+        let run = move || {
+            let timers = Builder::new_current_thread().enable_time().build();
+            let timers = timers.map_err(|error| StoreError::Unavailable(error.to_string()));
+            match timers.and_then(|it| Ok((it, LockedFile::open(&path, copy_mark.as_ref())?))) {
+                Ok((timers, (file, id))) => {
+                    let _caller_has_ended = opened.send(Ok(id));
+                    serve(file, &mut rx, &timers);
                 }
+                Err(error) => drop(opened.send(Err(error))),
             }
-            Err(error) => drop(opened.send(Err(error))),
         };
-        let thread = thread::Builder::new()
-            .name("noex-store".into())
-            .spawn(serve);
+        let thread = thread::Builder::new().name("noex-store".into()).spawn(run);
         thread.map_err(|error| StoreError::Unavailable(error.to_string()))?;
         let id = id.await.expect("the thread answers")?;
         Ok(Self { id, requests })
@@ -59,12 +78,19 @@ impl FileStore {
 
     fn request<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Tables) -> Result<T, redb::Error> + Send + 'static,
+        work: impl FnOnce(&Tables) -> Result<T, Error> + Send + 'static,
+    ) -> Answer<'_, T> {
+        self.request_with(|file, _| file.with_tables(work))
+    }
+
+    fn request_with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut LockedFile, &mut Compactor) -> Result<T, Error> + Send + 'static,
     ) -> Answer<'_, T> {
         let (tx, rx) = oneshot::channel();
-        let request = Request::Run(Box::new(|file| {
+        let request = Request::Run(Box::new(|file, compactor| {
             if !tx.is_closed() {
-                let _caller_has_ended = tx.send(file.with_tables(work));
+                let _caller_has_ended = tx.send(work(file, compactor));
             }
         }));
         let answer = async {
@@ -109,24 +135,48 @@ impl Backend for FileStore {
     }
 
     fn write(&self, lease: u64, rows: Arc<[Row]>) -> Answer<'_, Vec<Key>> {
-        let refused = self.request(move |tables| tables.write(lease, &rows));
+        let refused = self.request_with(move |file, compactor| {
+            let refused = file.with_tables(|tables| tables.write(lease, &rows));
+            compactor.handle_write(&rows);
+            if let Err(error) = &refused {
+                // The disk may be full, and the calls need its space more.
+                compactor.give_way(file, error);
+            }
+            refused
+        });
         Box::pin(async { refused.await?.ok_or(BackendError::LeaseLost) })
     }
 
     fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>> {
         let keys = keys.to_vec();
-        self.request(|tables| tables.read(keys))
+        self.request(|tables| tables.view()?.read(keys))
     }
 
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {
         let scan = scan.clone();
-        self.request(move |tables| match scan.due_by {
-            Some(due_by) => tables.alarms(&scan, due_by),
-            None => tables.states(&scan),
-        })
+        self.request(move |tables| tables.view()?.scan(&scan))
     }
 
     fn kinds(&self) -> Answer<'_, Vec<String>> {
-        self.request(Tables::kinds)
+        self.request(|tables| tables.view()?.kinds())
+    }
+}
+
+/// Runs the requests until the store is closed, and the steps of compactions between them.
+fn serve(mut file: LockedFile, requests: &mut mpsc::Receiver<Request>, timers: &Runtime) {
+    let mut compactor = Compactor::new(&mut file);
+    loop {
+        if compactor.due().is_some_and(|due| due <= Instant::now()) {
+            compactor.step(&mut file);
+        }
+        let request = match compactor.due() {
+            Some(due) => timers.block_on(async { timeout_at(due, requests.recv()).await }),
+            None => Ok(requests.blocking_recv()),
+        };
+        match request {
+            Ok(Some(Request::Run(work))) => work(&mut file, &mut compactor),
+            Ok(Some(Request::Close) | None) => return compactor.cancel(&file),
+            Err(_step_is_due) => {}
+        }
     }
 }

@@ -1,49 +1,104 @@
 //! `LockedFile`: creates, locks and verifies the database file, and reopens it after an error.
 
-use std::fs::{self, File, TryLockError};
-use std::io::{self, ErrorKind};
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::{self, ErrorKind, Seek, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
 use noex_gen_server::StoreError;
+use noex_gen_server::store::backend::Row;
 use redb::{Database, Error};
 
+use super::access;
 use super::staged_file::StagedFile;
 use super::tables::Tables;
 use crate::schema::NewerSchema;
 
 /// The size of redb's cache, in bytes. It is mostly needed for the index, because running servers
 /// keep their states in memory.
-const CACHE_SIZE: usize = 64 << 20;
+pub(super) const CACHE_SIZE: usize = 64 << 20;
 
 /// The number of attempts to lock the file. A node that was just killed or dropped may still hold
 /// the lock briefly.
 const LOCK_ATTEMPTS: u32 = 100;
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(10);
 
+const IN_USE: &str =
+    "another node has this file open, or `noex store` has; several nodes need PostgreSQL";
+
 /// The database file, with an exclusive lock. This type holds the lock instead of redb, so that no
 /// other node can lock the file while the database is reopened after an error.
 pub(super) struct LockedFile {
     file: File,
+    /// The absolute path, without symbolic links.
+    path: PathBuf,
+    /// Whether a power failure can't undo the rename of the file. Writes must wait for that.
+    is_rename_synced: bool,
     /// The open database. It is dropped after an error, because redb then refuses all requests. The
     /// next request reopens it.
     tables: Option<Tables>,
 }
 
 impl LockedFile {
-    /// Returns the file, and the id of its store.
-    pub(super) fn open(path: &Path) -> Result<(Self, u64), StoreError> {
+    /// Returns the file, and the id of its store. `copy_mark` is set for the target of a copy: a
+    /// new file then has this row from the start, and only its owner can read it.
+    pub(super) fn open(path: &Path, copy_mark: Option<&Row>) -> Result<(Self, u64), StoreError> {
         let open = || {
             if is_missing(path) {
-                create(path)?;
+                create(path, copy_mark)?;
             }
-            let mut file = Self::lock(File::options().read(true).write(true).open(path)?)?;
+            let mut file = Self::lock(File::options().read(true).write(true), path)?;
+            // The other node may have compacted the store while this node waited for the old file.
+            if !access::is_at(&file.file, path)? {
+                return Err(io::Error::other(IN_USE).into());
+            }
             let id = file.with_tables(|tables| Ok(tables.id()))?;
             Ok((file, id))
         };
         open().map_err(|error| store_error(path, error))
+    }
+
+    /// Creates an empty store next to this file, with the same owner and permissions.
+    pub(super) fn create_draft(&self) -> Result<Self, Error> {
+        self.remove_draft()?;
+        let path = draft_path(&self.path);
+        let mut draft = Self::lock(access::private().create_new(true), &path)?;
+        access::copy(&self.file, &draft.file)?;
+        draft.tables = Some(draft.open_tables(Tables::create)?);
+        Ok(draft)
+    }
+
+    pub(super) fn remove_draft(&self) -> io::Result<()> {
+        match fs::remove_file(draft_path(&self.path)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    /// Makes `draft` the file of the store. After an error, the old file stays in use.
+    pub(super) fn replace_with(&mut self, mut draft: Self) -> Result<(), Error> {
+        draft.tables = draft.tables.take().map(Tables::reload).transpose()?;
+        if !access::is_at(&self.file, &self.path)? || !access::is_at(&draft.file, &draft.path)? {
+            return Err(io::Error::other("the file was moved or replaced").into());
+        }
+        access::copy(&self.file, &draft.file)?;
+        draft.file.sync_all()?;
+        fs::rename(&draft.path, &self.path)?;
+        draft.path.clone_from(&self.path);
+        draft.is_rename_synced = sync_folder(&self.path).is_ok();
+        let old = std::mem::replace(self, draft);
+        if self.is_rename_synced
+            && let Err(error) = old.invalidate()
+        {
+            tracing::debug!(%error, "the old file of the store was not invalidated");
+        }
+        Ok(())
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
     }
 
     pub(super) fn with_tables<T>(
@@ -53,6 +108,10 @@ impl LockedFile {
         // Catch panics, because redb can panic on a page that was damaged after the file was
         // verified.
         let outcome = catch_unwind(AssertUnwindSafe(|| {
+            if !self.is_rename_synced {
+                sync_folder(&self.path)?;
+                self.is_rename_synced = true;
+            }
             let tables = self.tables.take().map_or_else(|| self.check(), Ok)?;
             let answer = work(&tables)?;
             self.tables = Some(tables);
@@ -62,17 +121,38 @@ impl LockedFile {
     }
 
     #[expect(clippy::disallowed_methods, reason = "this thread has no runtime")]
-    fn lock(file: File) -> io::Result<Self> {
+    fn lock(options: &OpenOptions, path: &Path) -> io::Result<Self> {
+        let file = options.open(path)?;
+        // Resolving fails for a folder in another mount namespace.
+        let resolved = fs::canonicalize(path).ok();
+        let resolved = resolved.filter(|it| access::is_at(&file, it).unwrap_or(false));
+        let path = resolved.map_or_else(|| std::path::absolute(path), Ok)?;
         for _ in 0..LOCK_ATTEMPTS {
             match file.try_lock() {
-                Ok(()) => return Ok(Self { file, tables: None }),
+                Ok(()) => {
+                    return Ok(Self {
+                        file,
+                        path,
+                        is_rename_synced: true,
+                        tables: None,
+                    });
+                }
                 Err(TryLockError::WouldBlock) => thread::sleep(LOCK_RETRY_DELAY),
                 Err(TryLockError::Error(error)) => return Err(error),
             }
         }
-        Err(io::Error::other(
-            "another node has this file open; several nodes need PostgreSQL",
-        ))
+        Err(io::Error::other(IN_USE))
+    }
+
+    /// Destroys the header of a file that was replaced. A node of an earlier release that waits for
+    /// its lock would otherwise run on it.
+    fn invalidate(mut self) -> io::Result<()> {
+        self.tables = None;
+        if !access::has_name(&self.file)? {
+            self.file.rewind()?;
+            self.file.write_all(b"replaced")?;
+        }
+        Ok(())
     }
 
     fn check(&self) -> Result<Tables, Error> {
@@ -85,9 +165,10 @@ impl LockedFile {
     /// Opens the database, verifies all its checksums, and passes it to `accept`. Nothing is
     /// written to the file unless both the verification and `accept` succeed.
     fn open_tables(&self, accept: fn(Database) -> Result<Tables, Error>) -> Result<Tables, Error> {
-        let staged = StagedFile::new(self.file.try_clone()?);
+        let staged = StagedFile::new(self.file.try_clone()?).with_locks();
         let database = Database::builder()
             .set_cache_size(CACHE_SIZE)
+            .set_concurrency_mode(staged.concurrency_mode())
             .set_check_integrity_on_open(true)
             .create_with_backend(staged.clone())?;
         let tables = accept(database)?;
@@ -111,29 +192,37 @@ fn is_missing(path: &Path) -> bool {
 
 /// Creates the database file under a temporary name and then renames it, so that a crash can't
 /// leave an incomplete file at `path`.
-fn create(path: &Path) -> Result<(), Error> {
-    let draft_path = path.with_added_extension("noex-new");
-    let mut options = File::options();
-    let draft = LockedFile::lock(
-        options
-            .read(true)
-            .write(true)
-            .create(true)
-            .open(&draft_path)?,
-    )?;
+fn create(path: &Path, copy_mark: Option<&Row>) -> Result<(), Error> {
+    let mut options = copy_mark.map_or_else(File::options, |_| access::private());
+    let options = options.read(true).write(true).create(true);
+    let draft = LockedFile::lock(options, &draft_path(path))?;
     // Check again: another node may have created the file while this node waited for the lock.
     if is_missing(path) {
         draft.file.set_len(0)?;
-        draft.open_tables(Tables::create)?;
-        fs::rename(draft_path, path)?;
-        if cfg!(unix) {
-            File::open(path.with_file_name("."))?.sync_all()?;
+        let tables = draft.open_tables(Tables::create)?;
+        if let Some(mark) = copy_mark {
+            tables.write(0, std::slice::from_ref(mark))?;
         }
+        drop(tables);
+        fs::rename(draft_path(path), path)?;
+        sync_folder(path)?;
+        tracing::info!(path = ?std::path::absolute(path)?, "created a new, empty store");
     }
     Ok(())
 }
 
-fn store_error(path: &Path, error: Error) -> StoreError {
+fn draft_path(path: &Path) -> PathBuf {
+    path.with_added_extension("noex-new")
+}
+
+fn sync_folder(path: &Path) -> io::Result<()> {
+    if cfg!(unix) {
+        File::open(path.with_file_name("."))?.sync_all()?;
+    }
+    Ok(())
+}
+
+pub(super) fn store_error(path: &Path, error: Error) -> StoreError {
     let path = path.display();
     let reason = match error {
         Error::Io(error) if error.get_ref().is_some_and(|it| it.is::<NewerSchema>()) => {

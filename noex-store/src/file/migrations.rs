@@ -2,18 +2,16 @@
 
 use std::io;
 
-use redb::{
-    Database, Error, ReadableDatabase, ReadableTable, TableDefinition, TableError, WriteTransaction,
-};
+use redb::{Error, ReadableDatabase, ReadableTable, TableDefinition, TableError, WriteTransaction};
 
 use crate::schema::Schema;
 
 /// The version and the revision of the schema. No release may change this table.
-const SCHEMA: TableDefinition<'_, (), (u32, u32)> = TableDefinition::new("noex_schema");
+pub(super) const SCHEMA: TableDefinition<'_, (), (u32, u32)> = TableDefinition::new("noex_schema");
 
 /// Returns the schema of the file. A newer version is an IO error that contains a
 /// [`NewerSchema`](crate::schema::NewerSchema).
-pub(super) fn schema_of(database: &Database) -> Result<Schema, Error> {
+pub(super) fn schema_of(database: &impl ReadableDatabase) -> Result<Schema, Error> {
     let table = match database.begin_read()?.open_table(SCHEMA) {
         Err(TableError::TableDoesNotExist(_)) => return Ok(Schema::FIRST),
         table => table?,

@@ -4,6 +4,12 @@ mod file_store;
 mod locked_file;
 mod staged_file;
 mod tables;
+mod view;
 mod migrations;
+mod compactor;
+mod compaction;
+mod access;
+mod snapshot;
 
 pub(crate) use file_store::FileStore;
+pub(crate) use snapshot::Snapshot;

@@ -5,17 +5,20 @@
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use redb::backends::FileBackend;
-use redb::{BackendError, StorageBackend};
+use redb::{BackendError, ConcurrencyMode, StorageBackend};
 
 #[derive(Debug, Clone)]
 pub(super) struct StagedFile {
     file: Arc<FileBackend>,
     /// The buffered changes. `None` after `apply`, when all changes go directly to the file.
     changes: Arc<Mutex<Option<Vec<Change>>>>,
+    /// Whether redb may lock ranges of the file.
+    has_locks: bool,
 }
 
 #[derive(Debug)]
@@ -30,6 +33,25 @@ impl StagedFile {
         Self {
             file: Arc::new(FileBackend::new(file)),
             changes: Arc::new(Mutex::new(Some(Vec::new()))),
+            has_locks: false,
+        }
+    }
+
+    /// Lets redb lock ranges of the file if that is possible, so that other processes can read the
+    /// file during writes. Only Linux keeps these locks apart from the lock on the whole file.
+    pub(super) fn with_locks(self) -> Self {
+        let (start, end) = (Bound::Included(0), Bound::Included(0));
+        Self {
+            has_locks: cfg!(target_os = "linux") && self.file.query_lock_range(start, end).is_ok(),
+            ..self
+        }
+    }
+
+    pub(super) const fn concurrency_mode(&self) -> ConcurrencyMode {
+        if self.has_locks {
+            ConcurrencyMode::SingleWriter
+        } else {
+            ConcurrencyMode::ExclusiveWriter
         }
     }
 
@@ -46,6 +68,11 @@ impl StagedFile {
         }
         *changes = None;
         Ok(())
+    }
+
+    fn locks(&self) -> Result<&FileBackend, BackendError> {
+        let file = self.has_locks.then_some(&*self.file);
+        file.ok_or(BackendError::Unsupported)
     }
 }
 
@@ -112,5 +139,37 @@ impl StorageBackend for StagedFile {
             None => self.file.write(offset, data)?,
         }
         Ok(())
+    }
+
+    fn close(&self) -> Result<(), BackendError> {
+        self.file.close()
+    }
+
+    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
+        self.locks()?.try_lock_range(start, end)
+    }
+
+    fn try_lock_shared_range(
+        &self,
+        start: Bound<u64>,
+        end: Bound<u64>,
+    ) -> Result<bool, BackendError> {
+        self.locks()?.try_lock_shared_range(start, end)
+    }
+
+    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
+        self.locks()?.lock_range(start, end)
+    }
+
+    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
+        self.locks()?.lock_shared_range(start, end)
+    }
+
+    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
+        self.locks()?.unlock_range(start, end)
+    }
+
+    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
+        self.locks()?.query_lock_range(start, end)
     }
 }

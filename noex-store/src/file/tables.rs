@@ -1,34 +1,40 @@
 //! `Tables`: the layout of the file, and its transactions.
 
 use std::cell::Cell;
-use std::ops::Bound::{Excluded, Included};
 
-use bytes::Bytes;
 use noex_core::id::Creation;
-use noex_gen_server::store::backend::{Key, Row, Scan, StateInfo, StoredRow};
-use redb::{Database, Error, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
+use noex_gen_server::store::backend::{Key, Row, is_state};
+use redb::{Database, Error, ReadableDatabase, TableDefinition, WriteTransaction};
 
 use super::migrations::{migrate, schema_of};
+use super::view::View;
 use crate::schema::Schema;
 
 /// The id of the store, and the number of its current lease.
-const STORE: TableDefinition<'_, (), (u64, u64)> = TableDefinition::new("noex_store");
+pub(super) const STORE: TableDefinition<'_, (), (u64, u64)> = TableDefinition::new("noex_store");
 
 /// The states, indexed by kind (the server's protocol name) and key. The kind is stored as bytes,
 /// so that redb can compare it without decoding it.
-const STATES: TableDefinition<'_, (&[u8], &[u8]), State<'_>> = TableDefinition::new("noex_state");
+pub(super) const STATES: TableDefinition<'_, (&[u8], &[u8]), State<'_>> =
+    TableDefinition::new("noex_state");
 
 /// An index of the alarms. The key of an entry is the kind of the state, the due time, and the key
 /// of the state.
-const ALARMS: TableDefinition<'_, (&[u8], u64, &[u8]), ()> = TableDefinition::new("noex_alarm");
+pub(super) const ALARMS: TableDefinition<'_, (&[u8], u64, &[u8]), ()> =
+    TableDefinition::new("noex_alarm");
+
+/// The lease up to which the file has no bytes of deleted states. The table and its row can be
+/// missing. A release that does not know the table begins a new lease, which outdates the row.
+pub(super) const COMPACTED: TableDefinition<'_, (), u64> = TableDefinition::new("noex_compacted");
 
 /// The fields of a stored state: version, lease, format number, alarm time, data and checksum.
-type State<'a> = (u64, u64, u32, Option<u64>, &'a [u8], u32);
+pub(super) type State<'a> = (u64, u64, u32, Option<u64>, &'a [u8], u32);
 
 pub(super) struct Tables {
     database: Database,
     id: u64,
     lease: Cell<u64>,
+    has_remains: Cell<bool>,
 }
 
 impl Tables {
@@ -39,6 +45,7 @@ impl Tables {
             .insert((), (Creation::random().bits(), 0))?;
         transaction.open_table(STATES)?;
         transaction.open_table(ALARMS)?;
+        transaction.open_table(COMPACTED)?.insert((), 0)?;
         migrate(&transaction)?;
         transaction.commit()?;
         Self::existing(database)
@@ -47,10 +54,10 @@ impl Tables {
     pub(super) fn existing(database: Database) -> Result<Self, Error> {
         // This comes first, because a newer schema may have other tables.
         let schema = schema_of(&database)?;
-        let transaction = database.begin_read()?;
-        transaction.open_table(STATES)?;
-        let store = transaction.open_table(STORE)?.get(())?.map(|it| it.value());
-        let (id, lease) = store.ok_or_else(|| Error::Corrupted("the store has no id".into()))?;
+        let view = View::new(database.begin_read()?)?;
+        view.transaction.open_table(STATES)?;
+        let (id, lease, has_remains) = (view.id, view.lease, view.has_remains()?);
+        drop(view);
         if schema.needs_migration() {
             tracing::info!(from = %schema, to = %Schema::CURRENT, "migrating the store");
             let transaction = begin_write(&database)?;
@@ -61,6 +68,7 @@ impl Tables {
             database,
             id,
             lease: Cell::new(lease),
+            has_remains: Cell::new(has_remains),
         })
     }
 
@@ -69,7 +77,13 @@ impl Tables {
     }
 
     pub(super) fn begin_lease(&self) -> Result<u64, Error> {
-        let (transaction, lease) = (begin_write(&self.database)?, self.lease.get() + 1);
+        // The number of the lease is the epoch of all servers.
+        let floor = self.view()?.read(vec![Key::epoch_floor()])?.pop().flatten();
+        let lease = self.lease.get().max(floor.map_or(0, |it| it.row.version)) + 1;
+        let transaction = begin_write(&self.database)?;
+        if !self.has_remains() {
+            transaction.open_table(COMPACTED)?.insert((), lease)?;
+        }
         transaction
             .open_table(STORE)?
             .insert((), (self.id, lease))?;
@@ -101,7 +115,7 @@ impl Tables {
                         row.format,
                         row.due,
                         &**data,
-                        checksum(row),
+                        checksum(key, row.version, row.format, row.due, data),
                     ),
                 )?,
                 None => states.remove((kind, key))?,
@@ -126,90 +140,48 @@ impl Tables {
             }
         }
         drop((states, alarms));
+        let is_first_deletion = !self.has_remains() && rows.iter().any(is_deletion);
+        if is_first_deletion {
+            transaction.open_table(COMPACTED)?.remove(())?;
+        }
         transaction.commit()?;
+        self.has_remains
+            .set(self.has_remains() || is_first_deletion);
         Ok(Some(refused))
     }
 
-    pub(super) fn read(&self, keys: Vec<Key>) -> Result<Vec<Option<StoredRow>>, Error> {
-        let states = self.database.begin_read()?.open_table(STATES)?;
-        let read = |key| {
-            let Some(state) = states.get(key_of(&key))? else {
-                return Ok(None);
-            };
-            let (version, lease, format, due, data, sum) = state.value();
-            let data = Some(Bytes::copy_from_slice(data));
-            let row = Row {
-                key,
-                version,
-                format,
-                due,
-                data,
-            };
-            if checksum(&row) != sum {
-                return Err(Error::Corrupted(format!("wrong checksum of {:?}", row.key)));
-            }
-            Ok(Some(StoredRow {
-                row,
-                lease: (lease == self.lease.get()).then_some(lease),
-            }))
-        };
-        keys.into_iter().map(read).collect()
+    pub(super) fn view(&self) -> Result<View, Error> {
+        Ok(View {
+            transaction: self.database.begin_read()?,
+            id: self.id,
+            lease: self.lease.get(),
+        })
     }
 
-    pub(super) fn states(&self, scan: &Scan) -> Result<Vec<StateInfo>, Error> {
-        let states = self.database.begin_read()?.open_table(STATES)?;
-        let (kind, next_kind) = (scan.kind.as_bytes(), successor(scan.kind.as_bytes()));
-        let start = match &scan.after {
-            Some(after) => Excluded((kind, &*after.key.0)),
-            None => Included((kind, &[][..])),
-        };
-        let mut page = Vec::new();
-        for entry in states
-            .range((start, Excluded((&*next_kind, &[][..]))))?
-            .take(scan.limit)
-        {
-            let (key, state) = entry?;
-            page.push(info(key.value().1, state.value()));
-        }
-        Ok(page)
+    /// Returns `true` if the file can contain bytes of deleted states.
+    pub(super) const fn has_remains(&self) -> bool {
+        self.has_remains.get()
     }
 
-    pub(super) fn alarms(&self, scan: &Scan, due_by: u64) -> Result<Vec<StateInfo>, Error> {
-        let transaction = self.database.begin_read()?;
-        let (states, alarms) = (
-            transaction.open_table(STATES)?,
-            transaction.open_table(ALARMS)?,
-        );
-        let kind = scan.kind.as_bytes();
-        let start = match &scan.after {
-            Some(after) => Excluded((kind, after.due.unwrap_or(0), &*after.key.0)),
-            None => Included((kind, 0, &[][..])),
-        };
-        let mut page = Vec::new();
-        for entry in alarms
-            .range((start, Excluded((kind, due_by + 1, &[][..]))))?
-            .take(scan.limit)
-        {
-            let (alarm, _) = entry?;
-            let key = alarm.value().2;
-            page.extend(
-                states
-                    .get((kind, key))?
-                    .map(|state| info(key, state.value())),
-            );
-        }
-        Ok(page)
+    /// Runs `work` in a transaction that is not checked against versions or the lease.
+    pub(super) fn change<T>(
+        &self,
+        work: impl FnOnce(&WriteTransaction) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let transaction = begin_write(&self.database)?;
+        let answer = work(&transaction)?;
+        transaction.commit()?;
+        Ok(answer)
     }
 
-    pub(super) fn kinds(&self) -> Result<Vec<String>, Error> {
-        let states = self.database.begin_read()?.open_table(STATES)?;
-        let (mut kinds, mut start) = (Vec::new(), Vec::new());
-        while let Some((key, _)) = states.range((&*start, &[][..])..)?.next().transpose()? {
-            kinds.push(String::from_utf8_lossy(key.value().0).into());
-            start = successor(key.value().0);
-        }
-        Ok(kinds)
+    /// Reads the id and the lease again, after [`change`](Self::change) has replaced them.
+    pub(super) fn reload(self) -> Result<Self, Error> {
+        Self::existing(self.database)
     }
+}
+
+pub(super) fn is_deletion(row: &Row) -> bool {
+    row.data.is_none() && is_state(&row.key.kind)
 }
 
 fn begin_write(database: &Database) -> Result<WriteTransaction, Error> {
@@ -222,31 +194,22 @@ fn begin_write(database: &Database) -> Result<WriteTransaction, Error> {
 
 /// Returns the checksum that is stored with a row and verified on each read. It is needed because
 /// redb verifies its own checksums only when it opens the file.
-fn checksum(row: &Row) -> u32 {
+pub(super) fn checksum(
+    key: &[u8],
+    version: u64,
+    format: u32,
+    due: Option<u64>,
+    data: &[u8],
+) -> u32 {
     let mut sum = crc32fast::Hasher::new();
-    for number in [row.version, row.format.into(), row.due.unwrap_or(u64::MAX)] {
+    for number in [version, format.into(), due.unwrap_or(u64::MAX)] {
         sum.update(&number.to_le_bytes());
     }
-    sum.update(&row.key.key.0);
-    sum.update(row.data.as_deref().unwrap_or_default());
+    sum.update(key);
+    sum.update(data);
     sum.finalize()
 }
 
-fn key_of(key: &Key) -> (&[u8], &[u8]) {
+pub(super) fn key_of(key: &Key) -> (&[u8], &[u8]) {
     (key.kind.as_bytes(), &key.key.0)
-}
-
-/// Returns the smallest byte string that is greater than `bytes`.
-fn successor(bytes: &[u8]) -> Vec<u8> {
-    [bytes, &[0]].concat()
-}
-
-fn info(key: &[u8], (version, _, format, due, data, _): State<'_>) -> StateInfo {
-    StateInfo {
-        key: key.into(),
-        version,
-        format,
-        size: data.len(),
-        due,
-    }
 }

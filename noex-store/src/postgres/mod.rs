@@ -3,6 +3,7 @@
 mod postgres_store;
 mod sql;
 mod migrations;
+mod existing;
 mod channel;
 mod hosts;
 mod connection;
@@ -17,4 +18,5 @@ mod tls;
 mod verifier;
 mod certificate;
 
+pub(crate) use existing::check_exists;
 pub(crate) use postgres_store::PostgresStore;

@@ -20,9 +20,12 @@ mod cluster;
 mod leases;
 mod mixed_stores;
 mod releases;
+mod copy;
+mod compaction;
 
 mod bank;
 mod checker;
+mod cli;
 mod nodes;
 mod note;
 mod pgbouncer;

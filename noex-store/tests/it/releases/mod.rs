@@ -7,3 +7,4 @@ mod schema;
 mod cluster;
 mod upgrade;
 mod interfaces;
+mod tools;

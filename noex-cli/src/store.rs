@@ -1,0 +1,33 @@
+//! `noex store copy` and `noex store backup`: run the copy, and print its progress.
+
+use std::cell::Cell;
+use std::error::Error;
+use std::io::{Write, stderr, stdout};
+
+use noex_store::{CopyError, Progress, Step};
+use tokio::runtime::Builder;
+
+/// A line is printed after each tenth of the states, and at least after this many.
+const STATES_PER_LINE_MAX: u64 = 100_000;
+
+pub(crate) fn run(
+    copy: impl AsyncFnOnce(&dyn Fn(Progress)) -> Result<u64, CopyError>,
+) -> Result<(), Box<dyn Error>> {
+    let printed = Cell::new(None);
+    let report = |progress: Progress| {
+        let Progress { done, total, .. } = progress;
+        let line = done / (total / 10).clamp(1, STATES_PER_LINE_MAX);
+        let line = Some((progress.step, line));
+        if printed.replace(line) != line || done == total {
+            let step = match progress.step {
+                Step::Copying => "copied",
+                Step::Comparing => "compared",
+            };
+            let _the_copy_matters_more = writeln!(stderr(), "{step} {done} of {total} states");
+        }
+    };
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let count = runtime.block_on(Box::pin(copy(&report)))?;
+    writeln!(stdout(), "done: both stores have the same {count} states")?;
+    Ok(())
+}

@@ -1,0 +1,101 @@
+//! `Source`: the store that is copied. It is never created, and its states are only read.
+
+use noex_gen_server::StoreError;
+
+use super::error::CopyError;
+use super::reader::Reader;
+use super::sole_lease::SoleLease;
+use super::target::{mark_key, unfinished};
+use crate::file::Snapshot;
+use crate::open::{IfMissing, file_of, open_database};
+
+pub(super) enum Source {
+    File(Box<Snapshot>),
+    Database(SoleLease),
+}
+
+/// What the claims of a store say about its servers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Epochs {
+    /// No server has had a higher epoch.
+    pub(super) highest: u64,
+    /// This changes whenever a node takes a claim.
+    sum: u64,
+}
+
+impl Source {
+    /// Opens a store that no node uses.
+    pub(super) async fn open_stopped(url: &str) -> Result<Self, CopyError> {
+        let source = if let Some(path) = file_of(url) {
+            let file = Snapshot::of_closed(&path).map_err(CopyError::Source)?;
+            file.map(Box::new).map(Self::File)
+        } else {
+            let store = open_database(url, IfMissing::Fail).await;
+            let lease = SoleLease::begin(store.map_err(CopyError::Source)?).await;
+            lease.map_err(CopyError::of_source)?.map(Self::Database)
+        };
+        source.ok_or(CopyError::SourceInUse)
+    }
+
+    /// Opens a file as it is at this moment, even if its node runs.
+    pub(super) fn open_running(url: &str) -> Result<Self, CopyError> {
+        let path = file_of(url).ok_or(CopyError::NotAFile)?;
+        let file = Snapshot::of_any(&path).map_err(CopyError::Source)?;
+        Ok(Self::File(file.ok_or(CopyError::SourceNotShared)?.into()))
+    }
+
+    pub(super) fn id(&self) -> Result<u64, CopyError> {
+        match self {
+            Self::File(file) => file.read(|view| Ok(view.id)).map_err(CopyError::Source),
+            Self::Database(lease) => Ok(lease.backend.id()),
+        }
+    }
+
+    pub(super) fn reader(&self) -> Reader<'_> {
+        match self {
+            Self::File(file) => Reader::SourceFile(file),
+            Self::Database(lease) => Reader::Source(&*lease.backend),
+        }
+    }
+
+    /// Fails if the source is itself an unfinished copy.
+    pub(super) async fn check_is_whole(&self) -> Result<(), CopyError> {
+        match self.reader().read_existing(&[mark_key()]).await?[..] {
+            [] => Ok(()),
+            _ => Err(CopyError::Source(unfinished())),
+        }
+    }
+
+    /// Fails if a node has started to use the source.
+    pub(super) async fn check_is_unused(&self) -> Result<(), CopyError> {
+        match self {
+            Self::Database(lease) if !lease.renew().await.map_err(CopyError::of_source)? => {
+                Err(CopyError::SourceInUse)
+            }
+            Self::Database(_) | Self::File(_) => Ok(()),
+        }
+    }
+
+    pub(super) async fn epochs(&self) -> Result<Epochs, CopyError> {
+        // In a file, the epoch is the number of the lease. In a database, it is a claim's version.
+        let lease: Result<u64, StoreError> = match self {
+            Self::File(file) => file.read(|view| Ok(view.lease)),
+            Self::Database(_) => Ok(0),
+        };
+        let (mut highest, mut sum) = (lease.map_err(CopyError::Source)?, 0_u64);
+        let mut claims = self.reader().claims();
+        while let Some(rows) = claims.next().await? {
+            for row in rows {
+                (highest, sum) = (highest.max(row.version), sum.wrapping_add(row.version));
+            }
+        }
+        Ok(Epochs { highest, sum })
+    }
+
+    pub(super) async fn close(self) {
+        match self {
+            Self::File(_) => {}
+            Self::Database(lease) => lease.end().await,
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! `Transfer`: the steps of a copy.
+
+use std::fs;
+
+use super::error::CopyError;
+use super::reader::keys_of;
+use super::source::Source;
+use super::target::{Target, deleted, is_copy};
+use crate::open::file_of;
+
+/// How far a copy has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Progress {
+    /// What the copy is doing.
+    pub step: Step,
+    /// The number of states that this step has handled.
+    pub done: u64,
+    /// The number of states in the source.
+    pub total: u64,
+}
+
+/// A pass over all states.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::exhaustive_enums, reason = "only noex-cli uses it")]
+pub enum Step {
+    /// The states are written to the target.
+    Copying,
+    /// The states are read from both stores.
+    Comparing,
+}
+
+/// Copies all states of a store that no node uses to a store without states, and compares the two.
+/// Returns the number of states.
+///
+/// # Errors
+/// See [`CopyError`].
+///
+/// # Cancel safety
+/// Nodes refuse a target that has only some states. A second call finishes the copy.
+pub async fn copy(from: &str, to: &str, report: &dyn Fn(Progress)) -> Result<u64, CopyError> {
+    check_are_different(from, to)?;
+    run(Source::open_stopped(from).await?, to, report).await
+}
+
+/// Like [`copy`], from a file to a file. A node may use the source: the copy then has the states of
+/// one moment after the start of this call.
+///
+/// # Errors
+/// See [`CopyError`].
+pub async fn backup(from: &str, to: &str, report: &dyn Fn(Progress)) -> Result<u64, CopyError> {
+    file_of(to).ok_or(CopyError::NotAFile)?;
+    check_are_different(from, to)?;
+    run(Source::open_running(from)?, to, report).await
+}
+
+/// Compares the paths of files, because the ids can't be compared while the source is locked.
+fn check_are_different(from: &str, to: &str) -> Result<(), CopyError> {
+    match [from, to].map(|url| fs::canonicalize(file_of(url)?).ok()) {
+        [Some(from), Some(to)] if from == to => Err(CopyError::SameStore),
+        _ => Ok(()),
+    }
+}
+
+async fn run(source: Source, to: &str, report: &dyn Fn(Progress)) -> Result<u64, CopyError> {
+    let copy = async {
+        source.check_is_whole().await?;
+        let total = source.reader().count_states().await?;
+        let target = Target::open(to, source.id()?).await?;
+        let transfer = Transfer {
+            source: &source,
+            target: &target,
+            total,
+            report,
+        };
+        let outcome = transfer.run().await;
+        target.close().await;
+        outcome.map(|()| total)
+    };
+    let outcome = Box::pin(copy).await;
+    source.close().await;
+    outcome
+}
+
+struct Transfer<'a> {
+    source: &'a Source,
+    target: &'a Target,
+    total: u64,
+    report: &'a dyn Fn(Progress),
+}
+
+impl Transfer<'_> {
+    async fn run(&self) -> Result<(), CopyError> {
+        let (source, target) = (self.source, self.target);
+        let epochs = source.epochs().await?;
+        if !target.is_marked().await? && target.reader().count_states().await? > 0 {
+            // An earlier run may have been killed after its last write.
+            if !self.are_equal().await? {
+                return Err(CopyError::TargetHasStates);
+            }
+            return target.raise_epochs(epochs.highest).await;
+        }
+        target.mark().await?;
+        self.delete_surplus().await?;
+        self.copy_states().await?;
+        target.raise_epochs(epochs.highest).await?;
+        if !self.are_equal().await? {
+            return Err(CopyError::Different);
+        }
+        source.check_is_unused().await?;
+        // A node may have come and gone between two checks.
+        if source.epochs().await? != epochs {
+            return Err(CopyError::SourceInUse);
+        }
+        target.unmark().await
+    }
+
+    /// Deletes the states that an earlier run has copied, and that the source no longer has.
+    async fn delete_surplus(&self) -> Result<(), CopyError> {
+        let mut states = self.target.reader().states().await?;
+        while let Some(mut rows) = states.next().await? {
+            let kept = keys_of(&self.source.reader().read_existing(&keys_of(&rows)).await?);
+            rows.retain(|row| !kept.contains(&row.key));
+            let rows = rows.into_iter().map(deleted).collect();
+            self.target.put(rows).await?;
+        }
+        Ok(())
+    }
+
+    async fn copy_states(&self) -> Result<(), CopyError> {
+        let (mut states, mut done) = (self.source.reader().states().await?, 0);
+        while let Some(rows) = states.next().await? {
+            self.source.check_is_unused().await?;
+            done += rows.len() as u64;
+            self.target.put(rows).await?;
+            self.report(Step::Copying, done);
+        }
+        Ok(())
+    }
+
+    async fn are_equal(&self) -> Result<bool, CopyError> {
+        if self.target.reader().count_states().await? != self.total {
+            return Ok(false);
+        }
+        let (mut states, mut done) = (self.source.reader().states().await?, 0);
+        while let Some(rows) = states.next().await? {
+            self.target.check_is_unused().await?;
+            let copies = self.target.reader().read(&keys_of(&rows)).await?;
+            let mut pairs = copies.iter().zip(&rows);
+            if !pairs.all(|(copy, row)| copy.as_ref().is_some_and(|it| is_copy(it, row))) {
+                return Ok(false);
+            }
+            done += rows.len() as u64;
+            self.report(Step::Comparing, done);
+        }
+        Ok(done == self.total)
+    }
+
+    fn report(&self, step: Step, done: u64) {
+        let total = self.total;
+        (self.report)(Progress { step, done, total });
+    }
+}

@@ -1,0 +1,123 @@
+//! `Snapshot`: reads a file as it was at one moment, and never changes it.
+
+use std::fs::{File, TryLockError};
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+
+use noex_gen_server::StoreError;
+use redb::{ConcurrencyMode, Database, DatabaseError, Error, ReadableDatabase};
+
+use super::access;
+use super::locked_file::{CACHE_SIZE, store_error};
+use super::migrations::schema_of;
+use super::staged_file::StagedFile;
+use super::view::View;
+
+/// The attempts to open a file whose node is just starting or ending.
+const ATTEMPTS: u32 = 20;
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+pub(crate) struct Snapshot {
+    view: View,
+    path: PathBuf,
+    /// The database, and the lock if no node has it.
+    _open: Box<dyn Send + Sync>,
+}
+
+impl Snapshot {
+    /// Opens a file that no node uses, and keeps nodes from opening it. Returns `None` if a node
+    /// has it open.
+    pub(crate) fn of_closed(path: &Path) -> Result<Option<Self>, StoreError> {
+        retry(path, || Self::open_closed(path))
+    }
+
+    /// Opens a file whether or not a node uses it. Returns `None` if that node does not share it.
+    pub(crate) fn of_any(path: &Path) -> Result<Option<Self>, StoreError> {
+        retry(path, || match Self::open_closed(path)? {
+            None if cfg!(target_os = "linux") => Self::open_shared(path),
+            closed => Ok(closed),
+        })
+    }
+
+    pub(crate) fn read<T>(
+        &self,
+        work: impl FnOnce(&View) -> Result<T, Error>,
+    ) -> Result<T, StoreError> {
+        guarded(&self.path, || work(&self.view))
+    }
+
+    fn open_closed(path: &Path) -> Result<Option<Self>, Error> {
+        let file = File::open(path)?;
+        match file.try_lock_shared() {
+            Ok(()) if access::is_at(&file, path)? => {}
+            Ok(()) | Err(TryLockError::WouldBlock) => return Ok(None),
+            Err(TryLockError::Error(error)) => return Err(error.into()),
+        }
+        if file.metadata()?.len() == 0 {
+            return Err(Error::Corrupted("the file is empty".into()));
+        }
+        // The repair after a crash stays in memory, because the changes are never applied.
+        let database = Database::builder()
+            .set_cache_size(CACHE_SIZE / 4)
+            .set_check_integrity_on_open(true)
+            .create_with_backend(StagedFile::new(file))?;
+        Self::new(database, path).map(Some)
+    }
+
+    fn open_shared(path: &Path) -> Result<Option<Self>, Error> {
+        let file = File::open(path)?;
+        let opened = Database::builder()
+            .set_cache_size(CACHE_SIZE / 4)
+            .set_check_integrity_on_open(true)
+            .set_concurrency_mode(ConcurrencyMode::SingleWriter)
+            .open_read_only_with_backend(redb::backends::FileBackend::new(file.try_clone()?));
+        let snapshot = match opened {
+            Ok(database) => Self::new(database, path).map(Some),
+            // The node holds none of the locks of a writer that shares its file.
+            Err(DatabaseError::RepairAborted) => Ok(None),
+            Err(error) => Err(error.into()),
+        };
+        // A compaction may have replaced the file in the meantime.
+        if snapshot.is_err() && !access::is_at(&file, path)? {
+            return Ok(None);
+        }
+        snapshot
+    }
+
+    fn new(
+        database: impl ReadableDatabase + Send + Sync + 'static,
+        path: &Path,
+    ) -> Result<Self, Error> {
+        schema_of(&database)?;
+        Ok(Self {
+            view: View::new(database.begin_read()?)?,
+            path: path.into(),
+            _open: Box::new(database),
+        })
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "nothing else runs yet")]
+fn retry(
+    path: &Path,
+    open: impl Fn() -> Result<Option<Snapshot>, Error>,
+) -> Result<Option<Snapshot>, StoreError> {
+    for _ in 0..ATTEMPTS {
+        if let Some(snapshot) = guarded(path, &open)? {
+            return Ok(Some(snapshot));
+        }
+        thread::sleep(RETRY_DELAY);
+    }
+    Ok(None)
+}
+
+/// Catches panics, because redb can panic on a damaged page.
+fn guarded<T>(path: &Path, work: impl FnOnce() -> Result<T, Error>) -> Result<T, StoreError> {
+    let invalid = || io::Error::new(io::ErrorKind::InvalidData, "a page is not valid");
+    let outcome = catch_unwind(AssertUnwindSafe(work));
+    let outcome = outcome.unwrap_or_else(|_panic| Err(invalid().into()));
+    outcome.map_err(|error| store_error(path, error))
+}

@@ -1,0 +1,141 @@
+//! `View`: reads the tables as they were at one moment.
+
+use std::ops::Bound::{Excluded, Included};
+
+use bytes::Bytes;
+use noex_gen_server::store::backend::{Key, Row, Scan, StateInfo, StoredRow};
+use redb::{Error, ReadTransaction, ReadableTable, TableError};
+
+use super::tables::{ALARMS, COMPACTED, STATES, STORE, State, checksum, key_of};
+
+pub(crate) struct View {
+    pub(super) transaction: ReadTransaction,
+    /// The id of the store.
+    pub(crate) id: u64,
+    /// The number of the latest lease.
+    pub(crate) lease: u64,
+}
+
+impl View {
+    pub(super) fn new(transaction: ReadTransaction) -> Result<Self, Error> {
+        let store = transaction.open_table(STORE)?.get(())?.map(|it| it.value());
+        let (id, lease) = store.ok_or_else(|| Error::Corrupted("the store has no id".into()))?;
+        Ok(Self {
+            transaction,
+            id,
+            lease,
+        })
+    }
+
+    /// Returns `true` if the file can contain bytes of deleted states.
+    pub(super) fn has_remains(&self) -> Result<bool, Error> {
+        let table = match self.transaction.open_table(COMPACTED) {
+            Err(TableError::TableDoesNotExist(_)) => return Ok(true),
+            table => table?,
+        };
+        let lease = table.get(())?.map(|it| it.value());
+        Ok(lease != Some(self.lease))
+    }
+
+    pub(crate) fn read(&self, keys: Vec<Key>) -> Result<Vec<Option<StoredRow>>, Error> {
+        let states = self.transaction.open_table(STATES)?;
+        let read = |key| {
+            let Some(state) = states.get(key_of(&key))? else {
+                return Ok(None);
+            };
+            let (version, lease, format, due, data, sum) = state.value();
+            if checksum(&key.key.0, version, format, due, data) != sum {
+                return Err(Error::Corrupted(format!("wrong checksum of {key:?}")));
+            }
+            let data = Some(Bytes::copy_from_slice(data));
+            let row = Row {
+                key,
+                version,
+                format,
+                due,
+                data,
+            };
+            Ok(Some(StoredRow {
+                row,
+                lease: (lease == self.lease).then_some(lease),
+            }))
+        };
+        keys.into_iter().map(read).collect()
+    }
+
+    pub(crate) fn scan(&self, scan: &Scan) -> Result<Vec<StateInfo>, Error> {
+        match scan.due_by {
+            Some(due_by) => self.alarms(scan, due_by),
+            None => self.states(scan),
+        }
+    }
+
+    fn states(&self, scan: &Scan) -> Result<Vec<StateInfo>, Error> {
+        let states = self.transaction.open_table(STATES)?;
+        let (kind, next_kind) = (scan.kind.as_bytes(), successor(scan.kind.as_bytes()));
+        let start = match &scan.after {
+            Some(after) => Excluded((kind, &*after.key.0)),
+            None => Included((kind, &[][..])),
+        };
+        let mut page = Vec::new();
+        for entry in states
+            .range((start, Excluded((&*next_kind, &[][..]))))?
+            .take(scan.limit)
+        {
+            let (key, state) = entry?;
+            page.push(info(key.value().1, state.value()));
+        }
+        Ok(page)
+    }
+
+    fn alarms(&self, scan: &Scan, due_by: u64) -> Result<Vec<StateInfo>, Error> {
+        let (states, alarms) = (
+            self.transaction.open_table(STATES)?,
+            self.transaction.open_table(ALARMS)?,
+        );
+        let kind = scan.kind.as_bytes();
+        let start = match &scan.after {
+            Some(after) => Excluded((kind, after.due.unwrap_or(0), &*after.key.0)),
+            None => Included((kind, 0, &[][..])),
+        };
+        let mut page = Vec::new();
+        for entry in alarms
+            .range((start, Excluded((kind, due_by + 1, &[][..]))))?
+            .take(scan.limit)
+        {
+            let (alarm, _) = entry?;
+            let key = alarm.value().2;
+            page.extend(
+                states
+                    .get((kind, key))?
+                    .map(|state| info(key, state.value())),
+            );
+        }
+        Ok(page)
+    }
+
+    pub(crate) fn kinds(&self) -> Result<Vec<String>, Error> {
+        let states = self.transaction.open_table(STATES)?;
+        let (mut kinds, mut start) = (Vec::new(), Vec::new());
+        while let Some((key, _)) = states.range((&*start, &[][..])..)?.next().transpose()? {
+            kinds.push(String::from_utf8_lossy(key.value().0).into());
+            start = successor(key.value().0);
+        }
+        Ok(kinds)
+    }
+}
+
+/// Returns the smallest byte string that is greater than `bytes`.
+fn successor(bytes: &[u8]) -> Vec<u8> {
+    [bytes, &[0]].concat()
+}
+
+fn info(key: &[u8], (version, _, format, due, data, _): State<'_>) -> StateInfo {
+    StateInfo {
+        key: key.into(),
+        version,
+        format,
+        size: data.len(),
+        due,
+    }
+}
