@@ -32,8 +32,10 @@ pub(crate) struct FileStore {
     requests: mpsc::Sender<Request>,
 }
 
+type Work = Box<dyn FnOnce(&mut LockedFile, &mut Compactor) + Send>;
+
 enum Request {
-    Run(Box<dyn FnOnce(&mut LockedFile, &mut Compactor) + Send>),
+    Run(Work),
     Close,
 }
 
