@@ -1,7 +1,8 @@
 //! Generates the trait with typed calls: one method for each call and cast.
 
 use proc_macro2::{Ident, Span, TokenStream};
-use quote::quote;
+use quote::{format_ident, quote};
+use syn::ext::IdentExt;
 
 use super::block::Server;
 use super::handler::{Handler, Kind};
@@ -23,12 +24,16 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         .handlers
         .iter()
         .map(|handler| method(server, handler));
+    let closures = server
+        .handlers(Kind::Call)
+        .map(|handler| closure_trait(server, handler));
     let allow_attribute = Server::allow_attribute();
     let doc = format!(
         "The calls and casts of [`{}`], as methods of `ServerRef`, `Global` and `At`.",
         server.name
     );
     quote! {
+        #(#closures)*
         #[doc = #doc]
         #allow_attribute
         #vis trait #name #generics: __noex::gen_server::Dest<#ty> #clause {
@@ -63,10 +68,8 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
     let message = handler.message(&enumeration, &names, &handle);
     match (handler.kind, reply_type(handler, server.local)) {
         (Kind::Call, Some(reply)) => {
-            let make = quote! {
-                impl ::core::ops::FnOnce(__noex::ReplyTo<#reply>) -> #enumeration #types
-                    + ::core::marker::Send
-            };
+            let closure = closure_trait_name(server, handler);
+            let make = quote! { impl #closure #types };
             let call = quote! {
                 <#ty as __noex::GenServer>::call(
                     self,
@@ -95,4 +98,34 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
         },
         _ => TokenStream::new(),
     }
+}
+
+/// Generates an alias for the bounds of the closure that builds the message of a call.
+///
+/// The method can't return `impl FnOnce(ReplyTo<Reply>)` itself. Since Rust 1.96, that is an error
+/// in a trait that is more visible than `Reply`.
+fn closure_trait(server: &Server, handler: &Handler) -> Option<TokenStream> {
+    let reply = reply_type(handler, server.local)?;
+    let (name, vis) = (closure_trait_name(server, handler), &server.vis);
+    let (generics, clause) = (&server.generics, &server.generics.where_clause);
+    let (_, types, _) = generics.split_for_impl();
+    let parameters = generics.params.iter();
+    let (calls, allow_attribute) = (server.messages(Kind::Call), Server::allow_attribute());
+    let bounds = quote! {
+        ::core::ops::FnOnce(__noex::ReplyTo<#reply>) -> #calls #types + ::core::marker::Send
+    };
+    Some(quote! {
+        #[doc(hidden)]
+        #[allow(non_camel_case_types)]
+        #allow_attribute
+        #vis trait #name #generics: #bounds #clause {}
+        #[automatically_derived]
+        #allow_attribute
+        impl<#(#parameters,)* __Closure: #bounds> #name #types for __Closure #clause {}
+    })
+}
+
+fn closure_trait_name(server: &Server, handler: &Handler) -> Ident {
+    let (client, method) = (server.client(), handler.name.unraw());
+    format_ident!("__{client}_{method}", span = Span::call_site())
 }
