@@ -2,6 +2,7 @@
 //! for other nodes.
 
 use std::fmt;
+use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -126,6 +127,10 @@ impl Drop for Inner {
     }
 }
 
+/// A future whose code is compiled with this crate. The code of an `async fn` is compiled with each
+/// program that awaits it, together with the code of all servers that it starts.
+type Compiled<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
 /// Attached to a [`LocalNode`], so that [`Node::current`] finds its [`Node`]. Weak, because a node
 /// contains its `LocalNode`, and would otherwise keep itself alive.
 struct WeakNode(Weak<Inner>);
@@ -228,7 +233,7 @@ impl Node {
     /// operating system can't start a thread.
     #[cfg(feature = "observe")]
     pub async fn observer(&self) -> Observer {
-        let start = || Observer::start(self.local(), self.cluster().clone());
+        let start = || start_observer(self);
         let observer = self.0.observer.get_or_try_init(start).await;
         observer.expect("the node has no other observer").clone()
     }
@@ -252,7 +257,7 @@ impl Node {
         if Store::of(self).is_ok() {
             return Err(StoreError::Invalid("this node already has a store".into()));
         }
-        Store::open(self.local(), noex_store::open(url).await?).await
+        open_store(self.local(), url).await
     }
 
     /// Waits until the node has joined its cluster, or runs alone.
@@ -287,6 +292,10 @@ impl Node {
     /// # Cancel safety
     /// Completed steps are not undone. Call this again to continue.
     pub async fn stop(&self) {
+        stop(self).await;
+    }
+
+    async fn stop_in_steps(&self) {
         let mut stopped = self.0.stopping.lock().await;
         if *stopped {
             return;
@@ -360,11 +369,31 @@ impl Node {
 }
 
 /// Starts the servers that each node needs, the registry and the spawner. Returns the registry.
-pub(crate) async fn start_servers(node: &LocalNode) -> Arc<Registry> {
-    let registry = Registry::start(node).await;
-    let spawner = Spawner::start(node).await;
-    spawner.expect("a new node has no other spawner");
-    registry.expect("a new node has no other registry")
+#[inline(never)]
+pub(crate) fn start_servers(node: &LocalNode) -> Compiled<'_, Arc<Registry>> {
+    Box::pin(async move {
+        let registry = Registry::start(node).await;
+        let spawner = Spawner::start(node).await;
+        spawner.expect("a new node has no other spawner");
+        registry.expect("a new node has no other registry")
+    })
+}
+
+#[cfg(feature = "observe")]
+#[inline(never)]
+fn start_observer(node: &Node) -> Compiled<'_, Result<Observer, crate::StartError>> {
+    Box::pin(Observer::start(node.local(), node.cluster().clone()))
+}
+
+#[cfg(feature = "store")]
+#[inline(never)]
+fn open_store<'a>(node: &'a LocalNode, url: &'a str) -> Compiled<'a, Result<Store, StoreError>> {
+    Box::pin(async move { Store::open(node, noex_store::open(url).await?).await })
+}
+
+#[inline(never)]
+fn stop(node: &Node) -> Compiled<'_, ()> {
+    Box::pin(node.stop_in_steps())
 }
 
 /// Waits until the node has sent the messages that it holds for moving servers, or until
