@@ -57,6 +57,8 @@ pub(super) struct Written {
 enum Outcome {
     Lost(usize),
     LostFragile,
+    /// It has become another value with the same text, such as a string for an address.
+    Confused(String),
     Failed { cause: String, is_certain: bool },
 }
 
@@ -152,7 +154,7 @@ fn choose(
             _ if let Ok(written) = write_as(form, write) => written.payload,
             _ => continue,
         };
-        match try_out(&candidate, &exact, copy) {
+        match try_out(&candidate, payload, &exact, copy) {
             Outcome::Lost(0) => {
                 *payload = candidate;
                 return Ok(());
@@ -163,7 +165,7 @@ fn choose(
     // What every form loses is meant to change, like a field with `skip_deserializing`.
     let losses = tried.iter().filter_map(|(_, it, outcome)| match outcome {
         Outcome::Lost(count) => Some((count, it)),
-        Outcome::LostFragile | Outcome::Failed { .. } => None,
+        Outcome::LostFragile | Outcome::Confused(_) | Outcome::Failed { .. } => None,
     });
     if let Some((_, best)) = losses.min_by_key(|(count, _)| **count) {
         *payload = best.clone();
@@ -172,7 +174,7 @@ fn choose(
     Err(refuse(payload, &tried, write))
 }
 
-fn try_out(candidate: &Payload, exact: &Written, copy: Copier) -> Outcome {
+fn try_out(candidate: &Payload, compact: &Payload, exact: &Written, copy: Copier) -> Outcome {
     let mut decoder = Decoder::new(candidate.reader());
     let mut outcome = Outcome::Lost(usize::MAX);
     let mut inspect = |decoder: &Decoder<'_>, copy: Write<'_>| {
@@ -182,10 +184,10 @@ fn try_out(candidate: &Payload, exact: &Written, copy: Copier) -> Outcome {
         outcome = if again.doubts.fragile < exact.doubts.fragile && !decoder.has_ignored {
             Outcome::LostFragile
         } else {
-            Outcome::Lost(changed_tokens(
-                exact.payload.reader(),
-                again.payload.reader(),
-            ))
+            match changed_tokens(exact.payload.reader(), again.payload.reader()) {
+                0 if let Some(cause) = confusion(compact, copy) => Outcome::Confused(cause),
+                count => Outcome::Lost(count),
+            }
         };
     };
     match make_copy(copy, &mut decoder, candidate.parts().1, &mut inspect) {
@@ -197,6 +199,21 @@ fn try_out(candidate: &Payload, exact: &Written, copy: Copier) -> Outcome {
     }
 }
 
+/// Says where the compact form of `copy` differs from that of the original, if it does.
+fn confusion(original: &Payload, copy: Write<'_>) -> Option<String> {
+    let copy = write_as(Form::Compact, copy).ok()?.payload;
+    let (mut own, mut other) = (original.reader(), copy.reader());
+    if changed_tokens(own, other) == 0 {
+        return None;
+    }
+    let mut position = own.position();
+    while own.token().is_ok_and(|it| other.token().ok() == Some(it)) {
+        position = own.position();
+    }
+    let error = Error::new("it would come back as an earlier variant that has the same text");
+    Some(error.at(position).describe_decoding(original.reader()))
+}
+
 /// Explains why no form works. Leaves the form in `payload` that another version of the type is
 /// most likely to read.
 fn refuse(payload: &mut Payload, tried: &[(Form, Payload, Outcome)], write: Write<'_>) -> Refusal {
@@ -205,6 +222,11 @@ fn refuse(payload: &mut Payload, tried: &[(Form, Payload, Outcome)], write: Writ
         encoder.refuses_fragile = true;
         let cause = write_with(encoder, write).err();
         return Refusal::Unwritable(cause.as_deref().unwrap_or("the value changes").into());
+    }
+    for (.., outcome) in tried {
+        if let Outcome::Confused(cause) = outcome {
+            return Refusal::Unwritable(cause.as_str().into());
+        }
     }
     let failure = |wanted: Form| {
         tried.iter().find_map(|(form, it, outcome)| match outcome {

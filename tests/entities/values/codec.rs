@@ -114,6 +114,13 @@ fn contract_c66_an_address_in_a_flattened_struct_comes_back() {
 }
 
 #[test]
+fn an_address_that_would_become_a_string_is_refused() {
+    let value = Either::<String, _>::Second(IpAddr::from([10, 0, 0, 1]));
+    let error = refusal(&Field { value });
+    assert!(error.contains("at `value`: it would come back"), "{error}");
+}
+
+#[test]
 fn a_trial_that_has_passed_does_not_count_for_another_variant_or_type() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     #[serde(tag = "type", content = "content")]
