@@ -1,7 +1,6 @@
 //! `ClusterEvent`: a change in the cluster. Users get them from a stream or through a callback.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
+use noex_core::process::catch;
 use noex_core::task::spawn_on;
 use noex_core::{NodeDownReason, NodeId};
 use thiserror::Error;
@@ -124,7 +123,7 @@ impl Drop for Subscription {
 /// only leave the callback's own state inconsistent.
 fn call(callback: &mut impl FnMut(ClusterEvent), event: &ClusterEvent, node: &NodeId) {
     let argument = event.clone();
-    if catch_unwind(AssertUnwindSafe(|| callback(argument))).is_err() {
+    if catch(|| callback(argument)).is_err() {
         tracing::error!(%node, ?event, "cluster callback panicked; later events still call it");
     }
 }

@@ -66,6 +66,8 @@ enum Outcome {
 pub(super) fn copy<T: Wire>(decoder: &mut Decoder<'_>, inspect: Inspect<'_>) -> Result<(), Error> {
     let value = T::deserialize(&mut *decoder)?;
     inspect(decoder, &|out| out.write(&value));
+    // A destructor that panics does not make the value unreadable.
+    drop(catch(|| drop(value)));
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! The codec of version 0.1.0.
+//! The codec of release afe9743.
 
 use rmp_serde::config::BytesMode;
 use serde::Serialize;
