@@ -15,6 +15,7 @@ use super::decoder::Decoder;
 use super::form::Form;
 use super::limits::DEPTH_MAX;
 use super::loss::lost_tokens;
+use super::parts::Payload;
 use super::token::{Position, Reader, Token};
 use super::trial::{Copier, Write, make_copy, write_as};
 
@@ -46,6 +47,8 @@ struct Site<'de> {
     field: &'de [u8],
     bytes: &'de [u8],
     address: String,
+    /// The whole value, as it is stored.
+    stored: &'de [u8],
     rest: Reader<'de>,
 }
 
@@ -86,6 +89,9 @@ pub(super) fn keeps_bytes(input: Reader<'_>, decoded: Write<'_>) -> bool {
 
 impl<'de> Sites<'de> {
     pub(super) fn of(bytes: &'de [u8]) -> Self {
+        let between = |start: Reader<'_>, rest: Reader<'_>| {
+            &bytes[bytes.len() - start.len()..bytes.len() - rest.len()]
+        };
         let (mut input, mut fields, mut sites) = (Reader::new(bytes), Vec::new(), BTreeMap::new());
         loop {
             let start = input;
@@ -108,6 +114,7 @@ impl<'de> Sites<'de> {
                 field,
                 bytes,
                 address,
+                stored: between(start, rest),
                 rest,
             };
             sites.insert(start.position(), site);
@@ -115,10 +122,14 @@ impl<'de> Sites<'de> {
     }
 
     /// Returns the reading whose value, encoded again, is closest to the bytes. Returns `None` if
-    /// no reading is better than the plain one.
+    /// no reading is better than the plain one. A reading only counts if all that it has replaced
+    /// comes back: otherwise it has invented data, such as an address for a list of four numbers.
     pub(super) fn best_reading(&'de self, copy: Copier) -> Option<Reading<'de>> {
         let input = Reader::new(self.bytes);
-        let mut best = (self.loss(&mut Decoder::new(input), copy), None);
+        let mut best = (
+            self.loss(written(&mut Decoder::new(input), copy).as_ref()),
+            None,
+        );
         // The readings that are next to the most successful ones come first.
         let mut queue = BinaryHeap::from([((Reverse(0), None), Reverse((0, 0)), BTreeSet::new())]);
         let mut known = BTreeSet::from([BTreeSet::new()]);
@@ -127,7 +138,8 @@ impl<'de> Sites<'de> {
                 break;
             };
             let reading = self.reading(switches.clone());
-            let loss = self.loss(&mut Decoder::repairing(input, &reading), copy);
+            let again = written(&mut Decoder::repairing(input, &reading), copy);
+            let loss = self.loss(again.as_ref());
             let success = (Reverse(loss), reading.progress());
             for switch in reading.next_switches() {
                 let mut next = switches.clone();
@@ -135,7 +147,7 @@ impl<'de> Sites<'de> {
                     queue.push((success, Reverse((next.len(), known.len())), next));
                 }
             }
-            if loss < best.0 {
+            if loss < best.0 && again.is_some_and(|it| reading.comes_back_in(&it)) {
                 best = (loss, Some(switches));
             }
         }
@@ -151,15 +163,20 @@ impl<'de> Sites<'de> {
     }
 
     /// Returns the number of tokens that the decoded value has lost, or the maximum if it fails.
-    fn loss(&self, decoder: &mut Decoder<'_>, copy: Copier) -> usize {
-        let mut loss = usize::MAX;
-        let copied = make_copy(copy, decoder, &[], &mut |_, copy| {
-            loss = write_as(Form::Compact, copy).map_or(usize::MAX - 1, |again| {
-                lost_tokens(Reader::new(self.bytes), again.payload.reader())
-            });
-        });
-        copied.map_or(usize::MAX, |()| loss)
+    fn loss(&self, again: Option<&Payload>) -> usize {
+        again.map_or(usize::MAX, |again| {
+            lost_tokens(Reader::new(self.bytes), again.reader())
+        })
     }
+}
+
+/// Decodes a copy, and returns its compact form.
+fn written(decoder: &mut Decoder<'_>, copy: Copier) -> Option<Payload> {
+    let mut again = None;
+    let copied = make_copy(copy, decoder, &[], &mut |_, copy| {
+        again = write_as(Form::Compact, copy).ok();
+    });
+    copied.ok().and(again).map(|it| it.payload)
 }
 
 impl<'de> Reading<'de> {
@@ -167,14 +184,27 @@ impl<'de> Reading<'de> {
     pub(super) fn replace(&self, position: Position) -> Option<(Replacement<'de>, Reader<'de>)> {
         let site = self.sites.sites.get(&position)?;
         self.reached.borrow_mut().push(position);
-        let is_on = |field| self.switches.contains(&(site.kind, field));
-        let guess = matches!(site.kind, Kind::Bytes | Kind::NamedAddress);
         let replacement = match site.kind {
             Kind::Bytes | Kind::SixteenBytes => Replacement::List(site.bytes),
             Kind::EmptyArray => Replacement::Unit,
             Kind::NamedAddress | Kind::BareAddress => Replacement::Text(&site.address),
         };
-        (guess ^ is_on(None) ^ is_on(Some(site.field))).then_some((replacement, site.rest))
+        self.replaces(site).then_some((replacement, site.rest))
+    }
+
+    fn replaces(&self, site: &Site<'de>) -> bool {
+        let is_on = |field| self.switches.contains(&(site.kind, field));
+        let guess = matches!(site.kind, Kind::Bytes | Kind::NamedAddress);
+        guess ^ is_on(None) ^ is_on(Some(site.field))
+    }
+
+    /// Returns `true` if `again` has the stored form of all values that were replaced.
+    fn comes_back_in(&self, again: &Payload) -> bool {
+        let reached: BTreeSet<_> = self.reached.borrow().iter().copied().collect();
+        let sites = reached.iter().map(|it| &self.sites.sites[it]);
+        let replaced = sites.filter(|it| self.replaces(it));
+        let stored: Vec<u8> = replaced.flat_map(|it| it.stored).copied().collect();
+        lost_tokens(Reader::new(&stored), again.reader()) == 0
     }
 
     /// Returns how far the decoder has come.

@@ -59,7 +59,10 @@ enum Outcome {
     LostFragile,
     /// It has become another value with the same text, such as a string for an address.
     Confused(String),
-    Failed { cause: String, is_certain: bool },
+    Failed {
+        cause: String,
+        is_certain: bool,
+    },
 }
 
 /// Decodes a `T`, lets `inspect` see it, and drops it.

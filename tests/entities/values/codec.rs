@@ -190,6 +190,12 @@ fn an_old_state_with_values_that_need_different_readings_loads() {
 }
 
 #[test]
+fn a_list_of_four_numbers_does_not_load_as_the_text_of_an_address() {
+    let error = load_error::<Flattened<String>>(&flattened(vec![10_u32, 20, 30, 40]));
+    assert!(error.contains("expected a string"), "{error}");
+}
+
+#[test]
 fn hash_maps_and_computed_fields_do_not_change_the_form() {
     #[derive(Serialize, Deserialize)]
     struct Computed {
