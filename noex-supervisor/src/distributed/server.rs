@@ -823,7 +823,8 @@ impl DistributedSupervisor {
         &self,
         cx: &Context<Self>,
     ) -> impl Future<Output = Result<(), ExitReason>> + use<> {
-        let store = self.own_store.as_ref().and(self.servers.store()).cloned();
+        let store = self.servers.store().filter(|_| self.own_store.is_some());
+        let store = store.cloned();
         let mut comparisons = Vec::new();
         if let Some(store) = &store {
             store.add_host(&self.name);
