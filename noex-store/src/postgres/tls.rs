@@ -92,15 +92,9 @@ impl Tls {
         self
     }
 
-    /// Fails if TLS is required, and its files can't be used now.
+    /// Fails if TLS is required and its files can't be used now, or if `sslrootcert` is missing.
     pub(super) fn check(&self) -> Result<(), String> {
-        if self.mode < Mode::VerifyCa && self.is_missing("sslrootcert") {
-            tracing::warn!(
-                sslrootcert = ?self.keywords.get("sslrootcert"),
-                "the file does not exist: the certificate of the database is not checked"
-            );
-        }
-        if self.mode < Mode::Require {
+        if self.mode < Mode::Require && !self.is_missing("sslrootcert") {
             return Ok(());
         }
         match self.load(Attempt::Encrypted) {
@@ -119,6 +113,8 @@ impl Tls {
         match self.mode {
             Mode::Disable => attempts = vec![Attempt::Plain],
             Mode::Allow => attempts.insert(0, Attempt::Plain),
+            // A certificate that the named authorities reject must not lead to plain text.
+            Mode::Prefer if self.keywords.get("sslrootcert").is_some() => {}
             Mode::Prefer => attempts.push(Attempt::Plain),
             Mode::Require | Mode::VerifyCa | Mode::VerifyFull => {}
         }
@@ -169,8 +165,8 @@ impl Tls {
     fn server_check(&self, attempt: Attempt) -> Result<Check, String> {
         let named = self.keywords.get("sslrootcert");
         let file = self.path("sslrootcert", "root.crt", attempt);
-        // As in libpq, a missing file is only an error in the modes that promise a check.
-        let is_required = named.is_some() && self.mode >= Mode::VerifyCa;
+        // Unlike in libpq, a named file that is missing never turns the check off.
+        let is_required = named.is_some() && self.mode != Mode::Disable;
         let file = file.filter(|it| named != Some(SYSTEM) && (is_required || it.exists()));
         let roots = match (file, self.mode) {
             (Some(file), _) => Roots::File(

@@ -52,9 +52,9 @@ const MODES: &str = "
     | {at} user=admin sslmode=require ssl_max_protocol_version=TLSv1.2 sslsni=0 | a shop.public admin TLSv1.2
     | {at} user=sam password=sesame channel_binding=require | {tls sam}
     | hostaddr=127.0.0.1 port={a} dbname=shop user=admin sslmode=require | {tls admin}
-    | {at} user=admin sslmode=require sslrootcert={data}/missing | {tls admin}
+    | {at} user=admin sslmode=require sslrootcert={data}/missing | !sslrootcert | psql: {tls admin}
     | {at} user=admin sslmode=require sslrootcert={data}/alone.crt | !UnknownIssuer
-    | {at} user=admin sslmode=prefer sslrootcert={data}/alone.crt | a shop.public admin plain
+    | {at} user=admin sslmode=prefer sslrootcert={data}/alone.crt | !UnknownIssuer | psql: a shop.public admin plain
     | {at} user=admin sslrootcert={data}/alone.crt | !UnknownIssuer | psql: a shop.public admin plain
     | {at} user=admin sslmode=verify-ca | !sslrootcert
     | {at} user=admin sslmode=verify-full | !certificate
