@@ -204,14 +204,14 @@ pub(crate) fn export_again() -> Option<usize> {
     })
 }
 
+/// Gives the handles of a value the same indices when it is encoded again.
 pub(super) fn repeat_handles() {
-    SCOPE.with_borrow_mut(|scopes| {
-        if let Some(Scope::Encoding {
+    SCOPE.with_borrow_mut(|scopes| match scopes.last_mut() {
+        Some(Scope::Encoding {
             replies, repeated, ..
-        }) = scopes.last_mut()
-        {
-            *repeated = 0..replies.len();
-        }
+        }) => *repeated = 0..replies.len(),
+        Some(Scope::Trial { handles, .. }) => *handles = 0,
+        Some(Scope::Decoding { .. }) | None => {}
     });
 }
 

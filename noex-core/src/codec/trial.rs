@@ -13,7 +13,7 @@ use super::leads::Lead;
 use super::loss::changed_tokens;
 use super::parts::Payload;
 use super::payload::Wire;
-use super::scope::on_trial;
+use super::scope::{on_trial, repeat_handles};
 use crate::effects::discarding;
 use crate::process::catch;
 
@@ -68,7 +68,10 @@ enum Outcome {
 /// Decodes a `T`, lets `inspect` see it, and drops it.
 pub(super) fn copy<T: Wire>(decoder: &mut Decoder<'_>, inspect: Inspect<'_>) -> Result<(), Error> {
     let value = T::deserialize(&mut *decoder)?;
-    inspect(decoder, &|out| out.write(&value));
+    inspect(decoder, &|out| {
+        repeat_handles();
+        out.write(&value)
+    });
     // A destructor that panics does not make the value unreadable.
     drop(catch(|| drop(value)));
     Ok(())
