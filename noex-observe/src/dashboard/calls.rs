@@ -38,7 +38,9 @@ impl CallWindow {
     pub(super) fn advance(&mut self, mut totals: Totals, now: Duration) -> Vec<CallRow> {
         // The calls of the observer itself are not shown.
         totals.retain(|(server, message), _| {
-            !server.starts_with("noex_observe::") && *message != "WhichChildren"
+            // A node without a store, or of an earlier release, fails the comparison of stores.
+            let own = ["noex_observe::", "noex_gen_server::store::"];
+            !own.iter().any(|it| server.starts_with(it)) && *message != "WhichChildren"
         });
         while self.0.get(1).is_some_and(|(time, _)| *time + WINDOW <= now) {
             self.0.pop_front();
