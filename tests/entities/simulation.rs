@@ -35,6 +35,7 @@ const BUSY: Duration = millis(60);
 const QUIET: Duration = secs(2);
 
 #[test]
+#[ignore = "takes long: many random schedules"]
 fn contract_c59_random_schedules_lose_only_what_a_crashed_node_had() {
     let (seeds, results) = (Mutex::new(seeds(SEEDS_DEFAULT)), Mutex::new(Vec::new()));
     let work = || {

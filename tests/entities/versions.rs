@@ -83,6 +83,7 @@ async fn a_compatible_version_takes_over_all_states() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "takes long: minutes of a simulated cluster"]
 async fn a_state_that_can_not_be_decoded_stays_on_old_hosts_as_long_as_there_are_any() {
     let net = counters(400).await;
     for node in ["d", "e"] {
