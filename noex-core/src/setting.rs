@@ -1,6 +1,6 @@
 //! Cleans settings. Every variable of noex and every value in its files passes through here.
 //!
-//! Editors, shells and env files add characters that nobody can see or has meant: blanks, `\r`, a
+//! Editors, shells and env files add characters that are invisible or unintended: blanks, `\r`, a
 //! byte order mark, and quotes that `docker run --env-file` does not remove.
 
 use std::env::{self, VarError};
