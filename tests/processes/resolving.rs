@@ -123,9 +123,10 @@ async fn contract_c02_a_node_that_listens_everywhere_finds_out_where_others_reac
     met(&[&machine, &pod, &other]).await;
 }
 
-/// A network with a route for IPv6 only.
+/// A network with a route for IPv6 only. Without `nodad`, the address is tentative for a moment, and
+/// the kernel refuses it as the source of the route.
 const IPV6_ALONE: &str = "
-    ip link set lo up && ip -6 address add 2001:db8:1::5/128 dev lo &&
+    ip link set lo up && ip -6 address add 2001:db8:1::5/128 dev lo nodad &&
     ip -6 route add default dev lo src 2001:db8:1::5 && exec \"$0\"
 ";
 
