@@ -134,8 +134,8 @@ pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
 
 /// The nodes of one test, and the network between them.
 ///
-/// All methods that take the name of a node, except [`start`](Self::start), panic if no node with
-/// this name is running.
+/// All methods that take the name of a node, except [`start`](Self::start) and
+/// [`set_clock_offset`](Self::set_clock_offset), panic if no node with this name is running.
 ///
 /// # Examples
 /// The [module](self) has an example with a server.
@@ -339,6 +339,15 @@ impl TestCluster {
     /// Sets how long it takes until the others consider a silent node down.
     pub fn set_detection_time(&self, time: Duration) {
         self.network.set_detection_time(time);
+    }
+
+    /// Sets how far the wall clock of the node `name` is ahead of the clocks that have no offset.
+    ///
+    /// The offset applies from now on, also to later nodes with this name. The node need not be
+    /// running. The wall clock orders conflicting claims to a name, and decides when an alarm is
+    /// due. Timers and time-outs do not depend on it.
+    pub fn set_clock_offset(&self, name: &str, ahead: Duration) {
+        self.network.set_clock_offset(name, ahead);
     }
 
     /// Returns the names and groups that the nodes know, for each part of the cluster. A part

@@ -230,3 +230,17 @@ async fn a_subscription_gets_all_later_values_until_it_is_dropped_or_not_read() 
         assert_eq!(unread.recv().await, value);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_clock_offset_applies_to_every_node_with_the_name() {
+    let net = testing::cluster(2).await;
+    let clock = |name| net.node(name).local().wall_clock();
+    let ahead = Duration::from_secs(3);
+    net.set_clock_offset("b", ahead);
+    net.set_clock_offset("c", 2 * ahead);
+    assert_eq!(clock("b"), clock("a") + ahead);
+    net.restart("b").await;
+    net.start("c").await;
+    assert_eq!(clock("b"), clock("a") + ahead);
+    assert_eq!(clock("c"), clock("a") + 2 * ahead);
+}

@@ -22,9 +22,28 @@ pub(crate) struct TestControl(Option<Arc<Shared>>);
 
 #[derive(Debug)]
 struct Shared {
-    /// When the network was created.
-    started: Instant,
+    clock: WallClock,
     state: Mutex<State>,
+}
+
+/// The wall clock of a simulated machine. It follows tokio's clock. Clones are the same clock.
+#[derive(Debug, Clone)]
+pub(super) struct WallClock {
+    started: Instant,
+    ahead: Arc<Mutex<Duration>>,
+}
+
+impl WallClock {
+    /// Creates a clock. All clocks with the same `started` show the same time.
+    pub(super) fn new(started: Instant) -> Self {
+        let ahead = Arc::default();
+        Self { started, ahead }
+    }
+
+    /// Lets this clock run ahead of those that have no offset.
+    pub(super) fn set_offset(&self, ahead: Duration) {
+        *self.ahead.lock() = ahead;
+    }
 }
 
 #[derive(Debug)]
@@ -43,13 +62,13 @@ pub(super) enum Condition {
 }
 
 impl TestControl {
-    pub(super) fn new(started: Instant) -> Self {
+    pub(super) fn new(clock: WallClock) -> Self {
         let state = State {
             condition: Condition::Running,
             woken: Vec::new(),
         };
         Self(Some(Arc::new(Shared {
-            started,
+            clock,
             state: Mutex::new(state),
         })))
     }
@@ -98,8 +117,8 @@ impl TestControl {
 
     /// The time since the Unix epoch, if the test replaces the wall clock.
     pub(crate) fn wall_clock(&self) -> Option<Duration> {
-        let shared = self.0.as_ref()?;
-        Some(WALL_CLOCK_START + shared.started.elapsed())
+        let clock = &self.0.as_ref()?.clock;
+        Some(WALL_CLOCK_START + clock.started.elapsed() + *clock.ahead.lock())
     }
 }
 

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
-use super::control::{Condition, TestControl};
+use super::control::{Condition, TestControl, WallClock};
 use super::credits::Credits;
 use super::links::{Input, Links, News, Output};
 use crate::flow::Waiting;
@@ -48,6 +48,8 @@ struct State {
     links: Links,
     credits: Credits,
     members: BTreeMap<Creation, Arc<Member>>,
+    /// The wall clock for each name of a node.
+    clocks: BTreeMap<String, WallClock>,
 }
 
 impl State {
@@ -94,6 +96,7 @@ impl Network {
                 links: Links::new(seed),
                 credits: Credits::new(Arc::clone(&changed)),
                 members: BTreeMap::new(),
+                clocks: BTreeMap::new(),
             }),
             changed,
         });
@@ -118,11 +121,16 @@ impl Network {
         self.shared.state.lock().links.detection_time = time;
     }
 
+    /// Lets the wall clock of the node with this name run ahead, also if the node starts later.
+    pub fn set_clock_offset(&self, name: &str, ahead: Duration) {
+        self.clock(name).set_offset(ahead);
+    }
+
     /// Starts a node. It is not connected to others before it has [joined](Self::join).
     #[must_use]
     pub fn start(&self, id: NodeId) -> LocalNode {
         let creation = self.shared.state.lock().links.new_creation();
-        let control = TestControl::new(self.shared.started);
+        let control = TestControl::new(self.clock(id.name()));
         let node = LocalNode::start_controlled(id, creation, control);
         node.attach(Arc::new(Connections {
             own: creation,
@@ -211,6 +219,12 @@ impl Network {
             future.as_mut().poll(cx)
         })
         .await
+    }
+
+    fn clock(&self, name: &str) -> WallClock {
+        let clocks = &mut self.shared.state.lock().clocks;
+        let new = || WallClock::new(self.shared.started);
+        clocks.entry(name.to_owned()).or_insert_with(new).clone()
     }
 
     fn end(&self, node: &LocalNode, reason: Option<NodeDownReason>) {
