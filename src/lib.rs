@@ -416,10 +416,9 @@ pub use noex_macros::protocol;
 /// [`NodeLocal`]: gen_server::NodeLocal
 /// [`PeerEvent`]: process::PeerEvent
 pub use noex_macros::server;
+pub use noex_placement::DistributedSupervisor;
 pub use noex_registry::{Global, Group};
-pub use noex_supervisor::{
-    ChildSpec, DistributedSupervisor, DynamicSupervisor, Restart, Supervisor, TaskSupervisor,
-};
+pub use noex_supervisor::{ChildSpec, DynamicSupervisor, Restart, Supervisor, TaskSupervisor};
 #[doc(hidden)]
 pub use old_names::*;
 pub use run::spawn;
@@ -471,7 +470,7 @@ pub mod cluster {
 /// ```
 #[cfg(feature = "entities")]
 pub mod entity {
-    pub use noex_entity::{AsKey, Entity, EntityRef, Host};
+    pub use noex_placement::entity::{AsKey, Entity, EntityRef, Host};
 }
 
 /// The types behind calls, casts, addresses and protocols.
@@ -507,7 +506,7 @@ pub mod supervisor {
     pub use crate::application::{ApplicationError, run_application};
     #[doc(hidden)]
     pub use crate::old_names::in_supervisor::*;
-    pub use noex_supervisor::distributed::{
+    pub use noex_placement::{
         DistributedChildInfo, DistributedSupervisor, DistributedSupervisorBuilder,
         DistributedSupervisorClient,
     };

@@ -17,8 +17,8 @@ use noex_gen_server::store::ClusterName;
 use noex_gen_server::{ServerRef, Store};
 #[cfg(feature = "observe")]
 use noex_observe::Observer;
+use noex_placement::hand_over_children;
 use noex_registry::Registry;
-use noex_supervisor::distributed::hand_over_children;
 use noex_supervisor::{ApplicationServer, Spawner};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};

@@ -127,7 +127,7 @@ where
 /// The old module of distributed supervisors. They are now in [`supervisor`](crate::supervisor).
 pub mod distributed {
     #[doc(hidden)]
-    pub use noex_supervisor::distributed::{
+    pub use noex_placement::{
         DistributedSupervisor, DistributedSupervisorArgs, DistributedSupervisorBuilder,
         DistributedSupervisorCall, DistributedSupervisorClient,
     };

@@ -230,7 +230,7 @@ impl LocalNode {
 ///
 /// The arguments are the level, the node, the [`EventKind`], the fields and the message. Each field
 /// is a variable: `name`, `%name` and `?name` work as in `tracing`, and `name?` is an `Option` that
-/// is left out if it is `None`.
+/// is left out if it is `None`. As in `tracing`, `target: …` can come first.
 ///
 /// # Examples
 /// ```
@@ -246,8 +246,11 @@ impl LocalNode {
 /// ```
 #[macro_export]
 macro_rules! report {
+    (target: $target:expr, $level:ident, $node:expr, $kind:expr, $($rest:tt)*) => {
+        $crate::report!(@ ($target, $level, $node, $kind) [] $($rest)*)
+    };
     ($level:ident, $node:expr, $kind:expr, $($rest:tt)*) => {
-        $crate::report!(@ ($level, $node, $kind) [] $($rest)*)
+        $crate::report!(@ (module_path!(), $level, $node, $kind) [] $($rest)*)
     };
     // Each of these rules converts one field into its name, its value for `tracing`, and its text.
     (@ $head:tt [$($done:tt)*] %$it:ident, $($rest:tt)*) => {
@@ -270,12 +273,12 @@ macro_rules! report {
         $crate::report!(@ $head [$($done)* ($it, $it, Some(&$it))] $($rest)*)
     };
     (
-        @ ($level:ident, $node:expr, $kind:expr)
+        @ ($target:expr, $level:ident, $node:expr, $kind:expr)
         [$(($name:ident, $value:expr, $text:expr))*] $message:literal
     ) => {{
         let kind: $crate::EventKind = $kind;
         $node.record_event(kind, format_args!($message), &[$((stringify!($name), $text)),*]);
-        tracing::$level!($($name = $value,)* event = %kind.name(), $message);
+        tracing::$level!(target: $target, $($name = $value,)* event = %kind.name(), $message);
     }};
 }
 

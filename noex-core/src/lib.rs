@@ -45,6 +45,7 @@ pub mod node;
 mod old_names;
 pub mod process;
 pub mod router;
+mod server_name;
 #[doc(hidden)]
 pub mod setting;
 pub mod signal;
@@ -67,5 +68,6 @@ pub use id::{CallRef, Creation, MonitorRef, NodeId, NodeIdError, Pid, TimerRef};
 pub use node::{LocalNode, NameError, NodeDownReason, Peer, PeerEvent, WeakNode};
 pub use process::current_pid;
 pub use router::{NoRouter, RouteError, Router};
+pub use server_name::server_name;
 pub use signal::{Encoded, Signal, Target};
 pub use trace_parent::{TraceParent, TraceParentError, Traced};

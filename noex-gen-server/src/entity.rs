@@ -1,4 +1,4 @@
-//! What noex-entity needs to run a server as an entity. This is not part of the public API.
+//! What noex-placement needs to run a server as an entity. This is not part of the public API.
 
 use std::fmt;
 use std::future::{Future, ready};

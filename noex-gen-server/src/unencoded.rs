@@ -19,7 +19,7 @@ use crate::{GenServer, Request};
 /// Receives the encoded form of a call, so that its caller can send it again.
 pub(crate) type EncodedLater = Arc<OnceLock<Encoded>>;
 
-/// Keeps requests until their entities have a node. Implemented by noex-entity.
+/// Keeps requests until their entities have a node. Implemented by noex-placement.
 pub trait HoldRequests<S: GenServer>: Send + Sync {
     /// Queues `request` after the other messages for the slot of `to`. `message` describes the
     /// request, but has no payload yet.

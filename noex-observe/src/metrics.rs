@@ -9,8 +9,8 @@ use noex_cluster::{NodeStatus, Status};
 use noex_core::{EventKind, LocalNode};
 use noex_gen_server::call_stats::{self, DURATION_BOUNDS};
 use noex_gen_server::{Store, StoreStats};
+use noex_placement::DistributedChildInfo;
 use noex_registry::Registry;
-use noex_supervisor::distributed::DistributedChildInfo;
 
 use crate::dashboard::DashboardServer;
 use crate::exposition::Exposition;

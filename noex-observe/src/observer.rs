@@ -12,7 +12,7 @@ use noex_cluster::{Cluster, Snapshot};
 use noex_core::mailbox::Info;
 use noex_core::{CallError, Event, ExitReason, LocalNode, NodeId, Pid, task};
 use noex_gen_server::{GenServer, StartError, call_stats};
-use noex_supervisor::distributed::DistributedChildInfo;
+use noex_placement::DistributedChildInfo;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;

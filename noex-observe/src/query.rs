@@ -7,7 +7,7 @@ use std::sync::Arc;
 use noex_cluster::Snapshot;
 use noex_core::{Event, ExitReason, Pid, ReplyTo};
 use noex_gen_server::{Context, Flow, GenServer};
-use noex_supervisor::distributed::DistributedChildInfo;
+use noex_placement::DistributedChildInfo;
 use serde::{Deserialize, Serialize};
 
 use crate::processes::{self, Page, ProcessDetail, ProcessRow, SortBy};

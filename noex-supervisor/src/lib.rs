@@ -7,12 +7,14 @@
 //!   DynamicSupervisor        children that are started at run time, such as one per connection
 //!   PartitionSupervisor      several servers of one kind, each for a share of the keys
 //!   TaskSupervisor           tasks, with or without a caller that awaits the result
-//!   DistributedSupervisor    children on many nodes, started elsewhere when a node goes down
 //!   Spawner                  starts a server on another node
 //!   Application              a program: a root supervisor, and hooks for its start and stop
 //! ```
 //!
 //! Pure state machines make the decisions, and the processes around them carry them out.
+//!
+//! This crate may know processes, servers, and the names of the registry. It does not know which
+//! nodes exist, and never chooses the node of a child: `noex-placement` does, with the [`parts`].
 
 mod machine_timer;
 mod intensity;
@@ -23,15 +25,14 @@ mod stop_child;
 mod tasks;
 
 pub mod application;
-pub mod distributed;
 pub mod spawner;
 pub mod supervisor;
+pub mod parts;
 
 #[doc(hidden)]
 pub mod __private;
 
 pub use application::{Application, ApplicationServer};
-pub use distributed::{DistributedSupervisor, DistributedSupervisorClient};
 pub use policy::{AutoShutdown, Restart, RestartDelay, Shutdown, Strategy};
 pub use root_failure::RootFailure;
 pub use spawner::Spawner;

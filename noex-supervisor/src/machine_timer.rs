@@ -10,11 +10,12 @@ use crate::tasks::Tasks;
 
 /// Posted when the time-out is due.
 #[derive(Debug)]
-pub(crate) struct Tick;
+#[non_exhaustive]
+pub struct Tick;
 
 /// Posts a [`Tick`] to a process at the deadline that was set last.
 #[derive(Debug)]
-pub(crate) struct MachineTimer {
+pub struct MachineTimer {
     node: LocalNode,
     pid: Pid,
     set_to: Option<Instant>,
@@ -22,7 +23,9 @@ pub(crate) struct MachineTimer {
 }
 
 impl MachineTimer {
-    pub(crate) fn new(node: &LocalNode, pid: Pid) -> Self {
+    /// Returns a timer for the process `pid`, without a deadline.
+    #[must_use]
+    pub fn new(node: &LocalNode, pid: Pid) -> Self {
         Self {
             node: node.clone(),
             pid,
@@ -33,7 +36,7 @@ impl MachineTimer {
 
     /// Sets the deadline. The [`Tick`] goes through the mailbox like any other message, so
     /// time-outs can't starve other messages, even if one is always due.
-    pub(crate) fn set(&mut self, at: Option<Instant>) {
+    pub fn set(&mut self, at: Option<Instant>) {
         if self.set_to == at {
             return;
         }
@@ -49,7 +52,7 @@ impl MachineTimer {
     }
 
     /// Must be called when the process receives the [`Tick`], so that a new deadline can be set.
-    pub(crate) const fn fired(&mut self) {
+    pub const fn fired(&mut self) {
         self.set_to = None;
     }
 }

@@ -9,20 +9,21 @@ use crate::supervisor::ChildId;
 /// The children that need an action at a later time, such as a restart. Each child has at most one
 /// scheduled time.
 #[derive(Debug, Default)]
-pub(crate) struct Schedule {
+pub struct Schedule {
     by_time: BTreeSet<(Instant, ChildId)>,
     times: BTreeMap<ChildId, Instant>,
 }
 
 impl Schedule {
     /// Schedules a child for the time `at`, replacing any time that was set before.
-    pub(crate) fn set(&mut self, id: ChildId, at: Instant) {
+    pub fn set(&mut self, id: ChildId, at: Instant) {
         self.remove(&id);
         self.by_time.insert((at, Arc::clone(&id)));
         self.times.insert(id, at);
     }
 
-    pub(crate) fn remove(&mut self, id: &ChildId) {
+    /// Removes the time of a child.
+    pub fn remove(&mut self, id: &ChildId) {
         if let Some(at) = self.times.remove(id) {
             self.by_time.remove(&(at, Arc::clone(id)));
         }
@@ -34,7 +35,7 @@ impl Schedule {
     }
 
     /// Returns and removes the child with the earliest time, if this time has come.
-    pub(crate) fn pop(&mut self, now: Instant) -> Option<ChildId> {
+    pub fn pop(&mut self, now: Instant) -> Option<ChildId> {
         if self.next()? > now {
             return None;
         }
@@ -44,11 +45,12 @@ impl Schedule {
     }
 
     /// Returns the time for which the child is scheduled.
-    pub(crate) fn get(&self, id: &str) -> Option<Instant> {
+    pub fn get(&self, id: &str) -> Option<Instant> {
         self.times.get(id).copied()
     }
 
-    pub(crate) fn next(&self) -> Option<Instant> {
+    /// Returns the earliest time.
+    pub fn next(&self) -> Option<Instant> {
         self.by_time.first().map(|(at, _)| *at)
     }
 }

@@ -20,8 +20,8 @@ pub(crate) async fn stop_child(node: &LocalNode, parent: Pid, child: Pid, shutdo
     stop_child_with(node, parent, child, shutdown, request).await;
 }
 
-/// Like [`stop_child`], but calls `request` to ask the child to end.
-pub(crate) async fn stop_child_with(
+/// Calls `request` to ask `child` to end, and waits until it has ended or was killed.
+pub async fn stop_child_with(
     node: &LocalNode,
     parent: Pid,
     child: Pid,
@@ -54,7 +54,7 @@ pub(crate) async fn stop_child_with(
 
 /// Stops all `children` concurrently, each with its own [`Shutdown`], and waits until they have
 /// ended.
-pub(crate) async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(Pid, Shutdown)>) {
+pub async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(Pid, Shutdown)>) {
     let mut waiting: Vec<(Option<Instant>, Pid, Ended)> = Vec::with_capacity(children.len());
     let mut killed: Vec<(Pid, Ended)> = Vec::new();
     for (child, shutdown) in children {

@@ -11,14 +11,15 @@ const SWEEP_MIN: usize = 16;
 
 /// A set of tasks that are aborted when the set is dropped.
 #[derive(Debug, Default)]
-pub(crate) struct Tasks {
+pub struct Tasks {
     tasks: Vec<AbortHandle>,
     /// The number of tasks after the last removal of finished ones.
     len_after_sweep: usize,
 }
 
 impl Tasks {
-    pub(crate) fn spawn(&mut self, work: impl Future<Output = ()> + Send + 'static) {
+    /// Runs `work` in a task of this set.
+    pub fn spawn(&mut self, work: impl Future<Output = ()> + Send + 'static) {
         // Remove finished tasks only after the number of tasks has doubled, so that the average
         // cost of adding a task is constant.
         if self.tasks.len() >= SWEEP_MIN.max(2 * self.len_after_sweep) {
@@ -29,7 +30,8 @@ impl Tasks {
         self.tasks.push(task.abort_handle());
     }
 
-    pub(crate) fn abort(&mut self) {
+    /// Aborts all tasks.
+    pub fn abort(&mut self) {
         self.tasks.drain(..).for_each(|task| task.abort());
         self.len_after_sweep = 0;
     }

@@ -60,7 +60,7 @@ same_items! {
         DynamicSupervisorClient Events Exit GroupEvent NodeDownReason NodeId Secret Shutdown Status
         Strategy SupervisorClient
     }
-    distributed: noex::distributed => noex_supervisor::distributed {
+    distributed: noex::distributed => noex_placement {
         DistributedSupervisor DistributedSupervisorArgs DistributedSupervisorBuilder
         DistributedSupervisorCall DistributedSupervisorClient
     }

@@ -1,6 +1,6 @@
 //! `ProcessInfo`: a snapshot of a process, taken from outside.
 
-use std::any::{Any, type_name};
+use std::any::Any;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -350,7 +350,7 @@ impl ProcessType {
         name: fn(&dyn Any) -> Option<&'static str>,
     ) -> Self {
         Self {
-            server: Some(type_name::<S>),
+            server: Some(crate::server_name::<S>),
             state_size: size_of::<S>(),
             kind,
             name,

@@ -1,4 +1,4 @@
-//! `EntityTable`: finds the entities of one type. Implemented by noex-entity.
+//! `EntityTable`: finds the entities of one type. Implemented by noex-placement.
 
 use std::any::Any;
 use std::iter::successors;

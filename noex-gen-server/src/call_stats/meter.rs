@@ -1,10 +1,10 @@
 //! `Meter`: counts and times one call.
 
-use std::any::{TypeId, type_name};
+use std::any::TypeId;
 use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
 
-use noex_core::CallError;
+use noex_core::{CallError, server_name};
 use tokio::time::Instant;
 
 use super::counters::{Counters, is_enabled};
@@ -39,7 +39,7 @@ impl Meter {
             let call = make(reply);
             if is_enabled() {
                 let key = key::<S>(Some(discriminant(&call)));
-                let counters = Counters::of(key, || (type_name::<S>(), name(&call)));
+                let counters = Counters::of(key, || (server_name::<S>(), name(&call)));
                 self.counters = Some(counters);
                 if counters.count_call() {
                     self.begin_timing(counters);
@@ -93,7 +93,7 @@ pub(crate) fn count_refused_cast<S: 'static>() {
 }
 
 fn without_message<S: ?Sized + 'static>() -> &'static Counters {
-    Counters::of(key::<S>(None::<()>), || (type_name::<S>(), NO_MESSAGE))
+    Counters::of(key::<S>(None::<()>), || (server_name::<S>(), NO_MESSAGE))
 }
 
 /// Hashes a server type and a message variant. The compiler usually computes the hash at compile

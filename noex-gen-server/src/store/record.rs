@@ -27,7 +27,7 @@ const ALARM_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Where the state of a server is stored.
 #[derive(Debug)]
-#[expect(clippy::exhaustive_structs, reason = "noex-entity creates it")]
+#[expect(clippy::exhaustive_structs, reason = "noex-placement creates it")]
 pub struct Place {
     /// What the node must claim: the slot of the entity, or the name of the server.
     pub item: Arc<str>,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use noex_core::inspect::ProcessSummary;
 use noex_core::{LocalNode, Pid};
-use noex_supervisor::{ChildInfo, ChildState, DistributedSupervisor, Supervisor};
+use noex_placement::DistributedSupervisor;
+use noex_supervisor::{ChildInfo, ChildState, Supervisor};
 use serde::{Deserialize, Serialize};
 
 use super::census::{Census, Process};

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use noex_core::NodeId;
-use noex_supervisor::distributed::DistributedChildInfo;
+use noex_placement::DistributedChildInfo;
 use serde::{Deserialize, Serialize};
 
 use super::names::{cut, short_type};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use noex_supervisor::distributed::sim::ItemId;
+use noex_placement::sim::ItemId;
 
 use crate::time::At;
 

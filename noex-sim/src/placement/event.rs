@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use noex_core::Pid;
+use noex_placement::sim::ItemId;
 use noex_registry::ClaimHistory;
 use noex_registry::sim::Message;
-use noex_supervisor::distributed::sim::ItemId;
 
 use super::network::Change;
 

@@ -7,11 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::{Creation, Pid};
+use noex_placement::sim::{Input, ItemId, Offer, Output, OwnOffer, Placement, Seed, Settings};
 use noex_registry::sim::{HandedOver, Input as RegistryInput, Output as RegistryOutput};
 use noex_registry::{GroupEvent, ItemEvent};
-use noex_supervisor::distributed::sim::{
-    Input, ItemId, Offer, Output, OwnOffer, Placement, Seed, Settings,
-};
 
 use super::copies::Copy;
 use super::defect::Defect;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use noex_core::{Creation, NodeId, Peer, Pid};
+use noex_placement::sim::{ItemId, Placement};
 use noex_registry::sim::{Now, Replica};
 use noex_registry::{GroupEvent, ItemEvent};
-use noex_supervisor::distributed::sim::{ItemId, Placement};
 
 use super::event::{Event, Stage};
 use crate::time::At;

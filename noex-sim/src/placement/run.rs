@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use noex_supervisor::distributed::sim::ItemId;
+use noex_placement::sim::ItemId;
 
 use super::copies::Span;
 use super::defect::Defect;

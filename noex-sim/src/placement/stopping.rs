@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_placement::sim::{Input, ItemId};
 use noex_registry::sim::Input as RegistryInput;
-use noex_supervisor::distributed::sim::{Input, ItemId};
 use rand::RngExt;
 
 use super::copies::Copies;

@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use noex_core::{Creation, Pid};
+use noex_placement::sim::ItemId;
 use noex_registry::sim::{Input, Now};
-use noex_supervisor::distributed::sim::ItemId;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use super::copies::Copies;

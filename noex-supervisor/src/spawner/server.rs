@@ -78,7 +78,7 @@ impl Spawner {
     /// Starts a server on the node `on`, and waits for its `init`, which has a time limit of 30 s.
     ///
     /// The server is not linked to the caller, and has no supervisor. To keep a server running
-    /// somewhere in the cluster, use a [`DistributedSupervisor`](crate::DistributedSupervisor).
+    /// somewhere in the cluster, use a `DistributedSupervisor`.
     ///
     /// # Errors
     /// [`StartError::UnknownType`] if the program of the node has not registered the server type.

@@ -34,12 +34,15 @@ type Placed = (Item, Option<AnyState>, Option<Claim>);
 pub type AnyState = Box<dyn Any + Send>;
 
 /// Type-erased functions for moving the state of a child to another node.
-pub(crate) struct Movable {
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Movable {
     /// Asks the child to stop and send its state. Returns `None` if the child has already ended.
-    pub(crate) stop: fn(&LocalNode, Pid) -> Option<LastState>,
-    pub(crate) decode: fn(&[u8]) -> Result<AnyState, CallError>,
+    pub stop: fn(&LocalNode, Pid) -> Option<LastState>,
+    /// Decodes the state that the child has sent.
+    pub decode: fn(&[u8]) -> Result<AnyState, CallError>,
     /// The format number of the stored state, if the child is durable.
-    pub(crate) format: Option<u32>,
+    pub format: Option<u32>,
 }
 
 impl Movable {
@@ -103,7 +106,7 @@ pub struct ChildSpec {
     pub(crate) shutdown: Shutdown,
     pub(crate) kind: ChildKind,
     pub(crate) is_significant: bool,
-    pub(crate) movable: Option<&'static Movable>,
+    movable: Option<&'static Movable>,
     /// The closure that starts the child. `None` after a temporary child has started, because it is
     /// never started again.
     start: Option<Arc<StartChild>>,
@@ -230,19 +233,58 @@ impl ChildSpec {
         start.expect("a temporary child is started once")(parent, None)
     }
 
-    /// Starts the child for a distributed supervisor, and links the child to that supervisor,
-    /// `host`.
-    pub(crate) fn start_item(&self, host: Pid, placed: Placed) -> StartFuture {
-        let start = self.start.as_ref();
-        start.expect("a host keeps the closures of its children")(host, Some(placed))
-    }
-
     /// Must be called after the child has started. Drops the closure of a temporary child, and
     /// everything that the closure captured.
     pub(super) fn started(&mut self) {
         if self.restart == Restart::Temporary {
             self.start = None;
         }
+    }
+}
+
+/// A [`ChildSpec`] as a distributed supervisor uses it.
+#[derive(Debug, Clone)]
+pub struct PlacedSpec(ChildSpec);
+
+impl PlacedSpec {
+    /// Wraps `spec`.
+    #[must_use]
+    pub const fn new(spec: ChildSpec) -> Self {
+        Self(spec)
+    }
+
+    /// Returns the name of the child within its supervisor.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        self.0.id()
+    }
+
+    /// Returns how the child is stopped.
+    #[must_use]
+    pub const fn shutdown(&self) -> Shutdown {
+        self.0.shutdown
+    }
+
+    /// Returns the functions that move the child's state, if it is movable.
+    #[must_use]
+    pub const fn movable(&self) -> Option<&'static Movable> {
+        self.0.movable
+    }
+
+    /// Returns `true` if the child is restarted after it has ended with `reason`.
+    #[must_use]
+    pub const fn is_restarted(&self, reason: &ExitReason) -> bool {
+        self.0.restart.applies_to(reason)
+    }
+
+    /// Starts the child, linked to its supervisor `host`.
+    #[expect(
+        clippy::missing_panics_doc,
+        reason = "only a local supervisor drops the closure"
+    )]
+    pub fn start(&self, host: Pid, placed: Placed) -> StartFuture {
+        let start = self.0.start.as_ref();
+        start.expect("a host keeps the closures of its children")(host, Some(placed))
     }
 }
 

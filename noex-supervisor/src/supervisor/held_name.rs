@@ -7,7 +7,7 @@ use noex_core::{Creation, ExitReason, LocalNode, Pid};
 use noex_gen_server::{HolderChange, Name, StartError};
 
 /// A cluster-wide name that another process holds, which prevented a child from starting.
-pub(crate) struct HeldName {
+pub struct HeldName {
     /// The `Debug` output of the name.
     pub(super) name: String,
     pub(super) holder: Pid,
@@ -19,8 +19,11 @@ pub(crate) struct HeldName {
 
 /// Why a child did not start.
 #[derive(Debug)]
-pub(crate) enum FailedStart {
+#[non_exhaustive]
+pub enum FailedStart {
+    /// Another process has a name of the child.
     NameHeld(HeldName),
+    /// Any other reason.
     Other(StartError),
 }
 

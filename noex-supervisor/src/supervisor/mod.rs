@@ -1,7 +1,7 @@
 //! `Supervisor` and its variants, which keep the children of one node running.
 
-mod held_name;
-mod child_spec;
+pub(crate) mod held_name;
+pub(crate) mod child_spec;
 mod children;
 mod machine;
 mod shell;
@@ -28,7 +28,3 @@ pub use server::{SupervisorCall, SupervisorClient};
 pub use task_supervisor::{SpawnTask, TaskSupervisor};
 
 pub(crate) use child_spec::ChildId;
-pub(crate) use held_name::FailedStart;
-
-#[doc(hidden)]
-pub use child_spec::AnyState;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use noex_placement::sim::ItemId;
 use noex_registry::ItemHolder;
-use noex_supervisor::distributed::sim::ItemId;
 
 use crate::placement::copies::{Copy, Span};
 use crate::time::At;

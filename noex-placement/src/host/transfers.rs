@@ -9,12 +9,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use noex_core::{CallError, Creation, LocalNode, Pid, task};
 use noex_gen_server::GenServer;
+use noex_supervisor::parts::Tasks;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
-use super::placement::ItemId;
 use super::{DistributedSupervisor, DistributedSupervisorCall};
-use crate::tasks::Tasks;
+use crate::log_target::TRANSFERS as LOG;
+use crate::plan::ItemId;
 
 /// The maximum number of unconfirmed bytes in flight to one host.
 const IN_FLIGHT_MAX: usize = 4 << 20;
@@ -105,8 +106,7 @@ impl Transfers {
 }
 
 /// Returns how many bytes of a state `node` sends in one message.
-#[must_use]
-pub fn chunk_size(node: &LocalNode) -> usize {
+pub(crate) fn chunk_size(node: &LocalNode) -> usize {
     (node.router().message_size_max() / 2).clamp(1, CHUNK_SIZE_MAX)
 }
 
@@ -137,7 +137,7 @@ async fn send_chunks(
             window.close();
         }
         if reply != Ok(true) {
-            tracing::debug!(%item, host = %to, ?reply, "state not accepted");
+            tracing::debug!(target: LOG, %item, host = %to, ?reply, "state not accepted");
             return None;
         }
         offset += bytes.len();

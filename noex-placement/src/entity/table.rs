@@ -27,13 +27,13 @@ use noex_registry::{ItemHolder, ItemObserver, Registry};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::sleep;
 
-use crate::Entity;
-use crate::held::{Content, HELD_BYTES_MAX, Held};
-use crate::held_requests::Taken;
-use crate::key::SLOTS;
-use crate::life::{EntryGuard, NewEntity, Origin};
-use crate::problems::{Problem, Problems};
-use crate::slot::{Route, Slot};
+use super::Entity;
+use super::held::{Content, HELD_BYTES_MAX, Held};
+use super::held_requests::Taken;
+use super::key::SLOTS;
+use super::life::{EntryGuard, NewEntity, Origin};
+use super::problems::{Problem, Problems};
+use super::slot::{Route, Slot};
 
 /// The interval at which held messages are retried and checked for expiry.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -624,7 +624,7 @@ mod tests {
     use noex_gen_server::{Context, Flow, GenServer};
 
     use super::*;
-    use crate::key;
+    use crate::entity::key;
 
     struct Idle;
 

@@ -14,9 +14,7 @@ use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_gen_server::Store;
 use noex_gen_server::moving::{LastState, decode_state};
 use noex_gen_server::store::{format_of, is_durable};
-use noex_supervisor::distributed::servers::{
-    AnyState, Change, Decoded, Done, End, ItemEnded, ItemId, Servers,
-};
+use noex_supervisor::parts::AnyState;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::task::JoinHandle;
@@ -24,12 +22,15 @@ use tokio::task::coop::consume_budget;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::Entity;
-use crate::alarms::start_due;
-use crate::key::SLOTS;
-use crate::late_state::{self, LateStates};
-use crate::life::Origin;
-use crate::table::{Hosting, Leaving, Table, slot_name};
+use super::Entity;
+use super::alarms::start_due;
+use super::key::SLOTS;
+use super::late_state::{self, LateStates};
+use super::life::Origin;
+use super::table::{Hosting, Leaving, Table, slot_name};
+use crate::host::{Change, Decoded, Done, End, ItemEnded, Servers};
+use crate::log_target::entity::SLOTS as LOG;
+use crate::plan::ItemId;
 
 /// How long a slot waits for its entities to end before it moves without them: a fixed time, plus a
 /// time per entity.
@@ -149,11 +150,7 @@ impl<E: Entity> Servers for Slots<E> {
         let (entity, count) = (E::protocol(), table.running());
         if count > 0 && E::STATE_CODEC.is_some() && !is_durable::<E>() {
             report!(
-                warn,
-                self.node,
-                EventKind::StateLost,
-                entity,
-                count,
+                target: LOG, warn, self.node, EventKind::StateLost, entity, count,
                 "entities were not handed over: stopping them and dropping their states"
             );
         }
@@ -173,7 +170,9 @@ impl<E: Entity> Servers for Slots<E> {
             };
             if timeout(STOP_TIMEOUT, ended).await.is_err() {
                 let count = table.running();
-                tracing::warn!(entity, count, "entities did not stop in time: killing them");
+                tracing::warn!(
+                    target: LOG, entity, count, "entities did not stop in time: killing them"
+                );
             }
         })
     }
@@ -218,17 +217,15 @@ impl<E: Entity> Servers for Slots<E> {
         };
         match change {
             Change::Claimed => report!(
-                info,
-                self.node,
-                EventKind::ChildrenClaimed,
-                entity,
-                slots,
+                target: LOG, info, self.node, EventKind::ChildrenClaimed, entity, slots,
                 "taking slots that are new or have lost their node: their entities start here with \
                  {states} states"
             ),
-            Change::Leaving => tracing::debug!(entity, slots, "moving slots to other nodes"),
+            Change::Leaving => {
+                tracing::debug!(target: LOG, entity, slots, "moving slots to other nodes");
+            }
             Change::TakenOver => {
-                tracing::info!(entity, slots, "took over slots from another node");
+                tracing::info!(target: LOG, entity, slots, "took over slots from another node");
             }
             // Nothing to log here: the table logs how many entities it has stopped.
             Change::Lost(_) => {}
@@ -250,6 +247,7 @@ impl<E: Entity> Servers for Slots<E> {
             late_states.all_released().await;
             if is_complete {
                 tracing::info!(
+                    target: LOG,
                     entity,
                     moved_since_start,
                     "all entities have left this node"
@@ -335,11 +333,7 @@ async fn wait_for_durable(node: &LocalNode, leaving: Vec<Leaving>, late_states: 
             node.end_process(entity.pid, ExitReason::Killed);
             let (key, dropped) = (entity.key, info.mailbox.len.saturating_sub(1));
             report!(
-                warn,
-                node,
-                EventKind::EntityFailed,
-                ?key,
-                dropped,
+                target: LOG, warn, node, EventKind::EntityFailed, ?key, dropped,
                 "entity could not load its state before its slot moved: dropping its messages"
             );
         } else if let Some(keeper) = late_states.keep(entity).await {

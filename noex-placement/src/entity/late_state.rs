@@ -13,13 +13,14 @@ use noex_core::mailbox::Info;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report};
 use noex_gen_server::moving::decode_state;
 use noex_gen_server::{Context, Flow, GenServer};
-use noex_supervisor::distributed::servers::chunk_size;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::Entity;
-use crate::table::Leaving;
+use super::Entity;
+use super::table::Leaving;
+use crate::host::chunk_size;
+use crate::log_target::entity::LATE_STATE as LOG;
 
 /// How long a keeper waits for a busy entity to end before it kills the entity.
 const BUSY_TIMEOUT: Duration = Duration::from_mins(5);
@@ -74,7 +75,7 @@ pub(crate) async fn fetch<E: Entity>(keeper: Pid, key: &EncodedKey) -> Option<Bo
     if let Err(error) = &state {
         let entity = E::protocol();
         report!(
-            error, node, EventKind::StateLost, entity, ?key, %error,
+            target: LOG, error, node, EventKind::StateLost, entity, ?key, %error,
             "state of a busy entity did not arrive from its old node: starting without it"
         );
     }

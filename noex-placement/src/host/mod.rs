@@ -12,35 +12,21 @@
 //! child an *item*. A host claims the item in the registry before it starts the child, so that only
 //! one node runs the child.
 //!
-//! noex-entity uses the same host. Its items are the slots of an entity type.
+//! An entity type uses the same host. Its items are the slots of the type.
 
-mod host_order;
-#[expect(
-    missing_docs,
-    clippy::exhaustive_enums,
-    clippy::exhaustive_structs,
-    reason = "only the simulator uses it from outside this crate, and it must match every variant"
-)]
-mod placement;
-mod builder;
 mod server;
 mod host_store;
-#[doc(hidden)]
-#[expect(
-    clippy::exhaustive_enums,
-    clippy::exhaustive_structs,
-    reason = "only noex-entity uses it from outside this crate"
-)]
-pub mod servers;
-mod children;
+mod servers;
 mod transfers;
 mod client;
-#[doc(hidden)]
-pub mod sim;
 
-pub use builder::DistributedSupervisorBuilder;
 pub use client::{DistributedChildInfo, DistributedSupervisorCall, DistributedSupervisorClient};
 pub use server::{
     DistributedSupervisor, DistributedSupervisorArgs, HostMessage, hand_over_children,
 };
 pub use transfers::StateChunk;
+
+pub(crate) use server::start_host;
+pub(crate) use servers::{Cause, Change, Decoded, Done, End, ItemEnded, Servers};
+#[cfg(feature = "entities")]
+pub(crate) use transfers::chunk_size;

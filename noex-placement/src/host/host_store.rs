@@ -7,8 +7,8 @@ use noex_core::LocalNode;
 use noex_gen_server::Store;
 use serde::{Deserialize, Serialize};
 
-use super::placement::ItemId;
 use super::servers::Servers;
+use crate::plan::ItemId;
 
 /// The store of a host, and the format numbers of its durable items.
 #[derive(Debug, Clone, Serialize, Deserialize)]

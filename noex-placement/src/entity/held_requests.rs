@@ -13,10 +13,10 @@ use noex_core::node::EntityTable;
 use noex_core::{CallError, Encoded, LocalNode, task};
 use noex_gen_server::unencoded::{HoldRequests, Unencoded};
 
-use crate::Entity;
-use crate::held::{Content, HELD_BYTES_MAX, Held};
-use crate::slot::Route;
-use crate::table::{Shard, Table, now};
+use super::Entity;
+use super::held::{Content, HELD_BYTES_MAX, Held};
+use super::slot::Route;
+use super::table::{Shard, Table, now};
 
 /// The requests that one pass over the queue of a slot has taken out of it.
 pub(crate) struct Taken<E: Entity> {

@@ -11,19 +11,18 @@ use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report
 use noex_gen_server::store::{NewerFormat, Store};
 use noex_gen_server::{CastError, Context, Flow, GenServer, ServerRef, Start};
 use noex_registry::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder, Registry};
+use noex_supervisor::parts::{AnyState, MachineTimer, Tasks, Tick};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::builder::DistributedSupervisorBuilder;
 use super::client::{DistributedChildInfo, DistributedSupervisorCall};
-use super::host_order::Seed;
 use super::host_store::HostStore;
-use super::placement::{Input, ItemId, Offer, Output, OwnOffer, Placement, Settings};
-use super::servers::{AnyState, Cause, Change, Decoded, End, ItemEnded, Servers};
+use super::servers::{Cause, Change, Decoded, End, ItemEnded, Servers};
 use super::transfers::Transfers;
-use crate::machine_timer::{MachineTimer, Tick};
-use crate::tasks::Tasks;
+use crate::children::DistributedSupervisorBuilder;
+use crate::log_target::HOST as LOG;
+use crate::plan::{Input, ItemId, Offer, Output, OwnOffer, Placement, Seed, Settings};
 
 /// The prefix of the local names of distributed supervisors.
 const LOCAL_NAMES: &str = "noex.distributed/";
@@ -46,17 +45,17 @@ const ASKED_HOSTS: usize = 3;
 /// Runs children on many nodes. Each child runs on one node at a time.
 ///
 /// Start a supervisor with the same name and the same children on each node that should run some of
-/// them, for example in an [`Application`](crate::Application). The nodes share the children. No
-/// node is special, and the order in which they start does not matter.
+/// them, for example in an [`Application`](noex_supervisor::Application). The nodes share the
+/// children. No node is special, and the order in which they start does not matter.
 ///
 /// - If a node is lost, the others start its children at once. All other children stay where they
 ///   are.
-/// - If a node is [stopped gracefully](crate::distributed::hand_over_children), its children are
+/// - If a node is [stopped gracefully](crate::hand_over_children), its children are
 ///   stopped and start on other nodes. Meanwhile, calls to their cluster-wide names wait. A
 ///   [movable](GenServer::STATE_CODEC) child keeps its state when it moves. A crash loses the
 ///   state.
-/// - A child that ends is restarted on its node, as its [`Restart`](crate::Restart) says. The delay
-///   doubles each time, from 0.1 s to 30 s. The other children are not affected.
+/// - A child that ends is restarted on its node, as its [`Restart`](noex_supervisor::Restart)
+///   says. The delay doubles each time, from 0.1 s to 30 s. The other children are not affected.
 /// - During a network partition, a child can run on both sides. When the partition ends, the one on
 ///   the larger side stays, and the other ends with
 ///   [`ExitReason::NameConflict`](noex_core::ExitReason::NameConflict).
@@ -219,7 +218,7 @@ impl Posted {
 
 /// Starts a host on the current node. `servers` creates the host's `Servers`, given its node and
 /// pid.
-pub fn start_host(
+pub(crate) fn start_host(
     name: Arc<str>,
     settings: Settings,
     servers: impl FnOnce(&LocalNode, Pid) -> Result<Box<dyn Servers>, ExitReason> + Send + 'static,
@@ -244,6 +243,7 @@ pub async fn hand_over_children(node: &LocalNode, limit: Duration) {
     let calls = DistributedSupervisor::call_many(hosts, DistributedSupervisorCall::HandOver);
     for (_, error) in calls.timeout(limit).await.failures {
         tracing::warn!(
+            target: LOG,
             node = %node.id(), %error,
             "handover not finished in time: remaining children and entities stop with the node; \
              look for a slow handler, or an unavailable store"
@@ -355,14 +355,15 @@ impl DistributedSupervisor {
             (Cause::NotStarted(error), _) => {
                 let restart_in = restart_in.map(|time| format!("{time:?}"));
                 report!(
-                    warn, cx.node(), EventKind::ChildFailed, %supervisor, child, error, restart_in?,
+                    target: LOG, warn, cx.node(), EventKind::ChildFailed,
+                    %supervisor, child, error, restart_in?,
                     "child failed to start"
                 );
             }
             (Cause::Exited(pid, reason), Some(restart_in)) => {
                 let reason = reason.to_string();
                 report!(
-                    warn, cx.node(), EventKind::ChildBacksOff,
+                    target: LOG, warn, cx.node(), EventKind::ChildBacksOff,
                     %supervisor, child, %pid, reason, ?restart_in,
                     "child ended: restarting it on this node"
                 );
@@ -370,12 +371,13 @@ impl DistributedSupervisor {
             (Cause::Exited(pid, reason), None)
                 if reason.is_orderly() || matches!(reason, ExitReason::NameConflict(_)) =>
             {
-                tracing::debug!(%supervisor, child, %pid, %reason, "child ended");
+                tracing::debug!(target: LOG, %supervisor, child, %pid, %reason, "child ended");
             }
             (Cause::Exited(pid, reason), None) => {
                 let reason = reason.to_string();
                 report!(
-                    warn, cx.node(), EventKind::ChildFailed, %supervisor, child, %pid, reason,
+                    target: LOG, warn, cx.node(), EventKind::ChildFailed,
+                    %supervisor, child, %pid, reason,
                     "child ended: not restarting it on this node"
                 );
             }
@@ -384,6 +386,7 @@ impl DistributedSupervisor {
 
     fn finish(&self, item: ItemId) {
         tracing::info!(
+            target: LOG,
             supervisor = %self.name, child = self.child_id(&item),
             "child has ended and is not restarted: calls to it fail"
         );
@@ -404,6 +407,7 @@ impl DistributedSupervisor {
             let announced = registry.announce_handover(items.clone());
             if timeout(ANNOUNCE_TIMEOUT, announced).await.is_err() {
                 tracing::warn!(
+                    target: LOG,
                     %supervisor,
                     "handover not confirmed by all nodes: moving the servers anyway; late calls \
                      from these nodes are sent again, and late casts are dropped"
@@ -466,7 +470,7 @@ impl DistributedSupervisor {
         if let Some(error) = decoded.errors.first().filter(|_| !offer.is_forced) {
             let from = cx.node().node_of(offer.from);
             report!(
-                warn, cx.node(), EventKind::StateRefused, %item, from?, %error,
+                target: LOG, warn, cx.node(), EventKind::StateRefused, %item, from?, %error,
                 "state can't be decoded: leaving it to other nodes; check that both nodes use \
                  compatible versions of the server"
             );
@@ -511,7 +515,7 @@ impl DistributedSupervisor {
         if let Some(error) = decoded.errors.first() {
             let servers = decoded.errors.len();
             report!(
-                error, cx.node(), EventKind::StateLost, %item, servers, %error,
+                target: LOG, error, cx.node(), EventKind::StateLost, %item, servers, %error,
                 "state can't be decoded: the servers start again without it"
             );
         }
@@ -527,7 +531,7 @@ impl DistributedSupervisor {
         let state = self.transfers.take_kept(&item);
         if !state.is_empty() {
             report!(
-                warn, cx.node(), EventKind::StateLost, %item,
+                target: LOG, warn, cx.node(), EventKind::StateLost, %item,
                 "state dropped: no other node is left to take it"
             );
             self.servers.discard(&state);
@@ -537,7 +541,10 @@ impl DistributedSupervisor {
 
     fn log_takeover_soon(&mut self, item: &ItemId, cx: &Context<Self>) {
         let (supervisor, child) = (&self.name, self.child_id(item));
-        report!(debug, cx.node(), EventKind::ChildMoved, %supervisor, child, "took over a child");
+        report!(
+            target: LOG, debug, cx.node(), EventKind::ChildMoved, %supervisor, child,
+            "took over a child"
+        );
         if self.taken_over.is_empty() {
             let (node, host) = (cx.node().clone(), cx.pid());
             self.tasks.spawn(async move {
@@ -577,7 +584,9 @@ impl DistributedSupervisor {
                 drop(task::spawn(cx.node(), Self::cast_wait(*host, message)));
             }
             Err(error) => {
-                tracing::debug!(supervisor = %self.name, %host, %error, "message not sent");
+                tracing::debug!(
+                    target: LOG, supervisor = %self.name, %host, %error, "message not sent"
+                );
             }
         }
     }
@@ -800,7 +809,7 @@ impl DistributedSupervisor {
             } else if other.id != own.id {
                 let (supervisor, other) = (&self.name, cx.node().node_of(from));
                 report!(
-                    error, cx.node(), EventKind::WrongStore, %supervisor, other?,
+                    target: LOG, error, cx.node(), EventKind::WrongStore, %supervisor, other?,
                     "another node runs the same durable servers with another store: that node \
                      stops running them; give all nodes the same PostgreSQL database"
                 );
@@ -1037,7 +1046,7 @@ impl GenServer for DistributedSupervisor {
         let (supervisor, items) = (&self.name, self.transfers.kept_count());
         if items > 0 {
             report!(
-                error, cx.node(), EventKind::StateLost, %supervisor, items,
+                target: LOG, error, cx.node(), EventKind::StateLost, %supervisor, items,
                 "states dropped: no other node has taken them in time"
             );
         }

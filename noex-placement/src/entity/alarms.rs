@@ -10,8 +10,8 @@ use noex_gen_server::entity::protocol_of;
 use noex_gen_server::store::backend::due_of;
 use tokio::time::sleep;
 
-use crate::table::Table;
-use crate::{Entity, key};
+use super::table::Table;
+use super::{Entity, key};
 
 /// How often a host scans the store for alarms that are due. If a handler fails, its alarm is
 /// retried at this interval.

@@ -9,9 +9,9 @@ use noex_core::{CallError, LocalNode, Pid, ReplyTo};
 use noex_gen_server::entity::{locate, protocol_of, retry, table_address};
 use noex_gen_server::{Address, Call, CastError, CastWait, Dest, HolderChange, ServerRef, Stop};
 
-use crate::slot::Route;
-use crate::table::Table;
-use crate::{AsKey, Entity, key};
+use super::slot::Route;
+use super::table::Table;
+use super::{AsKey, Entity, key};
 
 /// The time-out of [`EntityRef::locate`]. It equals the default time-out of a call.
 const LOCATE_TIMEOUT: Duration = Duration::from_secs(5);

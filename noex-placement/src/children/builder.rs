@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use noex_gen_server::Start;
+use noex_supervisor::ChildSpec;
+use noex_supervisor::parts::PlacedSpec;
 
-use super::children::Children;
-use super::placement::Settings;
-use super::server::{DistributedSupervisor, start_host};
-use crate::ChildSpec;
+use super::child_servers::Children;
+use crate::host::{DistributedSupervisor, start_host};
+use crate::plan::Settings;
 
 /// The settings of a [`DistributedSupervisor`]. Created by
 /// [`DistributedSupervisor::builder`].
@@ -17,11 +18,11 @@ pub struct DistributedSupervisorBuilder {
     name: Arc<str>,
     min_hosts: usize,
     moves_all: bool,
-    children: Vec<ChildSpec>,
+    children: Vec<PlacedSpec>,
 }
 
 impl DistributedSupervisorBuilder {
-    pub(super) fn new(name: Arc<str>) -> Self {
+    pub(crate) fn new(name: Arc<str>) -> Self {
         Self {
             name,
             min_hosts: 1,
@@ -33,13 +34,14 @@ impl DistributedSupervisorBuilder {
     /// Adds a child. Each node only runs the children that were added to its own supervisor. To run
     /// a child only on some nodes, add it only on these nodes.
     pub fn child(mut self, child: ChildSpec) -> Self {
-        self.children.push(child);
+        self.children.push(PlacedSpec::new(child));
         self
     }
 
     /// Adds children.
     pub fn children(mut self, children: impl IntoIterator<Item = ChildSpec>) -> Self {
-        self.children.extend(children);
+        self.children
+            .extend(children.into_iter().map(PlacedSpec::new));
         self
     }
 
@@ -74,7 +76,7 @@ impl DistributedSupervisorBuilder {
     pub fn start(self) -> Start<DistributedSupervisor> {
         let settings = Settings {
             min_hosts: self.min_hosts,
-            rebalances: self.moves_all || self.children.iter().any(|it| it.movable.is_some()),
+            rebalances: self.moves_all || self.children.iter().any(|it| it.movable().is_some()),
             batch_size: usize::MAX,
         };
         start_host(Arc::clone(&self.name), settings, move |node, host| {

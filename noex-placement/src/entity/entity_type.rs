@@ -7,8 +7,8 @@ use noex_core::Wire;
 use noex_gen_server::store::is_durable;
 use noex_gen_server::{Context, GenServer};
 
-use crate::table::Table;
-use crate::{AsKey, EntityRef, Host};
+use super::table::Table;
+use super::{AsKey, EntityRef, Host};
 
 /// A server type with one server for each key. `#[noex::server(entity)]` implements it.
 ///

@@ -8,12 +8,12 @@ use noex_core::process::Contained;
 use noex_core::{ExitReason, LocalNode};
 use noex_gen_server::store::is_durable;
 use noex_gen_server::{ServerRef, Start, StartError, Store};
-use noex_supervisor::DistributedSupervisor;
-use noex_supervisor::distributed::servers::{Settings, start_host};
 
-use crate::Entity;
-use crate::slots::Slots;
-use crate::table::{Hosting, Table, host_name};
+use super::Entity;
+use super::slots::Slots;
+use super::table::{Hosting, Table, host_name};
+use crate::host::{DistributedSupervisor, start_host};
+use crate::plan::Settings;
 
 /// How many slots a stopping node hands over at a time.
 const BATCH_SIZE: usize = 32;

@@ -12,13 +12,15 @@ use noex_gen_server::store::{Claim, is_lease_lost};
 use noex_gen_server::task::Task;
 use noex_gen_server::{StartError, Store};
 use noex_registry::Item;
+use noex_supervisor::Shutdown;
+use noex_supervisor::parts::{
+    AnyState, FailedStart, PlacedSpec, Tasks, stop_child_with, stop_children,
+};
 use tokio::sync::oneshot;
 
-use super::servers::{AnyState, Cause, Change, Decoded, Done, End, ItemEnded, ItemId, Servers};
-use crate::stop_child::{stop_child_with, stop_children};
-use crate::supervisor::FailedStart;
-use crate::tasks::Tasks;
-use crate::{ChildSpec, Restart, Shutdown};
+use crate::host::{Cause, Change, Decoded, Done, End, ItemEnded, Servers};
+use crate::log_target::CHILDREN as LOG;
+use crate::plan::ItemId;
 
 /// The maximum number of child ids in one log line.
 const LOGGED_IDS_MAX: usize = 20;
@@ -35,7 +37,7 @@ pub(super) struct Children {
     supervisor: Arc<str>,
     /// Whether rebalancing also moves children that lose their state in a move.
     moves_all: bool,
-    specs: BTreeMap<ItemId, ChildSpec>,
+    specs: BTreeMap<ItemId, PlacedSpec>,
     servers: BTreeMap<ItemId, Server>,
     items_by_pid: BTreeMap<Pid, ItemId>,
     /// The exit reasons of recently ended processes that are not in `items_by_pid`. They are kept
@@ -70,7 +72,7 @@ impl Children {
         node: &LocalNode,
         host: Pid,
         supervisor: Arc<str>,
-        children: Vec<ChildSpec>,
+        children: Vec<PlacedSpec>,
         moves_all: bool,
     ) -> Result<Self, ExitReason> {
         let mut specs = BTreeMap::new();
@@ -83,7 +85,7 @@ impl Children {
         }
         let store = if specs
             .values()
-            .any(|it| it.movable.is_some_and(|it| it.format.is_some()))
+            .any(|it| it.movable().is_some_and(|it| it.format.is_some()))
         {
             Some(Store::of(node).map_err(ExitReason::error)?)
         } else {
@@ -172,7 +174,7 @@ impl Children {
             Some(Server::Starting(_) | Server::Running(_)) | None => Bytes::new(),
         };
         let ended = ItemEnded {
-            is_restarted: self.specs[&item].restart.applies_to(&reason) || is_lease_lost(&reason),
+            is_restarted: self.specs[&item].is_restarted(&reason) || is_lease_lost(&reason),
             item,
             state,
             cause: Some(Cause::Exited(pid, reason)),
@@ -189,7 +191,7 @@ impl Servers for Children {
     fn start(&mut self, item: ItemId, state: Option<AnyState>) {
         let (node, host, spec) = (self.node.clone(), self.host, self.specs[&item].clone());
         let supervisor = &self.supervisor;
-        tracing::debug!(%supervisor, child = spec.id(), "starting child on this node");
+        tracing::debug!(target: LOG, %supervisor, child = spec.id(), "starting child on this node");
         self.servers
             .insert(Arc::clone(&item), Server::Starting(None));
         let claim = self.claim(&item);
@@ -200,14 +202,14 @@ impl Servers for Children {
             let has_moved = state.is_some();
             let result = match claim.await {
                 Ok(claim) => {
-                    spec.start_item(host, (Item(Arc::clone(&item)), state, claim))
+                    spec.start(host, (Item(Arc::clone(&item)), state, claim))
                         .await
                 }
                 Err(reason) => Err(FailedStart::Other(StartError::Init(reason))),
             };
             if has_moved && result.is_err() {
                 report!(
-                    error, node, EventKind::StateLost, %item,
+                    target: LOG, error, node, EventKind::StateLost, %item,
                     "child failed to start after a move: its state is dropped"
                 );
             }
@@ -225,11 +227,8 @@ impl Servers for Children {
             }
             None => return,
         };
-        let ChildSpec {
-            mut shutdown,
-            movable,
-            ..
-        } = self.specs[&item];
+        let spec = &self.specs[&item];
+        let (mut shutdown, movable) = (spec.shutdown(), spec.movable());
         let (node, host) = (self.node.clone(), self.host);
         if let (End::InOrder, Some(movable)) = (end, movable)
             && let Some(state) = (movable.stop)(&node, pid)
@@ -252,13 +251,13 @@ impl Servers for Children {
 
     fn stop_all(&mut self) -> Done {
         let running = self.items_by_pid.iter();
-        let running = running.map(|(pid, item)| (*pid, self.specs[item].shutdown));
+        let running = running.map(|(pid, item)| (*pid, self.specs[item].shutdown()));
         let (node, host, running) = (self.node.clone(), self.host, running.collect());
         Box::pin(async move { stop_children(&node, host, running).await })
     }
 
     fn decode(&self, item: &str, state: &[u8]) -> Decoded {
-        let state = match self.specs[item].movable {
+        let state = match self.specs[item].movable() {
             Some(movable) => (movable.decode)(state),
             None => Err(CallError::Codec("the server is not movable".into())),
         };
@@ -268,29 +267,30 @@ impl Servers for Children {
     }
 
     fn pinned(&self) -> BTreeSet<ItemId> {
-        let is_pinned = |item: &&ItemId| !self.moves_all && self.specs[*item].movable.is_none();
+        let is_pinned = |item: &&ItemId| !self.moves_all && self.specs[*item].movable().is_none();
         self.servers.keys().filter(is_pinned).cloned().collect()
     }
 
     fn log(&self, change: Change, items: &[ItemId]) {
         let specs = items.iter().filter_map(|item| self.specs.get(item));
-        let ids: Vec<&str> = specs.map(ChildSpec::id).collect();
+        let ids: Vec<&str> = specs.map(PlacedSpec::id).collect();
         let (supervisor, count, children) = (&self.supervisor, ids.len(), first_ids(&ids));
         match change {
             Change::Claimed => report!(
-                info, self.node, EventKind::ChildrenClaimed, %supervisor, count, children,
+                target: LOG, info, self.node, EventKind::ChildrenClaimed,
+                %supervisor, count, children,
                 "starting children that no other node runs"
             ),
-            Change::Leaving => {
-                tracing::info!(%supervisor, count, children, "moving children to other nodes");
-            }
+            Change::Leaving => tracing::info!(
+                target: LOG, %supervisor, count, children, "moving children to other nodes"
+            ),
             Change::TakenOver => tracing::info!(
-                %supervisor, count, children, "took over children from another node"
+                target: LOG, %supervisor, count, children, "took over children from another node"
             ),
             Change::Lost(winner) => {
                 let (child, winner_node) = (children, self.node.node_of(winner.creation()));
                 report!(
-                    warn, self.node, EventKind::NameConflict,
+                    target: LOG, warn, self.node, EventKind::NameConflict,
                     %supervisor, child, %winner, winner_node?,
                     "child also runs on another node: stopping it here"
                 );
@@ -303,12 +303,12 @@ impl Servers for Children {
     }
 
     fn format(&self, item: &str) -> Option<u32> {
-        self.specs.get(item)?.movable?.format
+        self.specs.get(item)?.movable()?.format
     }
 
     fn can_finish(&self, item: &str) -> bool {
         let spec = self.specs.get(item);
-        spec.is_some_and(|spec| spec.restart != Restart::Permanent)
+        spec.is_some_and(|spec| !spec.is_restarted(&ExitReason::Normal))
     }
 
     fn handle_info(&mut self, info: Info) {
@@ -336,6 +336,7 @@ mod tests {
 
     use noex_core::mailbox::Exit;
     use noex_registry::Registry;
+    use noex_supervisor::{ChildSpec, Restart};
     use tokio::sync::mpsc::channel;
     use tokio::time::timeout;
 

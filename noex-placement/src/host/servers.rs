@@ -1,5 +1,4 @@
-//! `Servers`: the trait through which a host starts and stops its items. This is not part of the
-//! public API.
+//! `Servers`: the trait through which a host starts and stops its items.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -10,20 +9,18 @@ use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, ExitReason, LocalNode, Pid};
 use noex_gen_server::Store;
+use noex_supervisor::parts::AnyState;
 
-pub use super::placement::{ItemId, Settings};
-pub use super::server::start_host;
-pub use super::transfers::chunk_size;
-pub use crate::supervisor::AnyState;
+use crate::plan::ItemId;
 
 /// A boxed future that completes when an operation of `Servers` is done. It does not borrow the
 /// `Servers`.
-pub type Done = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub(crate) type Done = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Runs the items that a host holds: the children of a distributed supervisor, or the slots of an
 /// entity type. An implementation must post one [`ItemEnded`] to the host for each item that it
 /// starts.
-pub trait Servers: Debug + Send {
+pub(crate) trait Servers: Debug + Send {
     /// Returns the items that this host can run.
     fn items(&self) -> Vec<ItemId>;
 
@@ -74,7 +71,7 @@ pub trait Servers: Debug + Send {
 
 /// How an item is stopped.
 #[derive(Debug, Clone, Copy)]
-pub enum End {
+pub(crate) enum End {
     /// Stop gracefully, for a handover: the servers first handle the messages in their mailboxes.
     InOrder,
     /// Stop at once, because the given process on another node now has the item's name.
@@ -83,7 +80,7 @@ pub enum End {
 
 /// A change in the ownership of some items, for the log.
 #[derive(Debug, Clone, Copy)]
-pub enum Change {
+pub(crate) enum Change {
     /// This host has claimed the items, because they had no holder.
     Claimed,
     /// This host begins to hand over the items.
@@ -96,29 +93,29 @@ pub enum Change {
 
 /// The result of [`Servers::decode`].
 #[derive(Debug, Default)]
-pub struct Decoded {
+pub(crate) struct Decoded {
     /// The part of the item's state that could be decoded, if any.
-    pub state: Option<AnyState>,
+    pub(crate) state: Option<AnyState>,
     /// One error for each server whose state could not be decoded.
-    pub errors: Vec<CallError>,
+    pub(crate) errors: Vec<CallError>,
 }
 
 /// Tells the host that an item no longer runs.
 #[derive(Debug)]
-pub struct ItemEnded {
+pub(crate) struct ItemEnded {
     /// The item.
-    pub item: ItemId,
+    pub(crate) item: ItemId,
     /// Whether the item should be started again.
-    pub is_restarted: bool,
+    pub(crate) is_restarted: bool,
     /// The state for the next holder. Empty if there is none.
-    pub state: Bytes,
+    pub(crate) state: Bytes,
     /// Why the item has ended, or `None` if its end should not be logged.
-    pub cause: Option<Cause>,
+    pub(crate) cause: Option<Cause>,
 }
 
 /// Why a child no longer runs.
 #[derive(Debug)]
-pub enum Cause {
+pub(crate) enum Cause {
     /// The child has failed to start, with this error.
     NotStarted(String),
     /// The child's process has ended, with this reason.
@@ -127,7 +124,7 @@ pub enum Cause {
 
 impl ItemEnded {
     /// Posts this message to the process `host`.
-    pub fn post(self, node: &LocalNode, host: Pid) {
+    pub(crate) fn post(self, node: &LocalNode, host: Pid) {
         node.post(host, Info::Other(Box::new(self)));
     }
 }

@@ -8,6 +8,8 @@ use noex_core::{CallError, EventKind, LocalNode, report, task};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
+use crate::log_target::entity::PROBLEMS as LOG;
+
 /// The delay before a problem is first logged, so that one log line covers a whole burst.
 const REPORT_DELAY: Duration = Duration::from_millis(100);
 
@@ -70,29 +72,16 @@ impl Problems {
         let (entity, unavailable) = (self.entity, EventKind::EntityUnavailable);
         match problem {
             Problem::LimitReached => report!(
-                warn,
-                node,
-                unavailable,
-                entity,
-                count,
+                target: LOG, warn, node, unavailable, entity, count,
                 "entities not started: this node has reached its limit; raise the limit, add \
                  nodes, or set an idle time-out"
             ),
             Problem::DroppedCast(reason) => report!(
-                warn,
-                node,
-                unavailable,
-                entity,
-                count,
-                reason,
+                target: LOG, warn, node, unavailable, entity, count, reason,
                 "casts to entities dropped"
             ),
             Problem::Conflict => report!(
-                warn,
-                node,
-                EventKind::NameConflict,
-                entity,
-                count,
+                target: LOG, warn, node, EventKind::NameConflict, entity, count,
                 "entities belong to another node after a partition or a pause: stopping them \
                  here, and dropping their states unless they are durable"
             ),

@@ -1,4 +1,4 @@
-//! Pure: which items this host runs, and when it hands them over. (`distributed/mod.rs` explains
+//! Pure: which items this host runs, and when it hands them over. (`host/mod.rs` explains
 //! hosts and items.)
 //!
 //! ```text
@@ -19,9 +19,9 @@ use std::time::{Duration, Instant};
 
 use noex_core::{Creation, Pid};
 use noex_registry::{ClaimHistory, ItemHolder};
+use noex_supervisor::parts::Schedule;
 
 use super::host_order::{Loads, Seed};
-use crate::schedule::Schedule;
 
 /// The id of an item: its cluster-wide name.
 pub type ItemId = Arc<str>;
@@ -941,6 +941,3 @@ impl State {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,7 +1,5 @@
 //! Entities: a server for each key, started on first use on some node of the cluster.
 //!
-//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
-//!
 //! ```text
 //!   Room::of(key) ── hash ──► slot ── claim in the registry ──► node ── table ──► process
 //! ```
@@ -12,7 +10,7 @@
 //! processes in the local slots. While a slot has no node, the table *holds* (queues) the messages
 //! for that slot.
 
-mod entity;
+mod entity_type;
 mod key;
 mod entity_ref;
 mod table;
@@ -26,7 +24,7 @@ mod slots;
 mod late_state;
 mod alarms;
 
-pub use entity::Entity;
 pub use entity_ref::EntityRef;
+pub use entity_type::Entity;
 pub use host::Host;
 pub use key::AsKey;

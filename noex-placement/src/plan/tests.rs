@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use noex_core::{Creation, Pid};
 use noex_registry::{ClaimHistory, ItemHolder};
 
-use super::super::host_order::Seed;
+use super::host_order::Seed;
 use super::{Input, ItemId, Offer, Output, OwnOffer, Placement, Settings};
 
 /// The number of the host under test. The other hosts are numbered 2, 3 and so on.

@@ -12,9 +12,10 @@ use noex_gen_server::entity::{ExitHook, Unhandled, start, start_durable};
 use noex_gen_server::moving::FirstState;
 use noex_gen_server::store::{Place, is_durable};
 
-use crate::key::SLOTS;
-use crate::table::{Hosting, Table, slot_name};
-use crate::{Entity, late_state};
+use super::key::SLOTS;
+use super::table::{Hosting, Table, slot_name};
+use super::{Entity, late_state};
+use crate::log_target::entity::LIFE as LOG;
 
 /// Why an entity is started.
 pub(crate) enum Origin<E> {
@@ -123,13 +124,8 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
                 "state"
             };
             report!(
-                warn,
-                process.node(),
-                EventKind::EntityFailed,
-                entity,
-                ?key,
-                reason,
-                dropped,
+                target: LOG, warn, process.node(), EventKind::EntityFailed,
+                entity, ?key, reason, dropped,
                 "entity failed: dropping its {state} and its messages; the next message starts it"
             );
         }

@@ -1,0 +1,27 @@
+//! The names of server types, as inspection, logs and metrics show them.
+
+use std::any::type_name;
+
+/// The servers of noex that have moved since a release: the path of each type, and the path under
+/// which it was released. Dashboards and alerts select by the released one.
+const MOVED: [(&str, &str); 2] = [
+    (
+        "noex_placement::host::server::DistributedSupervisor",
+        "noex_supervisor::distributed::server::DistributedSupervisor",
+    ),
+    (
+        "noex_placement::entity::late_state::Keeper",
+        "noex_entity::late_state::Keeper",
+    ),
+];
+
+/// Returns the name of the server type `S`: its path, or its released path if it has moved.
+#[must_use]
+pub fn server_name<S: ?Sized>() -> &'static str {
+    released(type_name::<S>())
+}
+
+fn released(path: &'static str) -> &'static str {
+    let moved = MOVED.iter().find(|(current, _)| *current == path);
+    moved.map_or(path, |(_, released)| released)
+}

@@ -1,0 +1,31 @@
+//! Placement: which node runs a server, and how the server moves to another one.
+//!
+//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//!
+//! ```text
+//!   children/   the children of a distributed supervisor     entity/   a server for each key
+//!        └──────────────────── are the items of a ───────────────────────┘
+//!   host/       one process on each node, which talks to the other hosts and to the registry
+//!   plan/       pure: which items this host claims, hands over and asks for
+//! ```
+//!
+//! This crate may know processes, servers, the client of the store, the items and groups of the
+//! registry, and the parts of supervisors. It does not know sessions, membership or the backends of
+//! the store. `plan` knows nothing of the other modules. `host` reaches children and entities only
+//! through the trait `Servers`, and these two don't know each other.
+
+mod log_target;
+mod plan;
+mod host;
+mod children;
+#[cfg(feature = "entities")]
+pub mod entity;
+#[doc(hidden)]
+pub mod sim;
+
+pub use children::DistributedSupervisorBuilder;
+pub use host::{
+    DistributedChildInfo, DistributedSupervisor, DistributedSupervisorArgs,
+    DistributedSupervisorCall, DistributedSupervisorClient, HostMessage, StateChunk,
+    hand_over_children,
+};

@@ -1,0 +1,9 @@
+//! The parts from which `noex-placement` builds a distributed supervisor. `noex` exports none of
+//! them.
+
+pub use crate::machine_timer::{MachineTimer, Tick};
+pub use crate::schedule::Schedule;
+pub use crate::stop_child::{stop_child_with, stop_children};
+pub use crate::supervisor::child_spec::{AnyState, Movable, PlacedSpec};
+pub use crate::supervisor::held_name::{FailedStart, HeldName};
+pub use crate::tasks::Tasks;
