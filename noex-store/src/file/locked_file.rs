@@ -43,7 +43,7 @@ pub(super) struct LockedFile {
 
 impl LockedFile {
     /// Returns the file, and the id of its store. `copy_mark` is set for the target of a copy: a
-    /// new file then has this row from the start, and only its owner can read it.
+    /// new file then has this row from the start. Only its owner can read a new file.
     pub(super) fn open(path: &Path, copy_mark: Option<&Row>) -> Result<(Self, u64), StoreError> {
         let open = || {
             if is_missing(path) {
@@ -193,11 +193,11 @@ fn is_missing(path: &Path) -> bool {
 /// Creates the database file under a temporary name and then renames it, so that a crash can't
 /// leave an incomplete file at `path`.
 fn create(path: &Path, copy_mark: Option<&Row>) -> Result<(), Error> {
-    let mut options = copy_mark.map_or_else(File::options, |_| access::private());
-    let options = options.read(true).write(true).create(true);
-    let draft = LockedFile::lock(options, &draft_path(path))?;
+    let draft = LockedFile::lock(access::private().create(true), &draft_path(path))?;
     // Check again: another node may have created the file while this node waited for the lock.
     if is_missing(path) {
+        // A crash can have left a draft with other permissions.
+        let _not_all_file_systems_have_them = access::make_private(&draft_path(path));
         draft.file.set_len(0)?;
         let tables = draft.open_tables(Tables::create)?;
         if let Some(mark) = copy_mark {

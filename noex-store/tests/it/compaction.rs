@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::Path;
 use std::time::Duration;
 
@@ -64,11 +64,27 @@ async fn write_with_remains(url: &str, rows: &[Row]) {
 }
 
 #[tokio::test]
+async fn only_its_owner_can_read_a_new_file() {
+    let folder = TempDir::new().unwrap();
+    let draft = File::create(folder.path().join("crashed.noex-new")).unwrap();
+    draft
+        .set_permissions(Permissions::from_mode(0o644))
+        .unwrap();
+    for name in ["new", "crashed"] {
+        noex_store::open(&file_url(&folder, name)).await.unwrap();
+        let mode = fs::metadata(folder.path().join(name)).unwrap().mode();
+        assert_eq!(mode & 0o777, 0o600, "{name}");
+    }
+}
+
+#[tokio::test]
 async fn contract_c65_the_keys_the_data_and_the_space_of_deleted_states_leave_the_file() {
     let folder = TempDir::new().unwrap();
     let path = folder.path().join("data");
     drop(noex_store::open(&file_url(&folder, "data")).await.unwrap());
     fs::set_permissions(&path, Permissions::from_mode(0o640)).unwrap();
+    let other = rustix::process::geteuid().is_root().then_some(65_534);
+    chown(&path, other, other).unwrap();
     symlink(&path, folder.path().join("link")).unwrap();
     let url = file_url(&folder, "link");
     let store = noex_store::open(&url).await.unwrap();
@@ -86,6 +102,8 @@ async fn contract_c65_the_keys_the_data_and_the_space_of_deleted_states_leave_th
     let new = fs::metadata(&path).unwrap();
     assert!(!contains(&path, "secret") && new.len() < 2 << 20, "{new:?}");
     assert_eq!(new.mode() & 0o777, 0o640);
+    let before = old.metadata().unwrap();
+    assert_eq!((new.uid(), new.gid()), (before.uid(), before.gid()));
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 2);
     let error = noex_store::open(&url).await.unwrap_err();
     assert!(error.to_string().contains("another node"), "{error}");
