@@ -5,15 +5,17 @@ use std::sync::Arc;
 
 use noex_core::setting::{self, clean};
 use noex_gen_server::StoreError;
-use noex_gen_server::store::backend::Backend;
+use noex_gen_server::store::backend::{Backend, Row};
 
 use crate::copy::check_is_whole;
 use crate::file::FileStore;
 
 /// What to do if a database has no store.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum IfMissing {
+pub(crate) enum IfMissing<'a> {
     Create,
+    /// Creates the target of a copy, which has this mark from the start.
+    CreateWith(&'a Row),
     Fail,
 }
 
@@ -50,7 +52,7 @@ pub(crate) fn file_of(url: &str) -> Option<PathBuf> {
 /// Opens a store that is not a file, even if it is an unfinished copy.
 pub(crate) async fn open_database(
     url: &str,
-    if_missing: IfMissing,
+    if_missing: IfMissing<'_>,
 ) -> Result<Arc<dyn Backend>, StoreError> {
     let (scheme, rest) = clean(url).split_once(':').unwrap_or_default();
     match scheme.to_ascii_lowercase().as_str() {
@@ -80,15 +82,17 @@ fn invalid() -> StoreError {
 async fn open_postgres(
     written: &str,
     cleaned: &str,
-    if_missing: IfMissing,
+    if_missing: IfMissing<'_>,
 ) -> Result<Arc<dyn Backend>, StoreError> {
     use crate::postgres::{PostgresStore, check_exists};
 
     let open = |url| async move {
-        if if_missing == IfMissing::Fail {
-            check_exists(url).await?;
-        }
-        PostgresStore::open(url).await
+        let copy_mark = match if_missing {
+            IfMissing::Create => None,
+            IfMissing::CreateWith(mark) => Some(mark),
+            IfMissing::Fail => check_exists(url).await.map(|()| None)?,
+        };
+        PostgresStore::open(url, copy_mark).await
     };
     let opened = open(cleaned).await;
     if written != cleaned && written.starts_with(cleaned) {
@@ -112,7 +116,7 @@ async fn open_postgres(
 fn open_postgres(
     _written: &str,
     _cleaned: &str,
-    _if_missing: IfMissing,
+    _if_missing: IfMissing<'_>,
 ) -> std::future::Ready<Result<Arc<dyn Backend>, StoreError>> {
     std::future::ready(Err(StoreError::Invalid(
         "the program was built without the feature `postgres` of noex".into(),

@@ -41,6 +41,12 @@ pub enum CopyError {
     /// The target has a part of the states of another store.
     #[error("the target is an unfinished copy of another store: finish that copy, or remove it")]
     OtherSource,
+    /// A node of a release that does not recognize an unfinished copy has written to the target.
+    #[error(
+        "a node of an earlier release has changed states in the unfinished target, and they were \
+         not overwritten: stop that node, and choose a new file or schema"
+    )]
+    TargetChanged,
     /// The final comparison has failed.
     #[error("the stores differ after the copy: check that no node runs, and run the command again")]
     Different,

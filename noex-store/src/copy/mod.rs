@@ -1,12 +1,13 @@
 //! Copies the states of one store to another, for `noex store copy` and `noex store backup`.
 //!
 //! The target has a *mark* until it is compared with the source. Nodes refuse a store with a mark,
-//! and a second run continues in it.
+//! and a second run continues in it, unless a node of the first release has changed its states.
 
 mod transfer;
 mod error;
 mod source;
 mod target;
+mod mark;
 mod reader;
 mod sole_lease;
 

@@ -3,9 +3,10 @@
 use noex_gen_server::StoreError;
 
 use super::error::CopyError;
+use super::mark::Mark;
 use super::reader::Reader;
 use super::sole_lease::SoleLease;
-use super::target::{mark_key, unfinished};
+use super::target::unfinished;
 use crate::file::Snapshot;
 use crate::open::{IfMissing, file_of, open_database};
 
@@ -60,7 +61,7 @@ impl Source {
 
     /// Fails if the source is itself an unfinished copy.
     pub(super) async fn check_is_whole(&self) -> Result<(), CopyError> {
-        match self.reader().read_existing(&[mark_key()]).await?[..] {
+        match self.reader().read_existing(&[Mark::key()]).await?[..] {
             [] => Ok(()),
             _ => Err(CopyError::Source(unfinished())),
         }

@@ -1,13 +1,14 @@
-//! `Target`: the store that receives a copy, and the mark that it has until the copy is finished.
+//! `Target`: the store that receives a copy.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use noex_gen_server::StoreError;
-use noex_gen_server::store::backend::{Backend, Key, Row};
+use noex_gen_server::store::backend::{Backend, Key, Row, is_state};
 
 use super::error::CopyError;
+use super::mark::{Mark, sum_of};
 use super::reader::{Reader, keys_of};
 use super::sole_lease::SoleLease;
 use crate::file::FileStore;
@@ -16,19 +17,18 @@ use crate::open::{IfMissing, file_of, open_database};
 pub(super) struct Target {
     lease: SoleLease,
     path: Option<PathBuf>,
-    /// Its data is the id of the source.
-    mark: Row,
+    source_id: u64,
 }
 
 impl Target {
     pub(super) async fn open(url: &str, source_id: u64) -> Result<Self, CopyError> {
-        let (path, mark) = (file_of(url), row(mark_key(), 1, source_id));
+        let (path, mark) = (file_of(url), Mark::new(source_id).row());
         let backend = match path.clone() {
             Some(path) => {
-                let file = FileStore::open_target(path, mark.clone()).await;
+                let file = FileStore::open_target(path, mark).await;
                 file.map(|it| Arc::new(it) as Arc<dyn Backend>)
             }
-            None => open_database(url, IfMissing::Create).await,
+            None => open_database(url, IfMissing::CreateWith(&mark)).await,
         };
         let backend = backend.map_err(CopyError::Target)?;
         if backend.id() == source_id {
@@ -39,7 +39,7 @@ impl Target {
         Ok(Self {
             lease: lease.ok_or(CopyError::TargetInUse)?,
             path,
-            mark,
+            source_id,
         })
     }
 
@@ -47,24 +47,34 @@ impl Target {
         Reader::Target(&*self.lease.backend)
     }
 
-    /// Returns `true` if the target is an unfinished copy of the source.
-    pub(super) async fn is_marked(&self) -> Result<bool, CopyError> {
-        match self.reader().read_existing(&[mark_key()]).await?.pop() {
-            Some(mark) if mark.data != self.mark.data => Err(CopyError::OtherSource),
-            mark => Ok(mark.is_some()),
+    /// Marks the target, or checks the mark of an earlier run. Returns `false`, and changes nothing,
+    /// if the target has states but no mark.
+    pub(super) async fn mark(&self) -> Result<bool, CopyError> {
+        let mut states = self.reader().states().await?;
+        match self.stored_mark().await? {
+            None if states.next().await?.is_some() => return Ok(false),
+            None => self.put(vec![Mark::new(self.source_id).row()]).await?,
+            Some(mark) if mark.source != self.source_id => return Err(CopyError::OtherSource),
+            Some(mark) => {
+                let mut sum = 0_u64;
+                while let Some(rows) = states.next().await? {
+                    self.check_is_unused().await?;
+                    sum = sum.wrapping_add(sum_of(&rows));
+                }
+                if sum != mark.sum {
+                    return Err(CopyError::TargetChanged);
+                }
+            }
         }
-    }
-
-    /// Prepares the target for the first state.
-    pub(super) async fn mark(&self) -> Result<(), CopyError> {
         if let Some(path) = &self.path {
             FileStore::make_private(path).map_err(CopyError::Target)?;
         }
-        self.put(vec![self.mark.clone()]).await
+        Ok(true)
     }
 
     pub(super) async fn unmark(&self) -> Result<(), CopyError> {
-        self.put(vec![deleted(self.mark.clone())]).await
+        let mark = Mark::new(self.source_id).row();
+        self.put(vec![deleted(mark)]).await
     }
 
     /// Makes all later epochs higher than `highest`.
@@ -76,7 +86,13 @@ impl Target {
             rows.iter_mut().for_each(|row| row.version = highest);
             self.put(rows).await?;
         }
-        let floor = row(Key::epoch_floor(), highest.max(1), 0);
+        let floor = Row {
+            key: Key::epoch_floor(),
+            version: highest.max(1),
+            format: 0,
+            due: None,
+            data: Some(Bytes::from_static(&[0; 8])),
+        };
         self.put(vec![floor]).await
     }
 
@@ -85,7 +101,8 @@ impl Target {
     pub(super) async fn put(&self, rows: Vec<Row>) -> Result<(), CopyError> {
         self.check_is_unused().await?;
         let stored = self.reader().read(&keys_of(&rows)).await?;
-        let (mut first, mut second) = (Vec::new(), Vec::new());
+        let (mut first, mut first_old) = (Vec::new(), Vec::new());
+        let (mut second, mut second_old) = (Vec::new(), Vec::new());
         for (row, stored) in rows.into_iter().zip(stored) {
             match stored {
                 None => first.push(row),
@@ -93,18 +110,21 @@ impl Target {
                 // A row of another lease can only be replaced by the next version.
                 Some(stored) => {
                     let version = stored.version + 1;
-                    second.extend((row.version > version).then(|| row.clone()));
-                    first.push(Row { version, ..row });
+                    let next = Row {
+                        version,
+                        ..row.clone()
+                    };
+                    if row.version > version {
+                        second.push(row);
+                        second_old.push(next.clone());
+                    }
+                    first.push(next);
+                    first_old.push(stored);
                 }
             }
         }
-        for rows in [first, second].into_iter().filter(|it| !it.is_empty()) {
-            let refused = self.lease.backend.write(self.lease.number, rows.into());
-            if !refused.await.map_err(CopyError::of_target)?.is_empty() {
-                return Err(CopyError::TargetInUse);
-            }
-        }
-        Ok(())
+        self.replace(&first_old, first).await?;
+        self.replace(&second_old, second).await
     }
 
     pub(super) async fn check_is_unused(&self) -> Result<(), CopyError> {
@@ -119,11 +139,35 @@ impl Target {
         }
         self.lease.end().await;
     }
+
+    /// Writes `rows`, which replace `old`. If they are states, the mark changes with them.
+    async fn replace(&self, old: &[Row], mut rows: Vec<Row>) -> Result<(), CopyError> {
+        let Some(first) = rows.first() else {
+            return Ok(());
+        };
+        if is_state(&first.key.kind) {
+            let mut mark = self.stored_mark().await?.ok_or(CopyError::TargetInUse)?;
+            mark.handle_write(old, &rows);
+            rows.push(mark.row());
+            rows.sort_by(|a, b| a.key.cmp(&b.key));
+        }
+        let refused = self.lease.backend.write(self.lease.number, rows.into());
+        let refused = refused.await.map_err(CopyError::of_target)?;
+        refused
+            .is_empty()
+            .then_some(())
+            .ok_or(CopyError::TargetInUse)
+    }
+
+    async fn stored_mark(&self) -> Result<Option<Mark>, CopyError> {
+        let rows = self.reader().read_existing(&[Mark::key()]).await?;
+        Ok(rows.first().and_then(Mark::of))
+    }
 }
 
 /// Fails if `store` is the target of a copy that was not finished.
 pub(crate) async fn check_is_whole(store: &dyn Backend) -> Result<(), StoreError> {
-    let mark = store.read(&[mark_key()]).await?.pop().flatten();
+    let mark = store.read(&[Mark::key()]).await?.pop().flatten();
     mark.and_then(|it| it.row.data)
         .map_or(Ok(()), |_| Err(unfinished()))
 }
@@ -131,11 +175,6 @@ pub(crate) async fn check_is_whole(store: &dyn Backend) -> Result<(), StoreError
 pub(super) fn unfinished() -> StoreError {
     let reason = "it is an unfinished copy; run the same `noex store` command again to finish it";
     StoreError::Invalid(reason.into())
-}
-
-pub(super) fn mark_key() -> Key {
-    // This is not UTF-8, so it is not the name of an item.
-    Key::claim(b"\xfdcopy")
 }
 
 pub(super) fn is_copy(copy: &Row, original: &Row) -> bool {
@@ -148,15 +187,5 @@ pub(super) fn deleted(row: Row) -> Row {
         due: None,
         data: None,
         ..row
-    }
-}
-
-fn row(key: Key, version: u64, data: u64) -> Row {
-    Row {
-        key,
-        version,
-        format: 0,
-        due: None,
-        data: Some(Bytes::copy_from_slice(&data.to_le_bytes())),
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use super::error::CopyError;
 use super::reader::keys_of;
-use super::source::Source;
+use super::source::{Epochs, Source};
 use super::target::{Target, deleted, is_copy};
 use crate::open::file_of;
 
@@ -65,21 +65,39 @@ fn check_are_different(from: &str, to: &str) -> Result<(), CopyError> {
 async fn run(source: Source, to: &str, report: &dyn Fn(Progress)) -> Result<u64, CopyError> {
     let copy = async {
         source.check_is_whole().await?;
-        let total = source.reader().count_states().await?;
         let target = Target::open(to, source.id()?).await?;
-        let transfer = Transfer {
-            source: &source,
-            target: &target,
-            total,
-            report,
-        };
-        let outcome = transfer.run().await;
+        let outcome = transfer(&source, &target, report).await;
         target.close().await;
-        outcome.map(|()| total)
+        outcome
     };
     let outcome = Box::pin(copy).await;
     source.close().await;
     outcome
+}
+
+async fn transfer(
+    source: &Source,
+    target: &Target,
+    report: &dyn Fn(Progress),
+) -> Result<u64, CopyError> {
+    // The mark comes before all that takes long, because nodes accept an empty store without it.
+    let is_marked = target.mark().await?;
+    let epochs = source.epochs().await?;
+    let transfer = Transfer {
+        source,
+        target,
+        total: source.reader().count_states().await?,
+        report,
+    };
+    if is_marked {
+        transfer.run(epochs).await?;
+    } else if transfer.are_equal().await? {
+        // An earlier run may have been killed after its last write.
+        target.raise_epochs(epochs.highest).await?;
+    } else {
+        return Err(CopyError::TargetHasStates);
+    }
+    Ok(transfer.total)
 }
 
 struct Transfer<'a> {
@@ -90,17 +108,8 @@ struct Transfer<'a> {
 }
 
 impl Transfer<'_> {
-    async fn run(&self) -> Result<(), CopyError> {
+    async fn run(&self, epochs: Epochs) -> Result<(), CopyError> {
         let (source, target) = (self.source, self.target);
-        let epochs = source.epochs().await?;
-        if !target.is_marked().await? && target.reader().count_states().await? > 0 {
-            // An earlier run may have been killed after its last write.
-            if !self.are_equal().await? {
-                return Err(CopyError::TargetHasStates);
-            }
-            return target.raise_epochs(epochs.highest).await;
-        }
-        target.mark().await?;
         self.delete_surplus().await?;
         self.copy_states().await?;
         target.raise_epochs(epochs.highest).await?;

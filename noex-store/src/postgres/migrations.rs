@@ -1,6 +1,6 @@
 //! Creates the tables, and migrates those of an earlier release.
 
-use noex_gen_server::store::backend::BackendError;
+use noex_gen_server::store::backend::{BackendError, Row};
 
 use super::address::Address;
 use super::connection::{Connection, Tables};
@@ -25,13 +25,15 @@ const MIGRATIONS: [&str; Schema::CURRENT.revision as usize] = [
 /// nodes wait for the migration. So it gives up long before they would time out.
 const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '250ms';";
 
-/// Creates or migrates the tables if necessary. Returns them, and their schema.
+/// Creates or migrates the tables if necessary. Returns them, and their schema. New tables have
+/// the row `copy_mark` from the start.
 ///
 /// If several nodes do this at once, one succeeds. The others wait for its transaction, fail, and
 /// then read what it has stored.
 pub(super) async fn prepare(
     connection: &Connection,
     address: &Address,
+    copy_mark: Option<&Row>,
 ) -> Result<(Tables, Schema), BackendError> {
     let script = format!("{TABLES}{}", statements_after(Schema::FIRST));
     let advice = |problem: String| {
@@ -41,10 +43,11 @@ pub(super) async fn prepare(
             address.user(),
         ))
     };
+    let create = format!("{script} {}", copy_mark.map(insert).unwrap_or_default());
     let namespace = match connection.location().await? {
         (_, Some(namespace)) => namespace,
         (_, None) => match (
-            connection.run_script(&script).await,
+            connection.run_script(&create).await,
             connection.location().await?,
         ) {
             (Ok(()), (database, Some(schema))) => {
@@ -102,6 +105,25 @@ async fn migrate(
         Err(_migrated_by_another_node) => {}
     }
     Ok((tables, to))
+}
+
+/// Returns a statement that inserts a row without a format number or an alarm. A script can't have
+/// parameters.
+fn insert(row: &Row) -> String {
+    let [kind, key, data] = [
+        row.key.kind.as_bytes(),
+        &row.key.key.0[..],
+        row.data.as_deref().unwrap_or_default(),
+    ]
+    .map(|bytes| {
+        let digits = Vec::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
+        format!("decode('{}', 'hex')", digits.concat())
+    });
+    format!(
+        "INSERT INTO noex_state (kind, key, version, format, data, lease) \
+         VALUES (convert_from({kind}, 'UTF8'), {key}, {}, 0, {data}, 0);",
+        row.version
+    )
 }
 
 fn statements_after(schema: Schema) -> String {

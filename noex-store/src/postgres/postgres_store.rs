@@ -49,16 +49,20 @@ pub(crate) struct PostgresStore {
 }
 
 impl PostgresStore {
-    pub(crate) async fn open(url: &str) -> Result<Self, StoreError> {
+    /// Opens the store. If it is missing, it is created, together with the row `copy_mark`.
+    pub(crate) async fn open(url: &str, copy_mark: Option<&Row>) -> Result<Self, StoreError> {
         let address = Box::pin(super::locate::locate(url)).await?;
         tracing::info!(?address, "opening the store");
-        let opened = within(OPEN_TIMEOUT, Box::pin(Self::connect(&address))).await;
+        let opened = within(OPEN_TIMEOUT, Box::pin(Self::connect(&address, copy_mark))).await;
         opened
             .map_err(|error| StoreError::Unavailable(format!("{address:?}: {error}")))?
             .map_err(|newer| StoreError::Invalid(format!("{address:?}: {newer}")))
     }
 
-    async fn connect(address: &Address) -> Result<Result<Self, NewerSchema>, BackendError> {
+    async fn connect(
+        address: &Address,
+        copy_mark: Option<&Row>,
+    ) -> Result<Result<Self, NewerSchema>, BackendError> {
         let lease_thread = LeaseThread::start().await;
         let lease_thread = lease_thread.map_err(|it| BackendError::Unavailable(it.to_string()))?;
         // A connection is driven by the runtime on which it was opened.
@@ -66,7 +70,7 @@ impl PostgresStore {
         let leases = leases.await.expect("the thread runs")?;
         let connect = || open_patiently(address, leases.server.host);
         let (writes, reads) = tokio::try_join!(connect(), connect())?;
-        let (tables, schema) = migrations::prepare(&writes, address).await?;
+        let (tables, schema) = migrations::prepare(&writes, address, copy_mark).await?;
         if let Err(newer) = schema.check() {
             return Ok(Err(newer));
         }

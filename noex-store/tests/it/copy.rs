@@ -18,7 +18,7 @@ use crate::postgres_server::PostgresServer;
 use crate::protocol::{ACCOUNTS, Event, Order, Plan, now};
 
 /// Returns states that fill several batches, with different versions, formats and alarms.
-fn states() -> Vec<Row> {
+pub(crate) fn states() -> Vec<Row> {
     let state = |number: u16| Row {
         format: number.into(),
         due: number.is_multiple_of(3).then_some(number.into()),
@@ -28,7 +28,7 @@ fn states() -> Vec<Row> {
     (0..700).map(state).collect()
 }
 
-async fn write(url: &str, rows: &[Row]) {
+pub(crate) async fn write(url: &str, rows: &[Row]) {
     let store = noex_store::open(url).await.unwrap();
     store.close(write_all(&*store, rows).await).await.unwrap();
 }
@@ -65,6 +65,34 @@ async fn assert_is_finished(from: &str, to: &str, states: &[Row]) {
     assert_eq!(expected.len(), states.len() - 1);
     expected[1].version = states[2].version + 1;
     assert!(stored(to, states).await == expected);
+}
+
+/// Begins a copy of [`states`]. The operating system kills it when its file grows beyond 5 MiB.
+pub(crate) fn interrupt_copy_to_file(from: &str, to: &str) {
+    let limited = Command::new("bash")
+        .args(["-c", "ulimit -c 0 -f 5120 && exec \"$@\"", "bash"])
+        .arg(command(&[]).get_program())
+        .args(["store", "copy", from, to])
+        .output()
+        .unwrap();
+    assert_eq!(limited.status.code(), None, "{limited:?}");
+    assert!(limited.stderr.starts_with(b"copied 256"), "{limited:?}");
+}
+
+/// Begins a copy of [`states`] to the existing store of `server`, and kills it.
+pub(crate) async fn interrupt_copy_to_postgres(from: &str, server: &PostgresServer) {
+    // The copy can't end, because this transaction has locked its last key.
+    let lock = "BEGIN; INSERT INTO noex_state (kind, key, version, format, lease) \
+                VALUES ('kind', '\\x02bb', 1, 0, 0)";
+    let client = server.client().await;
+    client.batch_execute(lock).await.unwrap();
+    let mut command = command(&["store", "copy", from, &server.url()]);
+    let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
+    let line = BufReader::new(child.stderr.take().unwrap()).lines().next();
+    child.kill().unwrap();
+    assert!(!child.wait().unwrap().success());
+    assert_eq!(line.unwrap().unwrap(), "copied 256 of 700 states");
+    client.batch_execute("ROLLBACK").await.unwrap();
 }
 
 fn plan(min_hosts: usize) -> Plan {
@@ -130,15 +158,7 @@ async fn contract_c65_a_killed_copy_to_a_file_is_refused_until_a_second_run_fini
     let [from, to, other, new] = ["from", "to", "other", "new"].map(|it| file_url(&folder, it));
     write(&from, &states).await;
     write(&other, &[]).await;
-    // The operating system kills the program when its file grows beyond 5 MiB.
-    let limited = Command::new("bash")
-        .args(["-c", "ulimit -c 0 -f 5120 && exec \"$@\"", "bash"])
-        .arg(command(&[]).get_program())
-        .args(["store", "copy", &from, &to])
-        .output()
-        .unwrap();
-    assert_eq!(limited.status.code(), None, "{limited:?}");
-    assert!(limited.stderr.starts_with(b"copied 256"), "{limited:?}");
+    interrupt_copy_to_file(&from, &to);
     assert_is_unfinished(&to).await;
     assert_fails(copy(&to, &new).await, "unfinished copy");
     assert_fails(copy(&other, &to).await, "another store");
@@ -160,18 +180,7 @@ async fn contract_c65_a_killed_copy_to_postgres_is_refused_until_a_second_run_fi
     write(&to, &[]).await;
     assert_fails(copy(&to, &to).await, "the same store");
 
-    // The copy can't end, because this transaction has locked its last key.
-    let lock = "BEGIN; INSERT INTO noex_state (kind, key, version, format, lease) \
-                VALUES ('kind', '\\x02bb', 1, 0, 0)";
-    let client = server.client().await;
-    client.batch_execute(lock).await.unwrap();
-    let mut command = command(&["store", "copy", &from, &to]);
-    let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
-    let line = BufReader::new(child.stderr.take().unwrap()).lines().next();
-    child.kill().unwrap();
-    assert!(!child.wait().unwrap().success());
-    assert_eq!(line.unwrap().unwrap(), "copied 256 of 700 states");
-    client.batch_execute("ROLLBACK").await.unwrap();
+    interrupt_copy_to_postgres(&from, &server).await;
     assert_is_unfinished(&to).await;
 
     change(&from, &states).await;
@@ -179,6 +188,27 @@ async fn contract_c65_a_killed_copy_to_postgres_is_refused_until_a_second_run_fi
     assert_is_finished(&from, &to, &states).await;
     copy(&to, &back).await.unwrap();
     assert_is_finished(&from, &back, &states).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_tables_of_a_new_target_never_exist_without_the_mark() {
+    let (folder, server) = (TempDir::new().unwrap(), PostgresServer::new().await);
+    let from = file_url(&folder, "a");
+    write(&from, &[row("kind", b"a", 1)]).await;
+    // The copy fails at its first request after it has created the tables.
+    let stop = "CREATE FUNCTION stop() RETURNS event_trigger LANGUAGE plpgsql
+        AS $$ BEGIN
+        ALTER TABLE noex_lease DROP CONSTRAINT IF EXISTS stop, ADD CONSTRAINT stop CHECK (false);
+        END $$;
+        CREATE EVENT TRIGGER stop ON ddl_command_end WHEN TAG IN ('CREATE INDEX')
+        EXECUTE FUNCTION stop()";
+    server.execute(stop).await;
+    assert_fails(copy(&from, &server.url()).await, "check constraint");
+    assert_is_unfinished(&server.url()).await;
+    let resume = "ALTER TABLE noex_lease DROP CONSTRAINT stop";
+    server.execute(resume).await;
+    copy(&from, &server.url()).await.unwrap();
 }
 
 #[tokio::test]

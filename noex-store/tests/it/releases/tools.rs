@@ -7,6 +7,8 @@ use tempfile::TempDir;
 
 use super::program::{Program, Release};
 use crate::cli::{assert_fails, backup, copy, file_url};
+use crate::copy::{interrupt_copy_to_file, interrupt_copy_to_postgres, states, write};
+use crate::postgres_server::PostgresServer;
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
@@ -48,6 +50,27 @@ async fn contract_c80_the_latest_release_reads_a_compacted_file_and_a_backup() {
         let log = Program::current().run("start", &file).unwrap();
         assert_eq!(log.contains("store compacted"), is_compacted, "{log}");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL and `scripts/releases.sh node`"]
+async fn a_second_run_keeps_what_the_first_release_has_written_to_an_unfinished_copy() {
+    let (release, folder) = (Release::all().remove(0), TempDir::new().unwrap());
+    let server = PostgresServer::new().await;
+    let [from, used, unused] = ["from", "used", "unused"].map(|it| file_url(&folder, it));
+    write(&from, &states()).await;
+    write(&server.url(), &[]).await;
+    interrupt_copy_to_file(&from, &used);
+    interrupt_copy_to_postgres(&from, &server).await;
+    for to in [used, server.url()] {
+        release.program().run("write", &to).unwrap();
+        assert_fails(copy(&from, &to).await, "earlier release has changed states");
+        release.program().run("read-again", &to).unwrap();
+    }
+
+    interrupt_copy_to_file(&from, &unused);
+    release.program().run("start", &unused).unwrap();
+    copy(&from, &unused).await.unwrap();
 }
 
 #[tokio::test]
