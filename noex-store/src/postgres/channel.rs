@@ -11,16 +11,12 @@ use tokio_postgres::Row;
 
 use super::address::Address;
 use super::connection::{Connection, Parameters, Server, Tables, within};
+use super::dialer::{ATTEMPT_TIMEOUT, Dialer, LOGIN_TIME_MAX};
 use super::hosts;
 use super::sql::{self, Statement};
 
-/// The time-out for opening a TCP connection to one host, unless the URL sets `connect_timeout`. It
-/// is short, because the operating system's own retries back off, and would be slow to notice that
-/// an outage has ended.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// The time allowed for DNS, TLS and the login, in addition to the connect time-outs.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a new connection for states waits until its server has renewed the lease.
+const PRIMARY_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct Channel {
@@ -31,6 +27,8 @@ pub(super) struct Channel {
     /// Ensures that only one request reconnects at a time. `close` closes this semaphore to prevent
     /// further reconnects.
     connecting: Semaphore,
+    /// One for each host.
+    dialers: Vec<Dialer>,
     /// Lets one request at a time use a pooler. After an answer, a pooler may give the session to
     /// another client, although it has already forwarded a part of the next request.
     turn: Semaphore,
@@ -72,6 +70,7 @@ impl Channel {
             request_timeout,
             current: Mutex::new(Some(Arc::new(first))),
             connecting: Semaphore::new(1),
+            dialers: Vec::from_iter((0..database.address.hosts()).map(|_| Dialer::default())),
             turn: Semaphore::new(1),
         }
     }
@@ -93,13 +92,10 @@ impl Channel {
             channel: self,
             connection: turn.is_some().then_some(&connection),
         };
-        let rows = within(self.request_timeout, async {
-            match self.role {
-                Role::Leases => self.change_lease(&connection, statement, parameters).await,
-                Role::States => self.on_primary(&connection, statement, parameters).await,
-            }
-        });
-        let rows = rows.await;
+        let rows = match self.role {
+            Role::Leases => self.change_lease(&connection, statement, parameters).await,
+            Role::States => self.on_primary(&connection, statement, parameters).await,
+        };
         // Drop the connection even if the server answered, because it may no longer be the primary.
         let has_failed = matches!(rows, Err(BackendError::Unavailable(_)));
         request.connection = has_failed.then_some(&connection);
@@ -126,6 +122,7 @@ impl Channel {
 
     pub(super) async fn close(&self) {
         self.connecting.close();
+        self.dialers.iter().for_each(Dialer::cancel);
         let connection = self.current.lock().take();
         if let Some(connection) = connection.and_then(Arc::into_inner) {
             connection.close().await;
@@ -139,10 +136,13 @@ impl Channel {
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
         let (tables, server) = (&self.database.tables, connection.server);
-        let rows = connection.query(tables, statement, parameters).await?;
+        let limit = self.request_timeout;
+        let rows = connection
+            .query(tables, statement, parameters, limit)
+            .await?;
         if rows.is_empty() {
             // Nothing was committed, so this may be a former primary that never had the lease.
-            connection.query(tables, &sql::CONFIRM, &[]).await?;
+            connection.query(tables, &sql::CONFIRM, &[], limit).await?;
         } else {
             let replace = |primary: &mut Server| std::mem::replace(primary, server).id != server.id;
             self.database.primary.send_if_modified(replace);
@@ -157,19 +157,14 @@ impl Channel {
         statement: &Statement,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
+        let (tables, limit) = (&self.database.tables, self.request_timeout);
         tokio::select! {
             biased;
-            () = self.primary_is(|id| id != connection.server.id) => {
+            () = self.database.primary_is(|id| id != connection.server.id) => {
                 Err(BackendError::Unavailable("another server is now the primary".into()))
             }
-            rows = connection.query(&self.database.tables, statement, parameters) => rows,
+            rows = connection.query(tables, statement, parameters, limit) => rows,
         }
-    }
-
-    async fn primary_is(&self, is_wanted: impl Fn(i64) -> bool) {
-        let mut primary = self.database.primary.subscribe();
-        let found = primary.wait_for(|it| is_wanted(it.id)).await;
-        drop(found.expect("the channel owns the sender"));
     }
 
     async fn connection(&self) -> Result<Arc<Connection>, BackendError> {
@@ -186,10 +181,9 @@ impl Channel {
     }
 
     async fn reconnect(&self) -> Result<Arc<Connection>, BackendError> {
-        let address = &self.database.address;
-        let limit = address.time_for_all_hosts(CONNECT_TIMEOUT);
-        let limit = limit.saturating_add(LOGIN_TIMEOUT);
-        let permit = within(limit, async { Ok(self.connecting.acquire().await) });
+        let permit = within(ATTEMPT_TIMEOUT, async {
+            Ok(self.connecting.acquire().await)
+        });
         let Ok(_permit) = permit.await? else {
             return Err(BackendError::Unavailable("the store is closed".into()));
         };
@@ -197,16 +191,28 @@ impl Channel {
             return Ok(connection);
         }
         let last = self.database.primary.borrow().host;
-        let attempt = |host| within(limit, self.connect(host));
-        let connection = Arc::new(hosts::first_of(address.hosts(), last, attempt).await?);
+        let attempt = |host: usize| {
+            let login = Box::pin(Arc::clone(&self.database).connect(host, self.role));
+            within(ATTEMPT_TIMEOUT, self.dialers[host].attempt(login))
+        };
+        let connection = Arc::new(hosts::first_of(self.dialers.len(), last, attempt).await?);
+        self.dialers.iter().for_each(Dialer::cancel);
         *self.current.lock() = Some(Arc::clone(&connection));
         Ok(connection)
     }
+}
+
+impl Database {
+    async fn primary_is(&self, is_wanted: impl Fn(i64) -> bool) {
+        let mut primary = self.primary.subscribe();
+        let found = primary.wait_for(|it| is_wanted(it.id)).await;
+        drop(found.expect("`self` has the sender"));
+    }
 
     /// Connects to one host, if it has this store and is the primary.
-    async fn connect(&self, host: usize) -> Result<Connection, BackendError> {
-        let (address, tables) = (&self.database.address, &self.database.tables);
-        let connection = Connection::open(address, host, CONNECT_TIMEOUT).await?;
+    async fn connect(self: Arc<Self>, host: usize, role: Role) -> Result<Connection, BackendError> {
+        let (address, tables) = (&self.address, &self.tables);
+        let connection = Connection::open(address, host).await?;
         let (found, schema) = connection.store(&tables.namespace).await?;
         let schema = schema.check();
         schema.map_err(|newer| BackendError::Unavailable(newer.to_string()))?;
@@ -215,15 +221,22 @@ impl Channel {
                 "the database now has another store; restart this node if that is intended".into(),
             ));
         }
-        match self.role {
+        match role {
             Role::Leases if address.hosts() == 1 => {}
             // A former primary still accepts logins, but can't commit without its standby.
-            Role::Leases => drop(connection.query(tables, &sql::CONFIRM, &[]).await?),
+            Role::Leases => {
+                let confirm = connection.query(tables, &sql::CONFIRM, &[], LOGIN_TIME_MAX);
+                confirm.await?;
+            }
             Role::States => {
                 let renewed = self.primary_is(|id| id == connection.server.id);
-                timeout(LOGIN_TIMEOUT, renewed).await.map_err(|_elapsed| {
-                    BackendError::Unavailable("this server has not renewed the lease yet".into())
-                })?;
+                timeout(PRIMARY_TIMEOUT, renewed)
+                    .await
+                    .map_err(|_elapsed| {
+                        BackendError::Unavailable(
+                            "this server has not renewed the lease yet".into(),
+                        )
+                    })?;
             }
         }
         Ok(connection)

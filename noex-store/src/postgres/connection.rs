@@ -16,6 +16,7 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{AsyncMessage, Client, Error, Row};
 
 use super::address::Address;
+use super::dialer::CONNECT_TIMEOUT;
 use super::sql::{self, Statement};
 use super::{pooler, settings};
 use crate::schema::Schema;
@@ -62,13 +63,8 @@ pub(super) struct Tables {
 struct Driver(JoinHandle<()>);
 
 impl Connection {
-    /// Opens a connection. `connect_timeout` applies unless the URL sets its own connect time-out.
-    pub(super) async fn open(
-        address: &Address,
-        host: usize,
-        connect_timeout: Duration,
-    ) -> Result<Self, BackendError> {
-        let connected = address.connect(host, connect_timeout).await;
+    pub(super) async fn open(address: &Address, host: usize) -> Result<Self, BackendError> {
+        let connected = address.connect(host, CONNECT_TIMEOUT).await;
         let (client, mut socket) = connected.map_err(BackendError::Unavailable)?;
         let driver = Driver(task::spawn_on(&Handle::current(), async move {
             while let Some(Ok(message)) = poll_fn(|cx| socket.poll_message(cx)).await {
@@ -117,19 +113,21 @@ impl Connection {
         let _closed_anyway = timeout(CLOSE_TIMEOUT, &mut self.driver.0).await;
     }
 
+    /// Runs a statement. `limit` applies to each round trip: the first run of a statement has two.
     pub(super) async fn query(
         &self,
         tables: &Tables,
         statement: &Statement,
         parameters: Parameters<'_>,
+        limit: Duration,
     ) -> Result<Vec<Row>, BackendError> {
         let rows = if self.is_pooled {
-            self.query_pooled(tables, statement, parameters).await
+            timeout(limit, self.query_pooled(tables, statement, parameters)).await
         } else {
-            let prepared = self.prepare(tables, statement).await;
-            let prepared = prepared.map_err(|it| unavailable(&it))?;
-            self.client.query(&prepared, parameters).await
+            let prepared = self.prepare(tables, statement, limit).await?;
+            timeout(limit, self.client.query(&prepared, parameters)).await
         };
+        let rows = rows.map_err(|_elapsed| no_answer(limit))?;
         rows.map_err(|error| match error.code() {
             Some(code) if BAD_DATA.iter().any(|class| code.code().starts_with(class)) => {
                 BackendError::BadData(describe(&error))
@@ -223,12 +221,15 @@ impl Connection {
         &self,
         tables: &Tables,
         statement: &Statement,
-    ) -> Result<tokio_postgres::Statement, Error> {
+        limit: Duration,
+    ) -> Result<tokio_postgres::Statement, BackendError> {
         if let Some(prepared) = self.prepared.lock().get(statement.key()) {
             return Ok(prepared.clone());
         }
         let text = statement.text(&tables.namespace, "true");
-        let prepared = self.client.prepare_typed(&text, statement.types).await?;
+        let prepared = timeout(limit, self.client.prepare_typed(&text, statement.types)).await;
+        let prepared = prepared.map_err(|_elapsed| no_answer(limit))?;
+        let prepared = prepared.map_err(|it| unavailable(&it))?;
         self.prepared
             .lock()
             .insert(statement.key(), prepared.clone());
@@ -246,9 +247,8 @@ pub(super) async fn within<T>(
     limit: Duration,
     request: impl Future<Output = Result<T, BackendError>>,
 ) -> Result<T, BackendError> {
-    timeout(limit, request).await.map_err(|_elapsed| {
-        BackendError::Unavailable(format!("no answer from the database within {limit:?}"))
-    })?
+    let outcome = timeout(limit, request).await;
+    outcome.map_err(|_elapsed| no_answer(limit))?
 }
 
 /// Formats an error. Omits the detail fields of a server error, because they can contain stored
@@ -259,6 +259,10 @@ pub(super) fn describe(error: &Error) -> String {
         (None, Some(source)) => format!("{error}: {source}"),
         (None, None) => error.to_string(),
     }
+}
+
+fn no_answer(limit: Duration) -> BackendError {
+    BackendError::Unavailable(format!("no answer from the database within {limit:?}"))
 }
 
 fn unavailable(error: &Error) -> BackendError {

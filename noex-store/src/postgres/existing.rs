@@ -1,25 +1,22 @@
 //! Checks that a database has a store, without creating one.
 
-use std::time::Duration;
-
 use noex_gen_server::StoreError;
 
 use super::connection::{Connection, within};
+use super::dialer::LOGIN_TIME_MAX;
 use super::hosts;
 use super::locate::locate;
-
-const TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(crate) async fn check_exists(url: &str) -> Result<(), StoreError> {
     let address = Box::pin(locate(url)).await?;
     let address = &address;
     let location = hosts::first_of(address.hosts(), 0, |host| async move {
-        let connection = Connection::open(address, host, TIMEOUT / 10).await?;
+        let connection = Connection::open(address, host).await?;
         let location = connection.location().await;
         connection.close().await;
         location
     });
-    match within(TIMEOUT, Box::pin(location)).await {
+    match within(LOGIN_TIME_MAX, Box::pin(location)).await {
         Ok((_database, Some(_namespace))) => Ok(()),
         Ok((_database, None)) => Err(StoreError::Invalid(format!(
             "{address:?}: there is no store in the schemas that this user can see"

@@ -4,6 +4,7 @@ use noex_gen_server::store::backend::{BackendError, Row};
 
 use super::address::Address;
 use super::connection::{Connection, Tables};
+use super::dialer::LOGIN_TIME_MAX;
 use super::sql;
 use crate::schema::Schema;
 
@@ -77,7 +78,8 @@ pub(super) async fn confirm_primary(connection: &Connection) -> Result<(), Backe
         && let Ok((tables, schema)) = connection.store(&namespace).await
         && schema.check().is_ok()
     {
-        connection.query(&tables, &sql::CONFIRM, &[]).await?;
+        let confirm = connection.query(&tables, &sql::CONFIRM, &[], LOGIN_TIME_MAX);
+        confirm.await?;
     }
     Ok(())
 }

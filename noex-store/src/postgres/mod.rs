@@ -6,6 +6,7 @@ mod migrations;
 mod existing;
 mod channel;
 mod hosts;
+mod dialer;
 mod connection;
 mod settings;
 mod pooler;

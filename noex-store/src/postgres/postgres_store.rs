@@ -18,12 +18,13 @@ use tokio::time::{sleep, timeout};
 use super::address::Address;
 use super::channel::{Channel, Database, Role};
 use super::connection::{Connection, Parameters, within};
+use super::dialer::{ATTEMPT_TIMEOUT, Dialer};
 use super::lease_thread::LeaseThread;
 use super::{hosts, migrations, sql};
 use crate::schema::NewerSchema;
 
 /// The time-out for opening the initial connections and creating the schema.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
+const OPEN_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The time-out of lease statements. It is short, so that a failed renewal can be retried on a new
 /// connection before the lease expires.
@@ -255,9 +256,11 @@ async fn open_primary(address: Address) -> Result<Connection, BackendError> {
 
 /// Repeats a login that hangs, because the next attempt may choose another address of the host.
 async fn open_patiently(address: &Address, host: usize) -> Result<Connection, BackendError> {
+    let dialer = Dialer::default();
     loop {
-        let attempt = Connection::open(address, host, OPEN_TIMEOUT / 10);
-        if let Ok(opened) = timeout(OPEN_TIMEOUT / 4, Box::pin(attempt)).await {
+        let address = address.clone();
+        let login = Box::pin(async move { Connection::open(&address, host).await });
+        if let Ok(opened) = timeout(ATTEMPT_TIMEOUT, dialer.attempt(login)).await {
             return opened;
         }
     }

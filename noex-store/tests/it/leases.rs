@@ -58,6 +58,31 @@ async fn contract_c65_a_crashed_node_is_replaced_although_the_database_is_slow()
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn a_node_starts_and_reconnects_although_the_database_is_slow() {
+    let (server, millis) = (PostgresServer::new().await, Arc::new(AtomicU64::new(0)));
+    let url = url_of(slow_proxy(server.port, Arc::clone(&millis)).await);
+    let mut bank = Bank::new("entity");
+    bank.start("a", &url).await;
+    assert_eq!(bank.add("a", 100).await, "100 on a");
+    millis.store(1_100, Ordering::Relaxed);
+    let disconnect = "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity \
+                      WHERE application_name = 'noex'";
+    server.execute(disconnect).await;
+
+    let reconnect = async {
+        bank.logs("a", "store available again").await;
+        assert_eq!(bank.add("a", 1).await, "101 on a");
+        assert!(!bank.log("a").contains("lease_lost"));
+    };
+    let start = async {
+        let store = noex_store::open(&url).await.unwrap();
+        store.begin_lease().await.unwrap();
+    };
+    tokio::join!(reconnect, start);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn contract_c65_a_node_that_can_not_write_gives_its_items_up_only_if_another_can() {
     let server = PostgresServer::new().await;
     noex_store::open(&server.url()).await.unwrap();
