@@ -120,17 +120,20 @@ impl Address {
         })
     }
 
-    /// Returns the sum of the connect time-outs of all hosts. The time-out for each host is
-    /// `default`, unless the address sets `connect_timeout`.
-    pub(super) fn time_for_all_hosts(&self, default: Duration) -> Duration {
-        let each = self.config.get_connect_timeout().unwrap_or(&default);
-        each.saturating_mul(self.hosts() as u32)
+    pub(super) fn with_database(&self, name: &str) -> Self {
+        let mut address = self.clone();
+        address.config.dbname(name);
+        address
+    }
+
+    pub(super) fn has_hosts_of(&self, other: &Self) -> bool {
+        self.hosts == other.hosts
     }
 
     /// Returns whether both addresses are sure to lead to the same tables.
     pub(super) fn is_same_place(&self, other: &Self) -> bool {
         let (ours, theirs) = (&self.config, &other.config);
-        self.hosts == other.hosts
+        self.has_hosts_of(other)
             && self.user() == other.user()
             && self.database() == other.database()
             && ours.get_options() == theirs.get_options()
@@ -145,7 +148,7 @@ impl Address {
         format!("{self:?} as {user:?}{options}")
     }
 
-    fn database(&self) -> &str {
+    pub(super) fn database(&self) -> &str {
         self.config.get_dbname().unwrap_or_else(|| self.user())
     }
 

@@ -35,8 +35,9 @@ pub(super) enum Cause {
     Unreachable,
     /// For example, the server is starting, or is a standby.
     Other,
-    /// The server does not have this database, or does not accept this user and password.
+    /// The server does not accept this user and password, at least not for this database.
     Refused,
+    NoDatabase,
 }
 
 /// The TLS handshake of one attempt. It reads the files only if the server accepts TLS, as libpq
@@ -83,8 +84,10 @@ pub(super) async fn log_in(
         let text = describe(&error);
         cause = match error.code().map(SqlState::code) {
             _ if !handshake.has_socket.load(Ordering::Relaxed) => Cause::Unreachable,
-            Some("3D000" | "28000" | "28P01") => Cause::Refused,
+            Some("3D000") => Cause::NoDatabase,
+            Some("28000" | "28P01") => Cause::Refused,
             // PgBouncer has one code for all of its errors.
+            Some("08P01") if text.contains("no such database") => Cause::NoDatabase,
             Some("08P01") if text.contains("no such") || text.contains("authentication") => {
                 Cause::Refused
             }

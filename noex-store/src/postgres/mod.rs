@@ -13,6 +13,8 @@ mod pooler;
 mod lease_thread;
 mod address;
 mod locate;
+mod first_release;
+mod probe;
 mod libpq;
 mod login;
 mod tls;

@@ -95,22 +95,19 @@ impl Keywords {
     }
 
     /// Adds the keywords that are still missing: from the service, and then from the environment.
+    /// After an error, it has still added all that can be read.
     pub(crate) fn complete(&mut self) -> Result<(), String> {
-        self.add_variables(&["service"])?;
-        if let Some(service) = self.get("service") {
-            for (keyword, value) in service_file::options(service)? {
-                self.0.entry(keyword).or_insert(value);
-            }
-        }
-        self.add_variables(&VARIABLES.map(|(keyword, _)| keyword))?;
+        let service = self.add_service();
+        let variables = self.add_variables(&VARIABLES.map(|(keyword, _)| keyword));
         if env::var("PGREQUIRESSL").is_ok_and(|it| it.starts_with('1')) {
             self.0.entry("sslmode").or_insert_with(|| "require".into());
         }
-        Ok(())
+        service.and(variables)
     }
 
     /// Takes those of `keywords` that are still missing from the environment.
     pub(crate) fn add_variables(&mut self, keywords: &[&str]) -> Result<(), String> {
+        let mut outcome = Ok(());
         for (keyword, variable) in VARIABLES {
             if self.0.contains_key(keyword) || !keywords.contains(&keyword) {
                 continue;
@@ -118,10 +115,10 @@ impl Keywords {
             match env::var(variable) {
                 Ok(value) => self.set(keyword, value),
                 Err(VarError::NotPresent) => {}
-                Err(VarError::NotUnicode(_)) => return Err(format!("{variable} is not UTF-8")),
+                Err(VarError::NotUnicode(_)) => outcome = Err(format!("{variable} is not UTF-8")),
             }
         }
-        Ok(())
+        outcome
     }
 
     /// Sets a value. An empty one selects the default, whatever the environment says.
@@ -133,6 +130,10 @@ impl Keywords {
     pub(crate) fn get(&self, keyword: &str) -> Option<&str> {
         let value = self.0.get(keyword);
         value.map(String::as_str).filter(|it| !it.is_empty())
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        self.0.iter().map(|(keyword, value)| (*keyword, &**value))
     }
 
     /// Returns the elements of a value with commas. They can be empty.
@@ -176,6 +177,16 @@ impl Keywords {
             Some((_, variable)) => format!("{keyword} ({variable})"),
             None => keyword.into(),
         }
+    }
+
+    fn add_service(&mut self) -> Result<(), String> {
+        self.add_variables(&["service"])?;
+        if let Some(service) = self.get("service") {
+            for (keyword, value) in service_file::options(service)? {
+                self.0.entry(keyword).or_insert(value);
+            }
+        }
+        Ok(())
     }
 }
 

@@ -18,7 +18,7 @@ async fn contract_c65_a_variable_that_the_first_release_ignored_does_not_move_th
     lab.write(
         ".pg_service.conf",
         0o600,
-        "[shop]\ndbname=shop\n[locked]\npassword=wrong",
+        "[shop]\ndbname=shop\n[locked]\npassword=wrong\n[safe]\nsslmode=require",
     );
     lab.forward(lab.servers[1].port, Some(1)).await;
 
@@ -56,6 +56,8 @@ async fn contract_c65_a_variable_that_the_first_release_ignored_does_not_move_th
         assert_eq!(session, "a ann.public ann plain", "{variable}");
         assert!(log.contains("using this store"), "{variable}: {log}");
     }
+    an_invalid_variable_leaves_the_others_in_force(&lab).await;
+    a_refused_login_does_not_hide_the_store(&lab).await;
     let absent = "DO $$ BEGIN ASSERT NOT EXISTS (SELECT FROM pg_tables
         WHERE tablename = 'noex_store' AND
         (current_database(), schemaname, current_setting('cluster_name'))
@@ -75,6 +77,69 @@ async fn contract_c65_a_variable_that_the_first_release_ignored_does_not_move_th
     lab.create_store(0, "shop", "public").await;
     let error = lab.node(environment, URL).await.unwrap_err();
     assert_names(&lab, &error, ["{ip}:5432/shop", "{ip}:5432/ann"]);
+}
+
+async fn an_invalid_variable_leaves_the_others_in_force(lab: &Lab) {
+    for invalid in ["PGPORT=http", "PGREQUIREAUTH=md5", "PGSERVICE=missing"] {
+        // The server can meet none of these demands.
+        for demand in [
+            "PGSSLMODE=require",
+            "PGREQUIRESSL=1",
+            "PGCHANNELBINDING=require",
+            "PGSERVICE=safe",
+        ] {
+            let environment = format!("PGPASSWORD=sesame {invalid} {demand}");
+            let outcome = lab.node(&environment, URL).await;
+            assert!(outcome.is_err(), "{environment}: {outcome:?}");
+        }
+        lab.write("passwords", 0o600, "*:*:*:ann:sesame");
+        let environment = format!("{invalid} PGPASSFILE={{folder}}/passwords");
+        let (session, _) = lab.node(&environment, URL).await.expect(invalid);
+        assert_eq!(session, "a ann.public ann plain");
+    }
+}
+
+/// The password is only known for the place where `psql` goes.
+async fn a_refused_login_does_not_hide_the_store(lab: &Lab) {
+    lab.write("partial", 0o600, "*:{b}:*:ann:sesame\n*:*:shop:ann:sesame");
+    for (variable, place) in [
+        ("PGDATABASE=shop", "{ip}:5432/shop"),
+        ("PGPORT={b}", "{ip}:{b}/ann"),
+    ] {
+        let environment = format!("PGPASSFILE={{folder}}/partial {variable}");
+        let error = lab.node(&environment, URL).await.unwrap_err();
+        assert_names(lab, &error, [place, "{ip}:5432/ann"]);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_first_start_goes_where_psql_goes_if_the_earlier_place_has_no_server_or_no_store() {
+    let lab = Lab::new(&["a"]).await;
+    lab.forward(lab.servers[0].port, Some(0)).await;
+    let (port, warning) = ("postgres://ann@{ip}/shop", "can't be examined");
+    let (url, locked) = ("postgres://{ip}:{a}", "postgres://rita@{ip}:{a}");
+    // The first release would log in as the user of the operating system.
+    let rules = lab.servers[0].folder.path().join("pg_hba.conf");
+    let text = std::fs::read_to_string(&rules).unwrap();
+    let text = text.replace("all all   all trust", "all admin all trust");
+    std::fs::write(rules, text).unwrap();
+    lab.servers[0].configure("work_mem", "5000").await;
+    for (variables, address, warns) in [
+        ("PGPORT={a}", port, true),
+        ("PGUSER=ann", "postgres://{ip}:{a}/shop", false),
+        ("PGUSER=ann PGDATABASE=shop", url, false),
+        ("PGDATABASE=shop", locked, false),
+    ] {
+        let environment = format!("PGPASSWORD=sesame {variables}");
+        for is_first in [true, false] {
+            let (_, log) = lab.node(&environment, address).await.expect(variables);
+            assert_eq!(log.contains("store created"), is_first, "{log}");
+            assert_eq!(log.contains(warning), warns, "{log}");
+        }
+        let remove = "DROP TABLE noex_store, noex_lease, noex_state";
+        lab.execute(0, "shop", remove).await;
+    }
 }
 
 fn assert_names(lab: &Lab, error: &str, places: [&str; 2]) {

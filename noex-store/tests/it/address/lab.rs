@@ -24,6 +24,8 @@ const SESSION: &str = "concat_ws(' ', current_setting('cluster_name'),
 const RULES: &str = "
     local     all all       trust
     host      all ann   all password
+    host      shop rita all trust
+    host      all rita  all reject
     host      all sam   all scram-sha-256
     hostnossl all tina  all reject
     hostssl   all paul  all reject
@@ -56,7 +58,7 @@ impl Lab {
                 "ALTER SYSTEM SET fsync = off",
                 "CREATE USER ann SUPERUSER PASSWORD 'sesame'; CREATE USER tina SUPERUSER;
                  CREATE USER sam SUPERUSER PASSWORD 'sesame'; CREATE USER paul SUPERUSER;
-                 CREATE USER carl SUPERUSER",
+                 CREATE USER carl SUPERUSER; CREATE USER rita SUPERUSER",
                 "CREATE DATABASE shop",
             ] {
                 server.execute(statement).await;
