@@ -1,0 +1,99 @@
+//! Pure: how a host with too few items gets some from the hosts that have the most.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use noex_core::Creation;
+
+use super::event::{ItemId, Output};
+use super::item::State;
+use super::placement::Placement;
+
+/// How long the set of hosts must stay unchanged before items are moved to hosts with fewer items.
+pub(super) const CALM: Duration = Duration::from_secs(30);
+
+/// How often a host checks whether it has too few items.
+const BALANCE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long a host waits for the items that it has requested from other hosts. It requests at most
+/// `PULL_MAX` items at a time.
+const PULL_TIMEOUT: Duration = Duration::from_secs(3);
+const PULL_MAX: usize = 16;
+
+impl Placement {
+    /// If this host has fewer items than its share, requests items from the hosts that have the
+    /// most.
+    pub(super) fn pull(&mut self, now: Instant) {
+        self.balance_at = Some(now + BALANCE_INTERVAL);
+        self.pulled.retain(|_, until| *until > now);
+        if !self.free.is_empty() || now < self.hosts_changed + CALM {
+            return;
+        }
+        let (mut loads, share) = (self.loads(), self.items.len() / self.hosts.len());
+        let room = share.saturating_sub(loads.of(self.me) + self.pulled.len());
+        if room == 0 {
+            return;
+        }
+        let Some(seed) = self.hosts.get(&self.me).map(|host| host.seed) else {
+            return;
+        };
+        let mut candidates: BTreeMap<Creation, BTreeSet<(u64, ItemId)>> = BTreeMap::new();
+        for (id, item) in &self.items {
+            if let Some(holder) = item.holder
+                && holder.node != self.me
+                && !holder.is_draining
+                && !self.pulled.contains_key(id)
+            {
+                let items = candidates.entry(holder.node).or_default();
+                items.insert((item.seed.weight(seed), Arc::clone(id)));
+            }
+        }
+        let mut requests: BTreeMap<Creation, Vec<ItemId>> = BTreeMap::new();
+        for _ in 0..room.min(PULL_MAX.saturating_sub(self.pulled.len())) {
+            let fullest = candidates
+                .iter_mut()
+                .filter(|(node, items)| loads.of(**node) > share && !items.is_empty());
+            let fullest = fullest.max_by_key(|(node, _)| (loads.of(**node), Reverse(**node)));
+            let Some((node, items)) = fullest else {
+                break;
+            };
+            if let Some((_, item)) = items.pop_last() {
+                loads.remove(*node);
+                self.pulled.insert(Arc::clone(&item), now + PULL_TIMEOUT);
+                requests.entry(*node).or_default().push(item);
+            }
+        }
+        for (from, items) in requests {
+            self.outputs.push_back(Output::Pull { items, from });
+        }
+    }
+
+    /// Handles a request for items from the host `by`. Hands over items only while this host has
+    /// more than its share. If a requested item can't be moved, another item is handed over
+    /// instead.
+    pub(super) fn pulled_by(&mut self, by: Creation, items: &[ItemId], pinned: &BTreeSet<ItemId>) {
+        let Some(host) = self.hosts.get(&by).filter(|_| !self.is_stopping) else {
+            return;
+        };
+        let share = self.items.len() / self.hosts.len();
+        let spare = self
+            .loads_after_handovers()
+            .of(self.me)
+            .saturating_sub(share);
+        let is_running = |item: &&ItemId| matches!(self.state(item), Some(State::Running { .. }));
+        let can_move = |item: &&ItemId| {
+            host.can_run(item) && !pinned.contains(*item) && !host.refused.contains(*item)
+        };
+        let count = items.iter().filter(is_running).count().min(spare);
+        let others = self.items.keys().filter(|item| !items.contains(item));
+        let moves = items
+            .iter()
+            .chain(others)
+            .filter(is_running)
+            .filter(can_move);
+        let moves = moves.take(count).map(|it| (Arc::clone(it), by)).collect();
+        self.begin_handover(moves);
+    }
+}

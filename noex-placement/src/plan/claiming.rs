@@ -1,0 +1,147 @@
+//! Pure: which free items this host claims, and when.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use noex_core::Creation;
+use noex_registry::ItemHolder;
+
+use super::event::{ItemId, Output};
+use super::item::State;
+use super::placement::{Host, Placement, REFUSED_DELAY};
+
+/// The delay between the turns of two hosts to claim a free item. Each item has a fixed order of
+/// hosts. A host waits this long for each host ahead of it, and then claims the item itself,
+/// because those hosts may have failed without being considered down yet.
+const NEXT_HOST_DELAY: Duration = Duration::from_secs(1);
+
+/// How long hosts wait before they claim an item that was released. The item may have been handed
+/// over, and the new holder's claim may not have arrived yet.
+const RELEASED_DELAY: Duration = Duration::from_millis(200);
+
+/// How long a new host waits before it claims items, so that hosts that start at the same time
+/// share the items.
+pub(super) const START_DELAY: Duration = Duration::from_millis(500);
+
+/// The shorter delay that replaces [`START_DELAY`] if other hosts already hold items. It only has
+/// to be long enough for those hosts to learn of the new host.
+const JOIN_DELAY: Duration = Duration::from_millis(150);
+
+/// How long a host waits for the other hosts that `min_hosts` requires.
+const MIN_HOSTS_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Placement {
+    pub(super) fn holder_changed(
+        &mut self,
+        item: ItemId,
+        holder: Option<ItemHolder>,
+        was_lost: bool,
+        now: Instant,
+    ) {
+        let Some(known) = self.items.get_mut(&item) else {
+            return;
+        };
+        let before = std::mem::replace(&mut known.holder, holder);
+        if let Some(holder) = holder {
+            known.is_finished = holder.is_finished;
+            self.free.remove(&item);
+            if !std::mem::replace(&mut self.has_begun, true) {
+                self.look_for_free_items(now);
+            }
+            return;
+        }
+        let was_draining = before.is_some_and(|before| before.is_draining);
+        let free_at = if was_lost && !was_draining {
+            now
+        } else {
+            now + RELEASED_DELAY
+        };
+        self.free.insert(item, free_at);
+        self.look_for_free_items(free_at);
+    }
+
+    pub(super) fn look_for_free_items(&mut self, at: Instant) {
+        if !self.free.is_empty() && !self.is_stopping {
+            self.claims_at = Some(self.claims_at.map_or(at, |earlier| earlier.min(at)));
+        }
+    }
+
+    /// Returns the time before which this host claims no items.
+    fn waits_until(&self) -> Instant {
+        if self.has_begun {
+            self.started + JOIN_DELAY
+        } else if self.hosts.len() >= self.settings.min_hosts {
+            self.started + START_DELAY
+        } else {
+            self.started + MIN_HOSTS_TIMEOUT
+        }
+    }
+
+    /// Claims each free item for which it is this host's turn. Each item has an order of hosts,
+    /// which is the same on all nodes. Hosts that already hold more than their share of items come
+    /// last.
+    pub(super) fn claim_free_items(&mut self, now: Instant) {
+        self.claims_at = None;
+        let begin = self.waits_until();
+        if now < begin {
+            return self.look_for_free_items(begin);
+        }
+        let mut loads = self.loads();
+        let share = self.items.len().div_ceil(self.hosts.len());
+        let full = share + share / 4;
+        let (mut claimed, mut next) = (Vec::new(), None::<Instant>);
+        // The first host in an item's order may claim it at once; the others wait for their turn.
+        // Their wait starts no earlier than `begin` and the last change to the set of hosts, so
+        // that the host that is now first has time to claim the item.
+        let turns_begin = begin.max(self.hosts_changed);
+        for (id, since) in &self.free {
+            let Some(item) = self.items.get(id).filter(|it| it.state == State::Elsewhere) else {
+                continue;
+            };
+            let order_of = |(node, host): (&Creation, &Host)| {
+                let is_full = loads.of(*node) >= full;
+                (is_full, Reverse(item.seed.weight(host.seed)), *node)
+            };
+            let hosts = self.hosts.iter().filter(|(_, host)| host.can_run(id));
+            let mut order: Vec<_> = hosts.map(order_of).collect();
+            order.sort_unstable();
+            let Some(place) = order.iter().position(|(.., node)| *node == self.me) else {
+                continue;
+            };
+            loads.add(order[0].2);
+            let delay = NEXT_HOST_DELAY * u32::try_from(place).unwrap_or(u32::MAX);
+            let due = match place {
+                0 => *since,
+                _ => turns_begin.max(*since) + delay,
+            };
+            if due <= now {
+                claimed.push(Arc::clone(id));
+            } else {
+                next = Some(next.map_or(due, |next| next.min(due)));
+            }
+        }
+        if let Some(next) = next {
+            self.look_for_free_items(next);
+        }
+        self.outputs.extend(claimed.into_iter().map(Output::Claim));
+    }
+
+    pub(super) fn claimed(&mut self, item: ItemId, is_held: bool, now: Instant) {
+        if is_held {
+            self.free.remove(&item);
+            if self.pulled.remove(&item).is_none() {
+                // This item was not requested. Assume that its previous holder sent it instead of a
+                // requested item that can't move, and drop one request.
+                self.pulled.pop_first();
+            }
+            self.start(item, now);
+        } else if let Some(since) = self.free.get_mut(&item) {
+            // The claim was refused: either another host has just claimed the item, or this node's
+            // view of the cluster's names is currently incomplete. Try again later.
+            *since = now + REFUSED_DELAY;
+            let since = *since;
+            self.look_for_free_items(since);
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Pure: the settings, inputs and outputs of a [`Placement`](super::Placement).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use noex_core::{Creation, Pid};
+use noex_registry::{ClaimHistory, ItemHolder};
+
+use super::host_order::Seed;
+
+/// The id of an item: its cluster-wide name.
+pub type ItemId = Arc<str>;
+
+/// The settings of a host.
+#[derive(Debug, Clone, Copy)]
+pub struct Settings {
+    /// The number of hosts to wait for before the first server is started.
+    pub min_hosts: usize,
+    /// Whether running servers are moved to hosts that have fewer servers.
+    pub rebalances: bool,
+    /// How many items a stopping host hands over at a time. Only calls to the items of the current
+    /// batch have to wait.
+    pub batch_size: usize,
+}
+
+/// An offer from the node `from` to hand over an item to this host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Offer {
+    pub from: Creation,
+    pub attempt: u32,
+    /// The history of the claim after the handover.
+    pub history: ClaimHistory,
+    /// The size of the item's state, which was sent before the offer.
+    pub state_size: usize,
+    /// Whether this host has to take the item even if it can't decode the state. See
+    /// [`OwnOffer::is_forced`].
+    pub is_forced: bool,
+}
+
+/// An item that this host offers to the node `to`.
+#[derive(Debug, PartialEq, Eq)]
+pub struct OwnOffer {
+    pub item: ItemId,
+    pub to: Creation,
+    pub attempt: u32,
+    /// Whether `to` has to take the item even without its state, because no other host can decode
+    /// the state either.
+    pub is_forced: bool,
+}
+
+#[derive(Debug)]
+pub enum Input {
+    /// Another host is up.
+    HostUp { node: Creation, seed: Seed },
+    /// Another host has reported which items it can run.
+    HostItems {
+        node: Creation,
+        items: BTreeSet<ItemId>,
+    },
+    /// Another host is gone or stopping.
+    HostGone { node: Creation },
+    /// An item has a new holder, or no longer has one. `was_lost` is `true` if the previous
+    /// holder's node went down.
+    HolderChanged {
+        item: ItemId,
+        holder: Option<ItemHolder>,
+        was_lost: bool,
+    },
+    /// This host has lost its claim to an item. The process `winner` now has the item's name.
+    Lost { item: ItemId, winner: Pid },
+    /// The result of [`Output::Claim`] or [`Output::TakeOver`].
+    Claimed { item: ItemId, is_held: bool },
+    /// The server of an item has ended, or has failed to start.
+    ServerEnded { item: ItemId, is_restarted: bool },
+    /// Other nodes were told that these items are about to move, so callers now wait for the next
+    /// holder.
+    HandoverAnnounced { items: Vec<ItemId> },
+    /// An item that is about to move would lose its state. The move is cancelled unless this host
+    /// is stopping.
+    Pinned { item: ItemId },
+    /// The offer requested by [`Output::Offer`] has been sent, following the item's state.
+    OfferSent { item: ItemId, attempt: u32 },
+    /// Another host offers an item to this one.
+    Offered { item: ItemId, offer: Offer },
+    /// Another host has refused an item that this host offered to it.
+    OfferRefused { item: ItemId, attempt: u32 },
+    /// The host `by` can't decode the state of an item.
+    StateRefused { item: ItemId, by: Creation },
+    /// The host `by` has too few items, and asks this host to hand over some of `items`. The items
+    /// in `pinned` must not be moved.
+    Pulled {
+        items: Vec<ItemId>,
+        by: Creation,
+        pinned: BTreeSet<ItemId>,
+    },
+    /// This host can't load the stored state of an item. Hand the item over to the host `to`.
+    Unloadable { item: ItemId, to: Creation },
+    /// Hand over all items, because this host is about to stop, or can't reach the store.
+    Stop,
+    /// Run items again after [`Input::Stop`].
+    Resume,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Output {
+    /// Claim a free item, and report the result with [`Input::Claimed`].
+    Claim(ItemId),
+    /// Claim an item that was offered to this host, and report the result with [`Input::Claimed`].
+    /// Refuse the offer if the claim fails.
+    TakeOver { item: ItemId, offer: Offer },
+    /// Refuse the offered item.
+    Refuse { item: ItemId, offer: Offer },
+    /// Start the server of an item that this host holds.
+    Start(ItemId),
+    /// Tell all nodes that the server of this item has ended and will not be restarted.
+    Finish(ItemId),
+    /// Stop a server gracefully: it first handles the messages in its mailbox.
+    StopInOrder(ItemId),
+    /// Stop a server at once, because another node holds the item. The process `winner` now has the
+    /// item's name.
+    Evict { item: ItemId, winner: Pid },
+    /// Make the callers of these items wait for the next holder.
+    AnnounceHandover(Vec<ItemId>),
+    /// Offer an item, and report [`Input::OfferSent`] or [`Input::OfferRefused`].
+    Offer(OwnOffer),
+    /// Stop offering an item, after `attempts` offers, and keep it on this host.
+    TakeBack { item: ItemId, attempts: u32 },
+    /// Release an item that no other host can run.
+    Release(ItemId),
+    /// Ask the host `from` to hand over some of these items.
+    Pull { items: Vec<ItemId>, from: Creation },
+    /// Report that the handover is complete: this host has given away every item that another host
+    /// can run.
+    HandedOver,
+}

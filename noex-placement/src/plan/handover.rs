@@ -1,0 +1,220 @@
+//! Pure: how an item moves from one host to another.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use noex_core::Creation;
+
+use super::balance::CALM;
+use super::event::{ItemId, Offer, Output, OwnOffer};
+use super::host_order::Loads;
+use super::item::{Item, Server, State};
+use super::placement::{Host, Placement};
+
+/// The time limit for another host to claim an item that was offered to it.
+pub(super) const OFFER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a stopping host waits for one batch of items to be handed over before it begins the
+/// next batch anyway.
+const BATCH_TIMEOUT: Duration = Duration::from_millis(125);
+
+impl Placement {
+    /// Answers the offer of another host.
+    pub(super) fn offered(&mut self, item: ItemId, offer: Offer) {
+        let output = if !self.is_stopping && self.state(&item) == Some(State::Elsewhere) {
+            Output::TakeOver { item, offer }
+        } else {
+            Output::Refuse { item, offer }
+        };
+        self.outputs.push_back(output);
+    }
+
+    pub(super) fn stop(&mut self, now: Instant) {
+        self.is_stopping = true;
+        (self.claims_at, self.balance_at) = (None, None);
+        self.hand_over_batch(now);
+        self.check_handed_over(now);
+    }
+
+    pub(super) fn resume(&mut self, now: Instant) {
+        (self.is_stopping, self.batch_at) = (false, None);
+        self.balance_at = self.settings.rebalances.then(|| now + CALM);
+        self.hosts_changed(now);
+    }
+
+    pub(super) fn give_away(&mut self, item: ItemId, to: Creation) {
+        if matches!(
+            self.state(&item),
+            Some(State::Running { .. } | State::Waiting)
+        ) {
+            self.begin_handover(vec![(item, to)]);
+        }
+    }
+
+    pub(super) fn hand_over_batch(&mut self, now: Instant) {
+        self.batch_at = None;
+        let held = self
+            .items
+            .iter()
+            .filter(|(_, item)| matches!(item.state, State::Running { .. } | State::Waiting));
+        let held: Vec<ItemId> = held.map(|(id, _)| Arc::clone(id)).collect();
+        let mut loads = self.loads_after_handovers();
+        let mut moves = Vec::new();
+        for item in held {
+            if moves.len() == self.settings.batch_size {
+                self.batch_at = Some(now + BATCH_TIMEOUT);
+                break;
+            }
+            if let Some(to) = self.emptiest_host(&item, &loads, None) {
+                loads.add(to);
+                moves.push((item, to));
+            }
+        }
+        self.begin_handover(moves);
+    }
+
+    /// Begins to hand over items to other hosts. Callers are told to wait before the servers stop.
+    pub(super) fn begin_handover(&mut self, moves: Vec<(ItemId, Creation)>) {
+        let items: Vec<ItemId> = moves.iter().map(|(item, _)| Arc::clone(item)).collect();
+        for (item, to) in moves {
+            self.schedule.remove(&item);
+            self.set_state(&item, State::Announced { to });
+        }
+        if !items.is_empty() {
+            self.outputs.push_back(Output::AnnounceHandover(items));
+        }
+    }
+
+    /// Cancels the move of an item that would lose its state, unless this host is stopping.
+    pub(super) fn pinned(&mut self, item: ItemId) {
+        if !self.is_stopping && matches!(self.state(&item), Some(State::Announced { .. })) {
+            let attempts = 0;
+            self.outputs.push_back(Output::TakeBack { item, attempts });
+        }
+    }
+
+    /// Continues a handover after the callers were told to wait. Stops the server, or offers the
+    /// item at once if the server has already ended.
+    pub(super) fn handover_announced(&mut self, item: ItemId, now: Instant) {
+        let Some(State::Announced { to }) = self.state(&item) else {
+            return;
+        };
+        if self.items[&item].server == Server::Ended {
+            self.offer(item, to, 1, now);
+        } else {
+            self.set_state(&item, State::Stopping { to });
+            self.outputs.push_back(Output::StopInOrder(item));
+        }
+    }
+
+    /// Returns how many items each host has after all handovers of this host are finished.
+    pub(super) fn loads_after_handovers(&self) -> Loads {
+        let mut loads = self.loads();
+        for item in self.items.values() {
+            if let Some(to) = item.state.next_holder() {
+                loads.remove(self.me);
+                loads.add(to);
+            }
+        }
+        loads
+    }
+
+    /// Chooses a new host for an item: the other host with the fewest items, which may be a host
+    /// that has just restarted. The host `failed`, which did not take the previous offer, is only
+    /// chosen if there is no better one. Hosts that can't decode the item's state are the last
+    /// choice.
+    fn emptiest_host(
+        &self,
+        item: &ItemId,
+        loads: &Loads,
+        failed: Option<Creation>,
+    ) -> Option<Creation> {
+        let seed = self.items.get(item)?.seed;
+        let others = self
+            .hosts
+            .iter()
+            .filter(|(node, host)| **node != self.me && host.can_run(item));
+        let order = |(node, host): &(&Creation, &Host)| {
+            let drawbacks = (host.refused.contains(item), Some(**node) == failed);
+            (
+                drawbacks,
+                loads.of(**node),
+                Reverse(seed.weight(host.seed)),
+                **node,
+            )
+        };
+        others.min_by_key(order).map(|(node, _)| *node)
+    }
+
+    pub(super) fn offer(&mut self, item: ItemId, to: Creation, attempt: u32, now: Instant) {
+        let Some(host) = self.hosts.get(&to) else {
+            return self.offer_failed(item, to, attempt, now);
+        };
+        let is_forced = self.is_stopping && host.refused.contains(&item);
+        self.set_state(&item, State::Offered { to, attempt });
+        self.schedule.remove(&item);
+        self.outputs.push_back(Output::Offer(OwnOffer {
+            item,
+            to,
+            attempt,
+            is_forced,
+        }));
+    }
+
+    /// Makes an offer fail at the time `at`, unless the other host claims the item before that.
+    pub(super) fn end_offer(&mut self, item: ItemId, attempt: u32, at: Instant) {
+        if self.is_offered(&item, attempt) {
+            self.schedule.set(item, at);
+        }
+    }
+
+    /// Fails the pending offers to a host that is gone.
+    pub(super) fn fail_offers_to(&mut self, node: Creation, now: Instant) {
+        let offered = self.items.iter().filter_map(|(id, item)| match item.state {
+            State::Offered { to, attempt } if to == node => Some((Arc::clone(id), attempt)),
+            _ => None,
+        });
+        for (item, attempt) in offered.collect::<Vec<_>>() {
+            self.offer_failed(item, node, attempt, now);
+        }
+    }
+
+    /// Handles a failed offer. If this host is stopping, it offers the item again, if possible to
+    /// another host. Otherwise it keeps the item.
+    pub(super) fn offer_failed(&mut self, item: ItemId, to: Creation, attempt: u32, now: Instant) {
+        let next = if self.is_stopping {
+            let loads = self.loads_after_handovers();
+            self.emptiest_host(&item, &loads, Some(to))
+        } else {
+            None
+        };
+        match next {
+            Some(next) => self.offer(item, next, attempt + 1, now),
+            None if self.is_stopping => {
+                self.schedule.remove(&item);
+                self.set_state(&item, State::Elsewhere);
+                self.outputs.push_back(Output::Release(item));
+                self.check_handed_over(now);
+            }
+            None => {
+                self.schedule.remove(&item);
+                let attempts = attempt;
+                self.outputs.push_back(Output::TakeBack { item, attempts });
+            }
+        }
+    }
+
+    /// If this host is stopping and no item is moving, begins the next batch, or reports that the
+    /// handover is complete.
+    pub(super) fn check_handed_over(&mut self, now: Instant) {
+        let is_moving = |item: &Item| item.state.next_holder().is_some();
+        if !self.is_stopping || self.items.values().any(is_moving) {
+            return;
+        }
+        self.hand_over_batch(now);
+        if !self.items.values().any(is_moving) {
+            self.outputs.push_back(Output::HandedOver);
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Pure: `Item`, what a host knows about one of the items that it can run.
+//!
+//! ```text
+//!              claimed, or taken over                       restart is due
+//!   Elsewhere ─────────────────────────► Running ⇄ Waiting ◄──── server ended
+//!       ▲                                   │
+//!       │ the successor's claim is seen     │ handover begins
+//!       │                                   ▼
+//!   Offered ◄───── server ended ─────── Stopping ◄───── callers wait ───── Announced
+//! ```
+//!
+//! A host that loses its claim to another node without a handover stops the server at once.
+
+use std::time::Instant;
+
+use noex_core::Creation;
+use noex_registry::ItemHolder;
+
+use super::host_order::Seed;
+
+#[derive(Debug)]
+pub(super) struct Item {
+    pub(super) seed: Seed,
+    pub(super) holder: Option<ItemHolder>,
+    pub(super) state: State,
+    pub(super) server: Server,
+    /// The number of restarts in a row. It is reset by a long run.
+    pub(super) restarts: u32,
+    /// Whether the item's server has ended on its last holder and will not be restarted. A finished
+    /// item still has a holder, so that hosts that join later learn that it is finished.
+    pub(super) is_finished: bool,
+}
+
+impl Item {
+    pub(super) fn new(id: &str) -> Self {
+        Self {
+            seed: Seed::of_item(id),
+            holder: None,
+            state: State::Elsewhere,
+            server: Server::Ended,
+            restarts: 0,
+            is_finished: false,
+        }
+    }
+}
+
+/// The state of an item's server on this host. A new server does not start until the previous one
+/// has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Server {
+    Ended,
+    Started,
+    /// The server is being stopped, because another node holds the item.
+    Evicted,
+}
+
+/// The state of an item from the point of view of this host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum State {
+    /// The item is held by another host, or by none.
+    Elsewhere,
+    /// The server runs or is being started.
+    Running { since: Instant },
+    /// The server has ended, and is either waiting for its restart or will not be restarted.
+    Waiting,
+    /// Callers are being told that the item is about to move, and that they have to wait.
+    Announced { to: Creation },
+    /// The server handles its last messages, and then ends.
+    Stopping { to: Creation },
+    /// The item was offered to another host.
+    Offered { to: Creation, attempt: u32 },
+}
+
+impl State {
+    /// Returns the host to which the item is being handed over.
+    pub(super) const fn next_holder(self) -> Option<Creation> {
+        match self {
+            Self::Announced { to } | Self::Stopping { to } | Self::Offered { to, .. } => Some(to),
+            Self::Elsewhere | Self::Running { .. } | Self::Waiting => None,
+        }
+    }
+}
