@@ -14,6 +14,7 @@
 //! the store. `plan` knows nothing of the other modules. `host` reaches children and entities only
 //! through the trait `Servers`, and these two don't know each other.
 
+mod clock;
 mod log_target;
 mod plan;
 mod host;

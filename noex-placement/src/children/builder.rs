@@ -21,16 +21,19 @@ pub struct DistributedSupervisorBuilder {
     children: Vec<PlacedSpec>,
 }
 
-impl DistributedSupervisorBuilder {
-    pub(crate) fn new(name: Arc<str>) -> Self {
-        Self {
-            name,
+impl DistributedSupervisor {
+    /// Returns a builder for a supervisor without children. `name` must be the same on all nodes.
+    pub fn builder(name: impl Into<Arc<str>>) -> DistributedSupervisorBuilder {
+        DistributedSupervisorBuilder {
+            name: name.into(),
             min_hosts: 1,
             moves_all: false,
             children: Vec::new(),
         }
     }
+}
 
+impl DistributedSupervisorBuilder {
     /// Adds a child. Each node only runs the children that were added to its own supervisor. To run
     /// a child only on some nodes, add it only on these nodes.
     pub fn child(mut self, child: ChildSpec) -> Self {
@@ -69,8 +72,9 @@ impl DistributedSupervisorBuilder {
 
     /// Starts the supervisor on the current node. Does not wait for its children.
     ///
-    /// # Errors [`StartError::AlreadyStarted`](noex_gen_server::StartError::AlreadyStarted) if the
-    /// node has a supervisor with this name.
+    /// # Errors
+    /// [`StartError::AlreadyStarted`](noex_gen_server::StartError::AlreadyStarted) if the node
+    /// has a supervisor with this name.
     /// [`StartError::Init`](noex_gen_server::StartError::Init) if two children have the same id, or
     /// if the node has no registry.
     pub fn start(self) -> Start<DistributedSupervisor> {

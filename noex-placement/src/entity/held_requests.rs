@@ -16,7 +16,8 @@ use noex_gen_server::unencoded::{HoldRequests, Unencoded};
 use super::Entity;
 use super::held::{Content, HELD_BYTES_MAX, Held};
 use super::slot::Route;
-use super::table::{Shard, Table, now};
+use super::table::{Shard, Table};
+use crate::clock::now;
 
 /// The requests that one pass over the queue of a slot has taken out of it.
 pub(crate) struct Taken<E: Entity> {

@@ -34,6 +34,7 @@ use super::key::SLOTS;
 use super::life::{EntryGuard, NewEntity, Origin};
 use super::problems::{Problem, Problems};
 use super::slot::{Route, Slot};
+use crate::clock::now;
 
 /// The interval at which held messages are retried and checked for expiry.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -613,10 +614,6 @@ impl<E: Entity> fmt::Debug for Table<E> {
 fn has_lost_store(node: &LocalNode) -> bool {
     let store = node.extension::<Store>();
     store.is_some_and(|store| store.check_not_lost().is_err())
-}
-
-pub(crate) fn now() -> Instant {
-    tokio::time::Instant::now().into_std()
 }
 
 #[cfg(test)]

@@ -14,16 +14,21 @@
 //!
 //! An entity type uses the same host. Its items are the slots of the type.
 
-mod server;
-mod host_store;
 mod servers;
-mod transfers;
+mod message;
 mod client;
+mod server;
+mod items;
+mod exchange;
+mod hosts;
+mod handover;
+mod transfers;
+mod store_checks;
+mod host_store;
 
 pub use client::{DistributedChildInfo, DistributedSupervisorCall, DistributedSupervisorClient};
-pub use server::{
-    DistributedSupervisor, DistributedSupervisorArgs, HostMessage, hand_over_children,
-};
+pub use message::HostMessage;
+pub use server::{DistributedSupervisor, DistributedSupervisorArgs, hand_over_children};
 pub use transfers::StateChunk;
 
 pub(crate) use server::start_host;

@@ -1,0 +1,135 @@
+//! How a host meets the other hosts, and exchanges messages with them.
+
+use noex_core::{Creation, Pid, task};
+use noex_gen_server::{CastError, Context, GenServer, Store};
+
+use super::message::{Content, HostMessage};
+use super::server::DistributedSupervisor;
+use crate::clock::now;
+use crate::log_target::HOST as LOG;
+use crate::plan::{Input, Offer, Seed};
+
+impl DistributedSupervisor {
+    pub(super) fn host_joined(&mut self, host: Pid, cx: &Context<Self>) {
+        let node = host.creation();
+        let Some(id) = cx.node().node_of(node).filter(|_| host != cx.pid()) else {
+            return;
+        };
+        self.hosts
+            .joined(host, |it| cx.node().node_of(it).is_some());
+        let seed = Seed::of_node(&id);
+        self.handle(Input::HostUp { node, seed }, cx);
+        self.update_host(node, cx);
+        self.introduce(node, cx);
+    }
+
+    pub(super) fn host_left(&mut self, host: Pid, cx: &Context<Self>) {
+        let node = host.creation();
+        if self.hosts.pid(node) == Some(host) {
+            self.handle(Input::HostGone { node }, cx);
+        }
+    }
+
+    pub(super) fn handle_message(&mut self, message: HostMessage, cx: &Context<Self>) {
+        let HostMessage {
+            from,
+            host,
+            stalled_lease,
+            content,
+        } = message;
+        if let Some(host) = host {
+            self.hosts.heard_from(from, host);
+        }
+        if let Some(lease) = stalled_lease {
+            self.probe_for(from, lease, cx);
+        }
+        let input = match content {
+            Content::Items(items) => {
+                self.hosts.set_items(from, items);
+                return self.update_host(from, cx);
+            }
+            Content::Store(store) => return self.store_announced(from, store, cx),
+            Content::Introduce => return self.introduce(from, cx),
+            Content::LeaseOverdue(lease) => {
+                if self.store_of(from).is_some_and(|it| it.is_removed(lease)) {
+                    self.send(from, Content::LeaseRemoved(lease), cx);
+                }
+                return;
+            }
+            Content::LeaseRemoved(lease) => {
+                return self.store_of(from).map_or((), |it| it.cut_off(lease));
+            }
+            Content::Wrote(lease) => {
+                return self.store_of(from).map_or((), |it| it.other_wrote(lease));
+            }
+            Content::Offer {
+                item,
+                attempt,
+                history,
+                state_size,
+                is_forced,
+            } => {
+                let offer = Offer {
+                    from,
+                    attempt,
+                    history,
+                    state_size,
+                    is_forced,
+                };
+                Input::Offered { item, offer }
+            }
+            Content::Refused { item, attempt } => Input::OfferRefused { item, attempt },
+            Content::StateRefused(item) => Input::StateRefused { item, by: from },
+            Content::Pull(items) => Input::Pulled {
+                items,
+                by: from,
+                pinned: self.servers.pinned(),
+            },
+        };
+        self.handle(input, cx);
+    }
+
+    /// Tells the placement which items another host can run.
+    fn update_host(&mut self, node: Creation, cx: &Context<Self>) {
+        for input in self.hosts.inputs_about(node) {
+            self.placement.handle_input(input, now());
+        }
+        self.perform(cx);
+    }
+
+    pub(super) fn send(&self, to: Creation, content: Content, cx: &Context<Self>) {
+        let Some(host) = self.hosts.pid(to) else {
+            return;
+        };
+        let message = HostMessage {
+            from: cx.node().creation(),
+            host: Some(cx.pid()),
+            stalled_lease: match content {
+                Content::LeaseOverdue(_) => self.servers.store().and_then(Store::stalled_lease),
+                _ => None,
+            },
+            content,
+        };
+        // If the message is lost, the placement tries again after a time-out.
+        match Self::cast(host, message) {
+            Ok(()) => {}
+            // The queue to that node is full of other messages, so wait for room in a separate
+            // task. The task ends when the cast times out, at the latest.
+            Err(CastError::Full(message)) => {
+                drop(task::spawn(cx.node(), Self::cast_wait(host, message)));
+            }
+            Err(error) => {
+                tracing::debug!(
+                    target: LOG, supervisor = %self.name, %host, %error, "message not sent"
+                );
+            }
+        }
+    }
+
+    fn introduce(&self, node: Creation, cx: &Context<Self>) {
+        if let Some(store) = self.announced_store() {
+            self.send(node, Content::Store(store), cx);
+        }
+        self.send(node, Content::Items(self.servers.items()), cx);
+    }
+}

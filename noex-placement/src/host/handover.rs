@@ -1,0 +1,191 @@
+//! How a host gives an item to another host, and takes one over.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::{EventKind, report};
+use noex_gen_server::Context;
+use tokio::time::{sleep, timeout};
+
+use super::message::Content;
+use super::server::{DistributedSupervisor, Posted};
+use super::servers::{Change, Decoded};
+use crate::clock::now;
+use crate::log_target::HOST as LOG;
+use crate::plan::{Input, ItemId, Offer, OwnOffer};
+
+/// How long a handover waits for the connected nodes to confirm that they are holding back calls to
+/// the children that are about to move.
+pub(super) const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The delay before a takeover is logged, so that one log line covers all children that are taken
+/// over within this time.
+const TAKEOVER_LOG_DELAY: Duration = Duration::from_millis(100);
+
+impl DistributedSupervisor {
+    pub(super) fn announce_handover(&mut self, items: Vec<ItemId>, cx: &Context<Self>) {
+        self.servers.log(Change::Leaving, &items);
+        let (node, host) = (cx.node().clone(), cx.pid());
+        let (registry, supervisor) = (Arc::clone(&self.registry), Arc::clone(&self.name));
+        self.tasks.spawn(async move {
+            let announced = registry.announce_handover(items.clone());
+            if timeout(ANNOUNCE_TIMEOUT, announced).await.is_err() {
+                tracing::warn!(
+                    target: LOG,
+                    %supervisor,
+                    "handover not confirmed by all nodes: moving the servers anyway; late calls \
+                     from these nodes are sent again, and late casts are dropped"
+                );
+            }
+            Posted::HandoverAnnounced(items).post(&node, host);
+        });
+    }
+
+    pub(super) fn handover_announced(&mut self, items: Vec<ItemId>, cx: &Context<Self>) {
+        // Check again for items that must not move: an entity may have started in a slot while the
+        // handover of that slot was being announced.
+        let pinned = self.servers.pinned();
+        for item in items.iter().filter(|item| pinned.contains(*item)).cloned() {
+            self.handle(Input::Pinned { item }, cx);
+        }
+        self.handle(Input::HandoverAnnounced { items }, cx);
+    }
+
+    pub(super) fn send_state(&mut self, offer: OwnOffer, cx: &Context<Self>) {
+        let (node, host, item) = (cx.node().clone(), cx.pid(), Arc::clone(&offer.item));
+        let to = self.hosts.pid(offer.to);
+        let done = move |size| Posted::StateSent(offer, size).post(&node, host);
+        match to {
+            Some(to) => self.transfers.send(cx.node(), item, to, done),
+            None => done(None),
+        }
+    }
+
+    pub(super) fn send_offer(
+        &mut self,
+        offer: OwnOffer,
+        state_size: Option<usize>,
+        cx: &Context<Self>,
+    ) {
+        let OwnOffer {
+            item,
+            to,
+            attempt,
+            is_forced,
+        } = offer;
+        if !self.placement.is_offered(&item, attempt) {
+            return;
+        }
+        let Some((state_size, history)) = state_size.zip(self.registry.claim_history(&item)) else {
+            return self.handle(Input::OfferRefused { item, attempt }, cx);
+        };
+        let content = Content::Offer {
+            item: Arc::clone(&item),
+            attempt,
+            history: history.handed_over(attempt),
+            state_size,
+            is_forced,
+        };
+        self.send(to, content, cx);
+        self.handle(Input::OfferSent { item, attempt }, cx);
+    }
+
+    pub(super) fn take_over(&mut self, item: ItemId, offer: Offer, cx: &Context<Self>) {
+        let state = self.transfers.take_received(&item);
+        if state.len() != offer.state_size {
+            return self.refuse(item, offer, cx);
+        }
+        let decoded = self.decode(&item, &state);
+        if let Some(error) = decoded.errors.first().filter(|_| !offer.is_forced) {
+            let from = cx.node().node_of(offer.from);
+            report!(
+                target: LOG, warn, cx.node(), EventKind::StateRefused, %item, from?, %error,
+                "state can't be decoded: leaving it to other nodes; check that both nodes use \
+                 compatible versions of the server"
+            );
+            self.send(offer.from, Content::StateRefused(Arc::clone(&item)), cx);
+            return self.refuse(item, offer, cx);
+        }
+        if self
+            .registry
+            .take_over_item(&item, cx.pid(), offer.from, offer.history)
+        {
+            self.log_takeover_soon(&item, cx);
+            self.start_with(item, decoded, cx);
+        } else {
+            self.refuse(item, offer, cx);
+        }
+    }
+
+    pub(super) fn take_back(&mut self, item: ItemId, attempts: u32, cx: &Context<Self>) {
+        let (me, state) = (cx.node().creation(), self.transfers.take_kept(&item));
+        // Claim the item again. This fails if another node has taken it in the meantime. The
+        // placement then learns of that from an item event.
+        let is_held = self.registry.claim_history(&item).is_some_and(|history| {
+            let history = history.handed_over(attempts + 1);
+            self.registry.take_over_item(&item, cx.pid(), me, history)
+        });
+        if is_held {
+            let decoded = self.decode(&item, &state);
+            self.start_with(item, decoded, cx);
+        }
+    }
+
+    pub(super) fn release(&mut self, item: ItemId, cx: &Context<Self>) {
+        let state = self.transfers.take_kept(&item);
+        if !state.is_empty() {
+            report!(
+                target: LOG, warn, cx.node(), EventKind::StateLost, %item,
+                "state dropped: no other node is left to take it"
+            );
+            self.servers.discard(&state);
+        }
+        self.registry.release_item(item);
+    }
+
+    pub(super) fn refuse(&self, item: ItemId, offer: Offer, cx: &Context<Self>) {
+        let attempt = offer.attempt;
+        self.send(offer.from, Content::Refused { item, attempt }, cx);
+    }
+
+    fn decode(&self, item: &str, state: &[u8]) -> Decoded {
+        match state {
+            [] => Decoded::default(),
+            state => self.servers.decode(item, state),
+        }
+    }
+
+    /// Tells the placement that this host has claimed an item, and keeps the decoded state for the
+    /// start of the item's server.
+    fn start_with(&mut self, item: ItemId, decoded: Decoded, cx: &Context<Self>) {
+        if let Some(error) = decoded.errors.first() {
+            let servers = decoded.errors.len();
+            report!(
+                target: LOG, error, cx.node(), EventKind::StateLost, %item, servers, %error,
+                "state can't be decoded: the servers start again without it"
+            );
+        }
+        if let Some(state) = decoded.state {
+            self.arrived.insert(Arc::clone(&item), state);
+        }
+        let is_held = true;
+        self.placement
+            .handle_input(Input::Claimed { item, is_held }, now());
+    }
+
+    fn log_takeover_soon(&mut self, item: &ItemId, cx: &Context<Self>) {
+        let (supervisor, child) = (&self.name, self.child_id(item));
+        report!(
+            target: LOG, debug, cx.node(), EventKind::ChildMoved, %supervisor, child,
+            "took over a child"
+        );
+        if self.taken_over.is_empty() {
+            let (node, host) = (cx.node().clone(), cx.pid());
+            self.tasks.spawn(async move {
+                sleep(TAKEOVER_LOG_DELAY).await;
+                Posted::LogTakeovers.post(&node, host);
+            });
+        }
+        self.taken_over.push(Arc::clone(item));
+    }
+}

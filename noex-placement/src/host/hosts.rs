@@ -1,0 +1,201 @@
+//! Pure: `Hosts`, what a host knows about the hosts of the same name on other nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use noex_core::{Creation, Pid};
+
+use super::host_store::HostStore;
+use crate::plan::{Input, ItemId};
+
+/// The number of other hosts that each check of the store asks about this node's overdue lease.
+const ASKED_HOSTS: usize = 3;
+
+/// The hosts on other nodes, including those that are stopping.
+#[derive(Debug)]
+pub(super) struct Hosts {
+    /// The id of this node's store, if the servers of this host depend on it.
+    store_id: Option<u64>,
+    /// What this host tells the others about its store. `None` unless it has durable servers.
+    pub(super) own_store: Option<HostStore>,
+    pids: BTreeMap<Creation, Pid>,
+    /// The items that each host can run. They can arrive before the event that it has joined.
+    items: BTreeMap<Creation, BTreeSet<ItemId>>,
+    /// The stores of the hosts that have durable servers.
+    stores: BTreeMap<Creation, HostStore>,
+}
+
+impl Hosts {
+    pub(super) const fn new(store_id: Option<u64>, own_store: Option<HostStore>) -> Self {
+        Self {
+            store_id,
+            own_store,
+            pids: BTreeMap::new(),
+            items: BTreeMap::new(),
+            stores: BTreeMap::new(),
+        }
+    }
+
+    /// Adds a host that has joined the group, and forgets those on nodes that are down.
+    pub(super) fn joined(&mut self, host: Pid, is_up: impl Fn(Creation) -> bool) {
+        self.pids.retain(|node, _| is_up(*node));
+        self.items.retain(|node, _| is_up(*node));
+        self.stores.retain(|node, _| is_up(*node));
+        self.pids.insert(host.creation(), host);
+    }
+
+    /// Adds the sender of a message, unless its node has a host. It may have left the group.
+    pub(super) fn heard_from(&mut self, node: Creation, host: Pid) {
+        self.pids.entry(node).or_insert(host);
+    }
+
+    pub(super) fn set_items(&mut self, node: Creation, items: Vec<ItemId>) {
+        self.items.insert(node, items.into_iter().collect());
+    }
+
+    pub(super) fn set_store(&mut self, node: Creation, store: HostStore) {
+        self.stores.insert(node, store);
+    }
+
+    pub(super) fn pid(&self, node: Creation) -> Option<Pid> {
+        self.pids.get(&node).copied()
+    }
+
+    pub(super) fn nodes(&self) -> impl Iterator<Item = Creation> + Clone {
+        self.pids.keys().copied()
+    }
+
+    pub(super) fn has_sent_items(&self, node: Creation) -> bool {
+        self.items.contains_key(&node)
+    }
+
+    pub(super) fn has_other_store(&self, node: Creation) -> bool {
+        let stores = self.store_id.zip(self.stores.get(&node));
+        stores.is_some_and(|(own, other)| own != other.id)
+    }
+
+    /// Returns the inputs that tell the placement what the host on `node` can run: nothing if it
+    /// has another store, and an item only as the last choice if it has an older format for it.
+    pub(super) fn inputs_about(&self, node: Creation) -> Vec<Input> {
+        let Some(mut items) = self.items.get(&node).cloned() else {
+            return Vec::new();
+        };
+        if self.has_other_store(node) {
+            items.clear();
+        }
+        let own_format = |item: &str| self.own_store.as_ref()?.format(item);
+        let older = items
+            .iter()
+            .filter(|item| self.format_on(node, item) < own_format(item));
+        let refused = older.map(|item| Input::StateRefused {
+            item: Arc::clone(item),
+            by: node,
+        });
+        let mut inputs: Vec<_> = refused.collect();
+        inputs.push(Input::HostItems { node, items });
+        inputs
+    }
+
+    /// Returns the hosts that can load a stored state of `item` with this format number.
+    pub(super) fn able_to_load(&self, item: &str, format: u32) -> impl Iterator<Item = Creation> {
+        let nodes = self.stores.keys().copied();
+        nodes.filter(move |node| self.format_on(*node, item) >= Some(format))
+    }
+
+    /// Returns the hosts to ask about an overdue lease, so that successive turns ask all members.
+    pub(super) fn to_ask(
+        &self,
+        turn: usize,
+        is_member: impl Fn(&Creation) -> bool + Clone,
+    ) -> impl Iterator<Item = Creation> {
+        let first = turn * ASKED_HOSTS % self.pids.len().max(1);
+        let members = self.nodes().filter(is_member);
+        members.cycle().skip(first).take(ASKED_HOSTS)
+    }
+
+    fn format_on(&self, node: Creation, item: &str) -> Option<u32> {
+        self.stores.get(&node)?.format(item)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    const fn node(number: u64) -> Creation {
+        Creation::from_bits(number)
+    }
+
+    fn store(id: u64, format: u32) -> HostStore {
+        HostStore::new(id, true, Duration::ZERO, [("x".into(), format)].into()).unwrap()
+    }
+
+    /// Returns a list with the hosts 1 to `count`. This host has the store 7, and the format 1.
+    fn hosts(count: u64) -> Hosts {
+        let mut hosts = Hosts::new(Some(7), Some(store(7, 1)));
+        (1..=count).for_each(|number| hosts.joined(Pid::new(node(number), 1), |_| true));
+        hosts
+    }
+
+    #[test]
+    fn what_a_host_can_run_depends_on_its_store_and_its_format() {
+        for (other, expected) in [
+            (Some(store(7, 1)), "runs 1"),
+            (Some(store(7, 2)), "runs 1"),
+            (Some(store(7, 0)), "refuses x, runs 1"),
+            (None, "refuses x, runs 1"),
+            (Some(store(8, 1)), "runs 0"),
+        ] {
+            let mut hosts = hosts(1);
+            other
+                .into_iter()
+                .for_each(|it| hosts.set_store(node(1), it));
+            assert!(hosts.inputs_about(node(1)).is_empty());
+            hosts.set_items(node(1), vec!["x".into()]);
+            let inputs = hosts.inputs_about(node(1)).into_iter();
+            let texts = inputs.map(|input| match input {
+                Input::StateRefused { item, .. } => format!("refuses {item}"),
+                Input::HostItems { items, .. } => format!("runs {}", items.len()),
+                other => format!("{other:?}"),
+            });
+            assert_eq!(texts.collect::<Vec<_>>().join(", "), expected);
+        }
+    }
+
+    #[test]
+    fn a_join_keeps_earlier_messages_and_forgets_nodes_that_are_down() {
+        let mut hosts = hosts(1);
+        hosts.set_items(node(1), Vec::new());
+        hosts.set_items(node(2), Vec::new());
+        hosts.joined(Pid::new(node(2), 1), |it| it != node(1));
+        assert!(hosts.nodes().eq([node(2)]));
+        assert!(hosts.has_sent_items(node(2)) && !hosts.has_sent_items(node(1)));
+    }
+
+    #[test]
+    fn a_late_message_of_an_ended_host_does_not_replace_its_successor() {
+        let (mut hosts, [ended, next]) = (hosts(0), [1, 2].map(|it| Pid::new(node(1), it)));
+        hosts.heard_from(node(1), ended);
+        assert_eq!(hosts.pid(node(1)), Some(ended));
+        hosts.joined(next, |_| true);
+        hosts.heard_from(node(1), ended);
+        assert_eq!(hosts.pid(node(1)), Some(next));
+    }
+
+    #[test]
+    fn a_state_can_be_loaded_with_its_format_or_a_newer_one() {
+        let mut hosts = hosts(4);
+        (1..=3).for_each(|it: u32| hosts.set_store(node(it.into()), store(7, it)));
+        assert!(hosts.able_to_load("x", 2).eq([node(2), node(3)]));
+    }
+
+    #[test]
+    fn all_members_are_asked_in_turn() {
+        let (hosts, is_member) = (hosts(8), |it: &Creation| *it != node(1));
+        let asked = (0..3).flat_map(|turn| hosts.to_ask(turn, is_member));
+        assert!(BTreeSet::from_iter(asked).into_iter().eq((2..=8).map(node)));
+        assert_eq!(hosts.to_ask(5, |_| false).count(), 0);
+    }
+}

@@ -1,0 +1,155 @@
+//! How a host claims items, follows their holders, and handles the end of their servers.
+
+use std::sync::Arc;
+
+use noex_core::{EventKind, ExitReason, report};
+use noex_gen_server::Context;
+use noex_registry::{ItemEvent, ItemHolder};
+
+use super::client::DistributedChildInfo;
+use super::server::DistributedSupervisor;
+use super::servers::{Cause, Change, ItemEnded};
+use crate::clock::now;
+use crate::log_target::HOST as LOG;
+use crate::plan::{Input, ItemId};
+
+impl DistributedSupervisor {
+    pub(super) fn claim(&mut self, items: Vec<ItemId>, cx: &Context<Self>) {
+        let claimed = self.registry.claim_items(&items, cx.pid());
+        let held = items.iter().zip(&claimed).filter(|(_, is_held)| **is_held);
+        let held: Vec<ItemId> = held.map(|(item, _)| Arc::clone(item)).collect();
+        if !held.is_empty() {
+            self.servers.log(Change::Claimed, &held);
+        }
+        for (item, is_held) in items.into_iter().zip(claimed) {
+            let input = Input::Claimed { item, is_held };
+            self.placement.handle_input(input, now());
+        }
+    }
+
+    pub(super) fn item_event(&mut self, event: ItemEvent, cx: &Context<Self>) {
+        let input = match event {
+            ItemEvent::Changed { item, holder } => {
+                if !holder.is_some_and(|holder| holder.is_draining) {
+                    drop(self.transfers.take_received(&item));
+                }
+                self.holder_changed(item, holder, cx)
+            }
+            ItemEvent::Lost {
+                item,
+                winner,
+                was_handed_over,
+            } => {
+                let state = self.transfers.take_kept(&item);
+                if !was_handed_over {
+                    self.servers.discard(&state);
+                    self.servers.log(Change::Lost(winner), &[Arc::clone(&item)]);
+                }
+                self.arrived.remove(&item);
+                Input::Lost { item, winner }
+            }
+            _ => return,
+        };
+        self.handle(input, cx);
+    }
+
+    pub(super) fn server_ended(&mut self, ended: ItemEnded, cx: &Context<Self>) {
+        let ItemEnded {
+            item,
+            is_restarted,
+            state,
+            cause,
+        } = ended;
+        if !state.is_empty() && self.placement.is_moving(&item) {
+            self.transfers.keep(Arc::clone(&item), state);
+        }
+        let input = Input::ServerEnded {
+            item: Arc::clone(&item),
+            is_restarted,
+        };
+        self.handle(input, cx);
+        if let Some(cause) = cause {
+            self.log_end(&item, cause, cx);
+        }
+    }
+
+    pub(super) fn finish(&self, item: ItemId) {
+        tracing::info!(
+            target: LOG,
+            supervisor = %self.name, child = self.child_id(&item),
+            "child has ended and is not restarted: calls to it fail"
+        );
+        self.registry.finish_item(item);
+    }
+
+    pub(super) fn holder_changed(
+        &self,
+        item: ItemId,
+        mut holder: Option<ItemHolder>,
+        cx: &Context<Self>,
+    ) -> Input {
+        // Ignore the finished flag if the child is permanent on this node. The child may have
+        // finished on a node with another version of the program, and must start again here.
+        if let Some(holder) = &mut holder {
+            holder.is_finished &= self.servers.can_finish(&item);
+        }
+        let before = self.placement.holder(&item);
+        let was_lost = before.is_some_and(|before| cx.node().node_of(before.node).is_none());
+        Input::HolderChanged {
+            item,
+            holder,
+            was_lost,
+        }
+    }
+
+    pub(super) fn infos(&self, cx: &Context<Self>) -> Vec<DistributedChildInfo> {
+        let children = self.placement.holders();
+        let children = children.map(|(item, holder)| DistributedChildInfo {
+            id: self.child_id(item).into(),
+            node: holder.and_then(|holder| cx.node().node_of(holder.node)),
+            pid: self.registry.whereis(item),
+        });
+        children.collect()
+    }
+
+    pub(super) fn child_id<'a>(&self, item: &'a str) -> &'a str {
+        item.get(self.name.len() + 1..).unwrap_or(item)
+    }
+
+    fn log_end(&self, item: &str, cause: Cause, cx: &Context<Self>) {
+        let (supervisor, child) = (&self.name, self.child_id(item));
+        let restart_at = self.placement.restart_at(item);
+        let restart_in = restart_at.map(|at| at.saturating_duration_since(now()));
+        match (cause, restart_in) {
+            (Cause::NotStarted(error), _) => {
+                let restart_in = restart_in.map(|time| format!("{time:?}"));
+                report!(
+                    target: LOG, warn, cx.node(), EventKind::ChildFailed,
+                    %supervisor, child, error, restart_in?,
+                    "child failed to start"
+                );
+            }
+            (Cause::Exited(pid, reason), Some(restart_in)) => {
+                let reason = reason.to_string();
+                report!(
+                    target: LOG, warn, cx.node(), EventKind::ChildBacksOff,
+                    %supervisor, child, %pid, reason, ?restart_in,
+                    "child ended: restarting it on this node"
+                );
+            }
+            (Cause::Exited(pid, reason), None)
+                if reason.is_orderly() || matches!(reason, ExitReason::NameConflict(_)) =>
+            {
+                tracing::debug!(target: LOG, %supervisor, child, %pid, %reason, "child ended");
+            }
+            (Cause::Exited(pid, reason), None) => {
+                let reason = reason.to_string();
+                report!(
+                    target: LOG, warn, cx.node(), EventKind::ChildFailed,
+                    %supervisor, child, %pid, reason,
+                    "child ended: not restarting it on this node"
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Pure: `HostMessage`, what the hosts of the same name tell each other.
+
+use noex_core::{Creation, Pid};
+use noex_registry::ClaimHistory;
+use serde::{Deserialize, Serialize};
+
+use super::host_store::HostStore;
+use crate::plan::ItemId;
+
+/// A message from one distributed supervisor to another with the same name.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HostMessage {
+    pub(super) from: Creation,
+    /// The pid of the sender. The receiver may have no other way to learn it, because a stopping
+    /// host leaves the process group of the hosts.
+    #[serde(default)]
+    pub(super) host: Option<Pid>,
+    /// The sender's lease, if its reads or writes fail. This is a field instead of a kind of
+    /// content, because older releases ignore unknown fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) stalled_lease: Option<u64>,
+    pub(super) content: Content,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) enum Content {
+    /// The items that the sender can run. Sent to each new host.
+    Items(Vec<ItemId>),
+    /// Offers an item of the sender. The receiver should claim it.
+    Offer {
+        item: ItemId,
+        attempt: u32,
+        history: ClaimHistory,
+        /// The size of the item's state, which was sent before this offer.
+        #[serde(default)]
+        state_size: usize,
+        /// Whether the receiver has to take the item even if it can't decode the state.
+        #[serde(default)]
+        is_forced: bool,
+    },
+    /// The sender refuses an item that the receiver has offered to it.
+    Refused { item: ItemId, attempt: u32 },
+    /// The sender can't decode the state of this item. A `Refused` message follows.
+    StateRefused(ItemId),
+    /// The sender has too few items, and asks the receiver to hand over some of these.
+    Pull(Vec<ItemId>),
+    /// The sender's store. Sent to each new host before `Items`, if the sender has durable servers.
+    Store(HostStore),
+    /// Asks the receiver to send `Store` and `Items` again. The sender either never received them,
+    /// or discarded them while it considered the receiver down.
+    Introduce,
+    /// The sender could not renew this lease in the store, or could not read or write under it.
+    LeaseOverdue(u64),
+    /// The reply to `LeaseOverdue`. Sent only if the sender can reach the store, and the lease has
+    /// been removed from it.
+    LeaseRemoved(u64),
+    /// The reply to a message with this `stalled_lease`: the sender has just written and read.
+    Wrote(u64),
+}
