@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::id::EntityId;
-use noex_core::{Creation, Encoded};
+use noex_core::{CallError, Creation, Encoded};
 
 /// The maximum total size, in bytes, of the held messages of one entity type on this node.
 pub(crate) const HELD_BYTES_MAX: usize = 8 << 20;
@@ -65,6 +65,15 @@ impl<R> Held<R> {
             None => HOLD_TIMEOUT,
         };
         now - self.since >= timeout
+    }
+
+    /// Returns `true` if the message is tried again, after sending it has failed with `error`.
+    pub(crate) fn stays_after(&self, error: &CallError, now: Instant) -> bool {
+        let can_pass = matches!(
+            error,
+            CallError::NoHost | CallError::Full | CallError::NoConnection { .. }
+        );
+        can_pass && !self.is_expired(now)
     }
 
     /// Returns a copy of the message, with its time-out reduced by the time that it has been held.

@@ -62,8 +62,8 @@ impl<E: Entity> HoldRequests<E> for Table<E> {
 }
 
 impl<E: Entity> Table<E> {
-    /// Delivers the request of `held`, or moves it to `taken`, unless it has to wait. Returns `true`
-    /// if `held` stays in the queue.
+    /// Delivers the request of `held`, or moves it to `taken`, unless it has to wait. Returns
+    /// `true` if `held` stays in the queue.
     pub(crate) fn flush_request(
         &self,
         node: &LocalNode,

@@ -10,8 +10,9 @@ use noex_gen_server::store::is_durable;
 use noex_gen_server::{ServerRef, Start, StartError, Store};
 
 use super::Entity;
+use super::names::host_name;
 use super::slots::Slots;
-use super::table::{Hosting, Table, host_name};
+use super::table::{Hosting, Table};
 use crate::host::{DistributedSupervisor, start_host};
 use crate::plan::Settings;
 

@@ -13,7 +13,8 @@ use noex_gen_server::moving::FirstState;
 use noex_gen_server::store::{Place, is_durable};
 
 use super::key::SLOTS;
-use super::table::{Hosting, Table, slot_name};
+use super::names::slot_name;
+use super::table::{Hosting, Table};
 use super::{Entity, late_state};
 use crate::log_target::entity::LIFE as LOG;
 

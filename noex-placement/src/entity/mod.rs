@@ -13,14 +13,18 @@
 mod entity_type;
 mod key;
 mod entity_ref;
+mod names;
 mod table;
 mod slot;
+mod routing;
 mod held;
 mod held_requests;
 mod life;
 mod problems;
 mod host;
 mod slots;
+mod closing;
+mod slot_state;
 mod late_state;
 mod alarms;
 

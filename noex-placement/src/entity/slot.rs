@@ -4,8 +4,8 @@ use std::hash::BuildHasher;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
-use noex_core::Creation;
 use noex_core::id::EncodedKey;
+use noex_core::{Creation, ExitReason, Pid};
 use noex_registry::ItemHolder;
 use slab::Slab;
 
@@ -23,11 +23,25 @@ pub(crate) enum Route {
     Refuse,
 }
 
+impl Route {
+    /// Returns `true` if a message with this route waits. `is_behind_others` says whether earlier
+    /// messages for its slot are held.
+    pub(crate) const fn must_wait(self, is_behind_others: bool) -> bool {
+        match self {
+            Self::Hold => true,
+            Self::Node(_) => is_behind_others,
+            // Held local messages must not block held messages from other nodes. Once the slot is
+            // open, new messages from those nodes are delivered at once, and would overtake them.
+            Self::Here | Self::Refuse => false,
+        }
+    }
+}
+
 /// This node's view of one slot. `P` is the type of a process handle.
 pub(crate) struct Slot<P> {
-    pub(crate) holder: Option<ItemHolder>,
+    holder: Option<ItemHolder>,
     /// Whether this node runs the entities of the slot.
-    pub(crate) is_open: bool,
+    is_open: bool,
     /// The processes that have not ended, with their keys. The index in the slab is the *number* of
     /// a process.
     processes: Slab<(EncodedKey, P)>,
@@ -74,6 +88,30 @@ impl<P: Clone> Slot<P> {
         if self.processes.is_empty() {
             (self.processes, self.current) = Default::default();
         }
+    }
+
+    /// Records the holder, which comes with the process that has the slot's name. If the processes
+    /// on this node, `me`, must end at once, returns their exit reason.
+    pub(crate) fn holder_changed(
+        &mut self,
+        holder: Option<(ItemHolder, Pid)>,
+        me: Creation,
+        is_up: impl Fn(Creation) -> bool,
+    ) -> Option<ExitReason> {
+        let before = std::mem::replace(&mut self.holder, holder.map(|it| it.0));
+        if self.is_open {
+            let (holder, winner) = holder?;
+            return (holder.node != me).then_some(ExitReason::NameConflict(winner));
+        }
+        // Entities that are still busy here after a handover are killed if the node that waits for
+        // their states is down. The slot's next holder starts them again.
+        (self.len() > 0 && !is_up(before?.node)).then_some(ExitReason::Killed)
+    }
+
+    /// Opens the slot. Returns `false` if this node, `me`, has lost its claim in the meantime.
+    pub(crate) fn open(&mut self, me: Creation) -> bool {
+        self.is_open = self.holder.is_some_and(|it| it.node == me);
+        self.is_open
     }
 
     /// Closes the slot, so that its processes get no new messages. Returns the processes that were
@@ -161,6 +199,24 @@ mod tests {
             };
             assert_eq!((slot.outgoing_route(me), slot.incoming_route(me)), routes);
         }
+    }
+
+    #[test]
+    fn entities_end_if_their_open_slot_is_lost_or_the_heir_of_their_states_is_down() {
+        let [me, other] = [1, 2].map(Creation::from_bits);
+        let claim = |node| Some((ItemHolder::new(node, false), Pid::new(node, 1)));
+        let mut slot = Slot::new();
+        assert!(!slot.open(me));
+        assert_eq!(slot.holder_changed(claim(me), me, |_| true), None);
+        assert!(slot.open(me));
+        slot.insert(EncodedKey::from(&b"key"[..]), ());
+        assert_eq!(slot.holder_changed(claim(me), me, |_| true), None);
+        let conflict = Some(ExitReason::NameConflict(Pid::new(other, 1)));
+        assert_eq!(slot.holder_changed(claim(other), me, |_| true), conflict);
+        slot.close();
+        assert_eq!(slot.holder_changed(claim(other), me, |_| true), None);
+        let killed = Some(ExitReason::Killed);
+        assert_eq!(slot.holder_changed(None, me, |it| it == me), killed);
     }
 
     #[test]

@@ -3,45 +3,27 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use noex_core::codec::{decode_value, encode_value};
-use noex_core::id::EncodedKey;
 use noex_core::node::EntityTable;
-use noex_core::process::Contained;
-use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report, task};
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_gen_server::Store;
-use noex_gen_server::moving::{LastState, decode_state};
 use noex_gen_server::store::{format_of, is_durable};
 use noex_supervisor::parts::AnyState;
-use serde::{Deserialize, Serialize};
-use tokio::sync::oneshot::error::TryRecvError;
 use tokio::task::JoinHandle;
 use tokio::task::coop::consume_budget;
-use tokio::time::error::Elapsed;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::timeout;
 
-use super::Entity;
 use super::alarms::start_due;
+use super::closing::{STOP_TIMEOUT, collect_states, wait_for_durable};
 use super::key::SLOTS;
 use super::late_state::{self, LateStates};
-use super::life::Origin;
-use super::table::{Hosting, Leaving, Table, slot_name};
+use super::names::{slot_name, slot_of};
+use super::table::{Hosting, Table};
+use super::{Entity, slot_state};
 use crate::host::{Change, Decoded, Done, End, ItemEnded, Servers};
 use crate::log_target::entity::SLOTS as LOG;
 use crate::plan::ItemId;
-
-/// How long a slot waits for its entities to end before it moves without them: a fixed time, plus a
-/// time per entity.
-const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
-const CLOSE_TIMEOUT_PER_ENTITY: Duration = Duration::from_micros(200);
-
-/// How much longer a moving slot waits for entities that are already running `terminate`.
-const TERMINATE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// How long the entities have to stop when their host ends.
-const STOP_TIMEOUT: Duration = Duration::from_millis(4_500);
 
 /// The slots of an entity type on this node. The host, a distributed supervisor, starts and stops
 /// each slot as one item.
@@ -58,17 +40,6 @@ pub(crate) struct Slots<E: Entity> {
     /// durable.
     store: Option<Store>,
     alarms: Option<JoinHandle<()>>,
-}
-
-/// The state that is sent when a slot moves to another host: the key and state of each entity.
-type SlotState = Vec<(Bytes, EntityState)>;
-
-#[derive(Serialize, Deserialize)]
-enum EntityState {
-    Encoded(Bytes),
-    /// The entity is still busy. Contains the pid of the keeper, the process from which the state
-    /// can be fetched later.
-    Late(Pid),
 }
 
 impl<E: Entity> Slots<E> {
@@ -178,28 +149,7 @@ impl<E: Entity> Servers for Slots<E> {
     }
 
     fn decode(&self, _item: &str, state: &[u8]) -> Decoded {
-        let mut errors = Vec::new();
-        let entities = decode_value::<SlotState>(state).map_err(|error| errors.push(error));
-        let decode = |(key, state): (Bytes, EntityState)| {
-            let origin = match state {
-                EntityState::Encoded(bytes) => decode_state::<E>(&bytes)
-                    .map(Contained::new)
-                    .map(Origin::Moved),
-                EntityState::Late(keeper) => Ok(Origin::Late(keeper)),
-            };
-            let key = EncodedKey::from(&*key);
-            let with_key = |error| match error {
-                CallError::Codec(text) => CallError::Codec(format!("key {key:?}: {text}").into()),
-                other => other,
-            };
-            let origin = origin.map_err(|error| errors.push(with_key(error))).ok()?;
-            Some((key, origin))
-        };
-        let moved: Vec<_> = entities.into_iter().flatten().filter_map(decode).collect();
-        Decoded {
-            state: Some(Box::new(moved)),
-            errors,
-        }
+        slot_state::decode::<E>(state)
     }
 
     fn pinned(&self) -> BTreeSet<ItemId> {
@@ -233,11 +183,7 @@ impl<E: Entity> Servers for Slots<E> {
     }
 
     fn discard(&self, state: &[u8]) {
-        for (_, state) in decode_value::<SlotState>(state).into_iter().flatten() {
-            if let EntityState::Late(keeper) = state {
-                late_state::release(keeper);
-            }
-        }
+        slot_state::keepers(state).for_each(late_state::release);
     }
 
     fn finish_handover(&self) -> Done {
@@ -270,84 +216,5 @@ impl<E: Entity> Drop for Slots<E> {
 impl<E: Entity> fmt::Debug for Slots<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Slots({})", E::protocol())
-    }
-}
-
-fn slot_of(item: &str) -> u16 {
-    let number = item.rsplit('/').next().and_then(|it| it.parse().ok());
-    number.expect("the host only runs its own items")
-}
-
-/// Waits for the entities of a closed slot to end, and returns their states as an encoded
-/// `SlotState`.
-async fn collect_states(
-    node: &LocalNode,
-    leaving: Vec<Leaving>,
-    late_states: &LateStates,
-) -> Bytes {
-    let count = u32::try_from(leaving.len()).unwrap_or(u32::MAX);
-    let deadline = Instant::now() + CLOSE_TIMEOUT + CLOSE_TIMEOUT_PER_ENTITY * count;
-    let mut states = SlotState::with_capacity(leaving.len());
-    for mut entity in leaving {
-        let key = Bytes::copy_from_slice(&entity.key.0);
-        let mut ended = wait(&mut entity.state, deadline).await;
-        let is_terminating = || {
-            node.process_info(entity.pid)
-                .is_none_or(|it| it.mailbox.len == 0)
-        };
-        if ended.is_err() && is_terminating() {
-            ended = wait(&mut entity.state, deadline + TERMINATE_TIMEOUT).await;
-        }
-        let state = match ended {
-            Ok(state) => state.map(EntityState::Encoded),
-            Err(_busy) => late_states.keep(entity).await.map(EntityState::Late),
-        };
-        states.extend(state.map(|state| (key, state)));
-    }
-    if states.is_empty() {
-        return Bytes::new();
-    }
-    encode_value(&states).expect("plain data can be encoded")
-}
-
-/// Waits for the durable entities of a closed slot to end. Moving the slot earlier would not help,
-/// because they hold the slot's claim in the store until they have ended.
-async fn wait_for_durable(node: &LocalNode, leaving: Vec<Leaving>, late_states: &LateStates) {
-    let is_cut_off = Store::of(node).is_ok_and(|store| store.is_cut_off());
-    let deadline = Instant::now()
-        + if is_cut_off {
-            Duration::ZERO
-        } else {
-            STOP_TIMEOUT
-        };
-    for entity in leaving {
-        if timeout_at(deadline, node.ended(entity.pid)).await.is_ok() {
-            continue;
-        }
-        if let Some(info) = node
-            .process_info(entity.pid)
-            .filter(|it| it.mailbox.handled == 0)
-        {
-            // Kill an entity that has not loaded its state yet. It could otherwise get the slot's
-            // claim after the next host, and handle old messages after newer ones.
-            node.end_process(entity.pid, ExitReason::Killed);
-            let (key, dropped) = (entity.key, info.mailbox.len.saturating_sub(1));
-            report!(
-                target: LOG, warn, node, EventKind::EntityFailed, ?key, dropped,
-                "entity could not load its state before its slot moved: dropping its messages"
-            );
-        } else if let Some(keeper) = late_states.keep(entity).await {
-            // The keeper kills the entity if it stays busy.
-            late_state::release(keeper);
-        }
-    }
-}
-
-/// Waits until an entity has ended, and returns the state that it sent, if any. Fails if the entity
-/// is still running at `deadline`.
-async fn wait(state: &mut LastState, deadline: Instant) -> Result<Option<Bytes>, Elapsed> {
-    match state.try_recv() {
-        Err(TryRecvError::Empty) => timeout_at(deadline, state).await.map(Result::ok),
-        state => Ok(state.ok()),
     }
 }

@@ -10,14 +10,12 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
 
 use noex_core::flow::Waiting;
 use noex_core::id::{EncodedKey, EntityId};
 use noex_core::node::{EntityCall, EntityTable};
 use noex_core::process::{Contained, Process};
-use noex_core::signal::Calls;
-use noex_core::{CallError, Creation, Encoded, ExitReason, LocalNode, Pid, Signal, Target, task};
+use noex_core::{CallError, Creation, Encoded, ExitReason, LocalNode, Pid};
 use noex_gen_server::Request;
 use noex_gen_server::entity::{Unhandled, create, protocol_of};
 use noex_gen_server::moving::{LastState, seal_and_stop};
@@ -25,19 +23,14 @@ use noex_gen_server::store::{Store, is_durable};
 use noex_gen_server::unencoded::{Unencoded, Unplaced};
 use noex_registry::{ItemHolder, ItemObserver, Registry};
 use parking_lot::{Mutex, RwLock};
-use tokio::time::sleep;
 
 use super::Entity;
-use super::held::{Content, HELD_BYTES_MAX, Held};
-use super::held_requests::Taken;
+use super::held::Held;
 use super::key::SLOTS;
 use super::life::{EntryGuard, NewEntity, Origin};
+use super::names::host_name;
 use super::problems::{Problem, Problems};
 use super::slot::{Route, Slot};
-use crate::clock::now;
-
-/// The interval at which held messages are retried and checked for expiry.
-const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The maximum number of entities in one slot. In practice, it is only reached if keys are
 /// deliberately chosen to hash to the same slot.
@@ -51,14 +44,14 @@ pub(crate) struct Table<E: Entity> {
     this: Weak<Self>,
     shards: Box<[Mutex<Shard<E>>]>,
     /// The settings for starting entities. `None` if this node does not host the entity type.
-    hosting: RwLock<Option<Arc<Hosting<E>>>>,
+    pub(super) hosting: RwLock<Option<Arc<Hosting<E>>>>,
     /// Whether this node hosts the entity type, or has done so.
     is_host: AtomicBool,
     running: AtomicUsize,
-    held_bytes: AtomicUsize,
+    pub(super) held_bytes: AtomicUsize,
     /// Whether the `check_held` task, which retries and expires held messages, is running.
-    is_checking: AtomicBool,
-    problems: Arc<Problems>,
+    pub(super) is_checking: AtomicBool,
+    pub(super) problems: Arc<Problems>,
 }
 
 /// The data of one slot, protected by the slot's lock.
@@ -84,16 +77,6 @@ pub(crate) struct Leaving {
     pub(crate) key: EncodedKey,
     pub(crate) pid: Pid,
     pub(crate) state: LastState,
-}
-
-/// Returns the name of the distributed supervisor that hosts `E`.
-pub(crate) fn host_name<E: Entity>() -> String {
-    format!("entity:{}", E::protocol())
-}
-
-/// Returns the item name under which a host claims a slot in the registry.
-pub(crate) fn slot_name<E: Entity>(slot: u16) -> Arc<str> {
-    format!("{}/{slot}", host_name::<E>()).into()
 }
 
 impl<E: Entity> Table<E> {
@@ -275,12 +258,7 @@ impl<E: Entity> Table<E> {
         mut moved: Vec<(EncodedKey, Origin<E>)>,
     ) {
         self.locked(slot, |shard| {
-            // The host may have lost its claim in the meantime.
-            shard.slot.is_open = shard
-                .slot
-                .holder
-                .is_some_and(|it| it.node == node.creation());
-            if !shard.slot.is_open {
+            if !shard.slot.open(node.creation()) {
                 return;
             }
             for (key, origin) in moved.drain(..) {
@@ -310,195 +288,6 @@ impl<E: Entity> Table<E> {
 
     pub(crate) fn has_entities(&self, slot: u16) -> bool {
         self.locked(slot, |shard| shard.slot.len() > 0)
-    }
-
-    // ---- encoded messages ----
-
-    /// Delivers a message locally, sends it to the node of its slot, or holds it until there is a
-    /// route.
-    fn accept(
-        &self,
-        node: &LocalNode,
-        from: Creation,
-        to: &Arc<EntityId>,
-        message: Encoded,
-    ) -> Result<Option<Waiting>, CallError> {
-        if to.slot >= SLOTS {
-            return Err(CallError::NoProcess);
-        }
-        self.locked(to.slot, |shard| match shard.route(node, from) {
-            Route::Hold => self.hold(node, shard, from, to, message),
-            Route::Node(_) if !shard.held.is_empty() => self.hold(node, shard, from, to, message),
-            Route::Node(_) => match self.pass_on(node, shard, from, to, message.clone()) {
-                // Hold the message and retry it from here. If the caller had to retry, later
-                // messages could overtake this one.
-                Err(CallError::NoConnection { .. }) => self.hold(node, shard, from, to, message),
-                sent => sent,
-            },
-            Route::Here | Route::Refuse => self.pass_on(node, shard, from, to, message),
-        })
-    }
-
-    /// Delivers a message to a process of this node, or sends it to another node.
-    fn pass_on(
-        &self,
-        node: &LocalNode,
-        shard: &mut Shard<E>,
-        from: Creation,
-        to: &Arc<EntityId>,
-        message: Encoded,
-    ) -> Result<Option<Waiting>, CallError> {
-        match shard.route(node, from) {
-            Route::Here => {
-                let pid = self.find_or_add(node, shard, &to.key)?.pid();
-                node.deliver(from, &Target::Process(pid), Signal::Message(message));
-                Ok(None)
-            }
-            Route::Node(holder) => {
-                if is_durable::<E>() {
-                    self.check_store(node, holder)?;
-                }
-                let target = Target::Entity {
-                    node: holder,
-                    id: Arc::clone(to),
-                };
-                Ok(node.redirect_message(&target, message)?)
-            }
-            Route::Hold | Route::Refuse => Err(CallError::NoProcess),
-        }
-    }
-
-    /// Fails if this node has a store for these entities, and `holder` is not known to have the
-    /// same one. After [`CallError::NoConnection`], the message is held until that is known, or
-    /// until the slot has another holder.
-    fn check_store(&self, node: &LocalNode, holder: Creation) -> Result<(), CallError> {
-        let Some(store) = node.extension::<Store>() else {
-            return Ok(());
-        };
-        store
-            .check_not_lost()
-            .map_err(|_logged| CallError::NoHost)?;
-        let is_for_entities = self.hosting.read().is_some() || store.had_states_of(E::protocol());
-        if is_for_entities && !store.is_used_by(node, holder) {
-            return Err(CallError::NoConnection { sent: false });
-        }
-        Ok(())
-    }
-
-    fn hold(
-        &self,
-        node: &LocalNode,
-        shard: &mut Shard<E>,
-        from: Creation,
-        to: &Arc<EntityId>,
-        message: Encoded,
-    ) -> Result<Option<Waiting>, CallError> {
-        // Messages from other nodes are exempt from the limit: flow control already limits them,
-        // and their senders were already told that sending succeeded.
-        if self.held_bytes() >= HELD_BYTES_MAX && message.flow.account().is_none() {
-            return Err(CallError::Full);
-        }
-        let held = Held::new(from, Arc::clone(to), message, now());
-        self.count_held(node, &held);
-        shard.held.push_back(held);
-        Ok(None)
-    }
-
-    /// Counts a message that is about to be held, and makes sure that `check_held` is running.
-    pub(crate) fn count_held(&self, node: &LocalNode, held: &Held<Unencoded<E>>) {
-        self.held_bytes.fetch_add(held.size, Ordering::SeqCst);
-        if !self.is_checking.swap(true, Ordering::SeqCst) {
-            // The task ends by itself when no more messages are held.
-            drop(task::spawn(node, self.to_arc().check_held(node.clone())));
-        }
-    }
-
-    /// Counts a message that is no longer held.
-    pub(crate) fn count_released(&self, held: &Held<Unencoded<E>>) {
-        self.held_bytes.fetch_sub(held.size, Ordering::SeqCst);
-    }
-
-    async fn check_held(self: Arc<Self>, node: LocalNode) {
-        loop {
-            sleep(CHECK_INTERVAL).await;
-            for slot in 0..SLOTS {
-                self.locked(slot, |shard| self.flush(&node, shard));
-            }
-            self.is_checking.store(false, Ordering::SeqCst);
-            if self.held_bytes() == 0 || self.is_checking.swap(true, Ordering::SeqCst) {
-                return;
-            }
-        }
-    }
-
-    /// Passes on the held messages that have a route now, and fails those that have expired.
-    pub(crate) fn flush(&self, node: &LocalNode, shard: &mut Shard<E>) {
-        if shard.held.is_empty() {
-            return;
-        }
-        let (now, mut taken) = (now(), Taken::new());
-        for mut held in std::mem::take(&mut shard.held) {
-            let stays = match held.content {
-                Content::Encoded => self.flush_encoded(node, shard, &held, now),
-                Content::Request(_) | Content::Encoding => {
-                    self.flush_request(node, shard, &mut held, &mut taken, now)
-                }
-            };
-            if stays {
-                shard.held.push_back(held);
-            } else {
-                self.count_released(&held);
-            }
-        }
-        self.finish_requests(node, shard, taken);
-    }
-
-    /// Passes on an encoded message or fails it, unless it has to wait. Returns `true` if it stays
-    /// in the queue.
-    fn flush_encoded(
-        &self,
-        node: &LocalNode,
-        shard: &mut Shard<E>,
-        held: &Held<Unencoded<E>>,
-        now: Instant,
-    ) -> bool {
-        // Held local messages must not block held messages from other nodes. Once the slot is open,
-        // new messages from those nodes are delivered at once, and would overtake them.
-        let is_blocked = match shard.route(node, held.from) {
-            Route::Hold => true,
-            Route::Node(_) => !shard.held.is_empty(),
-            Route::Here | Route::Refuse => false,
-        };
-        let result = if node.is_cancelled(&held.message) {
-            Ok(None)
-        } else if is_blocked {
-            Err(CallError::NoHost)
-        } else {
-            self.pass_on(node, shard, held.from, &held.to, held.message_at(now))
-        };
-        match result {
-            Ok(waiting) => waiting.into_iter().for_each(Waiting::detach),
-            Err(CallError::NoHost | CallError::Full | CallError::NoConnection { .. })
-                if !held.is_expired(now) =>
-            {
-                return true;
-            }
-            Err(error) => self.fail(node, held.message.calls(), &error),
-        }
-        false
-    }
-
-    /// Fails the calls in a message that is being dropped. If the message is a cast, counts it for
-    /// the log.
-    fn fail(&self, node: &LocalNode, calls: Calls, error: &CallError) {
-        if matches!(calls, Calls::Forwarded(_)) {
-            self.count_dropped_cast(node, error);
-        }
-        node.fail_calls(calls, error);
-    }
-
-    pub(crate) fn count_dropped_cast(&self, node: &LocalNode, error: &CallError) {
-        self.problems.count(node, Problem::dropped_cast(error));
     }
 }
 
@@ -582,22 +371,13 @@ impl<E: Entity> ItemObserver for Table<E> {
             return;
         };
         self.locked(slot, |shard| {
-            let before = std::mem::replace(&mut shard.slot.holder, holder.map(|it| it.0));
-            let is_down = |before: ItemHolder| node.node_of(before.node).is_none();
-            if !shard.slot.is_open && shard.slot.len() > 0 && before.is_some_and(is_down) {
-                // Kill the entities that are still busy here after a handover, because the node
-                // that was waiting for their states is down. The slot's next holder starts them
-                // again.
-                shard.exit_all(&ExitReason::Killed);
-            }
-            if let Some((holder, winner)) = holder
-                && holder.node != node.creation()
-                && shard.slot.is_open
-            {
-                for _ in shard.slot.processes() {
-                    self.problems.count(node, Problem::Conflict);
+            let is_up = |other| node.node_of(other).is_some();
+            if let Some(reason) = shard.slot.holder_changed(holder, node.creation(), is_up) {
+                if matches!(reason, ExitReason::NameConflict(_)) {
+                    (0..shard.slot.len())
+                        .for_each(|_| self.problems.count(node, Problem::Conflict));
                 }
-                shard.exit_all(&ExitReason::NameConflict(winner));
+                shard.exit_all(&reason);
             }
             self.flush(node, shard);
         });
