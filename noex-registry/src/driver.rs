@@ -17,7 +17,7 @@ use tracing::Value;
 use crate::proto::{ClaimHistory, Envelope, GroupEvent, Input, Message, Now, Output, Replica};
 use crate::published::Published;
 use crate::server::{NAME, RegistryServer};
-use crate::{ItemHolder, ItemObserver};
+use crate::{ItemHolder, ItemListener};
 
 /// Performs the outputs of the replica, which decides what this node does with names and groups.
 /// The registry keeps the driver under a lock, so that outputs are performed in the order in which
@@ -31,8 +31,8 @@ pub(crate) struct Driver {
     next_request: u64,
     /// Notified when this node knows all names and groups of the cluster that it joins.
     synced: Arc<Notify>,
-    /// The observers of items, each with the prefix of the names that it observes.
-    observers: Vec<(String, Arc<dyn ItemObserver>)>,
+    /// The listeners of items, each with the prefix of the names that it listens to.
+    listeners: Vec<(String, Arc<dyn ItemListener>)>,
 }
 
 impl Driver {
@@ -42,7 +42,7 @@ impl Driver {
             unconfirmed: BTreeMap::new(),
             next_request: 0,
             synced: Arc::default(),
-            observers: Vec::new(),
+            listeners: Vec::new(),
         }
     }
 
@@ -57,7 +57,7 @@ impl Driver {
     }
 
     /// Handles an input, and performs the resulting outputs. If the input is a registration that is
-    /// refused, returns the process that holds the name.
+    /// refused, returns the process that owns the name.
     pub(crate) fn handle_input(
         &mut self,
         input: Input,
@@ -68,7 +68,7 @@ impl Driver {
         self.log_pause(node);
         self.replica.handle_input(input, now(node));
         let refused_by = self.perform(node, published);
-        self.renew_lease(node, uptime);
+        self.renew_permit(node, uptime);
         refused_by
     }
 
@@ -77,15 +77,15 @@ impl Driver {
         self.log_pause(node);
         self.replica.handle_timeout(now(node));
         self.perform(node, published);
-        self.renew_lease(node, uptime);
+        self.renew_permit(node, uptime);
     }
 
-    /// Renews the node's lease. Servers that a distributed supervisor runs only handle messages
-    /// while the lease is valid. `uptime` must be read before the replica checks for a pause,
+    /// Renews the node's permit. Servers that a distributed supervisor runs only handle messages
+    /// while the permit is valid. `uptime` must be read before the replica checks for a pause,
     /// because the node can be paused between that check and this call.
-    fn renew_lease(&self, node: &LocalNode, uptime: Duration) {
-        if let Some(lease) = self.replica.lease() {
-            node.renew_lease(uptime + lease);
+    fn renew_permit(&self, node: &LocalNode, uptime: Duration) {
+        if let Some(permit) = self.replica.permit() {
+            node.renew_lease(uptime + permit);
         }
     }
 
@@ -147,23 +147,23 @@ impl Driver {
         self.replica.item_holders()
     }
 
-    pub(crate) fn observe_items(
+    pub(crate) fn listen_to_items(
         &mut self,
         node: &LocalNode,
         prefix: String,
-        observer: Arc<dyn ItemObserver>,
+        listener: Arc<dyn ItemListener>,
     ) {
-        self.observers.push((prefix, observer));
+        self.listeners.push((prefix, listener));
         for (item, _) in self.item_holders() {
-            self.notify_observers(node, &item);
+            self.notify_listeners(node, &item);
         }
     }
 
-    fn notify_observers(&self, node: &LocalNode, name: &str) {
-        for (prefix, observer) in &self.observers {
+    fn notify_listeners(&self, node: &LocalNode, name: &str) {
+        for (prefix, listener) in &self.listeners {
             if let Some(item) = name.strip_prefix(prefix) {
                 let holder = self.replica.item_holder(name).zip(self.holder(name));
-                observer.holder_changed(node, item, holder);
+                listener.holder_changed(node, item, holder);
             }
         }
     }
@@ -178,7 +178,7 @@ impl Driver {
                     is_item,
                 } => {
                     published.set_holder(&name, holder, is_item);
-                    self.notify_observers(node, &name);
+                    self.notify_listeners(node, &name);
                 }
                 Output::SetAwaited { name, is_awaited } => published.set_awaited(&name, is_awaited),
                 Output::Confirmed { request } => {

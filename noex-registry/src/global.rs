@@ -52,7 +52,7 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 pub struct Global<N: AsRef<str>>(pub N);
 
 impl<N: AsRef<str>> Global<N> {
-    /// Waits until the current node knows a process that holds the name, and returns this process.
+    /// Waits until the current node knows a process that owns the name, and returns this process.
     /// Use [`tokio::time::timeout`] to limit the wait.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Items: cluster-wide names that a distributed supervisor (a host) holds for the servers that it
+//! Items: cluster-wide names that a distributed supervisor (a host) owns for the servers that it
 //! runs.
 
 use std::sync::Arc;
@@ -25,7 +25,7 @@ impl Registry {
     }
 
     /// Claims items for `host`, a process of this node. Returns, for each item, whether this node
-    /// now holds it. A claim fails if another node holds the item, or if this node's view of the
+    /// now owns it. A claim fails if another node owns the item, or if this node's view of the
     /// cluster's names is currently incomplete. The claims are announced to other nodes together.
     pub fn claim_items(&self, items: &[Arc<str>], host: Pid) -> Vec<bool> {
         let claimed = items.to_vec();
@@ -33,12 +33,12 @@ impl Registry {
             items: claimed,
             host,
         });
-        let is_held = |item: &Arc<str>| self.local_claim(item).is_some();
-        items.iter().map(is_held).collect()
+        let is_claimed = |item: &Arc<str>| self.local_claim(item).is_some();
+        items.iter().map(is_claimed).collect()
     }
 
     /// Takes over an item from a host of the node `from`. `history` is the history of the claim, as
-    /// sent by that host. Returns `false` if the node `from` does not hold the item any more.
+    /// sent by that host. Returns `false` if the node `from` does not own the item any more.
     pub fn take_over_item(
         &self,
         item: &Arc<str>,
@@ -78,18 +78,18 @@ impl Registry {
         self.announce_handover(Vec::new()).await;
     }
 
-    /// Records that the server of an item held by this node has ended and will not be restarted.
+    /// Records that the server of an item of this node has ended and will not be restarted.
     pub fn finish_item(&self, item: Arc<str>) {
         self.handle_now(Input::FinishItem { item });
     }
 
-    /// Releases an item that this node holds.
+    /// Releases an item that this node owns.
     pub fn release_item(&self, item: Arc<str>) {
         self.handle_now(Input::ReleaseItem { item });
     }
 }
 
-/// The name under which a distributed supervisor starts the server of an item that it holds.
+/// The name under which a distributed supervisor starts the server of an item that it owns.
 /// Register it before any other name of the server, because those names share the item's claim.
 #[derive(Debug, Clone)]
 #[expect(clippy::exhaustive_structs, reason = "a transparent wrapper")]

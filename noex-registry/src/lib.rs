@@ -12,7 +12,7 @@
 //!   every 5 s           versions are compared with one neighbour
 //! ```
 //!
-//! An entry is either a claim to a name, which only one process can hold, or a membership in a
+//! An entry is either a claim to a name, which only one process can own, or a membership in a
 //! group, which any number of processes can have.
 //!
 //! Two processes can claim the same name at the same moment, or on two sides of a network
@@ -20,12 +20,16 @@
 //! nodes of the other claimants end those processes with
 //! [`ExitReason::NameConflict`](noex_core::ExitReason::NameConflict). A name is therefore not a
 //! lock: during a partition, each side can have a holder.
+//!
+//! This crate may know processes, servers, and which nodes are up or neighbours. It does not know
+//! how they are connected, and has no store. It records the claims of hosts to *items*, but does
+//! not know what runs in an item, and never chooses its node: `noex-placement` does.
 
 mod registry;
 mod published;
 mod waiters;
 mod items;
-mod item_observer;
+mod item_listener;
 mod driver;
 mod server;
 #[expect(
@@ -46,7 +50,7 @@ pub mod sim;
 
 pub use global::Global;
 pub use group::Group;
-pub use item_observer::ItemObserver;
+pub use item_listener::ItemListener;
 pub use items::Item;
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
 pub use published::Stats;

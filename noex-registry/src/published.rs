@@ -28,7 +28,7 @@ pub(crate) struct Published {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct PublishedName {
     pub(crate) holder: Option<Pid>,
-    /// Whether the name belongs to an item, which means that a distributed supervisor holds it and
+    /// Whether the name belongs to an item, which means that a distributed supervisor owns it and
     /// can restart its server.
     pub(crate) is_item: bool,
     /// Whether a new holder is expected soon, for example because the last holder's node is
@@ -53,7 +53,7 @@ type Table<V> = DashMap<Arc<str>, V, foldhash::quality::RandomState>;
 pub struct Stats {
     /// The number of names that have a holder, on any node.
     pub registrations: usize,
-    /// The number of names that are held by processes of this node.
+    /// The number of names that belong to processes of this node.
     pub local_registrations: usize,
     /// The number of groups that have members, on any node.
     pub groups: usize,
@@ -140,8 +140,8 @@ impl Published {
 
     pub(crate) fn names(&self) -> Vec<(Arc<str>, Pid)> {
         let names = self.names.iter();
-        let held = names.filter_map(|entry| Some((Arc::clone(entry.key()), entry.holder?)));
-        let mut names: Vec<_> = held.collect();
+        let taken = names.filter_map(|entry| Some((Arc::clone(entry.key()), entry.holder?)));
+        let mut names: Vec<_> = taken.collect();
         names.sort();
         names
     }

@@ -17,7 +17,7 @@ use crate::driver::Driver;
 use crate::proto::{Input, is_valid_name};
 use crate::published::{Published, PublishedName, Stats};
 use crate::server::{Connected, NAME, RegistryServer};
-use crate::{ClaimHistory, ItemHolder, ItemObserver};
+use crate::{ClaimHistory, ItemHolder, ItemListener};
 
 /// How long a process that takes over a name waits for the previous holder to end. This is less
 /// than the default time-out of a call (5 s), because calls to the name are waiting too, and the
@@ -108,7 +108,7 @@ impl Registry {
     /// The current holder is replaced if its node is known to be down.
     ///
     /// # Errors
-    /// [`NameError::Taken`] if another process holds the name, [`NameError::NoProcess`] if `pid`
+    /// [`NameError::Taken`] if another process owns the name, [`NameError::NoProcess`] if `pid`
     /// does not run on this node, [`NameError::Invalid`] if the name is not 1 to 255 bytes long.
     /// After an error, nothing has changed.
     ///
@@ -231,14 +231,14 @@ impl Registry {
         self.handle_now(Input::UnwatchGroup { group, watcher });
     }
 
-    /// Registers `observer` for the items whose names start with `prefix`. The observer is called
+    /// Registers `listener` for the items whose names start with `prefix`. The listener is called
     /// with the current holders and after each change, and gets the names without the prefix.
     ///
-    /// The observer is called before this node confirms a change to other nodes, and before this
-    /// node renews the lease that lets the servers of its items handle messages.
-    pub fn observe_items(&self, prefix: String, observer: Arc<dyn ItemObserver>) {
+    /// The listener is called before this node confirms a change to other nodes, and before this
+    /// node renews the permit that lets the servers of its items handle messages.
+    pub fn listen_to_items(&self, prefix: String, listener: Arc<dyn ItemListener>) {
         if let Some(node) = self.node.upgrade() {
-            self.driver.lock().observe_items(&node, prefix, observer);
+            self.driver.lock().listen_to_items(&node, prefix, listener);
         }
     }
 
@@ -247,7 +247,7 @@ impl Registry {
         self.published.find(name)
     }
 
-    /// Waits until a running process other than `except` holds the name.
+    /// Waits until a running process other than `except` owns the name.
     pub(crate) async fn wait_for_holder(&self, name: &str, except: Option<Pid>) -> Pid {
         let is_running = |holder: &Pid| {
             let node = self.node.upgrade();
@@ -258,7 +258,7 @@ impl Registry {
         self.published.wait_for_holder(name, find).await
     }
 
-    /// Waits until a process other than `except` holds the name, or until the name belongs to an
+    /// Waits until a process other than `except` owns the name, or until the name belongs to an
     /// item whose server will not be restarted.
     pub(crate) async fn holder_change(&self, name: &str, except: Option<Pid>) {
         tokio::select! {
@@ -273,7 +273,7 @@ impl Registry {
         self.published.wait_for_members(group, count).await
     }
 
-    /// Waits until `holder` no longer holds the name, and then until `holder` has ended. The second
+    /// Waits until `holder` no longer owns the name, and then until `holder` has ended. The second
     /// wait takes at most [`END_TIMEOUT`]. Never completes if this node is draining, because a
     /// draining node takes over no names.
     pub(crate) async fn released(&self, name: &str, holder: Pid) {
@@ -294,7 +294,7 @@ impl Registry {
         }
     }
 
-    /// Returns the process that holds a name. While the holder's node is [draining](Self::drain),
+    /// Returns the process that owns a name. While the holder's node is [draining](Self::drain),
     /// other nodes get `None`.
     #[must_use]
     pub fn whereis(&self, name: &str) -> Option<Pid> {
@@ -400,7 +400,7 @@ impl Registry {
         confirmed.notified().await;
     }
 
-    /// Registers a process of this node as the server of an item that this node holds.
+    /// Registers a process of this node as the server of an item that this node owns.
     pub(crate) fn run_item(&self, item: &Arc<str>, pid: Pid) -> Result<(), NameError> {
         let node = self.node_of(item, pid)?;
         let item = Arc::clone(item);
@@ -434,7 +434,7 @@ impl Registry {
     }
 
     /// Handles an input while the driver is locked. If the input is a registration that is refused,
-    /// returns the process that holds the name.
+    /// returns the process that owns the name.
     fn handle_locked(
         &self,
         driver: &mut MutexGuard<'_, Driver>,

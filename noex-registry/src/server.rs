@@ -44,7 +44,7 @@ impl GenServer for RegistryServer {
     async fn init(registry: Arc<Registry>, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         registry.server_started(cx.node(), cx.pid());
         // Attach the registry to the node. This can't race with another registry process, because
-        // this server already holds the unique local name.
+        // this server already owns the unique local name.
         cx.node().extend(Arc::clone(&registry));
         let timer = run_timer(Arc::clone(&registry), cx.node().downgrade(), cx.pid());
         let timer = task::spawn_on(&Handle::current(), timer).abort_handle();

@@ -1,4 +1,4 @@
-//! `Children`: starts and stops the children that a distributed supervisor holds.
+//! `Children`: starts and stops the children that a distributed supervisor owns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -50,7 +50,7 @@ pub(super) struct Children {
     claiming: BTreeMap<ItemId, oneshot::Sender<()>>,
 }
 
-/// The server of an item that this node holds.
+/// The server of an item that this node owns.
 #[derive(Debug)]
 enum Server {
     /// The server is starting. If a stop was requested in the meantime, the value says how to stop

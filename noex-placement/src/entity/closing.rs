@@ -56,7 +56,7 @@ pub(super) async fn collect_states(
 }
 
 /// Waits for the durable entities of a closed slot to end. Moving the slot earlier would not help,
-/// because they hold the slot's claim in the store until they have ended.
+/// because they have the slot's claim in the store until they have ended.
 pub(super) async fn wait_for_durable(
     node: &LocalNode,
     leaving: Vec<Leaving>,

@@ -36,7 +36,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 #[derive(Clone)]
 pub(crate) struct LateStates {
     host: Pid,
-    /// Used to wait until all keepers have ended: each holds a receiver. No values are sent.
+    /// Used to wait until all keepers have ended: each has a receiver. No values are sent.
     keepers: watch::Sender<()>,
 }
 

@@ -24,7 +24,7 @@ pub(crate) enum Problem {
     LimitReached,
     /// A cast was dropped for this reason.
     DroppedCast(&'static str),
-    /// An entity was stopped, because another node now holds its slot.
+    /// An entity was stopped, because another node now owns its slot.
     Conflict,
 }
 

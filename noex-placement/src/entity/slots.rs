@@ -1,4 +1,4 @@
-//! `Slots`: opens and closes the slots that the host of this node holds.
+//! `Slots`: opens and closes the slots that the host of this node owns.
 
 use std::collections::BTreeSet;
 use std::fmt;

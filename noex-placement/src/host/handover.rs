@@ -121,11 +121,11 @@ impl DistributedSupervisor {
         let (me, state) = (cx.node().creation(), self.transfers.take_kept(&item));
         // Claim the item again. This fails if another node has taken it in the meantime. The
         // placement then learns of that from an item event.
-        let is_held = self.registry.claim_history(&item).is_some_and(|history| {
+        let is_claimed = self.registry.claim_history(&item).is_some_and(|history| {
             let history = history.handed_over(attempts + 1);
             self.registry.take_over_item(&item, cx.pid(), me, history)
         });
-        if is_held {
+        if is_claimed {
             let decoded = self.decode(&item, &state);
             self.start_with(item, decoded, cx);
         }
@@ -168,9 +168,9 @@ impl DistributedSupervisor {
         if let Some(state) = decoded.state {
             self.arrived.insert(Arc::clone(&item), state);
         }
-        let is_held = true;
+        let is_claimed = true;
         self.placement
-            .handle_input(Input::Claimed { item, is_held }, now());
+            .handle_input(Input::Claimed { item, is_claimed }, now());
     }
 
     fn log_takeover_soon(&mut self, item: &ItemId, cx: &Context<Self>) {

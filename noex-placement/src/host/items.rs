@@ -16,13 +16,16 @@ use crate::plan::{Input, ItemId};
 impl DistributedSupervisor {
     pub(super) fn claim(&mut self, items: Vec<ItemId>, cx: &Context<Self>) {
         let claimed = self.registry.claim_items(&items, cx.pid());
-        let held = items.iter().zip(&claimed).filter(|(_, is_held)| **is_held);
-        let held: Vec<ItemId> = held.map(|(item, _)| Arc::clone(item)).collect();
-        if !held.is_empty() {
-            self.servers.log(Change::Claimed, &held);
+        let own = items
+            .iter()
+            .zip(&claimed)
+            .filter(|(_, is_claimed)| **is_claimed);
+        let own: Vec<ItemId> = own.map(|(item, _)| Arc::clone(item)).collect();
+        if !own.is_empty() {
+            self.servers.log(Change::Claimed, &own);
         }
-        for (item, is_held) in items.into_iter().zip(claimed) {
-            let input = Input::Claimed { item, is_held };
+        for (item, is_claimed) in items.into_iter().zip(claimed) {
+            let input = Input::Claimed { item, is_claimed };
             self.placement.handle_input(input, now());
         }
     }

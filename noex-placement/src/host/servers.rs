@@ -17,7 +17,7 @@ use crate::plan::ItemId;
 /// `Servers`.
 pub(crate) type Done = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Runs the items that a host holds: the children of a distributed supervisor, or the slots of an
+/// Runs the items that a host owns: the children of a distributed supervisor, or the slots of an
 /// entity type. An implementation must post one [`ItemEnded`] to the host for each item that it
 /// starts.
 pub(crate) trait Servers: Debug + Send {

@@ -24,7 +24,7 @@ const RELEASED_DELAY: Duration = Duration::from_millis(200);
 /// share the items.
 pub(super) const START_DELAY: Duration = Duration::from_millis(500);
 
-/// The shorter delay that replaces [`START_DELAY`] if other hosts already hold items. It only has
+/// The shorter delay that replaces [`START_DELAY`] if other hosts already own items. It only has
 /// to be long enough for those hosts to learn of the new host.
 const JOIN_DELAY: Duration = Duration::from_millis(150);
 
@@ -79,7 +79,7 @@ impl Placement {
     }
 
     /// Claims each free item for which it is this host's turn. Each item has an order of hosts,
-    /// which is the same on all nodes. Hosts that already hold more than their share of items come
+    /// which is the same on all nodes. Hosts that already own more than their share of items come
     /// last.
     pub(super) fn claim_free_items(&mut self, now: Instant) {
         self.claims_at = None;
@@ -127,8 +127,8 @@ impl Placement {
         self.outputs.extend(claimed.into_iter().map(Output::Claim));
     }
 
-    pub(super) fn claimed(&mut self, item: ItemId, is_held: bool, now: Instant) {
-        if is_held {
+    pub(super) fn claimed(&mut self, item: ItemId, is_claimed: bool, now: Instant) {
+        if is_claimed {
             self.free.remove(&item);
             if self.pulled.remove(&item).is_none() {
                 // This item was not requested. Assume that its previous holder sent it instead of a

@@ -69,7 +69,7 @@ pub enum Input {
     /// This host has lost its claim to an item. The process `winner` now has the item's name.
     Lost { item: ItemId, winner: Pid },
     /// The result of [`Output::Claim`] or [`Output::TakeOver`].
-    Claimed { item: ItemId, is_held: bool },
+    Claimed { item: ItemId, is_claimed: bool },
     /// The server of an item has ended, or has failed to start.
     ServerEnded { item: ItemId, is_restarted: bool },
     /// Other nodes were told that these items are about to move, so callers now wait for the next
@@ -110,13 +110,13 @@ pub enum Output {
     TakeOver { item: ItemId, offer: Offer },
     /// Refuse the offered item.
     Refuse { item: ItemId, offer: Offer },
-    /// Start the server of an item that this host holds.
+    /// Start the server of an item that this host owns.
     Start(ItemId),
     /// Tell all nodes that the server of this item has ended and will not be restarted.
     Finish(ItemId),
     /// Stop a server gracefully: it first handles the messages in its mailbox.
     StopInOrder(ItemId),
-    /// Stop a server at once, because another node holds the item. The process `winner` now has the
+    /// Stop a server at once, because another node owns the item. The process `winner` now has the
     /// item's name.
     Evict { item: ItemId, winner: Pid },
     /// Make the callers of these items wait for the next holder.

@@ -54,14 +54,14 @@ impl Placement {
 
     pub(super) fn hand_over_batch(&mut self, now: Instant) {
         self.batch_at = None;
-        let held = self
+        let own = self
             .items
             .iter()
             .filter(|(_, item)| matches!(item.state, State::Running { .. } | State::Waiting));
-        let held: Vec<ItemId> = held.map(|(id, _)| Arc::clone(id)).collect();
+        let own: Vec<ItemId> = own.map(|(id, _)| Arc::clone(id)).collect();
         let mut loads = self.loads_after_handovers();
         let mut moves = Vec::new();
-        for item in held {
+        for item in own {
             if moves.len() == self.settings.batch_size {
                 self.batch_at = Some(now + BATCH_TIMEOUT);
                 break;

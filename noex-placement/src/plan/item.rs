@@ -50,14 +50,14 @@ impl Item {
 pub(super) enum Server {
     Ended,
     Started,
-    /// The server is being stopped, because another node holds the item.
+    /// The server is being stopped, because another node owns the item.
     Evicted,
 }
 
 /// The state of an item from the point of view of this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
-    /// The item is held by another host, or by none.
+    /// The item belongs to another host, or by none.
     Elsewhere,
     /// The server runs or is being started.
     Running { since: Instant },

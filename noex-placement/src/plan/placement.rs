@@ -39,7 +39,7 @@ pub struct Placement {
     /// The items that this host has requested from other hosts, each with the deadline of the
     /// request.
     pub(super) pulled: BTreeMap<ItemId, Instant>,
-    /// Whether any host has held an item yet. From then on, [`Settings::min_hosts`] no longer
+    /// Whether any host has claimed an item yet. From then on, [`Settings::min_hosts`] no longer
     /// applies.
     pub(super) has_begun: bool,
     pub(super) is_stopping: bool,
@@ -121,7 +121,7 @@ impl Placement {
                 was_lost,
             } => self.holder_changed(item, holder, was_lost, now),
             Input::Lost { item, winner } => self.lost(&item, winner, now),
-            Input::Claimed { item, is_held } => self.claimed(item, is_held, now),
+            Input::Claimed { item, is_claimed } => self.claimed(item, is_claimed, now),
             Input::ServerEnded { item, is_restarted } => {
                 self.server_ended(&item, is_restarted, now);
             }

@@ -78,7 +78,7 @@ impl Rig {
     }
 
     fn run(&mut self, item: &ItemId) {
-        self.hold(item, ME);
+        self.set_holder(item, ME);
         assert_eq!(self.claimed(item, true), format!("start {item}"));
     }
 
@@ -127,7 +127,7 @@ impl Rig {
         self.put(Input::HostGone { node: node(host) })
     }
 
-    fn hold(&mut self, item: &ItemId, host: u64) {
+    fn set_holder(&mut self, item: &ItemId, host: u64) {
         let (item, holder, was_lost) = (item.clone(), Some(holder(host)), false);
         let changed = Input::HolderChanged {
             item,
@@ -137,9 +137,9 @@ impl Rig {
         assert_eq!(self.put(changed), "");
     }
 
-    fn claimed(&mut self, item: &ItemId, is_held: bool) -> String {
+    fn claimed(&mut self, item: &ItemId, is_claimed: bool) -> String {
         let item = item.clone();
-        self.put(Input::Claimed { item, is_held })
+        self.put(Input::Claimed { item, is_claimed })
     }
 
     fn ended(&mut self, item: &ItemId) -> String {
@@ -213,7 +213,7 @@ fn a_host_that_has_its_share_claims_after_the_others() {
     let mut rig = Rig::new(2, &items, SETTINGS);
     rig.run(&items[0]);
     rig.run(&items[1]);
-    rig.hold(&items[2], 2);
+    rig.set_holder(&items[2], 2);
     assert_eq!(rig.next(), (1_150, format!("claim {}", items[3])));
 }
 
@@ -277,7 +277,7 @@ fn the_first_item_waits_for_enough_hosts_or_30_s() {
 
     // Another host already runs an item, so this host does not wait for more hosts.
     let mut rig = Rig::new(2, &items, settings);
-    rig.hold(&items[0], 2);
+    rig.set_holder(&items[0], 2);
     assert_eq!(rig.next(), (150, format!("claim {}", items[1])));
 }
 
@@ -371,7 +371,7 @@ fn a_stopping_host_claims_nothing() {
 fn an_offered_item_is_taken_over_unless_it_runs_here() {
     let item = &items(1, 0, 2)[0];
     let mut rig = Rig::new(2, std::slice::from_ref(item), SETTINGS);
-    rig.hold(item, 2);
+    rig.set_holder(item, 2);
     assert_eq!(rig.offered(item), format!("take over {item}"));
     assert_eq!(rig.claimed(item, true), format!("start {item}"));
     assert_eq!(rig.offered(item), format!("refuse {item}"));
@@ -399,7 +399,7 @@ fn a_host_with_too_few_items_asks_for_some_after_30_s_of_calm() {
     rig.now += Duration::from_secs(20);
     rig.host_up(2);
     for item in &items {
-        rig.hold(item, 2);
+        rig.set_holder(item, 2);
     }
     assert_eq!(rig.next(), (30_000, "pull 2 of 2".to_owned()));
     // The items were not handed over in time, so the host asks again.
@@ -441,6 +441,6 @@ fn an_item_that_finished_on_the_losing_side_of_a_partition_is_started_again() {
         holder: Some(loser),
         was_lost: false,
     });
-    rig.hold(item, 3);
+    rig.set_holder(item, 3);
     assert_eq!(rig.claimed(item, true), format!("start {item}"));
 }

@@ -1,4 +1,4 @@
-//! Pure: claims to a name, their age, and which of them holds the name.
+//! Pure: claims to a name, their age, and which of them owns the name.
 //!
 //! The clock is the hybrid logical clock of Kulkarni et al., "Logical Physical Clocks" (2014).
 //! Unlike in the paper, receiving a stamp only advances the clock up to that stamp. The clock moves
@@ -116,7 +116,7 @@ pub struct Claim {
     /// Whether the name is being handed over to another node.
     #[serde(default)]
     is_draining: bool,
-    /// The process that holds the item (its host), if the name belongs to an item.
+    /// The process that owns the item (its host), if the name belongs to an item.
     #[serde(default)]
     pub(crate) host: Option<Pid>,
     /// Whether the item's server has ended and will not be restarted.
@@ -193,7 +193,7 @@ impl Claim {
     }
 }
 
-/// Returns the claim that holds the name. `rank` returns the rank of a node.
+/// Returns the claim that owns the name. `rank` returns the rank of a node.
 ///
 /// If a claim was handed over, the new claim wins over the earlier ones. Otherwise, the claim from
 /// the node with the highest rank wins, and among equal ranks the oldest claim. A claim that a

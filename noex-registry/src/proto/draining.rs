@@ -33,7 +33,7 @@ impl Machine {
                 let claim = self.table.claim(name, self.me);
                 if let Some(claim) = claim.filter(|claim| claim.host.is_none()) {
                     let (name, claim) = (name.clone(), claim.draining(true));
-                    self.hold(Entry::Claim { name, claim });
+                    self.add_local(Entry::Claim { name, claim });
                 }
             }
             Key::Member { .. } => self.release_local(key),

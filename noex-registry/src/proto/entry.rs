@@ -12,7 +12,7 @@ use super::claim::{Claim, is_valid_name};
 /// that announces it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
-    /// A claim to a name. Only one process can hold the name.
+    /// A claim to a name. Only one process can own the name.
     Claim { name: Arc<str>, claim: Claim },
     /// A membership in a group. Each member has an entry of its own.
     Member { group: Arc<str>, pid: Pid },

@@ -24,7 +24,7 @@ pub struct Now {
 pub enum Input {
     /// A process of this node claims a name.
     Register { name: Arc<str>, pid: Pid },
-    /// Release the name, whichever process holds it.
+    /// Release the name, whichever process owns it.
     Unregister { name: Arc<str> },
     /// A process of this node joins a group. It may already be a member.
     Join { group: Arc<str>, pid: Pid },
@@ -46,11 +46,11 @@ pub enum Input {
     /// A host of this node claims several items that have no holder. The claims are announced to
     /// other nodes together.
     ClaimItems { items: Vec<Arc<str>>, host: Pid },
-    /// A process of this node is now the server of an item that this node holds.
+    /// A process of this node is now the server of an item that this node owns.
     RunItem { item: Arc<str>, pid: Pid },
-    /// The server of an item that this node holds has ended and will not be restarted.
+    /// The server of an item that this node owns has ended and will not be restarted.
     FinishItem { item: Arc<str> },
-    /// A host releases an item that it holds.
+    /// A host releases an item that it owns.
     ReleaseItem { item: Arc<str> },
     /// Items of this node are about to be handed over. The nodes in `asked` have to confirm the
     /// announcement.
@@ -106,7 +106,7 @@ pub enum Output {
     Publish {
         name: Arc<str>,
         holder: Option<Pid>,
-        /// Whether the name belongs to an item, which means that a distributed supervisor holds it
+        /// Whether the name belongs to an item, which means that a distributed supervisor owns it
         /// and can restart its server.
         is_item: bool,
     },
@@ -123,7 +123,7 @@ pub enum Output {
     NotifyWatcher { watcher: Pid, event: GroupEvent },
     /// Post a change of an item to a host of this node.
     NotifyHost { host: Pid, event: ItemEvent },
-    /// The registration was refused, because the process `holder` already holds the name.
+    /// The registration was refused, because the process `holder` already owns the name.
     Refused { holder: Pid },
     /// Start reporting the end of this process, which is on this node.
     Watch { pid: Pid },

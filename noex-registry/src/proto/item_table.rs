@@ -1,4 +1,4 @@
-//! Pure: `Items`, which tracks the holders of all items, and the servers of the items held on this
+//! Pure: `Items`, which tracks the holders of all items, and the servers of the items of this
 //! node.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use noex_core::{Creation, Pid};
 
 use super::claim::ClaimHistory;
 
-/// The node that holds an item (a name that a distributed supervisor holds for a server).
+/// The node that owns an item (a name that a distributed supervisor owns for a server).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ItemHolder {
@@ -66,7 +66,7 @@ pub struct HandedOver {
     pub history: ClaimHistory,
 }
 
-/// The holders of all items in the cluster, and details of the items held on this node.
+/// The holders of all items in the cluster, and details of the items of this node.
 #[derive(Debug, Default)]
 pub(crate) struct Items {
     holders: BTreeMap<Arc<str>, ItemHolder>,
@@ -77,7 +77,7 @@ pub(crate) struct Items {
     hosts: BTreeSet<Pid>,
 }
 
-/// An item that a host of this node holds.
+/// An item that a host of this node owns.
 #[derive(Debug, Default)]
 pub(super) struct LocalItem {
     pub process: Option<Pid>,
@@ -153,7 +153,7 @@ impl Items {
         self.hosts.iter().copied()
     }
 
-    /// Returns the items that this node holds.
+    /// Returns the items that this node owns.
     pub(super) fn local(&self) -> impl Iterator<Item = &Arc<str>> {
         self.local.keys()
     }
@@ -177,7 +177,7 @@ impl Items {
             .collect()
     }
 
-    /// Returns `true` if this node holds at least one item.
+    /// Returns `true` if this node owns at least one item.
     pub(crate) fn has_local(&self) -> bool {
         !self.local.is_empty()
     }

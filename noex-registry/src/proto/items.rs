@@ -1,4 +1,4 @@
-//! Pure: items, which are names that a host holds for the servers that it runs.
+//! Pure: items, which are names that a host owns for the servers that it runs.
 //!
 //! A host is a process of a distributed supervisor. It claims an item before it starts the item's
 //! server, and keeps the claim while it restarts the server. Other names of this server share the
@@ -41,7 +41,7 @@ impl Machine {
         };
         self.items.add_local(Arc::clone(&item));
         let claim = Claim::of_host(host, history);
-        self.hold(Entry::Claim { name: item, claim });
+        self.add_local(Entry::Claim { name: item, claim });
     }
 
     /// Returns `true` if this node may claim items that appear to have no holder. This is not
@@ -51,7 +51,7 @@ impl Machine {
     }
 
     /// Records that the local process `pid` is the server of an item. Outputs `Refused` instead if
-    /// this node no longer holds the item.
+    /// this node no longer owns the item.
     pub(super) fn run_item(&mut self, item: Arc<str>, pid: Pid) {
         let claim = self.table.claim(&item, self.me).copied();
         let Some(claim) = claim.filter(|_| self.items.is_local(&item)) else {
@@ -62,7 +62,7 @@ impl Machine {
         self.items.server_started(&item, pid);
         self.outputs.push_back(Output::Watch { pid });
         let claim = claim.with_pid(pid);
-        self.hold(Entry::Claim { name: item, claim });
+        self.add_local(Entry::Claim { name: item, claim });
     }
 
     /// If the process `pid` is the server of an item, returns the claim of the item, which all
@@ -117,7 +117,7 @@ impl Machine {
         self.ask_to_confirm(asked, request);
     }
 
-    /// Releases an item that this node holds, together with all other names of the item's server.
+    /// Releases an item that this node owns, together with all other names of the item's server.
     pub(super) fn release_item(&mut self, item: Arc<str>) {
         let aliases = self.forget_item(&item);
         for name in [item].into_iter().chain(aliases) {
@@ -125,7 +125,7 @@ impl Machine {
         }
     }
 
-    /// Releases a name held on this node. Does nothing if the name is an item, because only its
+    /// Releases a name of this node. Does nothing if the name is an item, because only its
     /// host may release an item.
     pub(super) fn unregister_local(&mut self, name: Arc<str>) {
         if self.items.is_local(&name) {
@@ -140,7 +140,7 @@ impl Machine {
         self.release_local(&Key::Name(name));
     }
 
-    /// Handles the loss of a name that a host of this node held.
+    /// Handles the loss of a name that a host of this node owned.
     pub(super) fn item_lost(&mut self, name: &Arc<str>, lost: &Claim, winner: &Claim) {
         let Some(host) = lost.host.filter(|_| self.items.is_local(name)) else {
             return;
@@ -200,7 +200,7 @@ impl Machine {
     fn change_item_claim(&mut self, name: Arc<str>, change: impl Fn(Claim) -> Claim) {
         if let Some(claim) = self.table.claim(&name, self.me) {
             let claim = change(*claim);
-            self.hold(Entry::Claim { name, claim });
+            self.add_local(Entry::Claim { name, claim });
         }
     }
 }

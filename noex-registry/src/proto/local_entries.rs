@@ -36,7 +36,7 @@ impl LocalEntries {
         self.version = self.version.max(1);
     }
 
-    pub(crate) fn hold(&mut self, entry: Entry) {
+    pub(crate) fn add(&mut self, entry: Entry) {
         let entries = self.entries.entry(entry.owner()).or_default();
         entries.insert(entry.key(), 1);
         self.changes.push(Change::Held(entry));

@@ -250,7 +250,7 @@ impl Machine {
             self.evict(&name, former.pid, pid);
         }
         self.items.add_alias(pid, &name);
-        self.hold(Entry::Claim { name, claim });
+        self.add_local(Entry::Claim { name, claim });
     }
 
     fn unregister(&mut self, name: Arc<str>) {
@@ -277,7 +277,7 @@ impl Machine {
         }
         let entry = Entry::Member { group, pid };
         if !self.local.increment_count(pid, &entry.key()) {
-            self.hold(entry);
+            self.add_local(entry);
         }
     }
 
@@ -323,7 +323,7 @@ impl Machine {
 
     /// Compares versions with a neighbour that may have missed entries of this node.
     ///
-    /// If this node is starting, or if it holds items and the neighbour has just come up, this node
+    /// If this node is starting, or if it owns items and the neighbour has just come up, this node
     /// also sends its entries at once, which saves three messages. The neighbour needs them
     /// urgently: it claims no items until it knows the entries of a new node, and it may be running
     /// duplicates of this node's items.
@@ -425,7 +425,7 @@ impl Machine {
             self.release_local(&Key::Rank);
         } else {
             let node = Pid::new(self.me, 0);
-            self.hold(Entry::Rank { node, rank });
+            self.add_local(Entry::Rank { node, rank });
         }
     }
 
@@ -452,11 +452,11 @@ impl Machine {
     }
 
     /// Adds an entry of a process of this node.
-    pub(super) fn hold(&mut self, entry: Entry) {
+    pub(super) fn add_local(&mut self, entry: Entry) {
         let key = entry.key();
         self.watch(entry.owner());
         self.table.insert(&entry);
-        self.local.hold(entry);
+        self.local.add(entry);
         self.publish(&key);
     }
 

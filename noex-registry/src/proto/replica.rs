@@ -63,7 +63,7 @@ impl Replica {
     /// the last input or time-out. Returns `None` after a pause, until this node knows whether
     /// other nodes have replaced these servers.
     #[must_use]
-    pub fn lease(&self) -> Option<Duration> {
+    pub fn permit(&self) -> Option<Duration> {
         (!self.machine.is_syncing_after_pause()).then_some(self.pause_max)
     }
 

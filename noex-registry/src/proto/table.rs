@@ -65,7 +65,7 @@ impl Table {
         claims.iter().find(|claim| claim.origin() == origin)
     }
 
-    /// Returns the claim that holds the name.
+    /// Returns the claim that owns the name.
     pub(crate) fn winner(&self, name: &str) -> Option<&Claim> {
         let rank_of = |node| self.ranks.get(&node).copied().unwrap_or(RANK_MAX);
         winner(self.names.get(name)?, rank_of)

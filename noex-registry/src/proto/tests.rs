@@ -24,7 +24,7 @@ const WALL: Duration = Duration::from_secs(1_000_000);
 /// A message size limit that is so large that only the number of entries limits a message.
 const MESSAGE_SIZE_MAX: usize = 16 << 20;
 
-/// The serial number in the pid of each node's host, the process that holds the node's items.
+/// The serial number in the pid of each node's host, the process that owns the node's items.
 const HOST: u64 = 1_000;
 
 /// The number of the node that is the only neighbour of the machine under test. It never sends
@@ -446,7 +446,7 @@ fn a_registration_is_watched_and_flooded() {
 }
 
 #[test]
-fn a_name_that_is_held_is_refused_but_to_its_holder() {
+fn a_name_that_is_taken_is_refused_but_to_its_holder() {
     let mut node = Node::new(1);
     node.register("a", pid(1, 1));
     assert_eq!(node.register("a", pid(1, 1)), []);
@@ -709,7 +709,7 @@ fn members_are_fetched_in_parts_like_names() {
 }
 
 #[test]
-fn a_node_withdraws_all_that_its_processes_hold_in_deltas_which_fit() {
+fn a_node_withdraws_all_that_its_processes_own_in_deltas_which_fit() {
     let mut node = Node::with_peers(1, &[2]);
     node.message(joined(2, 0, "g", pid(2, 1)));
     node.register("a", pid(1, 1));
@@ -1221,7 +1221,7 @@ fn confirmed(version: u64) -> Message {
 }
 
 #[test]
-fn a_draining_claim_holds_a_name_only_if_there_is_no_other() {
+fn a_draining_claim_owns_a_name_only_if_there_is_no_other() {
     let old = claim(1, 1, 1);
     assert_eq!(winner(&[old.draining(true)]), Some(&old.draining(true)));
     let claims = [old.draining(true), claim(2, 1, 3), claim(3, 1, 2)];
@@ -1247,7 +1247,7 @@ fn a_node_that_drains_keeps_its_names_until_others_take_them_and_leaves_its_grou
         |change| matches!(change, Change::Held(Entry::Claim { claim, .. }) if claim.is_draining()),
     );
     assert_eq!(draining.count(), 2);
-    // Another node takes one of the names. The process that held it keeps running.
+    // Another node takes one of the names. The process that owned it keeps running.
     let outputs = node.message(claimed(2, 0, &[("a", claim(2, 1, 2_000_000))]));
     assert_eq!(evicted(&outputs), []);
     assert_eq!(node.holder("a"), Some(pid(2, 1)));
@@ -1271,16 +1271,16 @@ fn a_node_that_drains_keeps_its_names_until_others_take_them_and_leaves_its_grou
 #[test]
 fn a_name_on_a_draining_node_has_no_holder_and_is_awaited_until_it_is_taken() {
     let mut node = Node::with_peers(1, &[2, 3]);
-    let held = claim(2, 1, 1);
-    node.message(claimed(2, 0, &[("a", held), ("b", held)]));
-    let outputs = node.message(claimed(2, 1, &[("a", held.draining(true))]));
+    let owned = claim(2, 1, 1);
+    node.message(claimed(2, 0, &[("a", owned), ("b", owned)]));
+    let outputs = node.message(claimed(2, 1, &[("a", owned.draining(true))]));
     assert_eq!(outputs, [awaited("a", true)]);
     assert_eq!(node.holders.get("a"), None);
     // A process of this node takes one name, and a process of a third node takes the other.
     let outputs = node.register("a", pid(1, 1));
     assert!(outputs.contains(&awaited("a", false)), "{outputs:?}");
     assert_eq!(node.holder("a"), Some(pid(1, 1)));
-    node.message(claimed(2, 2, &[("b", held.draining(true))]));
+    node.message(claimed(2, 2, &[("b", owned.draining(true))]));
     let outputs = node.message(claimed(3, 0, &[("b", claim(3, 1, 9))]));
     assert_eq!(outputs, [awaited("b", false)]);
     assert_eq!(node.holder("b"), Some(pid(3, 1)));
@@ -1290,8 +1290,8 @@ fn a_name_on_a_draining_node_has_no_holder_and_is_awaited_until_it_is_taken() {
 fn a_name_is_awaited_for_5_s_after_the_node_that_drained_is_gone() {
     for is_taken in [false, true] {
         let mut node = Node::with_peers(1, &[2, 3]);
-        let held = claim(2, 1, 1).draining(true);
-        node.message(claimed(2, 0, &[("a", held)]));
+        let owned = claim(2, 1, 1).draining(true);
+        node.message(claimed(2, 0, &[("a", owned)]));
         // The name is awaited as long as the node is draining.
         node.advance(Duration::from_secs(60));
         let gone = creation(2);
@@ -1308,7 +1308,7 @@ fn a_name_is_awaited_for_5_s_after_the_node_that_drained_is_gone() {
 }
 
 #[test]
-fn a_name_that_was_held_by_a_node_which_did_not_drain_is_not_awaited() {
+fn a_name_that_was_owned_by_a_node_which_did_not_drain_is_not_awaited() {
     let mut node = Node::with_peers(1, &[2]);
     node.message(claimed(2, 0, &[("a", claim(2, 1, 1))]));
     let gone = creation(2);
@@ -1490,7 +1490,7 @@ fn an_item_is_handed_over_with_the_names_of_its_process() {
     assert_eq!(
         new.machine.local_claim(ITEM),
         None,
-        "node 3 does not hold the item"
+        "node 3 does not own the item"
     );
     new.input(take_over(1));
     assert_eq!(new.machine.local_claim(ITEM), Some(history));
@@ -1882,17 +1882,17 @@ fn three_nodes_on_a_bad_network_end_with_one_holder_for_each_name_and_the_same_g
             assert_eq!(&node.holders, first, "seed {seed}");
             assert_eq!(node.groups, groups, "seed {seed}");
         }
-        let mut held = BTreeSet::new();
+        let mut owned = BTreeSet::new();
         for (at, node) in &simulation.nodes {
             for pid in node.machine.watched() {
                 assert_eq!(pid.creation(), creation(*at), "seed {seed}");
-                held.insert(pid);
+                owned.insert(pid);
             }
         }
         // Only current holders and group members still have entries: all losing claims are gone.
         let holders: BTreeSet<Pid> = first.values().copied().collect();
         let members: BTreeSet<Pid> = groups.values().flatten().copied().collect();
-        assert_eq!(held, &holders | &members, "seed {seed}");
+        assert_eq!(owned, &holders | &members, "seed {seed}");
         assert!(holders.is_subset(&simulation.alive), "seed {seed}");
         names += holders.len();
         places += members.len();

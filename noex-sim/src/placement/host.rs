@@ -152,16 +152,16 @@ impl World {
         match output {
             Output::Claim(item) => {
                 self.trace(|| format!("n{node} claims {item}"));
-                let is_held = self.claim(node, &item, None);
-                self.place(node, Input::Claimed { item, is_held });
+                let is_claimed = self.claim(node, &item, None);
+                self.place(node, Input::Claimed { item, is_claimed });
             }
             Output::TakeOver { item, offer } => {
                 let Offer { from, history, .. } = offer;
-                let is_held = self.claim(node, &item, Some(HandedOver { from, history }));
-                if !is_held {
+                let is_claimed = self.claim(node, &item, Some(HandedOver { from, history }));
+                if !is_claimed {
                     self.refuse(node, Arc::clone(&item), offer);
                 }
-                self.place(node, Input::Claimed { item, is_held });
+                self.place(node, Input::Claimed { item, is_claimed });
             }
             Output::Refuse { item, offer } => self.refuse(node, item, offer),
             Output::Start(item) => self.start_server(node, item),
@@ -188,11 +188,11 @@ impl World {
             Output::TakeBack { item, attempts } => {
                 let from = self.nodes[node].peer.creation;
                 let history = self.nodes[node].registry.local_claim(&item);
-                let is_held = history.is_some_and(|history| {
+                let is_claimed = history.is_some_and(|history| {
                     let history = history.handed_over(attempts + 1);
                     self.claim(node, &item, Some(HandedOver { from, history }))
                 });
-                self.place(node, Input::Claimed { item, is_held });
+                self.place(node, Input::Claimed { item, is_claimed });
             }
             Output::Finish(item) => self.input(node, RegistryInput::FinishItem { item }),
             Output::Release(item) => self.input(node, RegistryInput::ReleaseItem { item }),

@@ -16,7 +16,7 @@ use noex_registry::Item;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
-use super::held_name::FailedStart;
+use super::taken_name::FailedStart;
 use crate::{Restart, Shutdown};
 
 /// The name of a child within its supervisor.

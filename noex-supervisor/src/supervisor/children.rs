@@ -19,7 +19,7 @@ use crate::{Restart, RestartDelay};
 ///      └───────────────────┘   └─────────────────────┘
 ///       not restarted, or stopped       started
 ///
-///              another process holds its name
+///              another process owns its name
 ///   any state ────────────────────────────────►  Standby  ───────────►  Running
 ///                                                          name is free
 /// ```
@@ -30,7 +30,7 @@ pub enum ChildState {
     Running(Pid),
     /// The child has ended and will be restarted.
     Restarting,
-    /// Another process holds the child's cluster-wide name, usually on another node that runs the
+    /// Another process owns the child's cluster-wide name, usually on another node that runs the
     /// same program. The child starts when the name is free.
     Standby,
     /// The child was stopped, or has ended and is not restarted.

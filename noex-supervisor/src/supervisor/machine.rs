@@ -15,7 +15,7 @@ use noex_gen_server::store::is_lease_lost;
 use super::child_spec::{ChildId, ChildSpec};
 use super::children::{Child, ChildState, Children};
 use super::error::Answer;
-use super::held_name::HeldName;
+use super::taken_name::TakenName;
 use crate::intensity::Intensity;
 use crate::schedule::Schedule;
 use crate::{AutoShutdown, Restart, RestartDelay, Shutdown, Strategy};
@@ -53,7 +53,7 @@ impl Machine {
             Input::Begin(specs) => self.begin(specs),
             Input::Started(pid) => self.started(pid, now),
             Input::StartIgnored => self.start_ignored(),
-            Input::NameHeld(name) => self.name_held(name, now),
+            Input::NameTaken(name) => self.name_taken(name, now),
             Input::NameReleased(id) => {
                 if self.state(&id) == Some(ChildState::Standby) {
                     self.schedule.set(id, now);
@@ -193,7 +193,7 @@ impl Machine {
         }
     }
 
-    fn name_held(&mut self, name: HeldName, now: Instant) {
+    fn name_taken(&mut self, name: TakenName, now: Instant) {
         match self.work {
             Work::Starting | Work::Restarting(_) => {
                 if let Some(Step::Start(id)) = self.in_flight.take() {
@@ -283,7 +283,7 @@ impl Machine {
     }
 
     /// Handles a child that has lost its cluster-wide name to another process. The child is started
-    /// again at once. If another process still holds the name, the child then waits until the name
+    /// again at once. If another process still owns the name, the child then waits until the name
     /// is free.
     fn name_lost(&mut self, id: ChildId, now: Instant) {
         self.children.set_state(&id, ChildState::Standby);
@@ -432,8 +432,8 @@ pub(super) enum Input {
     Started(Pid),
     /// The start in progress has ended, because the child has nothing to do.
     StartIgnored,
-    /// The start in progress has failed, because another process holds the child's name.
-    NameHeld(HeldName),
+    /// The start in progress has failed, because another process owns the child's name.
+    NameTaken(TakenName),
     /// The name that this child is waiting for has become free.
     NameReleased(ChildId),
     /// The start in progress has failed.
@@ -471,7 +471,7 @@ pub(super) enum Output {
     StopAll(Vec<(Pid, Shutdown)>),
     /// Wait until the child's name is free. Stop waiting if the child is no longer in the state
     /// `Standby`.
-    StandBy(ChildId, HeldName),
+    StandBy(ChildId, TakenName),
     /// Reply to the current request.
     Answer(Answer),
     /// End the supervisor. All its children have ended.

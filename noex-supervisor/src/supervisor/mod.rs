@@ -1,6 +1,6 @@
 //! `Supervisor` and its variants, which keep the children of one node running.
 
-pub(crate) mod held_name;
+pub(crate) mod taken_name;
 pub(crate) mod child_spec;
 mod children;
 mod machine;

@@ -26,7 +26,7 @@ use crate::{AutoShutdown, RestartDelay, Strategy};
 /// the supervisor was started with a link, for example as the child of another one. If it is
 /// killed, its children end too, because they are linked to it.
 ///
-/// If another process holds the [`Global`](noex_registry::Global) name of a child, the child does
+/// If another process owns the [`Global`](noex_registry::Global) name of a child, the child does
 /// not start until the name is free. So several nodes can run the same program: one node runs the
 /// child, and another one takes over when this node or the child ends. Such a start does not count
 /// as a restart, and does not affect other children.

@@ -13,8 +13,8 @@ use tokio::time::Instant;
 use super::child_spec::{ChildId, ChildSpec};
 use super::children::{ChildState, Children};
 use super::error::Answer;
-use super::held_name::{FailedStart, HeldName};
 use super::machine::{AfterExit, Input, Machine, Output};
+use super::taken_name::{FailedStart, TakenName};
 use crate::machine_timer::{MachineTimer, Tick};
 use crate::root_failure::gave_up;
 use crate::stop_child::{stop_child, stop_children};
@@ -175,13 +175,13 @@ impl Shell {
         outcome
     }
 
-    fn stand_by(&mut self, child: ChildId, held: HeldName) {
-        let HeldName {
+    fn stand_by(&mut self, child: ChildId, taken: TakenName) {
+        let TakenName {
             name,
             holder,
             node,
             released,
-        } = held;
+        } = taken;
         if holder.creation() == node {
             tracing::warn!(
                 supervisor = %self.pid, %child, %name, %holder,
@@ -228,7 +228,7 @@ impl Shell {
                     }
                     Input::Started(pid)
                 }
-                Err(FailedStart::NameHeld(name)) => Input::NameHeld(name),
+                Err(FailedStart::NameTaken(name)) => Input::NameTaken(name),
                 Err(FailedStart::Other(StartError::Init(ExitReason::Normal))) => {
                     tracing::debug!(%supervisor, %child, "child has nothing to do");
                     Input::StartIgnored

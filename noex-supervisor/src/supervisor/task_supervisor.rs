@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use super::child_spec::{ChildSpec, StartFuture};
 use super::dynamic::{DynamicSupervisor, DynamicSupervisorBuilder, DynamicSupervisorClient};
 use super::error::StartChildError;
-use super::held_name::FailedStart;
+use super::taken_name::FailedStart;
 use crate::{Restart, Shutdown};
 
 /// A supervisor for tasks, with a local name. When it ends, it asks its tasks to end, and kills

@@ -166,8 +166,8 @@ impl Graph {
             names.iter().map(|name| machine.holder(name)).collect()
         };
         let first = holders(&self.machines[0]);
-        let all_held = first.iter().all(Option::is_some);
-        all_held
+        let all_owned = first.iter().all(Option::is_some);
+        all_owned
             && self
                 .machines
                 .iter()
@@ -204,8 +204,8 @@ impl Graph {
                 }
                 Output::Send { to, message } => self.send(at, to, message),
                 Output::Synced => {
-                    let is_held = self.machines[at].holder(WANTED).is_some();
-                    self.synced.insert(at, is_held);
+                    let is_claimed = self.machines[at].holder(WANTED).is_some();
+                    self.synced.insert(at, is_claimed);
                 }
                 Output::Publish { .. }
                 | Output::SetAwaited { .. }

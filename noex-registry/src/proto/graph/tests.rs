@@ -112,7 +112,10 @@ fn a_starting_node_finds_a_name_even_if_only_a_distant_node_was_running() {
         graph.start_together(1);
         graph.run(Duration::from_millis(500));
         assert_eq!(graph.synced.len(), size - 1, "seed {seed}");
-        assert!(graph.synced.values().all(|is_held| *is_held), "seed {seed}");
+        assert!(
+            graph.synced.values().all(|is_claimed| *is_claimed),
+            "seed {seed}"
+        );
     }
 }
 

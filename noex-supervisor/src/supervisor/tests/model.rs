@@ -20,8 +20,8 @@ pub(super) enum StartResult {
     Started,
     Failed,
     Ignored,
-    /// Another process holds the child's name.
-    NameHeld,
+    /// Another process owns the child's name.
+    NameTaken,
 }
 
 /// Why a process ended.
@@ -153,7 +153,7 @@ impl Model {
             self.add(spec.clone());
             match self.start(&spec.id) {
                 StartResult::Started | StartResult::Ignored => {}
-                StartResult::NameHeld => self.stand_by(&spec.id, None),
+                StartResult::NameTaken => self.stand_by(&spec.id, None),
                 StartResult::Failed => return self.end("gives up"),
             }
         }
@@ -217,7 +217,7 @@ impl Model {
         }
         match self.start(id) {
             StartResult::Started | StartResult::Ignored => {}
-            StartResult::NameHeld => self.stand_by(id, None),
+            StartResult::NameTaken => self.stand_by(id, None),
             StartResult::Failed if first.spec.restart == Restart::Temporary => {
                 self.mark_stopped(id);
             }
@@ -241,7 +241,7 @@ impl Model {
         }
         let id = spec.id.clone();
         self.add(spec);
-        if [StartResult::Failed, StartResult::NameHeld].contains(&self.start_on_request(&id)) {
+        if [StartResult::Failed, StartResult::NameTaken].contains(&self.start_on_request(&id)) {
             self.children.retain(|child| child.spec.id != id);
         }
     }
@@ -343,7 +343,7 @@ impl Model {
                 self.done.push(format!("+{id}"));
             }
             StartResult::Failed => self.done.push(format!("!{id}")),
-            StartResult::NameHeld => self.done.push(format!("~{id}")),
+            StartResult::NameTaken => self.done.push(format!("~{id}")),
             StartResult::Ignored => {
                 self.mark_stopped(id);
                 self.done.push(format!("?{id}"));
@@ -358,7 +358,7 @@ impl Model {
             StartResult::Started => Answer::Started(pid(self.pids)),
             StartResult::Failed => Answer::Failed(StartError::Timeout),
             StartResult::Ignored => Answer::Ignored,
-            StartResult::NameHeld => Answer::Failed(StartError::AlreadyStarted(holder())),
+            StartResult::NameTaken => Answer::Failed(StartError::AlreadyStarted(holder())),
         });
         start_result
     }
@@ -399,7 +399,7 @@ impl Model {
             }
             match self.start(other) {
                 StartResult::Started | StartResult::Ignored => {}
-                StartResult::NameHeld => self.stand_by(other, None),
+                StartResult::NameTaken => self.stand_by(other, None),
                 StartResult::Failed => {
                     // The next attempt begins with the child that failed to start, not with the
                     // child that caused the restart.

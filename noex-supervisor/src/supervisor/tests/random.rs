@@ -9,7 +9,7 @@ use noex_gen_server::StartError;
 use proptest::prelude::*;
 
 use super::model::{Cause, Model, Settings, Spec, StartResult, StartResults, pid};
-use super::rig::{crash, held_by, holder, spec};
+use super::rig::{crash, holder, spec, taken_by};
 use crate::intensity::Intensity;
 use crate::supervisor::child_spec::ChildSpec;
 use crate::supervisor::children::ChildState;
@@ -165,9 +165,9 @@ impl Harness {
                 done.push(format!("?{id}"));
                 Input::StartIgnored
             }
-            StartResult::NameHeld => {
+            StartResult::NameTaken => {
                 done.push(format!("~{id}"));
-                Input::NameHeld(held_by(holder()))
+                Input::NameTaken(taken_by(holder()))
             }
         }
     }
@@ -431,7 +431,7 @@ fn step() -> impl Strategy<Value = Step> {
         StartResult::Started,
         StartResult::Failed,
         StartResult::Ignored,
-        StartResult::NameHeld,
+        StartResult::NameTaken,
     ];
     let start_result = prop::sample::select(start_results.to_vec());
     let event = prop_oneof![

@@ -11,8 +11,8 @@ use crate::Strategy;
 use crate::supervisor::child_spec::ChildSpec;
 use crate::supervisor::children::ChildState;
 use crate::supervisor::error::Answer;
-use crate::supervisor::held_name::HeldName;
 use crate::supervisor::machine::{Input, Machine, Output, Rules};
+use crate::supervisor::taken_name::TakenName;
 
 struct Dummy;
 
@@ -34,29 +34,29 @@ pub(super) fn spec(id: &str) -> ChildSpec {
     ChildSpec::new(id, || Dummy::start(()))
 }
 
-/// Returns a `HeldName` for a name that the process `holder` holds.
-pub(super) fn held_by(holder: Pid) -> HeldName {
-    HeldName {
-        name: "held".into(),
+/// Returns a `TakenName` for a name that the process `holder` owns.
+pub(super) fn taken_by(holder: Pid) -> TakenName {
+    TakenName {
+        name: "taken".into(),
         holder,
         node: Creation::from_bits(1),
         released: Box::pin(std::future::pending()),
     }
 }
 
-/// Returns the process that holds the names of the children in [`Rig::held`].
+/// Returns the process that owns the names of the children in [`Rig::taken`].
 pub(super) fn holder() -> Pid {
     Pid::new(Creation::from_bits(2), 1)
 }
 
 /// A machine, and a shell that performs its outputs. All starts succeed, except those of the
-/// children in `broken`, `idle` and `held`.
+/// children in `broken`, `idle` and `taken`.
 pub(super) struct Rig {
     pub(super) machine: Machine,
     pub(super) broken: BTreeSet<&'static str>,
     pub(super) idle: BTreeSet<&'static str>,
-    /// The children that can't start because another process holds their name.
-    pub(super) held: BTreeSet<&'static str>,
+    /// The children that can't start because another process owns their name.
+    pub(super) taken: BTreeSet<&'static str>,
     pids: u64,
     pub(super) now: Instant,
     answer: Option<Answer>,
@@ -76,7 +76,7 @@ impl Rig {
             machine: Machine::new(rules),
             broken: BTreeSet::new(),
             idle: BTreeSet::new(),
-            held: BTreeSet::new(),
+            taken: BTreeSet::new(),
             pids: 0,
             now: tokio::time::Instant::now().into_std(),
             answer: None,
@@ -91,7 +91,7 @@ impl Rig {
     }
 
     /// Handles an input and returns the resulting actions: `+a` is a start, `!a` a failed start,
-    /// `?a` a start that is ignored, `~a` a start that fails because another process holds the
+    /// `?a` a start that is ignored, `~a` a start that fails because another process owns the
     /// name, `=a` the request to wait for that name, and `-a` a stop.
     pub(super) fn put(&mut self, input: Input) -> String {
         self.machine.handle_input(input, self.now);
@@ -116,9 +116,9 @@ impl Rig {
                     done.push(format!("?{id}"));
                     Input::StartIgnored
                 }
-                Output::Start(id) if self.held.contains(&*id) => {
+                Output::Start(id) if self.taken.contains(&*id) => {
                     done.push(format!("~{id}"));
-                    Input::NameHeld(held_by(holder()))
+                    Input::NameTaken(taken_by(holder()))
                 }
                 Output::StandBy(id, name) => {
                     assert_eq!(name.holder, holder());

@@ -1,4 +1,4 @@
-//! Children with a cluster-wide name that another process holds.
+//! Children with a cluster-wide name that another process owns.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn standing_by(strategy: Strategy) -> Rig {
         intensity: Intensity::new(0, Duration::from_secs(5)),
         ..Rules::default()
     });
-    rig.held.insert("b");
+    rig.taken.insert("b");
     let specs = ["a", "b", "c"].map(spec).into();
     assert_eq!(rig.put(Input::Begin(specs)), "+a ~b =b +c");
     assert_eq!(rig.state("b"), Some(ChildState::Standby));
@@ -28,7 +28,7 @@ fn standing_by(strategy: Strategy) -> Rig {
 }
 
 #[test]
-fn a_child_stands_by_while_its_name_is_held_and_then_starts_alone() {
+fn a_child_stands_by_while_its_name_is_taken_and_then_starts_alone() {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
@@ -39,7 +39,7 @@ fn a_child_stands_by_while_its_name_is_held_and_then_starts_alone() {
         // Another process has taken the name before `b` could start.
         assert_eq!(rig.put(Input::NameReleased("b".into())), "");
         assert_eq!(rig.time_out(), "~b =b");
-        rig.held.clear();
+        rig.taken.clear();
         assert_eq!(rig.put(Input::NameReleased("b".into())), "");
         assert_eq!(rig.time_out(), "+b");
         assert_eq!(rig.machine.poll_timeout(), None);
@@ -54,7 +54,7 @@ fn a_child_that_loses_its_name_stands_by_without_a_restart() {
         Strategy::RestForOne,
     ] {
         let mut rig = standing_by(strategy);
-        rig.held.insert("a");
+        rig.taken.insert("a");
         assert_eq!(rig.exit("a", ExitReason::NameConflict(holder())), "");
         assert_eq!(rig.state("a"), Some(ChildState::Standby));
         assert_eq!(rig.time_out(), "~a =a");
@@ -77,7 +77,7 @@ fn a_child_that_loses_its_name_during_its_start_stands_by() {
 #[test]
 fn a_child_that_stands_by_is_not_started_with_the_others() {
     let mut rig = Rig::new(Strategy::OneForAll);
-    rig.held.insert("b");
+    rig.taken.insert("b");
     let specs = ["a", "b", "c"].map(spec).into();
     assert_eq!(rig.put(Input::Begin(specs)), "+a ~b =b +c");
     assert_eq!(rig.exit("a", crash()), "-c +a +c");
@@ -86,9 +86,9 @@ fn a_child_that_stands_by_is_not_started_with_the_others() {
 }
 
 #[test]
-fn a_restart_that_finds_the_name_held_is_the_last_one() {
+fn a_restart_that_finds_the_name_taken_is_the_last_one() {
     let mut rig = Rig::begun(Strategy::OneForAll, ["a", "b", "c"].map(spec));
-    rig.held.insert("a");
+    rig.taken.insert("a");
     assert_eq!(rig.exit("a", crash()), "-c -b ~a =a +b +c");
     assert_eq!(rig.state("a"), Some(ChildState::Standby));
     assert_eq!(rig.machine.poll_timeout(), None);
@@ -110,7 +110,7 @@ fn a_child_that_stands_by_has_no_pending_restart() {
     for id in ["a", "b"] {
         assert_eq!(rig.exit(id, crash()), "");
     }
-    rig.held.insert("b");
+    rig.taken.insert("b");
     rig.now += second;
     assert_eq!(rig.time_out(), "+a ~b =b");
     assert_eq!(rig.machine.poll_timeout(), None);
@@ -127,10 +127,10 @@ fn a_start_after_a_standby_that_fails_is_followed_by_restarts() {
             restart_delay: delay,
             ..Rules::default()
         });
-        rig.held.insert("a");
+        rig.taken.insert("a");
         let specs = vec![spec("a").restart(restart)];
         assert_eq!(rig.put(Input::Begin(specs)), "~a =a");
-        rig.held.clear();
+        rig.taken.clear();
         rig.broken.insert("a");
         rig.put(Input::NameReleased("a".into()));
         assert_eq!(rig.time_out(), "!a");
@@ -160,10 +160,10 @@ fn a_child_that_stands_by_can_be_terminated() {
 }
 
 #[test]
-fn a_start_by_request_fails_if_the_name_is_held() {
+fn a_start_by_request_fails_if_the_name_is_taken() {
     let mut rig = standing_by(Strategy::OneForOne);
     let failed = || Answer::Failed(StartError::AlreadyStarted(holder()));
-    rig.held.insert("d");
+    rig.taken.insert("d");
     let asked = rig.request(Input::StartChild(spec("d")));
     assert_eq!(asked, ("~d".into(), failed()));
     assert_eq!(rig.state("d"), None);

@@ -1,4 +1,4 @@
-//! `HeldName`: a cluster-wide name that a child needs, but that another process holds.
+//! `TakenName`: a cluster-wide name that a child needs, but that another process owns.
 
 use std::fmt;
 
@@ -6,8 +6,8 @@ use noex_core::process::{Contained, catch};
 use noex_core::{Creation, ExitReason, LocalNode, Pid};
 use noex_gen_server::{HolderChange, Name, StartError};
 
-/// A cluster-wide name that another process holds, which prevented a child from starting.
-pub struct HeldName {
+/// A cluster-wide name that another process owns, which prevented a child from starting.
+pub struct TakenName {
     /// The `Debug` output of the name.
     pub(super) name: String,
     pub(super) holder: Pid,
@@ -22,7 +22,7 @@ pub struct HeldName {
 #[non_exhaustive]
 pub enum FailedStart {
     /// Another process has a name of the child.
-    NameHeld(HeldName),
+    NameTaken(TakenName),
     /// Any other reason.
     Other(StartError),
 }
@@ -38,7 +38,7 @@ impl FailedStart {
         };
         // The name can be a type of the user, and this code runs in the supervisor.
         match catch(|| Some((name.released(&node, holder)?, format!("{name:?}")))) {
-            Ok(Some((released, name))) => Self::NameHeld(HeldName {
+            Ok(Some((released, name))) => Self::NameTaken(TakenName {
                 name,
                 holder,
                 node: node.creation(),
@@ -50,7 +50,7 @@ impl FailedStart {
     }
 }
 
-impl fmt::Debug for HeldName {
+impl fmt::Debug for TakenName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {}", self.name, self.holder)
     }
@@ -59,7 +59,7 @@ impl fmt::Debug for HeldName {
 impl fmt::Display for FailedStart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NameHeld(held) => write!(f, "another process has its name: {held:?}"),
+            Self::NameTaken(taken) => write!(f, "another process has its name: {taken:?}"),
             Self::Other(error) => error.fmt(f),
         }
     }
