@@ -20,6 +20,7 @@ mod held;
 mod destructors;
 mod init_errors;
 mod remote_start;
+mod released_names;
 
 mod history;
 mod load;

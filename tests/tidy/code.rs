@@ -61,6 +61,22 @@ fn every_crate_takes_the_lints_of_the_workspace() {
     }
 }
 
+#[test]
+fn each_log_line_of_placement_has_a_released_target() {
+    let files = Files::read();
+    let files = files
+        .rust()
+        .filter(|it| it.0.starts_with("noex-placement/"));
+    for (path, text) in files {
+        for name in ["report", "error", "warn", "info", "debug", "trace"] {
+            for arguments in text.split(&format!("{name}!(")).skip(1) {
+                let has_target = arguments.trim_start().starts_with("target: ");
+                assert!(has_target, "{path}: use a target of `log_target.rs`");
+            }
+        }
+    }
+}
+
 /// Returns the texts between backquotes.
 fn quoted(text: &str) -> Vec<&str> {
     text.split('`').skip(1).step_by(2).collect()

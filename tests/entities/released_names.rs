@@ -1,0 +1,80 @@
+//! Log targets and the names of servers are those of the first release, wherever the code is now.
+
+use std::io::{self, Write};
+use std::sync::{Arc, Mutex};
+
+use noex::prelude::*;
+use tokio::time::sleep;
+use tracing::Level;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::prelude::*;
+
+use crate::support::{List, ListClient, host, lists, millis, secs};
+
+#[derive(Default)]
+struct Log(Mutex<String>);
+
+impl Write for &Log {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        *self.0.lock().unwrap() += &String::from_utf8_lossy(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_filter_with_the_released_targets_shows_the_lines_of_hosts_and_entities() {
+    let log = Arc::new(Log::default());
+    let filter = ["noex_entity", "noex_supervisor::distributed"].map(|it| (it, Level::DEBUG));
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false);
+    let _logging = tracing_subscriber::registry()
+        .with(Targets::new().with_targets(filter))
+        .with(lines.with_writer(Arc::clone(&log)))
+        .set_default();
+    // With a single subscriber, `tracing` caches the interest of whichever thread logs first.
+    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
+    let net = lists(&["a"]).await;
+    let child = ChildSpec::task("child", || async {});
+    let supervisor = DistributedSupervisor::builder("s").child(child);
+    net.run_on("a", supervisor.start()).await.unwrap();
+    net.run_on("a", List::of(1).crash()).await.unwrap_err();
+    sleep(secs(1)).await;
+    let log = log.0.lock().unwrap();
+    for line in [
+        "noex_entity::slots: taking slots",
+        "noex_entity::life: entity failed",
+        "noex_supervisor::distributed::children: starting children",
+        "noex_supervisor::distributed::server: child has ended",
+    ] {
+        assert!(log.contains(line), "{line} is not in\n{log}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn inspection_shows_the_released_names_of_hosts_and_keepers() {
+    let net = lists(&["a"]).await;
+    let node = net.node("a");
+    let list = List::of(1);
+    let busy = net.run_on("b", list.copy(2, secs(3)));
+    let seen = async {
+        host(&net, "c").await;
+        sleep(millis(100)).await;
+        let look = async {
+            sleep(secs(2)).await;
+            let pids = node.local().processes().into_iter();
+            let servers = pids.filter_map(|pid| node.local().process_info(pid)?.server);
+            servers.collect::<Vec<_>>()
+        };
+        tokio::join!(net.stop("a"), look).1
+    };
+    let (_copied, servers) = tokio::join!(busy, seen);
+    for name in [
+        "noex_supervisor::distributed::server::DistributedSupervisor",
+        "noex_entity::late_state::Keeper",
+    ] {
+        assert!(servers.contains(&name), "{name} is not in {servers:?}");
+    }
+}
