@@ -141,8 +141,11 @@ where
     let stop = async {
         if is_requested {
             node.prepare_stop();
-            if stopping::request_stop() {
-                drop(timeout(BODY_TIMEOUT, body).await);
+            if stopping::request_stop()
+                && let Ok(result) = timeout(BODY_TIMEOUT, body).await
+            {
+                // This prints an error of `main`. The exit code is that of the request to stop.
+                let _code = result.report();
             }
         }
         node.stop().await;

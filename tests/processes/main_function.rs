@@ -46,6 +46,15 @@ async fn main_can_finish_its_work_if_a_signal_arrives_while_it_does_something_el
     assert!(program.all_lines().contains(&"main has ended".to_owned()));
 }
 
+#[tokio::test]
+async fn an_error_that_main_returns_after_a_signal_is_printed() {
+    let mut program = start(plan().arguments(&["main fails at the end"]));
+    program.signal(Signal::TERM);
+    program.wait_for("status", |line| line.starts_with("status "));
+    assert!(program.leave(), "the exit code is not 0");
+    program.logged(&["the last report was not sent"]).await;
+}
+
 #[test]
 fn signals_that_arrive_together_count_as_one() {
     let mut program = start(plan());

@@ -74,5 +74,8 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
     }
     let _closed = input_closed.await;
     println!("main has ended");
+    if event == "main fails at the end" {
+        return Err("the last report was not sent".into());
+    }
     Ok(())
 }
