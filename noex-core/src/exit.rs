@@ -80,15 +80,7 @@ impl ExitReason {
     /// [sources](Error::source), as in `no settings: can't read a.toml: permission denied`.
     #[must_use]
     pub fn with_causes(error: &(impl Error + ?Sized)) -> Self {
-        let mut text = error.to_string();
-        for cause in successors(error.source(), |&cause| cause.source()).take(CAUSES_MAX) {
-            let cause = cause.to_string();
-            // Many errors repeat their source at the end of their own text.
-            if !text.ends_with(&cause) && !text.contains(&format!(": {cause}: ")) {
-                text = format!("{text}: {cause}");
-            }
-        }
-        Self::Error(text.into())
+        Self::Error(text_with_causes(error).into())
     }
 
     /// Returns `true` for a normal end, a shutdown or a move. If a child ended in this way, a
@@ -121,6 +113,19 @@ impl fmt::Display for ExitReason {
 
 /// Lets `main` return the exit reason of a process as its error.
 impl Error for ExitReason {}
+
+/// Returns the text of `error`, followed by those of its sources.
+pub fn text_with_causes(error: &(impl Error + ?Sized)) -> String {
+    let mut text = error.to_string();
+    for cause in successors(error.source(), |&cause| cause.source()).take(CAUSES_MAX) {
+        let cause = cause.to_string();
+        // Many errors repeat their source at the end of their own text.
+        if !text.ends_with(&cause) && !text.contains(&format!(": {cause}: ")) {
+            text = format!("{text}: {cause}");
+        }
+    }
+    text
+}
 
 impl fmt::Display for Panic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -63,7 +63,7 @@ pub use call::ReplyTo;
 pub use call::{CallError, ReplyAddress};
 pub use codec::{NodeLocal, Wire};
 pub use event::{Event, EventKind};
-pub use exit::{ExitReason, Panic};
+pub use exit::{ExitReason, Panic, text_with_causes};
 pub use id::{CallRef, Creation, MonitorRef, NodeId, NodeIdError, Pid, TimerRef};
 pub use node::{LocalNode, NameError, NodeDownReason, Peer, PeerEvent, WeakNode};
 pub use process::current_pid;

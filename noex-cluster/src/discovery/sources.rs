@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use noex_core::task::spawn_on;
-use noex_core::{EventKind, LocalNode, report};
+use noex_core::{EventKind, LocalNode, report, text_with_causes};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -116,6 +116,7 @@ impl Source {
                 addresses
             }
             Err(error) => {
+                let error = text_with_causes(&*error);
                 if self.is_failing.swap(true, Ordering::Relaxed) {
                     tracing::debug!(
                         source = %self.label, %error,
