@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::ReplyAddress;
 use crate::id::Creation;
 
-/// The maximum number of tracked handles. A limit is needed because nodes with an older version
-/// never report that their calls have ended.
+/// The maximum number of tracked handles. Without a limit, a node that never reports the end of its
+/// calls could use up the memory of this one.
 const HANDLES_MAX: usize = 1 << 18;
 
 /// Maps each reply handle that this node has forwarded to the node that it was sent to, until its
