@@ -550,6 +550,8 @@ pub mod prelude {
         Agent, CallError, Context, ExitReason, Flow, GenServer, Info, Node, ReplyTo, ServerRef,
         StartError, shutdown_signal,
     };
+    #[doc(hidden)]
+    pub use noex_macros::{call, cast};
     pub use serde::{Deserialize, Serialize};
 }
 

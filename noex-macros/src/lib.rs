@@ -91,6 +91,29 @@ pub fn implement(input: TokenStream) -> TokenStream {
 
 /// Runs `expand` with the arguments except `crate = …`, and puts the path of the crate into its
 /// result, in which `__noex` stands for it.
+/// Only runs outside of a server or a protocol. Their macros remove this marker.
+#[doc(hidden)]
+#[proc_macro_attribute]
+pub fn call(_arguments: TokenStream, function: TokenStream) -> TokenStream {
+    misplaced("call", function)
+}
+
+/// See [`macro@call`].
+#[doc(hidden)]
+#[proc_macro_attribute]
+pub fn cast(_arguments: TokenStream, function: TokenStream) -> TokenStream {
+    misplaced("cast", function)
+}
+
+fn misplaced(marker: &str, function: TokenStream) -> TokenStream {
+    let advice = format!(
+        "#[{marker}] only works in the block with #[noex::server], and a server has one such block: \
+         move this handler there, or remove the marker and call the method from a handler"
+    );
+    let function = Tokens::from(function);
+    quote! { ::core::compile_error!(#advice); #function }.into()
+}
+
 fn with_path(arguments: TokenStream, expand: impl FnOnce(Tokens) -> Tokens) -> TokenStream {
     match CratePath::take(arguments.into()) {
         Ok((path, others)) => path.insert(expand(others)).into(),
