@@ -21,6 +21,9 @@ const RAW_JSON: &str = "$serde_json::private::RawValue";
 /// keys and signatures then see no error.
 const READ_SIZE_MAX: usize = 64;
 
+/// With more variants than this, checking UTF-8 is faster than searching for the name.
+const GUESSES_MAX: usize = 8;
+
 /// All uses share this one type, so that the `Deserialize` of a value is only compiled once.
 #[expect(clippy::struct_excessive_bools, reason = "independent observations")]
 pub(super) struct Decoder<'de> {
@@ -36,7 +39,7 @@ pub(super) struct Decoder<'de> {
     /// Whether a part was read without its type, as serde does for its buffers.
     pub(super) has_buffered: bool,
     pub(super) has_ignored: bool,
-    /// The likely name of the next field. Comparing it is faster than checking UTF-8.
+    /// The likely name of the next field or variant. Comparing it is faster than checking UTF-8.
     likely_name: Name,
     reading: Option<&'de Reading<'de>>,
 }
@@ -112,15 +115,22 @@ impl<'de> Decoder<'de> {
             token = self.input.token()?;
         }
         if let Token::Bytes(bytes) = token {
-            self.settle();
-            if self.settled() == self.enough {
-                self.has_seen_enough = true;
-                if bytes.len() > READ_SIZE_MAX {
-                    return Err(Error::STOP);
-                }
-            }
+            self.settle_bytes(bytes)?;
         }
         Ok(token)
+    }
+
+    /// Notes that a byte string is read with its type, which can end a probe.
+    #[inline]
+    fn settle_bytes(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        self.settle();
+        if self.settled() == self.enough {
+            self.has_seen_enough = true;
+            if bytes.len() > READ_SIZE_MAX {
+                return Err(Error::STOP);
+            }
+        }
+        Ok(())
     }
 
     /// Like [`typed`](Self::typed), and faster for an array or a map.
@@ -255,6 +265,14 @@ impl<'de> Decoder<'de> {
         self.depth.enter().map(|()| true)
     }
 
+    /// Takes one of the first `names` as the likely one, by the length and first byte of the next text.
+    #[inline]
+    fn guess_name(&mut self, names: &'static [Name]) {
+        let text = { self.input }.short_text().unwrap_or_default();
+        let fits = |it: &&Name| it.len() == text.len() && it.as_bytes().first() == text.first();
+        self.likely_name = names.iter().take(GUESSES_MAX).find(fits).unwrap_or(&"");
+    }
+
     /// Skips a value.
     fn skip(&mut self) -> Result<(), Error> {
         let mut token = self.input.token()?;
@@ -387,8 +405,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     forward! {
         deserialize_char() => deserialize_str;
         deserialize_string() => deserialize_str;
-        deserialize_bytes() => deserialize_str;
-        deserialize_byte_buf() => deserialize_str;
+        deserialize_byte_buf() => deserialize_bytes;
         deserialize_unit() => deserialize_map;
         deserialize_tuple(usize) => deserialize_seq;
         deserialize_tuple_struct(Name, usize) => deserialize_seq;
@@ -425,6 +442,15 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         }
         let token = self.typed()?;
         self.visit(token, visitor)
+    }
+
+    #[inline]
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let Some(bytes) = self.input.short_bytes() else {
+            return self.deserialize_str(visitor);
+        };
+        self.settle_bytes(bytes)?;
+        visitor.visit_borrowed_bytes(bytes)
     }
 
     #[inline]
@@ -508,10 +534,11 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         _name: Name,
-        _variants: &'static [Name],
+        variants: &'static [Name],
         visitor: V,
     ) -> Result<V::Value, Error> {
         let has_fields = self.open_variant()?;
+        self.guess_name(variants);
         let read = visitor.visit_enum(Variant {
             decoder: &mut *self,
             has_fields,

@@ -92,7 +92,8 @@ impl Encoder {
     #[inline]
     pub(super) fn lead_size(&self) -> Option<usize> {
         let ((position, open), doubts) = (self.last_bytes, self.doubts());
-        (open == doubts.open && doubts.are_all_counted()).then_some(position)
+        (open == doubts.open && doubts.are_all_counted() && !doubts.may_hide_scope)
+            .then_some(position)
     }
 
     #[inline]
@@ -119,10 +120,11 @@ impl Encoder {
 
     #[inline]
     fn header(&mut self, kind: Kind, len: usize) -> Written {
-        if len < kind.short_end {
-            return self.out.put(&[kind.short + len as u8]);
+        match kind.with_u8 {
+            _ if len < kind.short_end => self.out.put(&[kind.short + len as u8]),
+            Some(first) if kind.short_end == 0 && len <= 0xff => self.out.put(&[first, len as u8]),
+            _ => self.long_header(kind, len),
         }
-        self.long_header(kind, len)
     }
 
     fn long_header(&mut self, kind: Kind, len: usize) -> Written {
@@ -375,6 +377,7 @@ impl<'a> Serializer for &'a mut Encoder {
         self.out.put(text.as_bytes())
     }
 
+    #[inline]
     fn serialize_bytes(self, bytes: &[u8]) -> Written {
         self.add_bytes(self.out.position());
         if self.form == Form::Exact {

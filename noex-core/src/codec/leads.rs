@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 
+use super::encoder::Encoder;
 use super::parts::Payload;
 use super::trial::Copier;
 
@@ -34,9 +35,10 @@ pub(super) struct Lead<'a> {
 }
 
 impl<'a> Lead<'a> {
-    /// Returns `None` if the lead is too long to be remembered.
-    #[inline]
-    pub(super) fn of(payload: &'a Payload, size: usize, open: usize, copy: Copier) -> Option<Self> {
+    /// Returns the lead of what `encoder` has written to `payload`, unless it is too long.
+    #[inline(always)]
+    pub(super) fn of(payload: &'a Payload, encoder: &Encoder, copy: Copier) -> Option<Self> {
+        let (size, open) = (encoder.lead_size()?, encoder.doubts().open);
         let (copied, shared) = payload.parts();
         let bytes = shared.first().map_or(copied, |it| it).get(..size)?;
         let key = [copy as usize, open, size];

@@ -9,10 +9,11 @@ use super::encoder::Encoder;
 use super::error::Error;
 use super::form::Form;
 use super::large::{LARGE_SIZE, run_large, run_large_if};
+use super::leads::Lead;
 use super::parts::Payload;
 use super::scope;
 use super::token::Reader;
-use super::trial::{self, Compact, Copier, Refusal, Write, copy};
+use super::trial::{self, Copier, Refusal, Write, copy};
 use crate::call::{CallError, RemoteReplier, ReplyAddress};
 use crate::id::Creation;
 use crate::node::LocalNode;
@@ -134,16 +135,13 @@ fn write_erased(
     before_repeat: fn(),
     copy: Option<Copier>,
 ) -> Result<(), Refusal> {
-    let write_again = |out: &mut Encoder| {
-        before_repeat();
-        write(out)
-    };
     let mut encoder = Encoder::new(Form::Compact);
     let written = catch(|| {
         let mut written = write(&mut encoder);
         if encoder.out.has_stopped {
             encoder.restart();
-            run_large(&mut || written = write_again(&mut encoder));
+            before_repeat();
+            run_large(&mut || written = write(&mut encoder));
         }
         written
     });
@@ -155,12 +153,10 @@ fn write_erased(
     let Some(copy) = copy.filter(|_| !encoder.doubts().are_none()) else {
         return Ok(());
     };
-    let compact = Compact {
-        doubts: encoder.doubts(),
-        lead_size: encoder.lead_size(),
-        is_large: encoder.out.has_stopped,
-    };
-    trial::settle(payload, &compact, &write_again, copy)
+    if Lead::of(payload, &encoder, copy).is_some_and(|it| it.has_passed()) {
+        return Ok(());
+    }
+    trial::settle(payload, &encoder, write, before_repeat, copy)
 }
 
 /// Decodes a `T`, and takes its reply handles out of `replies`.

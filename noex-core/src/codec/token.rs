@@ -115,7 +115,7 @@ impl<'de> Reader<'de> {
         })
     }
 
-    /// Consumes a number, a `bool` or nil. This and the next two methods are shortcuts: if they
+    /// Consumes a number, a `bool` or nil. This and the next three methods are shortcuts: if they
     /// return `None`, [`token`](Self::token) may still find such a value.
     #[inline(always)]
     pub(super) fn scalar(&mut self) -> Option<Token<'de>> {
@@ -133,6 +133,18 @@ impl<'de> Reader<'de> {
         let text;
         (text, self.input) = rest.split_at_checked((first & 0x1f).into())?;
         Some(text)
+    }
+
+    #[inline]
+    pub(super) fn short_bytes(&mut self) -> Option<&'de [u8]> {
+        let (len, rest) = match self.input {
+            [0xc4, len, rest @ ..] => ((*len).into(), rest),
+            [0xc5, high, low, rest @ ..] => (u16::from_be_bytes([*high, *low]).into(), rest),
+            _ => return None,
+        };
+        let bytes;
+        (bytes, self.input) = rest.split_at_checked(len)?;
+        Some(bytes)
     }
 
     /// Consumes the header of an array or a map with less than 16 elements.

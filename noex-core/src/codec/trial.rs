@@ -40,13 +40,6 @@ pub(super) enum Refusal {
     Unknown,
 }
 
-/// What the encoder has found out while it wrote the compact form.
-pub(super) struct Compact {
-    pub(super) doubts: Doubts,
-    pub(super) lead_size: Option<usize>,
-    pub(super) is_large: bool,
-}
-
 /// A value in one form.
 pub(super) struct Written {
     pub(super) payload: Payload,
@@ -89,22 +82,27 @@ pub(super) fn make_copy(
     copied.unwrap_or_else(|panic| Err(Error::new(panic)))
 }
 
-/// Keeps the compact form in `payload` if the value comes back from it, or else replaces it.
+/// Keeps the compact form, which `encoder` has written to `payload`, if the value comes back from
+/// it, or else replaces it.
+#[inline(never)]
 pub(super) fn settle(
     payload: &mut Payload,
-    compact: &Compact,
+    encoder: &Encoder,
     write: Write<'_>,
+    before_repeat: fn(),
     copy: Copier,
 ) -> Result<(), Refusal> {
-    let doubts = compact.doubts;
-    if !doubts.may_hide_scope {
-        let lead = (compact.lead_size).and_then(|size| Lead::of(payload, size, doubts.open, copy));
-        let probe = || comes_back(payload, doubts, lead.as_ref(), copy);
-        if lead.as_ref().is_some_and(Lead::has_passed) || run_large_if(compact.is_large, probe) {
-            return Ok(());
-        }
+    let (doubts, is_large) = (encoder.doubts(), encoder.out.has_stopped);
+    let lead = Lead::of(payload, encoder, copy);
+    let probe = || comes_back(payload, doubts, lead.as_ref(), copy);
+    if !doubts.may_hide_scope && run_large_if(is_large, probe) {
+        return Ok(());
     }
-    run_large_if(compact.is_large, || choose(payload, doubts, write, copy))
+    let write_again = |out: &mut Encoder| {
+        before_repeat();
+        write(out)
+    };
+    run_large_if(is_large, || choose(payload, doubts, &write_again, copy))
 }
 
 /// Writes a value in `form`, whatever its size.
@@ -124,7 +122,6 @@ fn write_with(mut encoder: Encoder, write: Write<'_>) -> Result<Written, String>
 }
 
 /// The quick test of the compact form, which nearly all values pass.
-#[inline(never)]
 fn comes_back(payload: &Payload, doubts: Doubts, lead: Option<&Lead<'_>>, copy: Copier) -> bool {
     let mut decoder = Decoder::probing(payload.reader(), doubts);
     let mut is_same = false;
