@@ -20,7 +20,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 
-use crate::simulation::seeds;
+use crate::seeds::seeds;
 use crate::support::{millis, secs};
 
 const NODES: [&str; 3] = ["a", "b", "c"];

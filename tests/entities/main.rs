@@ -22,6 +22,7 @@ mod init_errors;
 mod remote_start;
 mod released_names;
 
+mod seeds;
 mod history;
 mod load;
 mod checker;

@@ -22,9 +22,9 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::checker::{Totals, assert_correct};
 use crate::history::{Event, Key, Run};
 use crate::load::{Ledger, Load};
+use crate::seeds::{SEEDS, seeds};
 use crate::support::{millis, secs};
 
-const SEEDS: &str = "NOEX_TEST_SEEDS";
 const SEEDS_DEFAULT: Range<u64> = 0..4;
 
 const KEYS: Key = 100;
@@ -62,17 +62,6 @@ fn contract_c59_random_schedules_lose_only_what_a_crashed_node_had() {
     let failed = results.iter().filter(|(_, totals)| totals.is_none());
     let failed: Vec<_> = failed.map(|(seed, _)| seed).collect();
     assert!(failed.is_empty(), "set {SEEDS} to one of {failed:?}");
-}
-
-pub(crate) fn seeds(default: Range<u64>) -> Range<u64> {
-    let Ok(text) = std::env::var(SEEDS) else {
-        return default;
-    };
-    let parse = |number: &str| number.parse().unwrap();
-    match text.split_once("..") {
-        Some((start, end)) => parse(start)..parse(end),
-        None => parse(&text)..parse(&text) + 1,
-    }
 }
 
 /// Runs and checks one schedule. If it fails, prints its steps and returns `None`.

@@ -8,7 +8,7 @@ use noex_core::codec::{check_state, decode_state, decode_value, encode_state};
 
 use super::model::Value;
 use super::{random, released};
-use crate::simulation::seeds;
+use crate::seeds::seeds;
 
 /// Runs `check` on many values. It returns whether it had something to check.
 fn for_values(check: fn(&Value) -> bool) {

@@ -16,7 +16,7 @@ use super::model::Value;
 use super::properties::assert_rightly_refused;
 use super::{random, released};
 use crate::durable::{Witness, WitnessClient};
-use crate::simulation::seeds;
+use crate::seeds::seeds;
 use crate::support::events;
 
 /// Its value is made on its own node, so that only the way under test encodes it.

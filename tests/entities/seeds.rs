@@ -1,0 +1,17 @@
+//! The seeds of random tests.
+
+use std::ops::Range;
+
+/// The variable that chooses the seeds: `17`, or `0..2000`.
+pub(crate) const SEEDS: &str = "NOEX_TEST_SEEDS";
+
+pub(crate) fn seeds(default: Range<u64>) -> Range<u64> {
+    let Ok(text) = std::env::var(SEEDS) else {
+        return default;
+    };
+    let parse = |number: &str| number.parse().unwrap();
+    match text.split_once("..") {
+        Some((start, end)) => parse(start)..parse(end),
+        None => parse(&text)..parse(&text) + 1,
+    }
+}
