@@ -1,0 +1,131 @@
+//! Pure: the rules that hold in every run.
+
+use std::time::Duration;
+
+use crate::plan::millis;
+use crate::record::{CHILDREN, Copy, Part, Record, Span};
+
+/// How long a child may have no copy. This covers the failure detection, and the turns of the next
+/// nodes in case those that should claim the child first are lost too.
+const ABSENCE_MAX: Duration = millis(8_500);
+
+/// How long a child may have two copies in one part. The nodes need this time to find each other
+/// and to compare their claims.
+const DUPLICATES_MAX: Duration = millis(3_000);
+
+/// Two nodes can start the same child within this time, because neither knows of the other's claim.
+const RACE_MAX: Duration = millis(100);
+
+/// A copy of this age may lose against one of a smaller part, because the nodes may not have
+/// detected the partition yet.
+const YOUNG: Duration = millis(3_000);
+
+/// If a conflict follows more than two faults (a partition and its repair) within this time, there
+/// is no single larger part.
+const OVERLAP: Duration = millis(30_000);
+
+/// A rule that was broken, and the child that it was broken for.
+pub(crate) type Violation = (String, Option<usize>);
+
+/// Returns the first violation of each rule.
+pub(crate) fn violations(record: &Record, spans: &[Span]) -> Vec<Violation> {
+    let results = [
+        each_child_has_one_copy_that_all_nodes_know(record),
+        each_node_has_its_share(record),
+        no_running_child_is_replaced(record),
+        the_copy_in_the_larger_part_survives(record),
+        a_child_has_one_copy_again_in_time(record, spans),
+    ];
+    results.into_iter().filter_map(Result::err).collect()
+}
+
+fn each_child_has_one_copy_that_all_nodes_know(record: &Record) -> Result<(), Violation> {
+    for child in 0..CHILDREN {
+        let running = record.copies_of(child).filter(|it| it.runs_at(record.end));
+        let running: Vec<&Copy> = running.collect();
+        let [copy] = running[..] else {
+            return Err((format!("{} copies at the end", running.len()), Some(child)));
+        };
+        let mut holders = record.holders.iter().map(|(site, all)| (site, all[child]));
+        if let Some((site, holder)) = holders.find(|(_, holder)| *holder != Some(copy.pid)) {
+            let text = format!("at the end, {site} takes {holder:?} for the holder");
+            return Err((text, Some(child)));
+        }
+    }
+    Ok(())
+}
+
+fn each_node_has_its_share(record: &Record) -> Result<(), Violation> {
+    let share = CHILDREN / record.holders.len();
+    for site in record.holders.keys() {
+        let running = record.copies.iter().filter(|it| it.runs_at(record.end));
+        let count = running.filter(|it| it.site == *site).count();
+        if count < share {
+            let text = format!("at the end, {site} has {count} children instead of {share}");
+            return Err((text, None));
+        }
+    }
+    Ok(())
+}
+
+/// A child stays where it is while its node lives. It only moves by a handover, or because another
+/// copy was started by a node that could not reach it.
+fn no_running_child_is_replaced(record: &Record) -> Result<(), Violation> {
+    for (loser, winner) in record.conflicts() {
+        let is_late = winner.started > loser.started + RACE_MAX;
+        let is_up = winner.up.iter().any(|node| node.name() == loser.site);
+        let is_near = !are_apart(record.parts_at(winner.started), loser, winner);
+        if is_late && is_up && is_near && !record.is_handed_over(winner) {
+            let text = format!("{} needlessly replaced {}", winner.site, loser.site);
+            return Err((text, Some(loser.child)));
+        }
+    }
+    Ok(())
+}
+
+/// When two parts are connected again, the copy in the larger one survives. If they have the same
+/// size, the older copy survives. A frozen node is a part of size 0.
+fn the_copy_in_the_larger_part_survives(record: &Record) -> Result<(), Violation> {
+    for (loser, winner) in record.conflicts() {
+        let recent = loser.ended.saturating_sub(OVERLAP)..=loser.ended;
+        if loser.ended - loser.started < YOUNG || record.faults.range(recent.clone()).count() > 2 {
+            continue;
+        }
+        let mut earlier = record.parts.range(recent).rev().map(|(_, parts)| parts);
+        let Some(parts) = earlier.find(|parts| are_apart(parts, loser, winner)) else {
+            continue;
+        };
+        let size = |copy: &Copy| {
+            let part = parts.iter().find(|part| part.contains(copy.site));
+            part.map_or(0, Part::len)
+        };
+        if (size(loser), winner.started) > (size(winner), loser.started) {
+            let text = format!("{} lost to {} after {parts:?}", loser.site, winner.site);
+            return Err((text, Some(loser.child)));
+        }
+    }
+    Ok(())
+}
+
+/// Each fault restarts the time that the nodes have.
+fn a_child_has_one_copy_again_in_time(record: &Record, spans: &[Span]) -> Result<(), Violation> {
+    for span in spans {
+        let faults = record.faults.range(span.since..span.until).copied();
+        let times: Vec<Duration> = faults.chain([span.until]).collect();
+        let limit = if span.is_absent {
+            ABSENCE_MAX
+        } else {
+            DUPLICATES_MAX
+        };
+        let mut periods = [&span.since].into_iter().chain(&times).zip(&times);
+        if periods.any(|(since, until)| *until - *since > limit) {
+            return Err((format!("too long: {span:?}"), Some(span.child)));
+        }
+    }
+    Ok(())
+}
+
+fn are_apart(parts: &[Part], one: &Copy, other: &Copy) -> bool {
+    let has_both = |part: &Part| part.contains(one.site) && part.contains(other.site);
+    !parts.iter().any(has_both)
+}
