@@ -1,8 +1,12 @@
-//! Simulates clusters of hundreds of nodes in virtual time.
+//! Simulates the membership of clusters of hundreds of nodes in virtual time.
 //!
 //! The nodes run the same membership machine as in production. The clock, the network and the
 //! processes are simulated. A run depends only on its seed, and a failed run prints the command
 //! that repeats it.
+//!
+//! This crate may know the pure membership code of `noex-cluster`, and the identifiers of
+//! `noex-core`. It knows no servers, names or supervisors: their scenarios run on the real code, in
+//! `tests/placement` and `tests/entities` of the crate `noex`.
 //!
 //! The modules, in reading order:
 
@@ -25,6 +29,5 @@ pub mod scenarios;
 mod goals;
 mod rows;
 pub mod table;
-pub mod placement;
 
 pub use goals::percentile;

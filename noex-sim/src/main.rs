@@ -2,18 +2,13 @@
 
 use std::env;
 use std::process::ExitCode;
-use std::slice;
 use std::time::{Duration, Instant};
 
-use noex_sim::placement;
 use noex_sim::scenarios::{Outcome, Run, Scenario};
 use noex_sim::table::{self, Plan};
 
 const USAGE: &str = "noex-sim table [--quick]\n\
-    noex-sim run --scenario NAME [--nodes N] [--seed S] [--length SECONDS]\n\
-    noex-sim placement [--seeds COUNT]\n\
-    noex-sim placement --scenario NAME --seeds COUNT\n\
-    noex-sim placement --scenario NAME --seed S";
+    noex-sim run --scenario NAME [--nodes N] [--seed S] [--length SECONDS]";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -25,41 +20,8 @@ fn main() -> ExitCode {
             Ok(run) => verdict(print_run(&run)),
             Err(what) => usage(&what),
         },
-        ["placement", options @ ..] => match placement(options) {
-            Ok(is_good) => verdict(is_good),
-            Err(what) => usage(&what),
-        },
         _ => usage("no command given"),
     }
-}
-
-fn placement(options: &[&str]) -> Result<bool, String> {
-    let number = |value: &str| {
-        let number = value.parse::<u64>();
-        number.map_err(|error| format!("{value}: {error}"))
-    };
-    let scenario = |name: &str| {
-        let mut scenarios = placement::SCENARIOS.iter();
-        let scenario = scenarios.find(|scenario| scenario.name == name);
-        scenario.ok_or_else(|| format!("unknown scenario {name}"))
-    };
-    let print = placement::table::print;
-    match options {
-        [] => Ok(print(placement::SCENARIOS, 100)),
-        ["--seeds", count] => Ok(print(placement::SCENARIOS, number(count)?)),
-        ["--scenario", name, "--seeds", count] => {
-            Ok(print(slice::from_ref(scenario(name)?), number(count)?))
-        }
-        ["--scenario", name, "--seed", seed] => Ok(print_placement(scenario(name)?, number(seed)?)),
-        _ => Err("unknown options".to_owned()),
-    }
-}
-
-/// Prints everything that happens in a run.
-fn print_placement(scenario: &'static placement::Scenario, seed: u64) -> bool {
-    let outcome = placement::Run::new(scenario, seed).traced().run();
-    println!("{outcome:#?}");
-    placement::table::is_met(&scenario.goal, &outcome)
 }
 
 fn verdict(is_good: bool) -> ExitCode {

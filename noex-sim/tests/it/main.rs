@@ -2,4 +2,3 @@
 
 mod membership;
 mod breaks;
-mod placement;
