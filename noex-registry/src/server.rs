@@ -126,6 +126,8 @@ impl Drop for RegistryServer {
 async fn run_timer(registry: Arc<Registry>, node: WeakNode, server: Pid) {
     loop {
         tokio::select! {
+            // A random choice would keep a simulated run from being repeated.
+            biased;
             () = registry.rescheduled.notified() => continue,
             () = sleep_until(registry.timeout()) => {}
         }

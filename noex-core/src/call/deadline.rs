@@ -230,6 +230,8 @@ impl Deadlines {
                     true
                 }
                 Some(next) => tokio::select! {
+                    // A random choice would keep a simulated run from being repeated.
+                    biased;
                     () = sleep_until(next) => false,
                     () = self.rearm.notified() => true,
                 },

@@ -131,6 +131,8 @@ impl Timers {
                 continue;
             };
             tokio::select! {
+                // A random choice would keep a simulated run from being repeated.
+                biased;
                 () = sleep_until(Instant::from_std(next)) => {}
                 () = self.rearm.notified() => {}
             }
