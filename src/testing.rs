@@ -1,9 +1,10 @@
 //! Clusters of nodes within one test.
 //!
 //! [`cluster`] starts several nodes in the tokio runtime of a test. They are ordinary nodes, with
-//! their registries, supervisors and names. Only the network between them is simulated, so a test
-//! can cut connections, and freeze or kill nodes. With tokio's [paused clock], a test that
-//! simulates minutes takes milliseconds.
+//! their registries, supervisors and names, and with the queues, flow control and wire format of a
+//! real cluster. Only the sockets and the detection of failures are simulated, so a test can cut
+//! connections, and freeze or kill nodes. With tokio's [paused clock], a test that simulates
+//! minutes takes milliseconds.
 //!
 //! This module needs the feature `testing`, which belongs in the `[dev-dependencies]`:
 //!
@@ -52,9 +53,15 @@
 //! # The simulated network
 //!
 //! - A message takes 1 to 3 ms. [`set_delay`](TestCluster::set_delay) changes this. Messages from
-//!   one process to another keep their order.
+//!   one process to another keep their order. Those of different processes can overtake each other.
+//! - A connection carries up to 1 MiB at a time. Larger messages and bursts take longer.
+//! - The limits are those of the default [`ClusterConfig`](crate::cluster::ClusterConfig), such as
+//!   16 MiB for a message, with a memory budget of 512 MiB.
+//! - A node is always connected to its neighbours, which in a small cluster are all other nodes
+//!   ([`set_observers`](TestCluster::set_observers)). It connects to any other node on first use.
 //! - The connections of a [killed](TestCluster::kill) node are closed, so the other nodes consider
-//!   it down after a few milliseconds.
+//!   it down after a few milliseconds. A message spends a part of its delay in the queue of its
+//!   sender, so the last messages of a killed node can be lost.
 //! - If two nodes can't send to each other, their messages wait. After 5 s
 //!   ([`set_detection_time`](TestCluster::set_detection_time)) the connection is lost: calls fail,
 //!   and monitors report [`ExitReason::NoConnection`](crate::ExitReason::NoConnection). The nodes
@@ -67,8 +74,7 @@
 //! # Limits
 //!
 //! - In a real cluster, the time to detect a failure depends on the configuration.
-//! - A full mailbox slows down its senders on other nodes, as in a real cluster, but only the
-//!   number of messages counts. Their sizes are not limited.
+//! - Connections are not encrypted, and are not closed when they are idle.
 //! - Freezing or killing a node does not stop threads, such as those of
 //!   [blocking servers](crate::blocking), or tasks started with `tokio::spawn`, because they do not
 //!   belong to a node. Start tasks with [`noex::spawn`](crate::spawn) instead.
@@ -87,12 +93,12 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use noex_core::testing::Network;
-use noex_core::{LocalNode, NodeId, Pid, task};
-use tokio::time::{Instant, sleep, timeout};
+use noex_cluster::testing::Network;
+use noex_core::testing::run_on;
+use noex_core::{LocalNode, NodeId, Pid};
+use tokio::time::{Instant, sleep};
 
 use crate::Node;
-use crate::cluster::{Cluster, ClusterEvent};
 use crate::node::start_servers;
 use crate::registry::Registry;
 use crate::simulated_store::SimulatedStore;
@@ -100,9 +106,6 @@ use crate::store::{Store, StoreError};
 
 /// The seed of [`cluster`].
 const SEED_DEFAULT: u64 = 1;
-
-/// How long a node waits for the names and groups of its cluster when it starts.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long [`TestCluster::settle`] waits at most, how often it checks the nodes, and how long they
 /// must stay unchanged.
@@ -121,7 +124,7 @@ pub async fn cluster(size: usize) -> TestCluster {
 /// Like [`cluster`], but with other random delays. The same seed always gives the same delays.
 pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
     let net = TestCluster {
-        network: Arc::new(Network::new(seed)),
+        network: Network::new(seed),
         nodes: Mutex::default(),
         store: SimulatedStore::new(seed),
     };
@@ -150,7 +153,7 @@ pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
 /// ```
 #[derive(Debug)]
 pub struct TestCluster {
-    network: Arc<Network>,
+    network: Network,
     nodes: Mutex<BTreeMap<String, Node>>,
     store: SimulatedStore,
 }
@@ -163,7 +166,7 @@ impl TestCluster {
     /// # Panics
     /// Panics if the node is killed before the future has completed.
     pub async fn run_on<F: IntoFuture>(&self, name: &str, future: F) -> F::Output {
-        Network::run_on(self.node(name).local(), future.into_future()).await
+        run_on(self.node(name).local(), future.into_future()).await
     }
 
     /// Returns a running node.
@@ -181,49 +184,21 @@ impl TestCluster {
     /// # Panics
     /// Panics if a node with this name is running, or if the name is not valid.
     pub async fn start(&self, name: &str) -> Node {
-        let (is_first, is_running) = {
-            let nodes = self.nodes();
-            (nodes.is_empty(), nodes.contains_key(name))
-        };
+        let is_running = self.nodes().contains_key(name);
         assert!(!is_running, "a node with the name `{name}` is running");
         let id = NodeId::new(name, "localhost", 4369).unwrap_or_else(|error| panic!("{error}"));
         let local = self.network.start(id);
         let registry = start_servers(&local).await;
         let initial_sync = Arc::clone(&registry).initial_sync();
-        let (cluster, membership) = Cluster::simulated(&local);
-        let membership = Arc::new(membership);
-        let mut events = cluster.subscribe();
-        let hook = Arc::clone(&membership);
-        self.network
-            .join(&local, move |event| hook.handle_event(event));
-        if !is_first {
-            let joined = async {
-                while !matches!(events.next().await, Some(Ok(ClusterEvent::NodeUp(_)))) {}
-                initial_sync.await;
-            };
-            // If no other node is found in time, this node runs alone.
-            let _joined = timeout(JOIN_TIMEOUT, joined).await;
-        }
-        membership.set_running();
-        let node = Node::new(local.clone(), registry, cluster);
+        let cluster = self.network.join(&local, initial_sync).await;
+        let node = Node::new(local, registry, cluster);
         self.nodes().insert(name.to_owned(), node.clone());
-        let network = Arc::downgrade(&self.network);
-        // Also remove the node from the network if the test calls `Node::stop` directly.
-        let leave = async move {
-            membership.stopped().await;
-            if let Some(network) = network.upgrade() {
-                network.leave(&local);
-            }
-        };
-        drop(task::spawn(node.local(), leave));
         node
     }
 
     /// Stops a node gracefully, with [`Node::stop`].
     pub async fn stop(&self, name: &str) {
-        let node = self.take(name);
-        node.stop().await;
-        self.network.leave(node.local());
+        self.take(name).stop().await;
     }
 
     /// Stops a node gracefully, and starts a new one with the same name. The new node has none of
@@ -233,8 +208,9 @@ impl TestCluster {
         self.start(name).await
     }
 
-    /// Ends a node at once, like `kill -9`: no more of its code runs. The others see that its
-    /// connections are closed. [`start`](Self::start) can start it again.
+    /// Ends a node at once, like `kill -9`: no more of its code runs, and the messages that are
+    /// still in its queues are lost. The others see that its connections are closed.
+    /// [`start`](Self::start) can start it again.
     pub fn kill(&self, name: &str) {
         self.network.kill(self.take(name).local());
     }
@@ -339,6 +315,20 @@ impl TestCluster {
     /// Sets how long it takes until the others consider a silent node down.
     pub fn set_detection_time(&self, time: Duration) {
         self.network.set_detection_time(time);
+    }
+
+    /// Sets how many neighbours each node chooses, like
+    /// [`ClusterConfig::observers`](crate::cluster::ClusterConfig::observers). Default: 8.
+    ///
+    /// A node is always connected to about twice as many nodes, and connects to the others when it
+    /// first sends to them. With a low number, a few nodes behave like a large cluster. Open
+    /// connections stay open, so start with `cluster(0)`, call this, and then start the nodes.
+    ///
+    /// # Panics
+    /// Panics if `count` is 0.
+    pub fn set_observers(&self, count: usize) {
+        assert!(count > 0, "a node needs at least one observer");
+        self.network.set_neighbour_count(count);
     }
 
     /// Sets how far the wall clock of the node `name` is ahead of the clocks that have no offset.

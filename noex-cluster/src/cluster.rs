@@ -73,14 +73,15 @@ struct Inner {
     view: Arc<View>,
     runtime: Handle,
     started_at: Instant,
-    /// `None` if the node was started without a network.
+    /// `None` if the node is alone.
+    thread: Option<Thread>,
+    /// `None` if the node is alone, or in a simulated network.
     network: Option<Network>,
 }
 
 /// The parts that connect a node with others.
 #[derive(Debug)]
 struct Network {
-    thread: Thread,
     identity: Arc<Identity>,
     secret_rules: SecretRules,
     _secret_watch: Option<Subscription>,
@@ -173,13 +174,12 @@ impl BoundCluster {
             initial_sync: InitialSync::new(initial_sync),
         });
         let network = Network {
-            thread,
             identity,
             secret_rules,
             _secret_watch: secret_watch,
             _node_info_server: NodeInfoServer::start(node),
         };
-        Cluster::new(node, view, runtime, started_at, Some(network))
+        Cluster::new(node, view, runtime, started_at, Some(thread), Some(network))
     }
 }
 
@@ -196,25 +196,22 @@ impl Cluster {
     /// If this is called outside a tokio runtime.
     #[must_use]
     pub fn alone(node: &LocalNode) -> Self {
-        let view = Self::view_without_network(node);
+        let limits = Limits {
+            message_size_max: 0,
+            queue_size_max: 0,
+            memory_budget: 0,
+            silence_max: Duration::MAX,
+        };
+        let router = ClusterRouter::new(node.creation(), limits);
+        let view = Arc::new(View::new(Arc::new(router)));
         view.enter(Status::Running);
-        Self::new(node, view, Handle::current(), now(), None)
+        Self::new(node, view, Handle::current(), now(), None, None)
     }
 
-    /// Returns the cluster of a node in a simulated network, and the handle through which the
-    /// network reports changes to it.
-    ///
-    /// # Panics
-    /// If this is called outside a tokio runtime.
+    /// Returns the cluster of a node in a simulated network.
     #[cfg(feature = "testing")]
-    #[must_use]
-    pub fn simulated(node: &LocalNode) -> (Self, crate::TestMembership) {
-        let view = Self::view_without_network(node);
-        let membership = crate::TestMembership::new(node, Arc::clone(&view));
-        (
-            Self::new(node, view, Handle::current(), now(), None),
-            membership,
-        )
+    pub(crate) fn simulated(node: &LocalNode, view: Arc<View>, thread: Thread) -> Self {
+        Self::new(node, view, Handle::current(), now(), Some(thread), None)
     }
 
     /// Makes this node ignore the flow control windows that `peer` has granted it. Used to test how
@@ -227,22 +224,12 @@ impl Cluster {
         }
     }
 
-    fn view_without_network(node: &LocalNode) -> Arc<View> {
-        let limits = Limits {
-            message_size_max: 0,
-            queue_size_max: 0,
-            memory_budget: 0,
-            silence_max: Duration::MAX,
-        };
-        let router = ClusterRouter::new(node.creation(), limits);
-        Arc::new(View::new(Arc::new(router)))
-    }
-
     fn new(
         node: &LocalNode,
         view: Arc<View>,
         runtime: Handle,
         started_at: Instant,
+        thread: Option<Thread>,
         network: Option<Network>,
     ) -> Self {
         Self(Arc::new(Inner {
@@ -251,6 +238,7 @@ impl Cluster {
             view,
             runtime,
             started_at,
+            thread,
             network,
         }))
     }
@@ -476,7 +464,7 @@ impl Cluster {
     /// # Cancel safety
     /// The leave starts when the future is first polled, and continues if the future is dropped.
     pub async fn stop(&self) {
-        let Some(Network { thread, .. }) = &self.0.network else {
+        let Some(thread) = &self.0.thread else {
             return self.0.view.end();
         };
         thread.command(Command::Leave);
@@ -492,8 +480,8 @@ impl Cluster {
     }
 
     fn command(&self, command: Command) {
-        if let Some(network) = &self.0.network {
-            network.thread.command(command);
+        if let Some(thread) = &self.0.thread {
+            thread.command(command);
         }
     }
 
@@ -532,8 +520,8 @@ mod tests {
             let polled = std::future::poll_fn(|cx| Poll::Ready(stopping.as_mut().poll(cx)));
             assert!(polled.await.is_pending());
         }
-        let network = cluster.0.network.as_ref().unwrap();
-        let ended = tokio::time::timeout(Cluster::STOP_TIMEOUT, network.thread.ended());
+        let thread = cluster.0.thread.as_ref().unwrap();
+        let ended = tokio::time::timeout(Cluster::STOP_TIMEOUT, thread.ended());
         assert!(ended.await.is_ok(), "the cluster thread is still running");
         assert_eq!(cluster.status(), Status::Stopped);
     }

@@ -7,7 +7,14 @@
 //! `Creation` identifies one run of a node, from its start to its exit.
 //!
 //! All decisions are made in `proto`, which has no sockets, clocks or tasks. The tokio tasks in
-//! `net` carry them out.
+//! `net` carry them out. `testing` replaces the sockets and the membership protocol with a
+//! simulation, and runs the rest.
+//!
+//! # What this crate may know
+//!
+//! It depends on `noex-core` only. It knows nodes, pids and signals, and treats a payload as bytes.
+//! It knows no type of a user, and nothing of servers, supervisors or stores. To order the signals
+//! of a lane, it knows the local name of the registry, and the slot in the address of an entity.
 //!
 //! The modules, in the order in which to read them:
 
@@ -24,7 +31,7 @@ mod view;
 mod node_info_server;
 mod cluster;
 #[cfg(feature = "testing")]
-mod testing;
+pub mod testing;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]
 pub mod fuzzing;
@@ -45,6 +52,3 @@ pub use node_info::{NodeInfo, NodeStatus, SessionStats, Snapshot, Stats};
 pub use proto::handshake::NextVersion;
 pub use proto::membership::Status;
 pub use secret::{Secret, SecretError};
-#[cfg(feature = "testing")]
-#[doc(hidden)]
-pub use testing::TestMembership;

@@ -14,6 +14,7 @@ mod placement;
 mod calls;
 mod life;
 mod moving;
+mod network;
 mod versions;
 mod keys;
 mod held;

@@ -57,6 +57,9 @@ pub struct ClusterConfig {
 }
 
 impl ClusterConfig {
+    pub(crate) const MESSAGE_SIZE_MAX_DEFAULT: usize = (16 << 20) + (8 << 10);
+    pub(crate) const SEND_QUEUE_SIZE_MAX_DEFAULT: usize = 64 << 20;
+
     /// Creates a configuration with this node name and the documented defaults.
     #[must_use]
     pub fn new(name: impl Into<String>) -> Self {
@@ -84,8 +87,8 @@ impl ClusterConfig {
                 max: Duration::from_secs(30),
                 jitter: Jitter::Full,
             },
-            message_size_max: (16 << 20) + (8 << 10),
-            send_queue_size_max: 64 << 20,
+            message_size_max: Self::MESSAGE_SIZE_MAX_DEFAULT,
+            send_queue_size_max: Self::SEND_QUEUE_SIZE_MAX_DEFAULT,
             memory_budget: None,
         }
     }

@@ -30,7 +30,7 @@ pub(crate) struct CommandSender {
 
 /// Takes commands from the queue.
 #[derive(Debug)]
-pub(super) struct Commands {
+pub(crate) struct Commands {
     waiting: Arc<Mutex<Waiting>>,
     wake: mpsc::Receiver<()>,
 }
@@ -84,7 +84,7 @@ impl Commands {
     ///
     /// # Cancel safety
     /// No command is lost when the future is dropped.
-    pub(super) async fn next(&mut self) -> Option<Command> {
+    pub(crate) async fn next(&mut self) -> Option<Command> {
         loop {
             let command = self.waiting.lock().take();
             if command.is_some() {

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::driver_event::DriverEvent;
-use super::stream::{Ending, SecureReader, SecureStream, SecureWriter, StreamError};
+use super::stream::{Ending, FrameSource, SecureReader, SecureStream, SecureWriter, StreamError};
 use crate::proto::membership::{Message, SessionId, Stream};
 use crate::proto::wire::{Frame, SessionEnds, encode_frame};
 

@@ -1,13 +1,13 @@
 //! `Driver`: passes inputs to the membership machine, and performs its outputs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use noex_core::task::spawn_on;
-use noex_core::{CallError, Creation, EventKind, LocalNode, NodeDownReason, Peer, Router, report};
+use noex_core::{Creation, EventKind, LocalNode, NodeDownReason, Peer, Router, report};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep_until, timeout_at};
@@ -22,6 +22,7 @@ use super::initial_sync::InitialSync;
 use super::lane::{Lane, LaneContext, LaneQueue};
 use super::operator_log;
 use super::operator_log::OperatorLog;
+use super::peer_reporter::PeerReporter;
 use super::runtime_watchdog::{RuntimeStall, RuntimeWatchdog};
 use super::session::{AbortOnDrop, Session};
 use super::stream::SecureStream;
@@ -31,7 +32,7 @@ use crate::proto::membership::{
     DialId, Input, Machine, Message, NodeStats, Output, SessionId, Status, Via,
 };
 use crate::proto::wire::{Refusal, Verdict};
-use crate::router::{ClusterRouter, Loss};
+use crate::router::ClusterRouter;
 use crate::view::View;
 
 /// How many times the driver yields to the tasks that read sockets before it handles a time-out. On
@@ -63,8 +64,7 @@ pub(super) struct Driver {
     pub(super) last_session: u64,
     pub(super) idleness: Idleness<SessionId>,
     pub(super) notices: OperatorLog,
-    /// Members that are up, but have lost their session and have no new one yet.
-    pub(super) without_session: BTreeSet<Creation>,
+    pub(super) peers: PeerReporter,
 }
 
 /// The tokio runtime on which the lanes run, and the time-outs of sessions.
@@ -480,35 +480,16 @@ impl Driver {
     /// Reports a change of the membership to the node and its users.
     pub(super) fn report(&mut self, output: Output) {
         match output {
-            Output::PeerUp { peer } => {
-                operator_log::log_up(&self.node, &peer);
-                self.view.router.up(peer.creation);
-                self.node.peer_up(&peer);
-                self.view.up(&peer, self.claimed_stats(peer.creation));
-            }
+            Output::PeerUp { peer } => self.peers.up(&peer, self.claimed_stats(peer.creation)),
             Output::SessionOpened { peer, session } => self.session_opened(session, &peer),
-            Output::SessionLost { peer } => self.session_lost(&peer),
+            Output::SessionLost { peer } => self.peers.session_lost(&peer),
             Output::IdleSessionClosed { peer } => self.idle_closed(peer.creation),
-            Output::PeerDown { peer, reason } => {
-                // When this node leaves, the machine reports all members as down. Don't log that,
-                // because they are still running.
-                if !(self.machine.is_leaving() && reason == NodeDownReason::GracefulShutdown) {
-                    operator_log::log_down(&self.node, &peer, reason);
-                }
-                // After a graceful shutdown, the lane may still write the queued calls, so they are
-                // not failed here.
-                if reason != NodeDownReason::GracefulShutdown {
-                    self.fail_unsent_calls(&peer);
-                }
-                self.view.router.remove(peer.creation);
-                self.node.peer_down(&peer, reason);
-                self.view.down(&peer, reason);
-                self.without_session.remove(&peer.creation);
-            }
-            Output::Neighbours { nodes } => {
-                self.view.router.set_neighbours(nodes);
-                self.node.neighbours_changed();
-            }
+            Output::PeerDown {
+                peer,
+                reason: NodeDownReason::GracefulShutdown,
+            } if self.machine.is_leaving() => self.peers.left_behind(&peer),
+            Output::PeerDown { peer, reason } => self.peers.down(&peer, reason),
+            Output::Neighbours { nodes } => self.peers.set_neighbours(nodes),
             Output::Stats { peer, stats, age } => self.view.update_stats(&peer, stats, age),
             Output::Forgotten { node } => self.view.forget(&node),
             Output::Status(status) => {
@@ -526,46 +507,14 @@ impl Driver {
         }
     }
 
-    /// Starts the lane of a new session. If it replaces a lost one, the node is notified first, so
-    /// that its processes learn of the new session before any signal arrives over it.
     fn session_opened(&mut self, session: SessionId, peer: &Peer) {
-        let Some(queue) = self.view.router.open(peer.creation) else {
+        let Some(queue) = self.peers.session_opened(peer) else {
             return;
         };
-        if self.without_session.remove(&peer.creation) {
-            operator_log::log_reconnected(peer);
-            self.node.peer_reconnected(peer);
-        }
         self.start_lane(session, queue);
         if let Some(streams) = self.sessions.get(&session) {
             self.view
                 .update_stats(peer, streams.claim.stats, Duration::ZERO);
-        }
-    }
-
-    /// Notifies the node that a session was lost or could not be opened. Does nothing if the member
-    /// is not up, because then no process depends on it.
-    fn session_lost(&mut self, peer: &Peer) {
-        self.fail_unsent_calls(peer);
-        let Some(loss) = self.view.router.lose(peer.creation) else {
-            return;
-        };
-        operator_log::log_lost(peer);
-        self.node.session_lost(peer.creation);
-        if loss == Loss::SessionClosed {
-            self.without_session.insert(peer.creation);
-        }
-        self.view.router.loss_handled(peer.creation);
-    }
-
-    /// Fails the calls that are still queued for a peer. Calls to entities are sent again instead.
-    fn fail_unsent_calls(&self, peer: &Peer) {
-        let (node, lost) = (&self.node, peer.creation);
-        for call in self.view.router.abandon(lost).into_iter().rev() {
-            let to_entity = call.to_entity;
-            if !to_entity.is_some_and(|it| node.take_back_entity_call(lost, it)) {
-                node.fail_call(call.address, CallError::NoConnection { sent: false });
-            }
         }
     }
 

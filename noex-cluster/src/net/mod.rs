@@ -23,6 +23,7 @@ mod operator_log;
 mod commands;
 mod initial_sync;
 mod runtime_watchdog;
+mod peer_reporter;
 mod driver;
 mod thread;
 mod secret_watch;
@@ -30,9 +31,16 @@ mod secret_watch;
 pub(crate) use commands::Command;
 pub(crate) use identity::Identity;
 pub(crate) use initial_sync::InitialSync;
-#[cfg(any(test, fuzzing))]
+#[cfg(any(test, fuzzing, feature = "testing"))]
 pub(crate) use lane::Inflow;
 pub(crate) use lane::{Budget, LaneQueue, Limits, default_budget};
 pub(crate) use operator_log::{log_start, log_status};
 pub(crate) use secret_watch::SecretWatch;
 pub(crate) use thread::{Thread, ThreadParts};
+#[cfg(feature = "testing")]
+pub(crate) use {
+    commands::Commands,
+    lane::{Gate, Work, deliver},
+    peer_reporter::PeerReporter,
+    stream::{FrameSource, StreamError},
+};

@@ -64,6 +64,18 @@ pub(super) struct SecureReader {
     ending: Ending,
 }
 
+/// The bytes that were read from a connection, as frames.
+pub(crate) trait FrameSource {
+    /// Takes the next frame, if it is complete.
+    fn take(&mut self) -> Result<Option<Frame>, StreamError>;
+
+    /// See [`FrameReader::next_small_message`].
+    fn take_small_message<T>(
+        &mut self,
+        deliver: impl FnOnce(Pid, Encoded, &[u8]) -> T,
+    ) -> Option<T>;
+}
+
 /// Information about the peer of a stream, mostly for log messages.
 #[derive(Debug)]
 pub(super) struct Origin {
@@ -104,7 +116,7 @@ impl Ending {
 
 /// Why a connection can't be used any more.
 #[derive(Debug, Error)]
-pub(super) enum StreamError {
+pub(crate) enum StreamError {
     /// The socket failed.
     #[error("{0}")]
     Io(#[from] io::Error),
@@ -272,33 +284,6 @@ impl SecureReader {
         Ok(true)
     }
 
-    /// Takes the next frame from what has been read, if it is complete.
-    #[inline(always)]
-    pub(super) fn take(&mut self) -> Result<Option<Frame>, StreamError> {
-        loop {
-            match self.frames.next(&mut self.plain) {
-                Ok(Some(frame)) => {
-                    if matches!(frame, Frame::Goodbye | Frame::LaneEnd) {
-                        self.ending.mark_expected();
-                    }
-                    return Ok(Some(frame));
-                }
-                Ok(None) if self.open()? => {}
-                Ok(None) => return Ok(None),
-                Err(error) => return Err(self.origin.wire_error(error)),
-            }
-        }
-    }
-
-    /// See [`FrameReader::next_small_message`].
-    #[inline(always)]
-    pub(super) fn take_small_message<T>(
-        &mut self,
-        deliver: impl FnOnce(Pid, Encoded, &[u8]) -> T,
-    ) -> Option<T> {
-        self.frames.next_small_message(&mut self.plain, deliver)
-    }
-
     /// Returns a handle with which other code can mark the end of the connection as expected.
     pub(super) fn ending(&self) -> Ending {
         self.ending.clone()
@@ -322,6 +307,33 @@ impl SecureReader {
         let opened = self.opener.open(&mut self.wire, &mut self.plain);
         self.received_bytes += self.plain.len().saturating_sub(before) as u64;
         opened.map_err(|error| self.origin.record_error(error))
+    }
+}
+
+impl FrameSource for SecureReader {
+    #[inline(always)]
+    fn take(&mut self) -> Result<Option<Frame>, StreamError> {
+        loop {
+            match self.frames.next(&mut self.plain) {
+                Ok(Some(frame)) => {
+                    if matches!(frame, Frame::Goodbye | Frame::LaneEnd) {
+                        self.ending.mark_expected();
+                    }
+                    return Ok(Some(frame));
+                }
+                Ok(None) if self.open()? => {}
+                Ok(None) => return Ok(None),
+                Err(error) => return Err(self.origin.wire_error(error)),
+            }
+        }
+    }
+
+    #[inline(always)]
+    fn take_small_message<T>(
+        &mut self,
+        deliver: impl FnOnce(Pid, Encoded, &[u8]) -> T,
+    ) -> Option<T> {
+        self.frames.next_small_message(&mut self.plain, deliver)
     }
 }
 

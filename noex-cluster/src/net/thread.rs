@@ -1,6 +1,6 @@
 //! `Thread`: the cluster's own thread, which has its own runtime.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::TcpListener as StdListener;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -22,6 +22,7 @@ use super::identity::Identity;
 use super::initial_sync::InitialSync;
 use super::key_memory::KeyMemory;
 use super::operator_log::OperatorLog;
+use super::peer_reporter::PeerReporter;
 use super::rate_limiter::RateLimiter;
 use super::runtime_watchdog::RuntimeWatchdog;
 use crate::config::{Jitter, ValidConfig};
@@ -81,6 +82,24 @@ impl Thread {
             ended,
             handle: Mutex::new(Some(handle)),
         }
+    }
+
+    /// Returns a handle for a task that takes the place of the thread. The task gets the commands,
+    /// and drops the sender when it has ended.
+    #[cfg(feature = "testing")]
+    pub(crate) fn simulated() -> (Self, Commands, watch::Sender<bool>) {
+        let (sender, commands) = commands();
+        let (end, ended) = watch::channel(false);
+        let handle = Mutex::new(None);
+        (
+            Self {
+                sender,
+                ended,
+                handle,
+            },
+            commands,
+            end,
+        )
     }
 
     /// Sends a command to the thread, or ignores it if the thread has ended.
@@ -183,6 +202,7 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
     drop(spawn_on(&Handle::current(), listen(listener, acceptor)));
     let driver = Driver {
         machine,
+        peers: PeerReporter::new(node.clone(), Arc::clone(&view)),
         node,
         identity,
         view,
@@ -205,7 +225,6 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         last_session: 0,
         idleness: Idleness::new(config.session_idle_timeout, now),
         notices: OperatorLog::default(),
-        without_session: BTreeSet::new(),
     };
     Box::pin(driver.run()).await;
 }

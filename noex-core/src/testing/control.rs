@@ -1,19 +1,61 @@
 //! `TestControl`: lets a test stop the tasks of a node, and replaces its wall clock.
 
-use std::future::Future;
-use std::pin::Pin;
+use std::future::{Future, poll_fn};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use pin_project_lite::pin_project;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::id::{Creation, NodeId};
 use crate::node::LocalNode;
+use crate::task::spawn_controlled;
 
 /// The time at which every simulated network starts, as the time since the Unix epoch.
 const WALL_CLOCK_START: Duration = Duration::from_secs(1_700_000_000);
+
+/// Starts a node that a test controls, in the current tokio runtime.
+///
+/// # Panics
+/// Panics outside of a tokio runtime.
+#[must_use]
+pub fn start_node(id: NodeId, creation: Creation, clock: WallClock) -> LocalNode {
+    LocalNode::start_controlled(id, creation, TestControl::new(clock))
+}
+
+/// Changes whether the tasks of a node from [`start_node`] run. A killed node stays killed.
+pub fn set_condition(node: &LocalNode, condition: Condition) {
+    node.test_control().set(condition);
+}
+
+/// Runs `future` as a part of `node`, but outside of its processes. It waits while the node is
+/// frozen.
+///
+/// # Panics
+/// Panics if the node was killed.
+pub async fn run_on<F: Future>(node: &LocalNode, future: F) -> F::Output {
+    let mut future = pin!(future);
+    poll_fn(|cx| {
+        let is_killed = ready!(node.test_control().poll_killed(cx));
+        assert!(!is_killed, "the node {} was killed", node.id());
+        let _inside = node.enter();
+        future.as_mut().poll(cx)
+    })
+    .await
+}
+
+/// Spawns a task that belongs to no node, so that it is never frozen or killed.
+///
+/// # Panics
+/// Panics outside of a tokio runtime.
+pub fn spawn_outside(future: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+    spawn_controlled(&Handle::current(), TestControl::default(), Box::pin(future))
+}
 
 /// Lets a test freeze or kill a node, and replace its wall clock. The default value does none of
 /// this.
@@ -28,20 +70,21 @@ struct Shared {
 
 /// The wall clock of a simulated machine. It follows tokio's clock. Clones are the same clock.
 #[derive(Debug, Clone)]
-pub(super) struct WallClock {
+pub struct WallClock {
     started: Instant,
     ahead: Arc<Mutex<Duration>>,
 }
 
 impl WallClock {
     /// Creates a clock. All clocks with the same `started` show the same time.
-    pub(super) fn new(started: Instant) -> Self {
+    #[must_use]
+    pub fn new(started: Instant) -> Self {
         let ahead = Arc::default();
         Self { started, ahead }
     }
 
     /// Lets this clock run ahead of those that have no offset.
-    pub(super) fn set_offset(&self, ahead: Duration) {
+    pub fn set_offset(&self, ahead: Duration) {
         *self.ahead.lock() = ahead;
     }
 }
@@ -55,14 +98,18 @@ struct State {
 
 /// Whether the tasks of a node run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Condition {
+#[non_exhaustive]
+pub enum Condition {
+    /// They run.
     Running,
+    /// They wait until the node runs again.
     Frozen,
+    /// They never run again.
     Killed,
 }
 
 impl TestControl {
-    pub(super) fn new(clock: WallClock) -> Self {
+    fn new(clock: WallClock) -> Self {
         let state = State {
             condition: Condition::Running,
             woken: Vec::new(),
@@ -79,8 +126,7 @@ impl TestControl {
         node.map_or_else(Self::default, |node| node.test_control().clone())
     }
 
-    /// Changes whether tasks run. A killed node stays killed.
-    pub(super) fn set(&self, condition: Condition) {
+    fn set(&self, condition: Condition) {
         let Some(shared) = &self.0 else { return };
         let mut state = shared.state.lock();
         if state.condition != Condition::Killed {
@@ -92,7 +138,7 @@ impl TestControl {
     }
 
     /// Returns `Pending` while the node is frozen. Otherwise, returns whether it was killed.
-    pub(super) fn poll_killed(&self, cx: &Context<'_>) -> Poll<bool> {
+    fn poll_killed(&self, cx: &Context<'_>) -> Poll<bool> {
         let Some(shared) = &self.0 else {
             return Poll::Ready(false);
         };

@@ -1,15 +1,13 @@
-//! Nodes that are connected in memory, for tests.
+//! What a simulation needs to control a node: its tasks, its wall clock, and random numbers.
 //!
-//! A [`Network`] replaces the sockets and the failure detector. It can cut connections, and freeze
-//! or kill nodes. `noex::testing` is built on it, and has the documentation for users.
+//! # What this module may know
+//!
+//! It knows one node at a time, and nothing of the network between nodes. That is simulated by
+//! `noex_cluster::testing`. `noex::testing` is built on both, and has the documentation for users.
 
 mod control;
-mod credits;
-mod links;
-mod network;
 mod rng;
 
 pub(crate) use control::TestControl;
-pub use network::Network;
-#[doc(hidden)]
+pub use control::{Condition, WallClock, run_on, set_condition, spawn_outside, start_node};
 pub use rng::Rng;

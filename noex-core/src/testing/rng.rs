@@ -14,7 +14,8 @@ impl Rng {
         Self(seed)
     }
 
-    pub(super) const fn next(&mut self) -> u64 {
+    /// Returns the next number.
+    pub const fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -25,6 +26,6 @@ impl Rng {
     pub fn duration(&mut self, range: &RangeInclusive<Duration>) -> Duration {
         let width = range.end().saturating_sub(*range.start()).as_micros();
         let width = u64::try_from(width).unwrap_or(u64::MAX - 1);
-        *range.start() + Duration::from_micros(self.next() % (width + 1))
+        *range.start() + Duration::from_micros(self.next_u64() % (width + 1))
     }
 }

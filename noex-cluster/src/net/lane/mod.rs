@@ -4,6 +4,7 @@ mod queue;
 mod budget;
 mod returns;
 mod inflow;
+mod deliver;
 mod spinner;
 mod tasks;
 #[cfg(test)]
@@ -12,7 +13,9 @@ mod tests;
 mod progress_tests;
 
 pub(crate) use budget::{Budget, default_budget};
-#[cfg(any(test, fuzzing))]
+#[cfg(any(test, fuzzing, feature = "testing"))]
 pub(crate) use inflow::Inflow;
 pub(crate) use queue::{LaneQueue, Limits};
 pub(super) use tasks::{Lane, LaneContext};
+#[cfg(feature = "testing")]
+pub(crate) use {deliver::Gate, deliver::deliver, queue::Work};

@@ -1,12 +1,11 @@
 //! `LaneQueue`: the signals that wait to be written to one peer, and the flow control credit for
 //! sending them.
 
-use std::hash::BuildHasher;
+use std::hash::{BuildHasher, BuildHasherDefault, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use foldhash::fast::FixedState;
 use noex_core::flow::{Order, Parked, Waiting, park, pause};
 use noex_core::{Encoded, NodeId, RouteError, Signal, Target, current_pid};
 use parking_lot::{Mutex, MutexGuard};
@@ -44,8 +43,8 @@ pub(crate) struct LaneQueue {
     pub(super) returns: Arc<Returns>,
     ended: Notify,
     overflowed: Notify,
-    pub(super) ends: SessionEnds,
-    pub(super) limits: Limits,
+    pub(crate) ends: SessionEnds,
+    pub(crate) limits: Limits,
 }
 
 /// The limits of all lanes of a node.
@@ -98,7 +97,7 @@ impl SinceWrite {
 
 /// What the writer has to do next.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Work {
+pub(crate) enum Work {
     /// Yield first, so that other tasks can queue more signals, then write.
     Write,
     /// Write at once, because no more signals are expected.
@@ -212,7 +211,7 @@ impl LaneQueue {
 
     /// Records that `signals` signals were received. `total` is the number of bytes received on the
     /// lane so far.
-    pub(super) fn received(&self, signals: usize, total: u64) {
+    pub(crate) fn received(&self, signals: usize, total: u64) {
         self.returns.check_window(self.limits.message_size_max);
         let mut state = self.state.lock();
         state.uses += 1;
@@ -293,13 +292,13 @@ impl LaneQueue {
     }
 
     /// Records that the lane's end frame was written, or that the lane has failed.
-    pub(super) fn set_ended(&self) {
+    pub(crate) fn set_ended(&self) {
         self.end();
         self.ended.notify_one();
     }
 
     /// Returns what the writer has to do. If it has to wait, [`changed`](Self::changed) wakes it.
-    pub(super) fn work(&self) -> Work {
+    pub(crate) fn work(&self) -> Work {
         let mut state = self.state.lock();
         state.is_writer_waiting = state.scheduler.load().total() == 0;
         if !state.is_writer_waiting && state.since_write.is_complete() {
@@ -316,7 +315,7 @@ impl LaneQueue {
     }
 
     /// Waits until [`work`](Self::work) may return something else.
-    pub(super) async fn changed(&self) {
+    pub(crate) async fn changed(&self) {
         self.returns.wake.notified().await;
     }
 
@@ -483,8 +482,30 @@ fn stream_of(to: &Target, signal: &Signal) -> Stream {
     if let Some(pid) = sender.filter(|pid| pid.serial() > 0).or_else(current_pid) {
         return Stream::Process(pid.serial());
     }
-    let of_task = |id| Stream::Task(FixedState::default().hash_one(id));
+    let of_task = |id| Stream::Task(BuildHasherDefault::<TaskNumber>::new().hash_one(id));
     tokio::task::try_id().map_or(Stream::Shared, of_task)
+}
+
+/// Extracts the number from the id of a tokio task. The numbers depend on the other runtimes of the
+/// program, but their order does not, so a simulated run can be repeated. A real hash would lose
+/// this order.
+#[derive(Default)]
+struct TaskNumber(u64);
+
+impl Hasher for TaskNumber {
+    fn write(&mut self, bytes: &[u8]) {
+        bytes
+            .iter()
+            .for_each(|byte| self.0 = self.0.rotate_left(8) ^ u64::from(*byte));
+    }
+
+    fn write_u64(&mut self, number: u64) {
+        self.0 ^= number;
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
 }
 
 /// Returns the error for a signal that can't be encoded.

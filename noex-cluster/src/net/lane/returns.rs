@@ -53,8 +53,9 @@ struct State {
     /// The accounts with credit or a new capacity to report in the next write.
     changed: Vec<Arc<ReceiverAccount>>,
     /// The wakers of the processes that wait until the lane is no longer congested, keyed by the
-    /// waker's address.
-    waiting: BTreeMap<usize, Waker>,
+    /// waker's address. Each has its place in the order of waking, because addresses differ from
+    /// run to run.
+    waiting: BTreeMap<usize, (usize, Waker)>,
     /// The credit that was in use when the lane was closed.
     left_over: usize,
 }
@@ -170,6 +171,7 @@ impl Returns {
         if self.is_congested.load(Relaxed) != is_congested {
             self.is_congested.store(is_congested, Release);
             let waiting = std::mem::take(&mut self.state.lock().waiting);
+            let waiting: BTreeMap<usize, Waker> = waiting.into_values().collect();
             waiting.into_values().for_each(Waker::wake);
         }
     }
@@ -253,11 +255,14 @@ impl Account for ReceiverAccount {
         if !returns.is_congested.load(Acquire) {
             return false;
         }
-        returns
-            .state
-            .lock()
-            .waiting
-            .insert(waker.data().addr(), waker.clone());
+        let mut state = returns.state.lock();
+        let place = state.waiting.len();
+        let entry = state.waiting.entry(waker.data().addr());
+        entry
+            .or_insert_with(|| (place, waker.clone()))
+            .1
+            .clone_from(waker);
+        drop(state);
         // Check again, because the congestion may have ended before the waker was stored.
         returns.is_congested.load(Acquire)
     }

@@ -5,21 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use noex_core::node::Delivery;
+use noex_core::LocalNode;
 use noex_core::task::spawn_on;
-use noex_core::{LocalNode, Target};
-use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, yield_now};
 use tokio::time::timeout;
 
+use super::deliver::{Gate, deliver};
 use super::inflow::Inflow;
 use super::queue::{LaneQueue, Work};
 use super::spinner::Spinner;
 use crate::net::driver_event::DriverEvent;
 use crate::net::stream::{SecureReader, SecureStream, SecureWriter, StreamError};
-use crate::proto::flow::FlowError;
 use crate::proto::membership::{SessionId, Stream};
 use crate::proto::wire::{Batch, Frame, SessionEnds, encode_frame};
 
@@ -49,12 +47,6 @@ pub(in crate::net) struct LaneContext {
     pub(in crate::net) events: mpsc::Sender<DriverEvent>,
 }
 
-/// Whether received signals are delivered. The reader holds the lock while it delivers.
-#[derive(Debug, Default)]
-struct Gate {
-    is_shut: Mutex<bool>,
-}
-
 impl Lane {
     /// Moves the stream to `runtime`, and writes and reads it there.
     pub(in crate::net) fn start(
@@ -70,7 +62,7 @@ impl Lane {
 
     /// Stops the delivery of signals. Waits for a delivery that is in progress.
     pub(in crate::net) fn shut(&self) {
-        *self.gate.is_shut.lock() = true;
+        self.gate.shut();
     }
 }
 
@@ -206,7 +198,14 @@ async fn read_to_end(
     let mut yield_at = READ_SLICE;
     let mut spinner = Spinner::default();
     loop {
-        let Some(signals) = deliver(&mut reader, inflow, gate, context)? else {
+        let Some(signals) = deliver(
+            &mut reader,
+            inflow,
+            gate,
+            &context.node,
+            context.ends.remote,
+        )?
+        else {
             let session = context.session;
             report(&context.events, DriverEvent::LaneEnded { session }).await;
             return Ok(());
@@ -218,54 +217,6 @@ async fn read_to_end(
         }
         if !spinner.wait(signals, reader.fill()).await? {
             return Err(StreamError::Closed);
-        }
-    }
-}
-
-/// Delivers what has been read. Returns the number of signals, or `None` at the end of the lane.
-#[inline(never)]
-fn deliver(
-    reader: &mut SecureReader,
-    inflow: &mut Inflow,
-    gate: &Gate,
-    context: &LaneContext,
-) -> Result<Option<usize>, StreamError> {
-    let mut signals = 0;
-    let is_shut = gate.is_shut.lock();
-    let mut delivery = Delivery::new(&context.node, context.ends.remote);
-    loop {
-        // Most frames are small messages, which have a faster path.
-        let delivered = reader.take_small_message(|to, mut message, payload| {
-            inflow.accept_message(&Target::Process(to), &mut message, payload.len())?;
-            if !*is_shut {
-                delivery.deliver(to, message, payload);
-            }
-            Ok::<(), FlowError>(())
-        });
-        if delivered.transpose()?.is_some() {
-            signals += 1;
-            continue;
-        }
-        let (to, mut signal) = match reader.take()? {
-            None => return Ok(Some(signals)),
-            Some(Frame::Signal { to, mut signal }) => {
-                inflow.detach(&mut signal);
-                (to, signal)
-            }
-            Some(Frame::Flow(frame)) => match inflow.handle(frame)? {
-                Some(completed) => completed,
-                None => continue,
-            },
-            Some(Frame::LaneEnd) => return Ok(None),
-            Some(Frame::Unknown { .. }) => continue,
-            Some(Frame::Control(_) | Frame::Goodbye | Frame::Verdict(_)) => {
-                return Err(StreamError::Unexpected);
-            }
-        };
-        inflow.accept(&to, &mut signal)?;
-        signals += 1;
-        if !*is_shut {
-            context.node.deliver(context.ends.remote, &to, signal);
         }
     }
 }
