@@ -393,7 +393,12 @@ fn open_store<'a>(node: &'a LocalNode, url: &'a str) -> Compiled<'a, Result<Stor
 
 #[inline(never)]
 fn stop(node: &Node) -> Compiled<'_, ()> {
-    Box::pin(node.stop_in_steps())
+    let steps: Compiled<'_, ()> = Box::pin(node.stop_in_steps());
+    // A test may stop one node from another one. The steps must not go through the network then.
+    if noex_core::process::is_across_test_network(node.local().pid()) {
+        return Box::pin(noex_core::task::within(node.local(), steps));
+    }
+    steps
 }
 
 /// Waits until the node has sent the messages that it holds for moving servers, or until

@@ -81,9 +81,8 @@
 //! - Events and lists of nodes contain no statistics about the nodes.
 //!   [`Cluster::node_info`](crate::cluster::Cluster::node_info) returns them.
 //! - All nodes share the memory of the test, such as `static` variables.
-//! - A [`ServerRef`](crate::ServerRef) that was created on the server's node and returned from
-//!   `run_on` bypasses the simulated network. Use the name or the pid of the server to call it from
-//!   another node.
+//! - Outside of [`run_on`](TestCluster::run_on), the code of a test belongs to no node. There, a
+//!   [`ServerRef`](crate::ServerRef) from the server's node reaches the server without the network.
 //!
 //! [paused clock]: https://docs.rs/tokio/latest/tokio/time/fn.pause.html
 #![expect(clippy::panic, reason = "this is how tests fail")]

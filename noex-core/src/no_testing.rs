@@ -12,6 +12,11 @@ impl TestControl {
     }
 
     #[expect(clippy::unused_self, reason = "the version for tests uses it")]
+    pub(crate) const fn is_simulated(&self) -> bool {
+        false
+    }
+
+    #[expect(clippy::unused_self, reason = "the version for tests uses it")]
     pub(crate) fn wrap<F>(self, future: F) -> F {
         future
     }

@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use noex_core::node::Ended;
-use noex_core::process::Process;
+use noex_core::process::{Process, is_across_test_network};
 use noex_core::{ExitReason, LocalNode, Pid, ReplyTo};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -117,15 +117,17 @@ impl<S: GenServer> ServerRef<S> {
     /// # Cancel safety
     /// Dropping the future does not affect the server.
     pub fn ended(&self) -> Ended {
-        match (&self.process, LocalNode::current()) {
+        match (self.process(), LocalNode::current()) {
             (Some(process), _) => process.ended(),
             (None, Some(node)) => node.ended(self.pid),
             (None, None) => Ended::known(ExitReason::NoConnection),
         }
     }
 
-    pub(crate) const fn process(&self) -> Option<&Arc<Process<Request<S>>>> {
-        self.process.as_ref()
+    pub(crate) fn process(&self) -> Option<&Arc<Process<Request<S>>>> {
+        self.process
+            .as_ref()
+            .filter(|_| !is_across_test_network(self.pid))
     }
 }
 

@@ -6,7 +6,7 @@ use noex::prelude::*;
 use noex::testing::{TestCluster, cluster, cluster_with_seed};
 use tokio::time::sleep;
 
-use crate::support::{List, host, millis, places, secs};
+use crate::support::{List, ListClient, host, lists, millis, places, secs};
 
 /// Remembers the numbers of the messages that it was sent.
 struct Log(Vec<u32>);
@@ -34,7 +34,10 @@ impl Log {
 }
 
 async fn start_log(net: &TestCluster, node: &str) -> Pid {
-    net.run_on(node, Log::start(())).await.unwrap().pid()
+    net.run_on(node, async { Log::start(()).await })
+        .await
+        .unwrap()
+        .pid()
 }
 
 async fn note(net: &TestCluster, node: &str, log: Pid, number: u32) {
@@ -166,4 +169,37 @@ async fn nodes_that_are_not_neighbours_connect_on_first_use() {
         assert_eq!(net.run_on("e", log.numbers()).await, Ok(vec![]));
     }
     assert_eq!(last.cluster().sessions().len(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reference_from_another_node_uses_the_network() {
+    let net = cluster(2).await;
+    let log = net
+        .run_on("a", async { Log::start(()).await })
+        .await
+        .unwrap();
+    assert_eq!(net.run_on("b", log.numbers()).await, Ok(vec![]));
+    net.cut("a", "b");
+    let lost = CallError::NoConnection { sent: true };
+    assert_eq!(
+        net.run_on("b", log.numbers().timeout(secs(9))).await,
+        Err(lost)
+    );
+    assert_eq!(
+        net.run_on("b", async { log.ended().await }).await,
+        ExitReason::NoConnection
+    );
+    assert_eq!(net.run_on("a", log.numbers()).await, Ok(vec![]));
+    assert_eq!(log.numbers().await, Ok(vec![]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_is_stopped_from_another_one_hands_over_its_entities() {
+    let net = lists(&["a"]).await;
+    host(&net, "b").await;
+    let list = List::of(0_u64);
+    assert_eq!(places(&net, "c", 1).await, ["a"]);
+    net.run_on("c", list.extend(vec![1])).await.unwrap();
+    net.run_on("c", net.stop("a")).await;
+    assert_eq!(net.run_on("c", list.numbers()).await, Ok(vec![1]));
 }

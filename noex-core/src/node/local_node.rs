@@ -393,7 +393,6 @@ impl LocalNode {
         task::spawn_controlled(&self.0.runtime, self.0.test_control.clone(), future)
     }
 
-    #[cfg(feature = "testing")]
     pub(crate) fn test_control(&self) -> &TestControl {
         &self.0.test_control
     }

@@ -19,7 +19,7 @@ mod thread;
 pub use contained::{Contained, drop_contained};
 pub use handle::Process;
 pub use receiver::{Inbox, Receiver};
-pub use scope::{EnterGuard, current_pid, current_server, refuse};
+pub use scope::{EnterGuard, current_pid, current_server, is_across_test_network, refuse};
 pub use spawn::{FindError, SpawnOptions, Unstarted};
 pub use thread::{DroppedReplies, run_as};
 

@@ -221,6 +221,22 @@ pub(crate) fn is_current_node(node: &LocalNode) -> bool {
     is_current == Ok(Ok(true))
 }
 
+/// Returns `true` if the running code belongs to a node of a simulated network, and `pid` to
+/// another node. The code must then not use the process directly, although it could.
+#[doc(hidden)]
+#[must_use]
+#[inline]
+pub fn is_across_test_network(pid: Pid) -> bool {
+    let is_other =
+        |node: &LocalNode| node.creation() != pid.creation() && node.test_control().is_simulated();
+    let check = |scope: &Scope| match scope {
+        Scope::Process(process) => is_other(process.node()),
+        Scope::Node(node) => is_other(node),
+        Scope::None => false,
+    };
+    cfg!(feature = "testing") && CURRENT.try_with(|it| check(&it.borrow().scope)) == Ok(true)
+}
+
 /// Makes the node in `cell` the default current node of this thread. `cell` may be filled later.
 pub(crate) fn bind_thread(cell: Arc<OnceLock<LocalNode>>) {
     BOUND.with_borrow_mut(|bound| *bound = Some(cell));

@@ -153,6 +153,11 @@ impl TestControl {
         }
     }
 
+    /// Whether the node is in a simulated network.
+    pub(crate) const fn is_simulated(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Returns a future that only runs while the node runs.
     pub(crate) fn wrap<F>(self, future: F) -> Controlled<F> {
         Controlled {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::flow::Waiting;
+use noex_core::process::is_across_test_network;
 use noex_core::{CallError, Encoded, LocalNode, Pid, ReplyTo, Target, Wire, codec, effects};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -134,7 +135,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
         if effects::are_held() {
             return self.hold_cast(message);
         }
-        if let Some(target) = &self.target {
+        if let Some(target) = self.as_local() {
             return target.cast(message);
         }
         match self.resolve() {
@@ -151,7 +152,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     /// Holds a cast sent by a durable server until the sender's state is stored.
     #[cold]
     fn hold_cast(&self, message: P::Cast) -> Result<(), CastError<P::Cast>> {
-        let local = self.target.clone().map(ProtocolAddress::Local);
+        let local = self.as_local().cloned().map(ProtocolAddress::Local);
         let node = match local.map_or_else(|| self.resolve(), Ok) {
             Ok(ProtocolAddress::Local(target)) => return target.hold_cast(message),
             Ok(ProtocolAddress::Remote(node)) if effects::has_room() => node,
@@ -177,8 +178,10 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     }
 
     /// Returns the server's process if it is local and has already been looked up.
-    pub(super) const fn as_local(&self) -> Option<&Arc<dyn ProtocolTarget<P>>> {
-        self.target.as_ref()
+    pub(super) fn as_local(&self) -> Option<&Arc<dyn ProtocolTarget<P>>> {
+        self.target
+            .as_ref()
+            .filter(|_| !is_across_test_network(self.pid))
     }
 
     /// Looks up where the server runs.
