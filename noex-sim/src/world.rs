@@ -329,7 +329,7 @@ impl World {
     /// Returns the hosts of the nodes that observe a node.
     #[must_use]
     pub fn observers(&self, host: usize) -> Vec<usize> {
-        let observers = self.nodes[host].machine.observer_lives();
+        let observers = self.nodes[host].machine.watcher_lives();
         let instances = observers
             .into_iter()
             .map(|creation| self.creations[&creation]);

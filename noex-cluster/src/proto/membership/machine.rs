@@ -193,9 +193,9 @@ impl Machine {
 
     /// The creations of the members that receive this node's heartbeats.
     #[must_use]
-    pub fn observer_lives(&self) -> Vec<Creation> {
-        let observers = self.tables.neighbours.observers();
-        let members = observers.filter_map(|slot| self.tables.members.get(slot));
+    pub fn watcher_lives(&self) -> Vec<Creation> {
+        let watchers = self.tables.neighbours.watchers();
+        let members = watchers.filter_map(|slot| self.tables.members.get(slot));
         members.map(Member::creation).collect()
     }
 

@@ -1,10 +1,11 @@
 //! Pure: cluster membership. It decides which nodes are up, and which have a session with this one.
 //!
-//! Each node sends heartbeats to a few others, its *observers*, and is their *subject*. Observers
-//! and subjects are its *neighbours*. If the heartbeats stop, the observers vote against the node.
-//! Votes are gossiped, and every node counts them to reach its own *verdict* that the member is
-//! down. A suspect refutes the votes by raising its *incarnation*. A *life* is one run of a node,
-//! and is identified by its `Creation`.
+//! Each node sends heartbeats to a few others, its *watchers*, and is their *subject*. The
+//! setting `observers` is their number. Watchers and subjects are its *neighbours*.
+//!
+//! If the heartbeats stop, the watchers vote against the node. Votes are gossiped, and every node
+//! counts them to reach its own *verdict* that the member is down. A suspect refutes the votes by
+//! raising its *incarnation*. A *life* is one run of a node, and is identified by its `Creation`.
 //!
 //! # Parts
 //!
@@ -14,7 +15,7 @@
 //! |---|---|---|
 //! | [`members`] | Which members are up, and what were users told? | |
 //! | [`sessions`] | Which sessions are open, and when does one end? | `Ending` |
-//! | [`neighbours`] | Which members observe each other? | `NewNeighbours` |
+//! | [`neighbours`] | Which members watch each other? | `NewNeighbours` |
 //! | [`admission`] | Which node may have a session? | `Refusal` |
 //! | [`dialling`] | When is a node dialled? | `Evidence` |
 //! | [`gossip`] | How do updates spread, and which ones count? | `Change` |

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::injected_fault::InjectedFault;
 use crate::proto::backoff::BackoffPolicy;
 
-/// The number of observers of each node. In a cluster of up to nine nodes, all observe each other.
+/// The number of watchers of each node. In a cluster of up to nine nodes, all watch each other.
 pub const OBSERVERS: usize = 8;
 
 /// The configuration of the machine.
@@ -21,7 +21,7 @@ pub struct Rules {
     pub discovery_interval: Duration,
     /// The back-off between dials.
     pub backoff: BackoffPolicy,
-    /// The number of observers of each node.
+    /// The number of watchers of each node.
     pub observers: usize,
     /// The fault to inject, for tests of the simulator.
     pub fault: InjectedFault,

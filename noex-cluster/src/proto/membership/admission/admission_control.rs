@@ -110,7 +110,7 @@ impl AdmissionControl {
 ///
 /// If this node has a session with the other life, or should have one, the state of that session
 /// decides: it closes or falls silent when the life ends. Otherwise, this node waits until the
-/// observers of the other life have voted it down.
+/// watchers of the other life have voted it down.
 fn is_other_life_alive(peer: &Peer, tables: &Tables, cx: &Context) -> bool {
     let Some((slot, member)) = tables.members.by_id(&peer.id) else {
         return false;

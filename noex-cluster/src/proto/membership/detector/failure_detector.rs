@@ -26,7 +26,7 @@ use crate::proto::membership::tables::Tables;
 const RELAYS_MAX: usize = QUORUM;
 
 /// How often all suspects are checked for a verdict. A verdict can become possible without a new
-/// vote, when an observer of the suspect fails too.
+/// vote, when a watcher of the suspect fails too.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Counts this node's recent wrong votes, like the local health score of Lifeguard (Dadgar et al.,
@@ -88,7 +88,7 @@ impl FailureDetector {
         self.watches.set_subjects(new, &tables.members, cx);
     }
 
-    /// Whether this node has taken over monitoring the member from observers that went down, and
+    /// Whether this node has taken over monitoring the member from watchers that went down, and
     /// has not heard from the member yet.
     pub(crate) fn is_adopted(&self, slot: Slot) -> bool {
         self.watches.is_adopted(slot)
@@ -341,7 +341,7 @@ impl FailureDetector {
     // Partition checks.
 
     /// Starts a partition check if many members are suspected, or if this node suspects most of the
-    /// members that it observes.
+    /// members that it watches.
     pub(crate) fn consider_partition_check(&mut self, tables: &Tables, cx: &mut Context) {
         let members = &tables.members;
         let size = members.len() - members.lost().len();
@@ -527,9 +527,9 @@ impl FailureDetector {
             return;
         }
         let place = Place { creation, slot };
-        let observers = tables.neighbours.observers_of(place, |_| true);
+        let watchers = tables.neighbours.watchers_of(place, |_| true);
         self.suspicions
-            .open(Suspicion::new(life, slot, observers, now));
+            .open(Suspicion::new(life, slot, watchers, now));
         let soon = now + REVIEW_INTERVAL;
         self.review_at = Some(self.review_at.map_or(soon, |at| at.min(soon)));
     }

@@ -26,7 +26,7 @@ impl Heartbeats {
         }
     }
 
-    /// Sends the heartbeats to all observers at once, so that they all measure silence from the
+    /// Sends the heartbeats to all watchers at once, so that they all measure silence from the
     /// same moment. The next heartbeats are due within one interval, so that none counts as missed.
     pub(super) fn send(&mut self, tables: &Tables, cx: &mut Context) {
         let interval = cx.rules.heartbeat_interval;
@@ -34,8 +34,8 @@ impl Heartbeats {
             cx.notice(Notice::Paused);
             self.verdicts_at = cx.now + interval / 5;
         }
-        let observers = tables.neighbours.observers();
-        for session in observers.filter_map(|slot| tables.sessions.id_of(slot)) {
+        let watchers = tables.neighbours.watchers();
+        for session in watchers.filter_map(|slot| tables.sessions.id_of(slot)) {
             cx.emit(Output::Heartbeat { session });
         }
         self.due = cx.now + interval.mul_f64(cx.rng.random_range(0.9..=1.0));

@@ -1,4 +1,4 @@
-//! Pure: `IndirectPings`, which pings members on behalf of their observers.
+//! Pure: `IndirectPings`, which pings members on behalf of their watchers.
 
 use std::time::Instant;
 

@@ -2,16 +2,16 @@
 //!
 //! # Why a member is suspected
 //!
-//! 1. **It is silent** (`watches.rs`). After T − I, an observer pings it and asks three other nodes
+//! 1. **It is silent** (`watches.rs`). After T − I, a watcher pings it and asks three other nodes
 //!    to do so (`indirect_pings.rs`), because only one path may be broken. If no answer arrives
-//!    within 0.3·I, the observer votes.
-//!    An observer that replaces failed observers pings at once and votes within one interval,
+//!    within 0.3·I, the watcher votes.
+//!    A watcher that replaces failed watchers pings at once and votes within one interval,
 //!    because the member may have failed with them.
 //! 2. **It refuses connections** (`Evidence` in `dialling/`): its port is closed, another life
-//!    answers there, or it declines every session. Waiting would not help, so an observer votes at
+//!    answers there, or it declines every session. Waiting would not help, so a watcher votes at
 //!    once, unless it has recently suspected the member wrongly.
 //! 3. **It is absent from a partition check** (`partition_check.rs`). This needs no vote, because
-//!    all its observers may be on the other side.
+//!    all its watchers may be on the other side.
 //!
 //! # What happens to a vote
 //!
@@ -30,7 +30,7 @@
 //!    before that, so all nodes decide at the same time. A vote for a refused connection is mature
 //!    at once.
 //! 5. **[`QUORUM`](verdict::QUORUM) mature votes take the member down** (`verdict.rs`). Fewer are
-//!    enough if no observer can add one, so that small clusters decide too.
+//!    enough if no watcher can add one, so that small clusters decide too.
 //!
 //! Without votes, a member is down if it leaves, if it does not refute a report (`gossip/`), or if
 //! a new life of its node opens a session.

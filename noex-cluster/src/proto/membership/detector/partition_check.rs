@@ -1,6 +1,6 @@
 //! Pure: detects members that are unreachable after a partition.
 //!
-//! After a partition, all observers of a member may be on the other side, so that none is left to
+//! After a partition, all watchers of a member may be on the other side, so that none is left to
 //! vote against it. So when many members fall silent at once, each node announces itself to all
 //! that it can reach, and members that do not announce themselves are considered unreachable.
 //!

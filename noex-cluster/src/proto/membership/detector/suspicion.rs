@@ -12,7 +12,7 @@ use crate::proto::membership::members::Slot;
 use crate::proto::membership::message::{Cause, Life, Vote};
 
 /// The maximum number of votes that are kept against one member. This leaves room for the votes of
-/// its observers, and of nodes that became its observers later.
+/// its watchers, and of nodes that became its watchers later.
 const BALLOTS_MAX: usize = 32;
 
 /// A vote, as it is counted by this node.
@@ -34,7 +34,7 @@ pub(super) struct Suspicion {
     /// The suspect's slot in the member table.
     pub slot: Slot,
     /// The members that monitor the suspect, including those that went down recently.
-    pub observers: Vec<Slot>,
+    pub watchers: Vec<Slot>,
     /// How many votes, including this node's own, were sent to others, or are about to be.
     pub sent: usize,
     /// How many votes of other nodes were forwarded, or are about to be.
@@ -54,11 +54,11 @@ pub(super) struct SuspicionTable {
 
 impl Suspicion {
     /// Creates a suspicion without votes.
-    pub(super) const fn new(life: Life, slot: Slot, observers: Vec<Slot>, since: Instant) -> Self {
+    pub(super) const fn new(life: Life, slot: Slot, watchers: Vec<Slot>, since: Instant) -> Self {
         Self {
             life,
             slot,
-            observers,
+            watchers,
             since,
             relayed: 0,
             sent: 0,

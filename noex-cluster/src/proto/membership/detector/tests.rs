@@ -18,8 +18,8 @@ use crate::proto::membership::tables::Tables;
 
 const SUSPECT: Creation = Creation::from_bits(1);
 
-/// The detector of a node that observes all others, and has sessions with them.
-struct Observer {
+/// The detector of a node that watches all others, and has sessions with them.
+struct Watcher {
     detector: FailureDetector,
     tables: Tables,
     cx: Context,
@@ -27,7 +27,7 @@ struct Observer {
     last_silent: u64,
 }
 
-impl Observer {
+impl Watcher {
     fn new(size: u16) -> Self {
         let (mut tables, cx) = cluster(size);
         let mut detector = FailureDetector::new(cx.now);
@@ -109,7 +109,7 @@ impl Observer {
 
 #[test]
 fn three_different_voters_take_a_member_down_and_only_their_votes_are_forwarded() {
-    let mut node = Observer::new(9);
+    let mut node = Watcher::new(9);
     for (voter, expected) in [(2, false), (3, false), (3, false), (4, true), (5, true)] {
         node.receive(voter, Cause::Closed);
         assert_eq!(node.has_verdict(), expected);
@@ -118,8 +118,8 @@ fn three_different_voters_take_a_member_down_and_only_their_votes_are_forwarded(
 }
 
 #[test]
-fn fewer_votes_are_enough_if_no_observer_can_add_one() {
-    let mut node = Observer::new(3);
+fn fewer_votes_are_enough_if_no_watcher_can_add_one() {
+    let mut node = Watcher::new(3);
     node.refuse(1);
     assert!(!node.has_verdict());
     node.refuse(2);
@@ -128,7 +128,7 @@ fn fewer_votes_are_enough_if_no_observer_can_add_one() {
 
 #[test]
 fn a_silent_member_is_down_exactly_after_the_detection_time() {
-    let mut node = Observer::new(2);
+    let mut node = Watcher::new(2);
     node.advance(4_950);
     assert!(!node.has_verdict());
     node.advance(50);
@@ -137,7 +137,7 @@ fn a_silent_member_is_down_exactly_after_the_detection_time() {
 
 #[test]
 fn a_vote_for_silence_is_kept_back_until_another_node_confirms_it() {
-    let mut node = Observer::new(9);
+    let mut node = Watcher::new(9);
     node.advance(4_500);
     assert_eq!(node.indirect_pings(), 3);
     for votes in [0, 1, 0] {
@@ -149,7 +149,7 @@ fn a_vote_for_silence_is_kept_back_until_another_node_confirms_it() {
 
 #[test]
 fn a_node_that_hears_the_suspect_objects_instead_of_forwarding_the_vote() {
-    let mut node = Observer::new(9);
+    let mut node = Watcher::new(9);
     node.receive(2, Cause::Silent);
     let objection = Message::Updates(Arc::new(vec![Update::Heard(life(1))]));
     assert_eq!(sent(&mut node.cx), [(2, objection)]);
@@ -158,7 +158,7 @@ fn a_node_that_hears_the_suspect_objects_instead_of_forwarding_the_vote() {
 
 #[test]
 fn a_delayed_vote_is_sent_with_a_higher_age_unless_it_is_revoked() {
-    let mut node = Observer::new(9);
+    let mut node = Watcher::new(9);
     node.advance(1_000);
     for undelayed in [1, 0] {
         node.receive(2, Cause::Silent);
@@ -173,7 +173,7 @@ fn a_delayed_vote_is_sent_with_a_higher_age_unless_it_is_revoked() {
 
 #[test]
 fn a_wrong_vote_doubles_the_timeout_of_its_suspect() {
-    let mut node = Observer::new(9);
+    let mut node = Watcher::new(9);
     node.refuse(1);
     node.refute(1);
     node.advance(7_950);
@@ -184,7 +184,7 @@ fn a_wrong_vote_doubles_the_timeout_of_its_suspect() {
 
 #[test]
 fn four_wrong_votes_make_a_node_unhealthy_for_a_while() {
-    let mut node = Observer::new(9);
+    let mut node = Watcher::new(9);
     for suspect in 1..=4 {
         node.refuse(suspect);
         node.refute(suspect);
@@ -198,7 +198,7 @@ fn four_wrong_votes_make_a_node_unhealthy_for_a_while() {
 
 #[test]
 fn a_paused_node_reads_its_sockets_before_it_reaches_a_verdict() {
-    let mut node = Observer::new(2);
+    let mut node = Watcher::new(2);
     node.cx.now += Duration::from_secs(60);
     node.refuse(1);
     for _ in 0..2 {
@@ -210,7 +210,7 @@ fn a_paused_node_reads_its_sockets_before_it_reaches_a_verdict() {
 
 #[test]
 fn a_node_that_misses_most_subjects_starts_a_partition_check() {
-    let mut node = Observer::new(4);
+    let mut node = Watcher::new(4);
     node.last_silent = 2;
     node.advance(6_000);
     assert!(gossiped(&mut node.cx).contains(&Update::Present(peer(0).creation)));
@@ -247,7 +247,7 @@ fn a_member_without_a_session_is_probed_for_another_node() {
 
 #[test]
 fn a_vote_that_was_confirmed_in_advance_is_sent_at_once() {
-    let mut node = Observer::new(9);
+    let mut node = Watcher::new(9);
     node.advance(4_000);
     node.detector
         .indirect_nack(SUSPECT, &node.tables, &mut node.cx);
@@ -257,7 +257,7 @@ fn a_vote_that_was_confirmed_in_advance_is_sent_at_once() {
 
 #[test]
 fn a_subject_that_answers_another_node_gets_no_vote() {
-    let mut node = Observer::new(2);
+    let mut node = Watcher::new(2);
     node.advance(4_000);
     node.detector.indirect_ack(SUSPECT, &node.tables, &node.cx);
     node.advance(1_000);
@@ -266,7 +266,7 @@ fn a_subject_that_answers_another_node_gets_no_vote() {
 
 #[test]
 fn an_objection_follows_the_votes_and_voids_those_that_arrive_after_it() {
-    let mut node = Observer::new(9);
+    let mut node = Watcher::new(9);
     node.advance(1_000);
     node.receive(2, Cause::Silent);
     assert_eq!(node.gossiped_votes().len(), 1);
@@ -279,7 +279,7 @@ fn an_objection_follows_the_votes_and_voids_those_that_arrive_after_it() {
 
 #[test]
 fn an_adopted_subject_is_suspected_within_an_interval() {
-    let mut node = Observer::new(9);
+    let mut node = Watcher::new(9);
     node.cx.now += node.cx.rules.detection_time();
     node.detector = FailureDetector::new(node.cx.now);
     let new = NewNeighbours {
@@ -319,7 +319,7 @@ fn announcements_from_shortly_before_a_partition_check_count() {
 #[test]
 fn a_node_that_alone_misses_most_subjects_for_long_only_counts_votes_against_its_subjects() {
     let is_counted = |first_subject, last_silent, milliseconds| {
-        let mut node = Observer::new(9);
+        let mut node = Watcher::new(9);
         let new = NewNeighbours {
             subjects: (first_subject..9).map(slot).collect(),
             added: Vec::new(),

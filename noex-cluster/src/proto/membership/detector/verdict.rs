@@ -11,7 +11,7 @@ use crate::proto::membership::tables::Tables;
 /// mature once the silence that it reports has reached the detection time.
 pub(super) const QUORUM: usize = 3;
 
-/// Whether the suspect is down. This normally takes [`QUORUM`] mature votes. If no observer of the
+/// Whether the suspect is down. This normally takes [`QUORUM`] mature votes. If no watcher of the
 /// suspect is left to vote, a single mature vote is enough, and so is the suspect's absence from
 /// the partition check.
 pub(super) fn is_down(
@@ -31,13 +31,13 @@ pub(super) fn is_down(
         against.is_some_and(|against| against.has_mature(cx.now))
             || partition_check.is_absent(creation, tables)
     };
-    let can_add_vote = |&observer: &Slot| {
-        if observer == Slot::OWN {
+    let can_add_vote = |&watcher: &Slot| {
+        if watcher == Slot::OWN {
             return !has_voted(tables.members.own_peer().creation);
         }
-        tables.members.get(observer).is_some_and(|member| {
+        tables.members.get(watcher).is_some_and(|member| {
             member.is_up() && !has_voted(member.creation()) && !is_unreachable(member.creation())
         })
     };
-    is_unreachable(suspicion.life.creation) && !suspicion.observers.iter().any(can_add_vote)
+    is_unreachable(suspicion.life.creation) && !suspicion.watchers.iter().any(can_add_vote)
 }

@@ -57,7 +57,7 @@ struct Watch {
     phase: Phase,
     /// When to check the subject again.
     due: Instant,
-    /// Whether this node took over the subject from observers that went down, and has not heard
+    /// Whether this node took over the subject from watchers that went down, and has not heard
     /// from the subject yet. The subject may have failed with them, so it is pinged at once and has
     /// a shorter time-out.
     is_adopted: bool,
@@ -385,15 +385,15 @@ fn ping(slot: Slot, tables: &Tables, cx: &mut Context) {
 }
 
 /// Chooses the sessions on which to request indirect pings of a member. The member's other
-/// observers are preferred.
+/// watchers are preferred.
 fn helpers(about: Place, tables: &Tables, cx: &mut Context) -> Vec<SessionId> {
     let is_up = |slot| tables.members.is_up(slot);
-    let mut observers = tables.neighbours.observers_of(about, is_up);
-    observers.shuffle(&mut cx.rng);
+    let mut watchers = tables.neighbours.watchers_of(about, is_up);
+    watchers.shuffle(&mut cx.rng);
     let mut others: Vec<Slot> = tables.neighbours.slots().collect();
     others.shuffle(&mut cx.rng);
-    others.retain(|slot| *slot != about.slot && !observers.contains(slot));
-    let slots = observers.into_iter().chain(others);
+    others.retain(|slot| *slot != about.slot && !watchers.contains(slot));
+    let slots = watchers.into_iter().chain(others);
     let sessions = slots.filter_map(|slot| tables.sessions.id_of(slot));
     sessions.take(HELPERS).collect()
 }

@@ -13,7 +13,7 @@
 //! 1. **Only neighbours always have a session**, so that the number of sockets does not grow with
 //!    the cluster.
 //! 2. **Of two new neighbours, the one with the smaller identity dials first**, so that dials
-//!    rarely cross. The other one waits for half a heartbeat interval, unless it replaces observers
+//!    rarely cross. The other one waits for half a heartbeat interval, unless it replaces watchers
 //!    that went down.
 //! 3. **A neighbour is redialled at once when its session is lost.** If the process was killed, the
 //!    host refuses the connection, and this [`Evidence`] detects the failure without a time-out.

@@ -22,7 +22,7 @@
 //!    would take each other down.
 //! 3. **A new life (run) of a node counts as a report that its previous life is down.** The new
 //!    life replaces the previous one once that is down. Votes alone are not enough, because all
-//!    observers may already have accepted the new life.
+//!    watchers may already have accepted the new life.
 //! 4. **An implausibly high incarnation is ignored.** Otherwise one faulty member could use up all
 //!    incarnations of a life, which could then not refute anything.
 

@@ -16,7 +16,7 @@ impl Slot {
     pub(crate) const OWN: Self = Self(u32::MAX);
 }
 
-/// Identifies a node on the rings, from which the observers of each node are chosen.
+/// Identifies a node on the rings, from which the watchers of each node are chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Place {
     pub creation: Creation,

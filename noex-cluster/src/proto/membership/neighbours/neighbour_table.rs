@@ -23,7 +23,7 @@ pub(crate) struct NeighbourTable {
     rings: Rings,
     /// Members that went down recently, and when they are removed from the rings.
     recently_down: VecDeque<(Instant, Place)>,
-    observers: BTreeSet<Slot>,
+    watchers: BTreeSet<Slot>,
     /// All neighbours: the members that monitor this node, and the members that it monitors.
     all: BTreeSet<Slot>,
     /// When to recompute the neighbours.
@@ -41,21 +41,21 @@ pub(crate) struct NewNeighbours {
     /// The members that have just become neighbours.
     pub added: Vec<Slot>,
     /// Whether members went down recently. If so, a new subject may have lost all its former
-    /// observers, and has to be checked at once.
+    /// watchers, and has to be checked at once.
     pub is_adoption: bool,
 }
 
 impl NeighbourTable {
-    pub(crate) fn new(creation: Creation, observers: usize) -> Self {
+    pub(crate) fn new(creation: Creation, watchers: usize) -> Self {
         let slot = Slot::OWN;
         let own = Place { creation, slot };
-        let mut rings = Rings::new(observers);
+        let mut rings = Rings::new(watchers);
         rings.insert(own);
         Self {
             own,
             rings,
             recently_down: VecDeque::new(),
-            observers: BTreeSet::new(),
+            watchers: BTreeSet::new(),
             all: BTreeSet::new(),
             update_at: None,
             reported: Vec::new(),
@@ -105,15 +105,15 @@ impl NeighbourTable {
     pub(crate) fn update(&mut self, members: &MemberTable, now: Instant) -> Option<NewNeighbours> {
         self.update_at.take_if(|at| *at <= now)?;
         let is_live = |slot| slot == Slot::OWN || members.is_up(slot);
-        let observers = |place| self.rings.observers(place, is_live);
+        let watchers = |place| self.rings.watchers(place, is_live);
         let is_subject = |slot: &Slot| {
             let place = members.place(*slot);
-            place.is_some_and(|place| observers(place).contains(&Slot::OWN))
+            place.is_some_and(|place| watchers(place).contains(&Slot::OWN))
         };
         let candidates = self.rings.candidates(self.own, is_live);
         let subjects: BTreeSet<Slot> = candidates.into_iter().filter(is_subject).collect();
-        self.observers = observers(self.own).into_iter().collect();
-        let before = std::mem::replace(&mut self.all, &self.observers | &subjects);
+        self.watchers = watchers(self.own).into_iter().collect();
+        let before = std::mem::replace(&mut self.all, &self.watchers | &subjects);
         self.is_report_due = true;
         Some(NewNeighbours {
             subjects,
@@ -156,17 +156,17 @@ impl NeighbourTable {
     }
 
     /// The neighbours that receive this node's heartbeats.
-    pub(crate) fn observers(&self) -> impl Iterator<Item = Slot> {
-        self.observers.iter().copied()
+    pub(crate) fn watchers(&self) -> impl Iterator<Item = Slot> {
+        self.watchers.iter().copied()
     }
 
-    /// The observers of another member, out of the slots that `is_eligible` accepts.
-    pub(crate) fn observers_of(
+    /// The watchers of another member, out of the slots that `is_eligible` accepts.
+    pub(crate) fn watchers_of(
         &self,
         place: Place,
         is_eligible: impl Fn(Slot) -> bool,
     ) -> Vec<Slot> {
-        self.rings.observers(place, is_eligible)
+        self.rings.watchers(place, is_eligible)
     }
 
     /// Whether this node is responsible for redialling the member if it goes down without leaving.

@@ -1,9 +1,9 @@
-//! Pure: `Rings`, which determine the observers of each node.
+//! Pure: `Rings`, which determine the watchers of each node.
 //!
 //! Each ring holds all members in its own order, which all nodes compute in the same way. The
-//! observers of a node are found ring by ring: each adds the next member that was not chosen on an
-//! earlier ring. So a node has one observer per ring, or all other nodes if there are fewer. The
-//! idea is from Rapid (Suresh et al., 2018), but the observers follow different rules here.
+//! watchers of a node are found ring by ring: each adds the next member that was not chosen on an
+//! earlier ring. So a node has one watcher per ring, or all other nodes if there are fewer. The
+//! idea is from Rapid (Suresh et al., 2018), but the watchers follow different rules here.
 
 use std::cmp::Ordering;
 
@@ -12,7 +12,7 @@ use noex_core::Creation;
 use crate::proto::membership::members::{Place, Slot};
 use crate::proto::membership::message::mix;
 
-/// Several circular orderings of the members. Each ring provides one observer for each node.
+/// Several circular orderings of the members. Each ring provides one watcher for each node.
 #[derive(Debug)]
 pub(super) struct Rings {
     rings: Vec<Vec<RingEntry>>,
@@ -66,8 +66,8 @@ impl Rings {
         }
     }
 
-    /// The observers of a node, out of the slots that `is_eligible` accepts.
-    pub(super) fn observers(&self, of: Place, is_eligible: impl Fn(Slot) -> bool) -> Vec<Slot> {
+    /// The watchers of a node, out of the slots that `is_eligible` accepts.
+    pub(super) fn watchers(&self, of: Place, is_eligible: impl Fn(Slot) -> bool) -> Vec<Slot> {
         let mut chosen = Vec::with_capacity(self.rings.len());
         for number in 0..self.rings.len() {
             let next = self.after(number, of);
@@ -78,7 +78,7 @@ impl Rings {
     }
 
     /// The nodes that come shortly before `of` on any ring. They include all nodes that `of`
-    /// observes.
+    /// watches.
     pub(super) fn candidates(&self, of: Place, is_eligible: impl Fn(Slot) -> bool) -> Vec<Slot> {
         let mut found: Vec<Slot> = Vec::new();
         for number in 0..self.rings.len() {
@@ -158,25 +158,25 @@ mod tests {
     }
 
     #[test]
-    fn each_node_has_one_distinct_observer_per_ring() {
+    fn each_node_has_one_distinct_watcher_per_ring() {
         let rings = rings(0..100);
         for index in 0..100 {
-            let mut observers = rings.observers(place(index), |_| true);
-            observers.sort_unstable();
-            observers.dedup();
-            assert_eq!(observers.len(), 8);
-            assert!(!observers.contains(&Slot(index)));
+            let mut watchers = rings.watchers(place(index), |_| true);
+            watchers.sort_unstable();
+            watchers.dedup();
+            assert_eq!(watchers.len(), 8);
+            assert!(!watchers.contains(&Slot(index)));
         }
     }
 
     #[test]
-    fn up_to_nine_nodes_observe_each_other() {
+    fn up_to_nine_nodes_watch_each_other() {
         let rings = rings(0..9);
         for index in 0..9 {
-            let mut observers = rings.observers(place(index), |_| true);
-            observers.sort_unstable();
+            let mut watchers = rings.watchers(place(index), |_| true);
+            watchers.sort_unstable();
             let others: Vec<Slot> = (0..9).filter(|o| *o != index).map(Slot).collect();
-            assert_eq!(observers, others);
+            assert_eq!(watchers, others);
         }
     }
 
@@ -187,10 +187,7 @@ mod tests {
         for index in (0..200).filter(|index| index % 3 != 0) {
             let candidates = rings.candidates(place(index), is_live);
             for other in (0..200).filter(|other| other % 3 != 0) {
-                if rings
-                    .observers(place(other), is_live)
-                    .contains(&Slot(index))
-                {
+                if rings.watchers(place(other), is_live).contains(&Slot(index)) {
                     assert!(candidates.contains(&Slot(other)));
                 }
             }
@@ -201,8 +198,8 @@ mod tests {
     fn the_order_of_joining_makes_no_difference() {
         let (forwards, backwards) = (rings(0..50), rings((0..50).rev()));
         for index in 0..50 {
-            let observers = |rings: &Rings| rings.observers(place(index), |_| true);
-            assert_eq!(observers(&forwards), observers(&backwards));
+            let watchers = |rings: &Rings| rings.watchers(place(index), |_| true);
+            assert_eq!(watchers(&forwards), watchers(&backwards));
         }
     }
 
@@ -212,18 +209,18 @@ mod tests {
         let others: Vec<Place> = (10..50).map(place).collect();
         at_once.extend(&others);
         for index in 0..50 {
-            let observers = |rings: &Rings| rings.observers(place(index), |_| true);
-            assert_eq!(observers(&one_by_one), observers(&at_once));
+            let watchers = |rings: &Rings| rings.watchers(place(index), |_| true);
+            assert_eq!(watchers(&one_by_one), watchers(&at_once));
         }
     }
 
     #[test]
-    fn a_node_that_left_the_rings_observes_no_other() {
+    fn a_node_that_left_the_rings_watches_no_other() {
         let mut rings = rings(0..20);
         rings.remove(place(7));
         rings.remove(place(7));
         for index in (0..20).filter(|index| *index != 7) {
-            assert!(!rings.observers(place(index), |_| true).contains(&Slot(7)));
+            assert!(!rings.watchers(place(index), |_| true).contains(&Slot(7)));
         }
     }
 }

@@ -14,16 +14,16 @@ fn fail(slot: Slot, tables: &mut Tables, cx: &Context) {
 }
 
 #[test]
-fn an_observer_that_went_down_is_replaced_after_a_short_wait() {
+fn a_watcher_that_went_down_is_replaced_after_a_short_wait() {
     let (mut tables, mut cx) = cluster(100);
     assert!(!find_neighbours(&mut tables, &cx).is_adoption);
-    let observer = tables.neighbours.observers().next().unwrap();
-    fail(observer, &mut tables, &cx);
+    let watcher = tables.neighbours.watchers().next().unwrap();
+    fail(watcher, &mut tables, &cx);
     assert!(tables.neighbours.update(&tables.members, cx.now).is_none());
     cx.now = tables.neighbours.timeout().unwrap();
     assert!(find_neighbours(&mut tables, &cx).is_adoption);
-    assert!(!tables.neighbours.contains(observer));
-    assert_eq!(tables.neighbours.observers().count(), OBSERVERS);
+    assert!(!tables.neighbours.contains(watcher));
+    assert_eq!(tables.neighbours.watchers().count(), OBSERVERS);
 }
 
 #[test]
@@ -33,8 +33,8 @@ fn a_member_that_went_down_stays_on_the_rings_while_votes_are_kept() {
     let place = tables.members.place(slot(1)).unwrap();
     for (now, is_kept) in [(cx.now, true), (cx.now + cx.rules.vote_memory(), false)] {
         tables.neighbours.expire(&tables.members, now);
-        let observers = tables.neighbours.observers_of(place, |_| true);
-        assert_eq!(observers.contains(&slot(2)), is_kept);
+        let watchers = tables.neighbours.watchers_of(place, |_| true);
+        assert_eq!(watchers.contains(&slot(2)), is_kept);
     }
 }
 
