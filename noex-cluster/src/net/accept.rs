@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::control::CONTROL_FRAME_SIZE_MAX;
-use super::driver_event::{Claim, DriverEvent};
+use super::driver_event::{DriverEvent, Greeting};
 use super::handshake_limiter::{HandshakeLimiter, HandshakePermit};
 use super::identity::Identity;
 use super::rate_limiter::RateLimiter;
@@ -142,7 +142,7 @@ impl Acceptor {
             versions: peer.versions,
             warnings: Arc::clone(&self.broken),
         };
-        let claim = Claim {
+        let greeting = Greeting {
             peer: Peer::new(peer.node, peer.creation),
             key: peer_key,
             incarnation: peer.incarnation,
@@ -159,10 +159,10 @@ impl Acceptor {
         let mut stream = stream.secure(channel, frames, origin);
         let (verdict, answer) = oneshot::channel();
         self.report(match peer.purpose {
-            Purpose::Session => DriverEvent::Asked { claim, verdict },
+            Purpose::Session => DriverEvent::Asked { greeting, verdict },
             Purpose::Lane { session } => DriverEvent::LaneAsked {
                 session: SessionId(session),
-                claim,
+                greeting,
                 verdict,
             },
         })

@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::control::CONTROL_FRAME_SIZE_MAX;
-use super::driver_event::{Claim, DriverEvent};
+use super::driver_event::{DriverEvent, Greeting};
 use super::happy_eyeballs::first_success;
 use super::identity::Identity;
 use super::key_memory::KeyMemory;
@@ -128,11 +128,11 @@ impl Dialer {
             Endpoint::Node(node) => self.addresses(node.host(), node.port()).await,
         };
         let answered = self.first_answer(&addresses).await?;
-        let claim = claim_of(&answered.dialled);
+        let greeting = greeting_of(&answered.dialled);
         let (proceed, may_proceed) = oneshot::channel();
         self.report(DriverEvent::Identified {
             dial,
-            claim: claim.clone(),
+            greeting: greeting.clone(),
             proceed,
         })
         .await;
@@ -142,7 +142,7 @@ impl Dialer {
         let address = answered.address;
         let rest = async {
             let (control, session) = self.ask(answered, CONTROL_FRAME_SIZE_MAX).await?;
-            let lane = self.open_lane(address, session, &claim).await?;
+            let lane = self.open_lane(address, session, &greeting).await?;
             Ok::<_, DialFailure>((control, lane))
         };
         let (control, lane) = match timeout(self.handshake_timeout, Box::pin(rest)).await {
@@ -152,7 +152,7 @@ impl Dialer {
         let (control, lane) = (Box::new(control), Box::new(lane));
         Ok(Some(DriverEvent::Dialled {
             dial,
-            claim,
+            greeting,
             control,
             lane,
         }))
@@ -336,14 +336,14 @@ impl Dialer {
         &self,
         address: SocketAddr,
         session: u64,
-        claim: &Claim,
+        greeting: &Greeting,
     ) -> Result<SecureStream, DialFailure> {
         let lost = |_already_identified| DialFailure::Lost;
         let answered = self
             .answer(address, Purpose::Lane { session })
             .await
             .map_err(lost)?;
-        if !claim_of(&answered.dialled).is_of(claim) {
+        if !greeting_of(&answered.dialled).is_of(greeting) {
             return Err(DialFailure::Declined(Refusal::WrongKey));
         }
         let (lane, _session) = self.ask(answered, self.frame_size_max).await?;
@@ -412,9 +412,9 @@ fn is_reset(error: &io::Error) -> bool {
     )
 }
 
-fn claim_of(dialled: &Dialled) -> Claim {
+fn greeting_of(dialled: &Dialled) -> Greeting {
     let peer = noex_core::Peer::new(dialled.peer.node.clone(), dialled.peer.creation);
-    Claim {
+    Greeting {
         peer,
         key: dialled.peer_key,
         incarnation: dialled.peer.incarnation,

@@ -16,7 +16,7 @@ use super::clock::now;
 use super::commands::{Command, Commands};
 use super::control::{Control, ControlContext};
 use super::dialer::Dialer;
-use super::driver_event::{Claim, DriverEvent};
+use super::driver_event::{DriverEvent, Greeting};
 use super::identity::Identity;
 use super::initial_sync::InitialSync;
 use super::lane::{Lane, LaneContext, LaneQueue};
@@ -60,7 +60,7 @@ pub(super) struct Driver {
     pub(super) lanes: LaneSettings,
     pub(super) sessions: BTreeMap<SessionId, Session>,
     pub(super) dials: BTreeMap<DialId, DialTask>,
-    pub(super) asking: BTreeMap<SessionId, (Claim, oneshot::Sender<Verdict>)>,
+    pub(super) asking: BTreeMap<SessionId, (Greeting, oneshot::Sender<Verdict>)>,
     pub(super) last_session: u64,
     pub(super) idleness: Idleness<SessionId>,
     pub(super) notices: OperatorLog,
@@ -209,7 +209,7 @@ impl Driver {
             }
             DriverEvent::Identified {
                 dial,
-                claim,
+                greeting,
                 proceed,
             } => {
                 if let Some(task) = self.dials.get_mut(&dial) {
@@ -217,8 +217,8 @@ impl Driver {
                 }
                 self.feed(Input::Identified {
                     dial,
-                    peer: claim.peer,
-                    key: claim.key,
+                    peer: greeting.peer,
+                    key: greeting.key,
                 });
             }
             DriverEvent::DialFailed { dial, how } => {
@@ -227,31 +227,31 @@ impl Driver {
             }
             DriverEvent::Dialled {
                 dial,
-                claim,
+                greeting,
                 control,
                 lane,
             } => {
                 self.dials.remove(&dial);
                 let session = self.next_session();
-                let mut streams = Session::new(claim);
-                streams.control = Some(self.start_control(session, *control, &streams.claim));
+                let mut streams = Session::new(greeting);
+                streams.control = Some(self.start_control(session, *control, &streams.greeting));
                 streams.lane_stream = Some(lane);
                 self.sessions.insert(session, streams);
                 self.opened(session, Via::Dial(dial));
             }
-            DriverEvent::Asked { claim, verdict } => {
+            DriverEvent::Asked { greeting, verdict } => {
                 let session = self.next_session();
-                let Claim { peer, key, .. } = claim.clone();
-                self.asking.insert(session, (claim, verdict));
+                let Greeting { peer, key, .. } = greeting.clone();
+                self.asking.insert(session, (greeting, verdict));
                 self.feed(Input::Asked { session, peer, key });
             }
             DriverEvent::Accepted { session, control } => self.accepted(session, *control),
             DriverEvent::LaneAsked {
                 session,
-                claim,
+                greeting,
                 verdict,
             } => {
-                self.lane_asked(session, &claim, verdict);
+                self.lane_asked(session, &greeting, verdict);
             }
             DriverEvent::LaneAccepted { session, lane } => self.lane_accepted(session, lane),
             DriverEvent::LaneOverdue { session } => {
@@ -280,12 +280,12 @@ impl Driver {
         let Some(streams) = self.sessions.get(&session) else {
             return;
         };
-        let claim = streams.claim.clone();
+        let greeting = streams.greeting.clone();
         self.feed(Input::SessionOpened {
             session,
-            peer: claim.peer,
-            key: claim.key,
-            incarnation: claim.incarnation,
+            peer: greeting.peer,
+            key: greeting.key,
+            incarnation: greeting.incarnation,
             via,
         });
     }
@@ -388,9 +388,9 @@ impl Driver {
         &self,
         session: SessionId,
         stream: SecureStream,
-        claim: &Claim,
+        greeting: &Greeting,
     ) -> Control {
-        let ends = self.identity.ends(claim.peer.creation);
+        let ends = self.identity.ends(greeting.peer.creation);
         let events = self.dialer.events.clone();
         Control::start(
             stream,
@@ -406,13 +406,13 @@ impl Driver {
 
 impl Driver {
     pub(super) fn answer(&mut self, session: SessionId, answer: Result<(), Refusal>) {
-        let Some((claim, verdict)) = self.asking.remove(&session) else {
+        let Some((greeting, verdict)) = self.asking.remove(&session) else {
             return;
         };
         let answer = match answer {
             Ok(()) => {
                 let (events, timeout) = (self.dialer.events.clone(), self.lanes.timeout);
-                let mut streams = Session::new(claim);
+                let mut streams = Session::new(greeting);
                 streams.task = Some(AbortOnDrop(spawn_on(&Handle::current(), async move {
                     tokio::time::sleep(timeout).await;
                     // This fails only if the driver has ended. Then the event no longer matters.
@@ -422,7 +422,7 @@ impl Driver {
                 Verdict::Accepted { session: session.0 }
             }
             Err(refusal) => {
-                tracing::debug!(node = %claim.peer.id, %refusal, "session refused");
+                tracing::debug!(node = %greeting.peer.id, %refusal, "session refused");
                 Verdict::Refused(refusal)
             }
         };
@@ -432,14 +432,14 @@ impl Driver {
     }
 
     pub(super) fn accepted(&mut self, session: SessionId, control: SecureStream) {
-        let Some(claim) = self
+        let Some(greeting) = self
             .sessions
             .get(&session)
-            .map(|streams| streams.claim.clone())
+            .map(|streams| streams.greeting.clone())
         else {
             return;
         };
-        let control = self.start_control(session, control, &claim);
+        let control = self.start_control(session, control, &greeting);
         if let Some(streams) = self.sessions.get_mut(&session) {
             streams.control = Some(control);
         }
@@ -450,13 +450,15 @@ impl Driver {
     pub(super) fn lane_asked(
         &self,
         session: SessionId,
-        claim: &Claim,
+        greeting: &Greeting,
         verdict: oneshot::Sender<Verdict>,
     ) {
         let waiting = self.sessions.get(&session);
         let waiting = waiting.filter(|streams| streams.control.is_some() && streams.awaits_lane());
         let answer = match waiting {
-            Some(streams) if streams.claim.is_of(claim) => Verdict::Accepted { session: session.0 },
+            Some(streams) if streams.greeting.is_of(greeting) => {
+                Verdict::Accepted { session: session.0 }
+            }
             Some(_) => Verdict::Refused(Refusal::WrongKey),
             None => Verdict::Refused(Refusal::UnknownSession),
         };
@@ -480,7 +482,7 @@ impl Driver {
     /// Reports a change of the membership to the node and its users.
     pub(super) fn report(&mut self, output: Output) {
         match output {
-            Output::PeerUp { peer } => self.peers.up(&peer, self.claimed_stats(peer.creation)),
+            Output::PeerUp { peer } => self.peers.up(&peer, self.handshake_stats(peer.creation)),
             Output::SessionOpened { peer, session } => self.session_opened(session, &peer),
             Output::SessionLost { peer } => self.peers.session_lost(&peer),
             Output::IdleSessionClosed { peer } => self.idle_closed(peer.creation),
@@ -514,7 +516,7 @@ impl Driver {
         self.start_lane(session, queue);
         if let Some(streams) = self.sessions.get(&session) {
             self.view
-                .update_stats(peer, streams.claim.stats, Duration::ZERO);
+                .update_stats(peer, streams.greeting.stats, Duration::ZERO);
         }
     }
 
@@ -526,7 +528,7 @@ impl Driver {
         let Some(stream) = streams.lane_stream.take() else {
             return;
         };
-        let ends = self.identity.ends(streams.claim.peer.creation);
+        let ends = self.identity.ends(streams.greeting.peer.creation);
         let events = self.dialer.events.clone();
         let context = LaneContext {
             node: self.node.clone(),
@@ -539,11 +541,11 @@ impl Driver {
     }
 
     /// Returns the statistics that `peer` sent in the handshake of its session.
-    fn claimed_stats(&self, peer: Creation) -> NodeStats {
-        let mut claims = self.sessions.values().map(|streams| &streams.claim);
-        claims
-            .find(|claim| claim.peer.creation == peer)
-            .map_or_else(NodeStats::default, |claim| claim.stats)
+    fn handshake_stats(&self, peer: Creation) -> NodeStats {
+        let mut greetings = self.sessions.values().map(|streams| &streams.greeting);
+        greetings
+            .find(|greeting| greeting.peer.creation == peer)
+            .map_or_else(NodeStats::default, |greeting| greeting.stats)
     }
 }
 
@@ -560,7 +562,7 @@ impl Driver {
         if idle.is_empty() {
             return;
         }
-        let peer = |session| Some((session, self.sessions.get(&session)?.claim.peer.creation));
+        let peer = |session| Some((session, self.sessions.get(&session)?.greeting.peer.creation));
         let idle: Vec<(SessionId, Creation)> = idle.into_iter().filter_map(peer).collect();
         let (node, events) = (self.node.clone(), self.dialer.events.clone());
         // Dropping the handle does not stop the task. It ends by itself, or with its runtime.
@@ -577,8 +579,8 @@ impl Driver {
     pub(super) fn close_idle(&mut self, session: SessionId) {
         if let Some(streams) = self.sessions.get_mut(&session) {
             streams.close_idle();
-            tracing::debug!(node = %streams.claim.peer.id, "closing idle session");
-            self.view.router.close_idle(streams.claim.peer.creation);
+            tracing::debug!(node = %streams.greeting.peer.id, "closing idle session");
+            self.view.router.close_idle(streams.greeting.peer.creation);
         }
     }
 

@@ -21,7 +21,7 @@ pub(super) enum DriverEvent {
     /// `proceed`.
     Identified {
         dial: DialId,
-        claim: Claim,
+        greeting: Greeting,
         proceed: oneshot::Sender<()>,
     },
     /// A dial failed.
@@ -29,13 +29,13 @@ pub(super) enum DriverEvent {
     /// A dial was accepted, and all its streams are open.
     Dialled {
         dial: DialId,
-        claim: Claim,
+        greeting: Greeting,
         control: Box<SecureStream>,
         lane: Box<SecureStream>,
     },
     /// A peer asks for a session.
     Asked {
-        claim: Claim,
+        greeting: Greeting,
         verdict: oneshot::Sender<Verdict>,
     },
     /// The peer was told that its session is accepted.
@@ -46,7 +46,7 @@ pub(super) enum DriverEvent {
     /// A peer asks to use a connection as the lane of a session.
     LaneAsked {
         session: SessionId,
-        claim: Claim,
+        greeting: Greeting,
         verdict: oneshot::Sender<Verdict>,
     },
     /// The peer was told that its lane is accepted.
@@ -75,7 +75,7 @@ pub(super) enum DriverEvent {
 
 /// The identity that a peer has proved in the handshake, and its statistics.
 #[derive(Debug, Clone)]
-pub(super) struct Claim {
+pub(super) struct Greeting {
     /// The peer's node id and creation (run identifier).
     pub(super) peer: Peer,
     /// The peer's static public key, which the handshake has verified.
@@ -87,8 +87,8 @@ pub(super) struct Claim {
     pub(super) stats: NodeStats,
 }
 
-impl Claim {
-    /// Whether both claims are by the same creation of a node, with the same key.
+impl Greeting {
+    /// Whether both greetings are by the same creation of a node, with the same key.
     pub(super) fn is_of(&self, other: &Self) -> bool {
         self.peer == other.peer && self.key == other.key
     }

@@ -9,7 +9,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::control::Control;
-use super::driver_event::Claim;
+use super::driver_event::Greeting;
 use super::lane::{Lane, LaneQueue};
 use super::stream::SecureStream;
 
@@ -20,7 +20,7 @@ const GOODBYE_TIMEOUT: Duration = Duration::from_millis(1_500);
 #[derive(Debug)]
 pub(super) struct Session {
     /// The identity of the peer.
-    pub(super) claim: Claim,
+    pub(super) greeting: Greeting,
     /// The control connection, which carries heartbeats and gossip.
     pub(super) control: Option<Control>,
     /// The lane's stream, before the lane is started.
@@ -46,9 +46,9 @@ impl Drop for AbortOnDrop {
 
 impl Session {
     /// Creates a session without streams.
-    pub(super) const fn new(claim: Claim) -> Self {
+    pub(super) const fn new(greeting: Greeting) -> Self {
         Self {
-            claim,
+            greeting,
             control: None,
             lane_stream: None,
             lane: None,
