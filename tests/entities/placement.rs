@@ -72,15 +72,16 @@ async fn supervise_some(net: &TestCluster, node: &str, children: usize) {
 
 async fn started(size: usize) -> TestCluster {
     let net = cluster(size).await;
-    for node in ["a", "b", "c", "d", "e"].into_iter().take(size) {
+    let nodes = &["a", "b", "c", "d", "e"][..size];
+    for node in nodes {
         supervise(&net, node).await;
     }
-    net.run_on("a", async {
+    for node in nodes {
         for child in 0..CHILDREN {
-            Global(name(child)).wait_for_holder().await.unwrap();
+            let known = async { Global(name(child)).wait_for_holder().await };
+            net.run_on(node, known).await.unwrap();
         }
-    })
-    .await;
+    }
     net
 }
 
