@@ -33,5 +33,6 @@ mod simulation;
 mod durable;
 mod durable_cluster;
 mod durable_simulation;
+mod old_host;
 
 mod values;

@@ -121,6 +121,12 @@ impl Store {
         !self.comparisons.found.is_empty() || self.connection.has_written_states()
     }
 
+    /// Returns `true` if the store had states when it was opened.
+    #[must_use]
+    pub fn had_states(&self) -> bool {
+        !self.comparisons.found.is_empty()
+    }
+
     /// Returns `true` if the store had states of this kind when it was opened.
     #[must_use]
     pub fn had_states_of(&self, kind: &str) -> bool {
@@ -162,15 +168,14 @@ impl Store {
         self.comparisons.note(node, other, OtherStore::Id(id));
     }
 
-    /// Returns `true` if the node `other` has this store too, or can't tell. If that is not known
-    /// yet, asks the node in the background, and returns `false`.
+    /// Returns `true` if the node `other` has this store too. If that is not known yet, asks the
+    /// node in the background, and returns `false`.
     #[must_use]
     pub fn is_used_by(&self, node: &LocalNode, other: Creation) -> bool {
         let known = self.comparisons.others.lock().get(&other).copied();
         match known {
             Some(OtherStore::Id(id)) => id == self.backend().id(),
-            Some(OtherStore::Unknown) => true,
-            Some(OtherStore::Asked) => false,
+            Some(OtherStore::Asked | OtherStore::Unknown) => false,
             None => {
                 self.comparisons.note(node, other, OtherStore::Asked);
                 let (store, asking) = (self.clone(), node.clone());
@@ -181,6 +186,12 @@ impl Store {
                 false
             }
         }
+    }
+
+    /// Returns `true` if the store of `other` is not known, because that node does not tell it.
+    #[must_use]
+    pub fn is_silent(&self, other: Creation) -> bool {
+        self.comparisons.others.lock().get(&other) == Some(&OtherStore::Unknown)
     }
 
     /// Decides which store stays in use, if `other` also has the distributed supervisor `name`.

@@ -94,7 +94,9 @@ impl<E: Entity> Table<E> {
             .check_not_lost()
             .map_err(|_logged| CallError::NoHost)?;
         let is_for_entities = self.hosting.read().is_some() || store.had_states_of(E::protocol());
-        if is_for_entities && !store.is_used_by(node, holder) {
+        let has_none =
+            || store.is_silent(holder) && self.old_hosts.has_no_store(node, &store, holder);
+        if is_for_entities && !store.is_used_by(node, holder) && !has_none() {
             return Err(CallError::NoConnection { sent: false });
         }
         Ok(())

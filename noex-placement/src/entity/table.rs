@@ -31,6 +31,7 @@ use super::life::{EntryGuard, NewEntity, Origin};
 use super::names::host_name;
 use super::problems::{Problem, Problems};
 use super::slot::{Route, Slot};
+use crate::host::OldHosts;
 
 /// The maximum number of entities in one slot. In practice, it is only reached if keys are
 /// deliberately chosen to hash to the same slot.
@@ -52,6 +53,7 @@ pub(crate) struct Table<E: Entity> {
     /// Whether the `check_held` task, which retries and expires held messages, is running.
     pub(super) is_checking: AtomicBool,
     pub(super) problems: Arc<Problems>,
+    pub(super) old_hosts: Arc<OldHosts>,
 }
 
 /// The data of one slot, protected by the slot's lock.
@@ -112,6 +114,7 @@ impl<E: Entity> Table<E> {
             held_bytes: AtomicUsize::new(0),
             is_checking: AtomicBool::new(false),
             problems: Problems::new(E::protocol()),
+            old_hosts: OldHosts::new(&host_name::<E>()),
         });
         if let Some(registry) = Registry::of(node) {
             registry.listen_to_items(host_name::<E>() + "/", Arc::clone(&table) as _);

@@ -127,8 +127,8 @@ impl DistributedSupervisor {
     }
 
     fn introduce(&self, node: Creation, cx: &Context<Self>) {
-        if let Some(store) = self.announced_store() {
-            self.send(node, Content::Store(store), cx);
+        if let Some(store) = &self.hosts.own_store {
+            self.send(node, Content::Store(store.announced()), cx);
         }
         self.send(node, Content::Items(self.servers.items()), cx);
     }

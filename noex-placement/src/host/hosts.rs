@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use noex_core::{Creation, Pid};
 
-use super::host_store::HostStore;
+use super::host_store::{Choice, HostStore, States};
 use crate::plan::{Input, ItemId};
 
 /// The number of other hosts that each check of the store asks about this node's overdue lease.
@@ -72,6 +72,12 @@ impl Hosts {
     pub(super) fn has_other_store(&self, node: Creation) -> bool {
         let stores = self.store_id.zip(self.stores.get(&node));
         stores.is_some_and(|(own, other)| own != other.id)
+    }
+
+    /// Chooses between this host's store and that of `node`, if both have durable servers.
+    pub(super) fn choose_store(&self, states: States, node: Creation) -> Option<Choice> {
+        let (own, other) = self.own_store.as_ref().zip(self.stores.get(&node))?;
+        Some(own.choose(states, other))
     }
 
     /// Returns the inputs that tell the placement what the host on `node` can run: nothing if it

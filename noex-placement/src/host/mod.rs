@@ -25,12 +25,16 @@ mod handover;
 mod transfers;
 mod store_checks;
 mod host_store;
+#[cfg(feature = "entities")]
+mod old_hosts;
 
 pub use client::{DistributedChildInfo, DistributedSupervisorCall, DistributedSupervisorClient};
 pub use message::HostMessage;
 pub use server::{DistributedSupervisor, DistributedSupervisorArgs, hand_over_children};
 pub use transfers::StateChunk;
 
+#[cfg(feature = "entities")]
+pub(crate) use old_hosts::OldHosts;
 pub(crate) use server::start_host;
 pub(crate) use servers::{Cause, Change, Decoded, Done, End, ItemEnded, Servers};
 #[cfg(feature = "entities")]

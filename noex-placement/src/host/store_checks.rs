@@ -8,7 +8,7 @@ use noex_gen_server::Context;
 use noex_gen_server::store::{NewerFormat, Store};
 use tokio::task::JoinHandle;
 
-use super::host_store::HostStore;
+use super::host_store::{Choice, HostStore, States};
 use super::message::Content;
 use super::server::{DistributedSupervisor, Posted, Role, local_name};
 use super::servers::Servers;
@@ -22,24 +22,28 @@ pub(super) const STORE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct CheckStore;
 
 impl DistributedSupervisor {
+    /// Acts on the store of another host.
     pub(super) fn store_announced(&mut self, from: Creation, other: HostStore, cx: &Context<Self>) {
-        let (own, store) = (self.announced_store(), self.servers.store().cloned());
-        if let Some((own, store)) = own.zip(store) {
-            store.note_other(cx.node(), from, other.id);
-            if other.id != own.id && other.can_compare {
-                drop(self.compare_stores(&store, from, cx));
-            } else if other.wins_over(&own) {
-                store.lose_against(cx.node(), from);
-            } else if other.id != own.id {
+        let id = other.id;
+        self.hosts.set_store(from, other);
+        let Some((store, choice)) = self.servers.store().zip(self.choose_store(from)) else {
+            return;
+        };
+        store.note_other(cx.node(), from, id);
+        match choice {
+            Choice::Same => {}
+            Choice::Compare => drop(self.compare_stores(store, from, cx)),
+            Choice::Other => store.lose_against(cx.node(), from),
+            Choice::Own => {
                 let (supervisor, other) = (&self.name, cx.node().node_of(from));
                 report!(
                     target: LOG, error, cx.node(), EventKind::WrongStore, %supervisor, other?,
                     "another node runs the same durable servers with another store: that node \
                      stops running them; give all nodes the same PostgreSQL database"
                 );
+                self.overrule(from, cx);
             }
         }
-        self.hosts.set_store(from, other);
     }
 
     /// Tells the host on `asker`, which has this stalled `lease`, if this node can write and read.
@@ -77,9 +81,12 @@ impl DistributedSupervisor {
             .expect("only hosts with a store check it");
         store.check_not_lost().map_err(ExitReason::error)?;
         let is_member = |node: &Creation| self.placement.is_host(*node);
-        let members = self.hosts.nodes().filter(is_member);
-        for node in members.filter(|it| !self.hosts.has_sent_items(*it)) {
-            self.send(node, Content::Introduce, cx);
+        // Repeat the messages that may have been lost.
+        for node in self.hosts.nodes().filter(is_member) {
+            if !self.hosts.has_sent_items(node) {
+                self.send(node, Content::Introduce, cx);
+            }
+            self.overrule(node, cx);
         }
         if let Some(lease) = store.overdue_lease().or_else(|| store.stalled_lease()) {
             let turn = cx.node().uptime().div_duration_f64(STORE_CHECK_INTERVAL) as usize;
@@ -139,13 +146,22 @@ impl DistributedSupervisor {
             .filter(|_| !self.hosts.has_other_store(node))
     }
 
-    pub(super) fn announced_store(&self) -> Option<HostStore> {
-        Some(
-            self.hosts
-                .own_store
-                .as_ref()?
-                .announced(self.servers.store()?.has_states()),
-        )
+    fn choose_store(&self, other: Creation) -> Option<Choice> {
+        let states = match self.servers.store()? {
+            store if store.had_states() => States::Found,
+            store if store.has_states() => States::New,
+            _empty => States::None,
+        };
+        self.hosts.choose_store(states, other)
+    }
+
+    /// Stops the host on `other`, if it is of an old release and its store has lost.
+    fn overrule(&self, other: Creation, cx: &Context<Self>) {
+        if let Some(own) = &self.hosts.own_store
+            && self.choose_store(other) == Some(Choice::Own)
+        {
+            self.send(other, Content::Store(own.overruling()), cx);
+        }
     }
 
     /// Compares the stores of this node and of `other` in a task, which ends after a time-out.
