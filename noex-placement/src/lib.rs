@@ -21,8 +21,6 @@ mod host;
 mod children;
 #[cfg(feature = "entities")]
 pub mod entity;
-#[doc(hidden)]
-pub mod sim;
 
 pub use children::DistributedSupervisorBuilder;
 pub use host::{

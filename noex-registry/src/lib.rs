@@ -32,21 +32,12 @@ mod items;
 mod item_listener;
 mod driver;
 mod server;
-#[expect(
-    missing_docs,
-    unnameable_types,
-    clippy::exhaustive_enums,
-    clippy::exhaustive_structs,
-    reason = "only the simulator uses its undocumented items from outside this crate"
-)]
 mod proto;
 
 mod global;
 mod group;
 mod subscription;
 mod old_names;
-#[doc(hidden)]
-pub mod sim;
 
 pub use global::Global;
 pub use group::Group;

@@ -9,11 +9,11 @@ use noex_registry::{ClaimHistory, ItemHolder};
 use super::host_order::Seed;
 
 /// The id of an item: its cluster-wide name.
-pub type ItemId = Arc<str>;
+pub(crate) type ItemId = Arc<str>;
 
 /// The settings of a host.
 #[derive(Debug, Clone, Copy)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// The number of hosts to wait for before the first server is started.
     pub min_hosts: usize,
     /// Whether running servers are moved to hosts that have fewer servers.
@@ -25,7 +25,7 @@ pub struct Settings {
 
 /// An offer from the node `from` to hand over an item to this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Offer {
+pub(crate) struct Offer {
     pub from: Creation,
     pub attempt: u32,
     /// The history of the claim after the handover.
@@ -39,7 +39,7 @@ pub struct Offer {
 
 /// An item that this host offers to the node `to`.
 #[derive(Debug, PartialEq, Eq)]
-pub struct OwnOffer {
+pub(crate) struct OwnOffer {
     pub item: ItemId,
     pub to: Creation,
     pub attempt: u32,
@@ -49,7 +49,7 @@ pub struct OwnOffer {
 }
 
 #[derive(Debug)]
-pub enum Input {
+pub(crate) enum Input {
     /// Another host is up.
     HostUp { node: Creation, seed: Seed },
     /// Another host has reported which items it can run.
@@ -102,7 +102,7 @@ pub enum Input {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Output {
+pub(crate) enum Output {
     /// Claim a free item, and report the result with [`Input::Claimed`].
     Claim(ItemId),
     /// Claim an item that was offered to this host, and report the result with [`Input::Claimed`].

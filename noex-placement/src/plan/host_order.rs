@@ -8,17 +8,17 @@ use noex_core::{Creation, NodeId};
 /// The hash of an item's name or of a node's id, used for rendezvous hashing. All nodes compute the
 /// same value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Seed(u64);
+pub(crate) struct Seed(u64);
 
 impl Seed {
     /// Returns the seed of an item.
-    pub fn of_item(item: &str) -> Self {
+    pub(crate) fn of_item(item: &str) -> Self {
         Self::of_text(item)
     }
 
     /// Returns the seed of a node. It depends only on the node's id, so a node that is restarted
     /// gets the same items again.
-    pub fn of_node(id: &NodeId) -> Self {
+    pub(crate) fn of_node(id: &NodeId) -> Self {
         Self::of_text(&id.to_string())
     }
 

@@ -1,11 +1,5 @@
 //! The pure machine that decides which items a host runs. [`host`](crate::host) explains hosts and
 //! items.
-#![expect(
-    missing_docs,
-    clippy::exhaustive_enums,
-    clippy::exhaustive_structs,
-    reason = "only the simulator uses it from outside this crate, and it must match every variant"
-)]
 
 mod event;
 mod item;
@@ -19,6 +13,6 @@ mod balance;
 #[cfg(test)]
 mod tests;
 
-pub use event::{Input, ItemId, Offer, Output, OwnOffer, Settings};
-pub use host_order::Seed;
-pub use placement::Placement;
+pub(crate) use event::{Input, ItemId, Offer, Output, OwnOffer, Settings};
+pub(crate) use host_order::Seed;
+pub(crate) use placement::Placement;

@@ -21,7 +21,7 @@ pub(super) const REFUSED_DELAY: Duration = Duration::from_millis(100);
 
 /// Decides which items this host runs.
 #[derive(Debug)]
-pub struct Placement {
+pub(crate) struct Placement {
     pub(super) me: Creation,
     pub(super) settings: Settings,
     pub(super) items: BTreeMap<ItemId, Item>,
@@ -73,7 +73,7 @@ impl Host {
 }
 
 impl Placement {
-    pub fn new(
+    pub(crate) fn new(
         me: (Creation, Seed),
         items: impl IntoIterator<Item = ItemId>,
         settings: Settings,
@@ -102,7 +102,7 @@ impl Placement {
         }
     }
 
-    pub fn handle_input(&mut self, input: Input, now: Instant) {
+    pub(crate) fn handle_input(&mut self, input: Input, now: Instant) {
         match input {
             Input::HostUp { node, seed } => {
                 self.hosts.insert(node, Host::new(seed, None));
@@ -152,7 +152,7 @@ impl Placement {
         }
     }
 
-    pub fn handle_timeout(&mut self, now: Instant) {
+    pub(crate) fn handle_timeout(&mut self, now: Instant) {
         while let Some(item) = self.schedule.pop(now) {
             match self.state(&item) {
                 Some(State::Waiting) => self.start(item, now),
@@ -171,11 +171,11 @@ impl Placement {
         }
     }
 
-    pub fn poll_output(&mut self) -> Option<Output> {
+    pub(crate) fn poll_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()
     }
 
-    pub fn poll_timeout(&self) -> Option<Instant> {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let times = [
             self.claims_at,
             self.balance_at,
@@ -186,34 +186,34 @@ impl Placement {
     }
 
     /// If the server of an item has ended, returns when it is restarted.
-    pub fn restart_at(&self, item: &str) -> Option<Instant> {
+    pub(crate) fn restart_at(&self, item: &str) -> Option<Instant> {
         let is_waiting = self.state(item) == Some(State::Waiting);
         is_waiting.then(|| self.schedule.get(item)).flatten()
     }
 
     /// Returns `true` if an item is being handed over to another host.
-    pub fn is_moving(&self, item: &str) -> bool {
+    pub(crate) fn is_moving(&self, item: &str) -> bool {
         self.state(item).and_then(State::next_holder).is_some()
     }
 
     /// Returns `true` if the item has been offered to another host, and `attempt` is the number of
     /// the pending offer.
-    pub fn is_offered(&self, item: &str, attempt: u32) -> bool {
+    pub(crate) fn is_offered(&self, item: &str, attempt: u32) -> bool {
         matches!(self.state(item), Some(State::Offered { attempt: it, .. }) if it == attempt)
     }
 
     /// Returns `true` if `node` is a host that is not stopping.
-    pub fn is_host(&self, node: Creation) -> bool {
+    pub(crate) fn is_host(&self, node: Creation) -> bool {
         self.hosts.contains_key(&node)
     }
 
     /// Returns the holder of an item.
-    pub fn holder(&self, item: &str) -> Option<ItemHolder> {
+    pub(crate) fn holder(&self, item: &str) -> Option<ItemHolder> {
         self.items.get(item)?.holder
     }
 
     /// Returns the items that this host can run, with their holders.
-    pub fn holders(&self) -> impl Iterator<Item = (&ItemId, Option<ItemHolder>)> {
+    pub(crate) fn holders(&self) -> impl Iterator<Item = (&ItemId, Option<ItemHolder>)> {
         self.items.iter().map(|(id, item)| (id, item.holder))
     }
 

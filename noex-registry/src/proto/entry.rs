@@ -11,7 +11,7 @@ use super::claim::{Claim, is_valid_name};
 /// A claim to a name, a group membership, or the rank of a node. Each entry belongs to the node
 /// that announces it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Entry {
+pub(crate) enum Entry {
     /// A claim to a name. Only one process can own the name.
     Claim { name: Arc<str>, claim: Claim },
     /// A membership in a group. Each member has an entry of its own.
@@ -24,7 +24,7 @@ pub enum Entry {
 /// Identifies an entry among all entries of a node. The rank is sorted first, because it decides
 /// which of two competing claims to a name wins.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Key {
+pub(crate) enum Key {
     Rank,
     Name(Arc<str>),
     Member { group: Arc<str>, pid: Pid },

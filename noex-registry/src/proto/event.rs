@@ -12,7 +12,7 @@ use super::message::Message;
 
 /// The current time on the monotonic clock and on the wall clock.
 #[derive(Debug, Clone, Copy)]
-pub struct Now {
+pub(crate) struct Now {
     /// The monotonic time, used for deadlines.
     pub at: Instant,
     /// The time since the Unix epoch, used to determine the age of claims.
@@ -21,7 +21,7 @@ pub struct Now {
 
 /// An event for the machine.
 #[derive(Debug)]
-pub enum Input {
+pub(crate) enum Input {
     /// A process of this node claims a name.
     Register { name: Arc<str>, pid: Pid },
     /// Release the name, whichever process owns it.
@@ -101,7 +101,7 @@ pub enum Input {
 
 /// An action that the driver must perform.
 #[derive(Debug, PartialEq)]
-pub enum Output {
+pub(crate) enum Output {
     /// Publish the new holder of a name, or that it has none.
     Publish {
         name: Arc<str>,

@@ -61,7 +61,7 @@ pub enum ItemEvent {
 
 /// A claim that the node `from` hands over to this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HandedOver {
+pub(crate) struct HandedOver {
     pub from: Creation,
     pub history: ClaimHistory,
 }

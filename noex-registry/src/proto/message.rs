@@ -17,7 +17,7 @@ pub(crate) struct Envelope {
 
 /// A message from one registry to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Message {
+pub(crate) enum Message {
     Delta(Delta),
     State(State),
     Fetch(Fetch),
@@ -31,7 +31,7 @@ pub enum Message {
 /// The latest changes to the entries of one node. Each delta increments the version of that node's
 /// entries by one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Delta {
+pub(crate) struct Delta {
     pub origin: Creation,
     /// The version of the node's entries before these changes.
     pub before: u64,
@@ -42,7 +42,7 @@ pub struct Delta {
 
 /// One change in the entries of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Change {
+pub(crate) enum Change {
     Held(Entry),
     Released(Key),
 }
@@ -50,7 +50,7 @@ pub enum Change {
 /// A snapshot of all entries of one node, or one part of the snapshot, sorted by key. Any node that
 /// knows the entries can send it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct State {
+pub(crate) struct State {
     pub origin: Creation,
     pub version: u64,
     /// The last key of the previous part, or `None` if this is the first part.
@@ -64,7 +64,7 @@ pub struct State {
 
 /// Requests all entries of one node, or the next part of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fetch {
+pub(crate) struct Fetch {
     pub origin: Creation,
     /// The last key of the previous part, or `None` to request the first part.
     #[serde(default)]
@@ -82,7 +82,7 @@ impl State {
 /// A checksum over all versions that the sender knows. If the receiver's checksum differs, the
 /// receiver replies with its versions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Summary {
+pub(crate) struct Summary {
     pub sum: u64,
     /// Whether the sender is starting. The receiver then replies even if the checksums are equal.
     #[serde(default)]
@@ -96,7 +96,7 @@ pub struct Summary {
 /// For each listed node, the version of its entries that the sender knows. Version 0 means that the
 /// sender does not know that node's entries yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Versions {
+pub(crate) struct Versions {
     pub versions: Vec<(Creation, u64)>,
     /// Whether the list contains all versions that the sender knows. If so, the receiver replies
     /// with any newer versions that it knows.
@@ -113,7 +113,7 @@ pub struct Versions {
 
 /// Asks the node of `pid` to release that process's claim to `name`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Unregister {
+pub(crate) struct Unregister {
     pub name: Arc<str>,
     pub pid: Pid,
 }
@@ -122,6 +122,6 @@ pub struct Unregister {
 /// once it knows this version of the sender's entries. `Confirmed` is that reply, and contains the
 /// version that is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Confirm {
+pub(crate) struct Confirm {
     pub version: u64,
 }

@@ -40,16 +40,16 @@ mod tests;
 mod graph;
 
 pub use claim::ClaimHistory;
-pub use event::{Input, Now, Output};
 pub use group_event::GroupEvent;
-pub use item_table::{HandedOver, ItemEvent, ItemHolder};
-pub use message::Message;
-pub use replica::Replica;
+pub use item_table::{ItemEvent, ItemHolder};
 
 pub(crate) use claim::is_valid_name;
+pub(crate) use event::{Input, Now, Output};
+pub(crate) use item_table::HandedOver;
 #[cfg(test)]
 pub(crate) use machine::Machine;
-pub(crate) use message::Envelope;
+pub(crate) use message::{Envelope, Message};
+pub(crate) use replica::Replica;
 
 #[cfg(test)]
 use message_budget::PART_SIZE;

@@ -26,7 +26,7 @@ const LONG_PAUSE: u32 = 3;
 
 /// One node's copy of all names and groups of the cluster.
 #[derive(Debug)]
-pub struct Replica {
+pub(crate) struct Replica {
     machine: Machine,
     rank: Rank,
     last_rank: u32,
@@ -40,7 +40,7 @@ pub struct Replica {
 impl Replica {
     /// Creates the replica of a node that knows no other nodes.
     #[must_use]
-    pub fn new(me: Creation, now: Now) -> Self {
+    pub(crate) fn new(me: Creation, now: Now) -> Self {
         Self {
             machine: Machine::new(me, now),
             rank: Rank::new(),
@@ -54,7 +54,7 @@ impl Replica {
     /// Returns how long this node was paused before `now`, or `None` if it was not paused. A pause
     /// can be caused by the operating system, or by code that blocks all threads of the runtime.
     #[must_use]
-    pub fn pause(&self, now: Instant) -> Option<Duration> {
+    pub(crate) fn pause(&self, now: Instant) -> Option<Duration> {
         let pause = now.saturating_duration_since(self.last);
         (pause > self.pause_max).then_some(pause)
     }
@@ -63,12 +63,12 @@ impl Replica {
     /// the last input or time-out. Returns `None` after a pause, until this node knows whether
     /// other nodes have replaced these servers.
     #[must_use]
-    pub fn permit(&self) -> Option<Duration> {
+    pub(crate) fn permit(&self) -> Option<Duration> {
         (!self.machine.is_syncing_after_pause()).then_some(self.pause_max)
     }
 
     /// Handles an input.
-    pub fn handle_input(&mut self, input: Input, now: Now) {
+    pub(crate) fn handle_input(&mut self, input: Input, now: Now) {
         if matches!(input, Input::EndInitialSync) {
             self.rank.started();
         }
@@ -80,7 +80,7 @@ impl Replica {
     }
 
     /// Handles a time-out.
-    pub fn handle_timeout(&mut self, now: Now) {
+    pub(crate) fn handle_timeout(&mut self, now: Now) {
         self.check_pause(now);
         if self.pulse_at <= now.at {
             self.pulse_at = now.at + self.pause_max / PULSES;
@@ -91,7 +91,7 @@ impl Replica {
     /// Records that another node is up or down, which affects the rank of this node. Must be called
     /// before the `Input` for the same event is handled, so that the new rank already applies when
     /// claims are compared with those of a returning node.
-    pub fn handle_peer(&mut self, event: &PeerEvent, now: Now) {
+    pub(crate) fn handle_peer(&mut self, event: &PeerEvent, now: Now) {
         self.check_pause(now);
         match event {
             PeerEvent::Up(peer) => self.rank.node_up(peer, now.at),
@@ -109,13 +109,13 @@ impl Replica {
     }
 
     /// Returns the next action for the driver.
-    pub fn poll_output(&mut self) -> Option<Output> {
+    pub(crate) fn poll_output(&mut self) -> Option<Output> {
         self.machine.poll_output()
     }
 
     /// Returns when the next time-out is due.
     #[must_use]
-    pub fn poll_timeout(&self) -> Instant {
+    pub(crate) fn poll_timeout(&self) -> Instant {
         let machine = self.machine.poll_timeout();
         machine.into_iter().fold(self.pulse_at, Instant::min)
     }
@@ -123,36 +123,36 @@ impl Replica {
     /// Returns the holder of a name. A process on a stopping node stays the holder until another
     /// process takes over the name.
     #[must_use]
-    pub fn holder(&self, name: &str) -> Option<Pid> {
+    pub(crate) fn holder(&self, name: &str) -> Option<Pid> {
         self.machine.holder(name)
     }
 
     /// Returns the history of this node's claim to a name.
     #[must_use]
-    pub fn local_claim(&self, name: &str) -> Option<ClaimHistory> {
+    pub(crate) fn local_claim(&self, name: &str) -> Option<ClaimHistory> {
         self.machine.local_claim(name)
     }
 
     /// Returns the holder of an item.
     #[must_use]
-    pub fn item_holder(&self, item: &str) -> Option<ItemHolder> {
+    pub(crate) fn item_holder(&self, item: &str) -> Option<ItemHolder> {
         self.machine.items.holder(item)
     }
 
     /// Returns all items that have a holder, with their holders.
     #[must_use]
-    pub fn item_holders(&self) -> Vec<(Arc<str>, ItemHolder)> {
+    pub(crate) fn item_holders(&self) -> Vec<(Arc<str>, ItemHolder)> {
         self.machine.item_holders()
     }
 
     /// Returns `true` if this node is stopping and is handing over its names.
     #[must_use]
-    pub const fn is_draining(&self) -> bool {
+    pub(crate) const fn is_draining(&self) -> bool {
         self.machine.is_draining()
     }
 
     /// Returns the other nodes that are up.
-    pub fn nodes(&self) -> impl Iterator<Item = Creation> {
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = Creation> {
         self.machine.nodes()
     }
 
