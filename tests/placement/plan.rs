@@ -127,23 +127,23 @@ impl Plan {
         for _ in 0..24 {
             self.sites.shuffle(&mut self.rng);
             let site = self.sites[0];
-            let busy_until = busy_until.entry(site).or_insert(0);
+            let is_free = busy_until.get(site).is_none_or(|until| *until <= at);
             match self.below(10) {
-                0 | 1 if *busy_until <= at => {
+                0 | 1 if is_free => {
                     let back = at + 3_000 + self.below(7_000);
                     self.add(at, Fault::Kill(site));
                     self.add(back, Fault::Start(site));
-                    *busy_until = back + 12_000;
+                    busy_until.insert(site, back + 12_000);
                 }
-                2 | 3 if *busy_until <= at => {
+                2 | 3 if is_free => {
                     self.add(at, Fault::Stop(site));
                     self.add(at + 25_000, Fault::Start(site));
-                    *busy_until = at + 37_000;
+                    busy_until.insert(site, at + 37_000);
                 }
-                4 if *busy_until <= at => {
+                4 if is_free => {
                     let time = 500 + self.below(15_500);
                     self.add(at, Fault::Freeze(site, millis(time)));
-                    *busy_until = at + time + 1_000;
+                    busy_until.insert(site, at + time + 1_000);
                 }
                 kind @ 5..=8 if cut_until < at => {
                     let count = self.rng.random_range(1..=self.sites.len() / 2);
@@ -155,6 +155,8 @@ impl Plan {
                     self.add(at, fault);
                     cut_until = at + 1_000 + self.below(19_000);
                     self.add(cut_until, Fault::Heal);
+                    let postponed = self.postpone_starts(at, cut_until + 1).into_iter();
+                    busy_until.extend(postponed.map(|site| (site, cut_until + 12_000)));
                 }
                 _ => {}
             }
@@ -179,6 +181,20 @@ impl Plan {
             _ => *at,
         };
         self.faults.iter().map(end).max().unwrap() + BALANCED
+    }
+
+    /// Moves the starts that are planned during a cut to its end, and returns their sites. The test
+    /// cluster only cuts nodes that run, so these nodes would connect both sides for a moment.
+    fn postpone_starts(&mut self, since: u64, until: u64) -> Vec<Site> {
+        let cut = self.begin + millis(since)..self.begin + millis(until);
+        let mut sites = Vec::new();
+        for (at, fault) in self.faults.iter_mut().filter(|(at, _)| cut.contains(at)) {
+            if let Fault::Start(site) = fault {
+                *at = cut.end;
+                sites.push(*site);
+            }
+        }
+        sites
     }
 
     fn cut(&self, is_cut: impl Fn(Site, Site) -> bool) -> Fault {
