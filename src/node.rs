@@ -247,8 +247,7 @@ impl Node {
     /// Needs the feature `store`.
     ///
     /// # Errors
-    /// - [`StoreError::Invalid`] if the URL is not valid, if a running cluster with another name
-    ///   uses the store, or if the node already has a store.
+    /// - [`StoreError::Invalid`] if the URL is not valid, or if the node already has a store.
     /// - [`StoreError::Unavailable`] if the file is in use or can't be written, or if the database
     ///   does not accept the connection. This method does not retry.
     /// - [`StoreError::Damaged`] if the file is damaged.

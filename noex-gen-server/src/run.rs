@@ -99,6 +99,15 @@ impl<S: GenServer> ServerLoop<S> {
         reason
     }
 
+    /// Waits for the next message, for a process that runs no server.
+    pub(crate) fn poll_inbox(
+        &mut self,
+        place: &mut Option<Incoming<Request<S>>>,
+        waker: &mut task::Context<'_>,
+    ) -> Poll<()> {
+        self.inbox.poll_next(self.cx.process(), place, waker)
+    }
+
     /// Ends the server after `terminate`.
     fn finish(
         &mut self,

@@ -6,14 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use noex_core::{CallError, LocalNode, NameError, Pid};
-use noex_gen_server::store::{Store, is_durable};
-use noex_gen_server::{Address, Dest, GenServer, HolderChange, Name, Whereis};
-use tokio::time::timeout;
+use noex_gen_server::{Address, Dest, GenServer, HolderChange, Name, Store, Whereis};
+use tokio::time::{sleep, timeout};
 
 use crate::Registry;
 
 /// How long a call waits before it tries the same holder again, after the connection to the
-/// holder's node was lost.
+/// holder's node was lost, or while its store is not known.
 const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 
 /// A cluster-wide name, to call its holder or to start a server under it.
@@ -92,11 +91,11 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
     fn resolve(&self) -> Result<Address<S>, CallError> {
         let (node, registry) = current_registry()?;
         let name = registry.find(self.0.as_ref());
-        if is_durable::<S>() && Store::of(&node).is_ok_and(|it| it.check_not_lost().is_err()) {
-            return Err(CallError::NoHost);
-        }
         match name.holder {
-            Some(holder) => Address::of_pid(node, holder),
+            Some(holder) => {
+                check_store(&node, self.0.as_ref(), holder)?;
+                Address::of_pid(node, holder)
+            }
             None if name.is_awaited => Err(CallError::Draining),
             None => Err(CallError::NoProcess),
         }
@@ -111,7 +110,8 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
     }
 
     fn holder_change(&self, error: &CallError, refused_by: Option<Pid>) -> Option<HolderChange> {
-        let registry = registry_of(&LocalNode::current()?)?;
+        let node = LocalNode::current()?;
+        let registry = registry_of(&node)?;
         let name = self.0.as_ref().to_owned();
         // Wait for another holder only if one is expected: either the last holder's node is
         // stopping, or the name belongs to a child of a distributed supervisor (an item), which
@@ -122,6 +122,12 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
         }
         if *error == CallError::NoProcess && found.is_finished() {
             return None;
+        }
+        if found
+            .holder
+            .is_some_and(|it| check_store(&node, &name, it).is_err())
+        {
+            return Some(Box::pin(sleep(RECONNECT_DELAY)));
         }
         let can_reconnect = matches!(error, CallError::NoConnection { .. });
         Some(Box::pin(async move {
@@ -139,7 +145,8 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
 
 impl<N: AsRef<str>> Whereis for Global<N> {
     fn whereis(&self, node: &LocalNode) -> Option<Pid> {
-        registry_of(node)?.whereis(self.0.as_ref())
+        let holder = registry_of(node)?.whereis(self.0.as_ref());
+        holder.filter(|it| check_store(node, self.0.as_ref(), *it).is_ok())
     }
 }
 
@@ -161,6 +168,15 @@ impl<N: AsRef<str>> fmt::Display for Global<N> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.0.as_ref())
     }
+}
+
+/// Fails if this node has a store for the server with this name, and `holder` may have another one.
+fn check_store(node: &LocalNode, name: &str, holder: Pid) -> Result<(), CallError> {
+    if holder.creation() == node.creation() {
+        return Ok(());
+    }
+    let store = node.extension::<Store>();
+    store.map_or(Ok(()), |it| it.check_holder(node, name, holder))
 }
 
 fn register_on(node: &LocalNode, name: &str, pid: Pid) -> Result<(), NameError> {

@@ -32,6 +32,7 @@ mod simulation;
 
 mod durable;
 mod durable_cluster;
+mod durable_stores;
 mod durable_simulation;
 mod old_host;
 

@@ -15,7 +15,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 
 use super::backend::{BackendError, Key, Row, StoredRow};
+use super::handle::StoreError;
 use super::lease::{Lease, Writer};
+use super::roster::{Relation, Renewals};
 use crate::Name;
 
 /// The `Key::kind` of the rows that store claims.
@@ -42,26 +44,32 @@ pub(super) fn reserved_key(prefix: u8, lease: u64) -> Key {
     }
 }
 
+/// The epoch of a claim that this node has, or the error if another cluster has the claim.
+pub(super) type ClaimOutcome = Result<u64, StoreError>;
+
 /// The exclusive right of this node to run an item (a slot of entities, or a named server). It
 /// lasts until all clones are dropped, or the node loses its lease.
 #[derive(Debug, Clone)]
 pub struct Claim {
     pub(super) lease: Arc<Lease>,
     pub(super) epoch: u64,
-    _wanted: Option<watch::Receiver<Option<u64>>>,
+    _wanted: Option<watch::Receiver<Option<ClaimOutcome>>>,
 }
 
 impl Claim {
-    /// Waits until the node holds `item`. Returns `None` if the lease ends first.
-    pub(super) async fn acquire(lease: Arc<Lease>, item: &Arc<str>) -> Option<Self> {
+    /// Waits until the node has the claim on `item`. Returns `None` if the lease ends first.
+    pub(super) async fn acquire(
+        lease: Arc<Lease>,
+        item: &Arc<str>,
+    ) -> Option<Result<Self, StoreError>> {
         if !lease.is_shared() {
             // A file store has only one lease, which covers all items, so no claim row is needed.
             let epoch = lease.number;
-            return Some(Self {
+            return Some(Ok(Self {
                 lease,
                 epoch,
                 _wanted: None,
-            });
+            }));
         }
         let mut wanted = lease.with(|state| {
             let epoch = state.claims.entry(Arc::clone(item)).or_insert_with(|| {
@@ -76,12 +84,12 @@ impl Claim {
             });
             epoch.subscribe()
         })?;
-        let epoch = (*wanted.wait_for(Option::is_some).await.ok()?)?;
-        Some(Self {
+        let epoch = wanted.wait_for(Option::is_some).await.ok()?.clone()?;
+        Some(epoch.map(|epoch| Self {
             lease,
             epoch,
             _wanted: Some(wanted),
-        })
+        }))
     }
 
     /// Binds a process to this claim: the process may only run while the claim is valid, and the
@@ -130,12 +138,13 @@ impl Drop for Fenced {
 struct Holder {
     lease: Arc<Lease>,
     item: Arc<str>,
-    epoch: watch::Sender<Option<u64>>,
+    epoch: watch::Sender<Option<ClaimOutcome>>,
 }
 
 impl Holder {
     async fn run(self) -> Option<()> {
         let (mut since, mut is_reported) = (Instant::now(), false);
+        let (mut renewals, mut relation) = (Renewals::default(), Relation::Unknown);
         while !self.remove_if_unwanted()? {
             let stored = self.lease.read(self.key()).await.ok()?;
             let last = match stored.clone() {
@@ -144,17 +153,21 @@ impl Holder {
             };
             let epoch = last.map_or(0, |it| it.row.version) + 1;
             let name = Bytes::from(self.lease.node.id().to_string());
-            if let Some(holder) = stored.and_then(|it| self.other_holder(it)) {
+            if let Some((other, holder)) = stored.and_then(|it| self.other_holder(it)) {
+                if renewals.is_renewed(other, &self.lease) {
+                    relation = Relation::to(other, &self.lease).await.ok()?;
+                    if let Relation::OtherCluster(entry) = &relation {
+                        self.publish(Err(entry.refusal(&self.item))).await?;
+                        continue;
+                    }
+                }
                 if !is_reported && since.elapsed() >= REPORT_DELAY {
                     is_reported = true;
-                    self.report_taken(&holder);
+                    self.report_taken(&holder, &relation);
                 }
                 sleep((since.elapsed() / 4).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX)).await;
             } else if self.write(epoch, name).await? {
-                self.epoch.send_replace(Some(epoch));
-                while !self.withdraw_if_unwanted()? {
-                    self.epoch.closed().await;
-                }
+                self.publish(Ok(epoch)).await?;
                 self.write(epoch + 1, Bytes::new()).await?;
                 since = Instant::now();
             }
@@ -162,10 +175,19 @@ impl Holder {
         Some(())
     }
 
-    /// Returns the name of the node that has the claim, if that is another node with a lease.
-    fn other_holder(&self, stored: StoredRow) -> Option<Bytes> {
-        stored.lease.filter(|lease| *lease != self.lease.number)?;
-        stored.row.data.filter(|name| !name.is_empty())
+    /// Gives `outcome` to the servers, until none of them wants the claim.
+    async fn publish(&self, outcome: ClaimOutcome) -> Option<()> {
+        self.epoch.send_replace(Some(outcome));
+        while !self.withdraw_if_unwanted()? {
+            self.epoch.closed().await;
+        }
+        Some(())
+    }
+
+    /// Returns the lease and the name of the node that has the claim, if that is another node.
+    fn other_holder(&self, stored: StoredRow) -> Option<(u64, Bytes)> {
+        let lease = stored.lease.filter(|lease| *lease != self.lease.number);
+        lease.zip(stored.row.data.filter(|name| !name.is_empty()))
     }
 
     /// Writes the claim row with the name of the holding node, or with an empty name to release the
@@ -198,13 +220,22 @@ impl Holder {
         Key::claim(self.item.as_bytes())
     }
 
-    fn report_taken(&self, holder: &[u8]) {
+    fn report_taken(&self, holder: &[u8], relation: &Relation) {
         let (item, holder) = (&self.item, String::from_utf8_lossy(holder));
-        report!(
-            warn, self.lease.node, EventKind::ClaimTaken, %item, %holder,
-            "server not started yet: another node still runs this item; check for a long handler, \
-             a network partition, or a second cluster with the same store"
-        );
+        if matches!(relation, Relation::Stranger(_)) {
+            report!(
+                warn, self.lease.node, EventKind::ClaimTaken, %item, %holder,
+                "server not started yet: a node outside of this cluster runs this item, with the \
+                 same cluster name; if it should be a member, check its seeds, its secret and the \
+                 network; otherwise give each cluster its own database or schema"
+            );
+        } else {
+            report!(
+                warn, self.lease.node, EventKind::ClaimTaken, %item, %holder,
+                "server not started yet: another node still runs this item; check for a long \
+                 handler, a network partition, or a second cluster with the same store"
+            );
+        }
     }
 }
 

@@ -1,34 +1,37 @@
 //! Compares this node's store with those of other nodes.
 //!
-//! Nodes may have different stores, as long as they run different durable servers. If they run the
-//! same ones, the node whose [`Standing`] loses stops using its store.
+//! Nodes may have different stores, as long as they run different durable servers. If they have a
+//! [`Subject`] in common, their [`Standing`]s decide which of them refuse to run it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use noex_core::{
-    CallError, Creation, EventKind, ExitReason, LocalNode, ReplyTo, Target, report, task,
+    CallError, Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, Target, report, task,
 };
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::backend::{Backend, BackendError, Scan};
-use super::claim::CLAIMS;
-use super::handle::{Store, StoreError};
-use super::standing::Standing;
+use super::backend::{Backend, BackendError, Key, Scan, is_state};
+use super::handle::{Store, StoreError, encode_key};
+use super::standing::{Refusal, Standing};
+use super::subjects::{States, Subject, Subjects};
 use crate::{Address, Context, Dest, Flow, GenServer};
 
 /// The local name of the [`StoreServer`].
 const NAME: &str = "noex.store";
 
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a start waits for a comparison. The comparison continues after that, and calls to the
+/// other node wait for it.
+const START_DELAY_MAX: Duration = Duration::from_secs(2);
+
+const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// The reason with which the durable servers of the losing node end.
-const WRONG_STORE: &str =
+/// The reason with which refused servers end.
+pub(crate) const WRONG_STORE: &str =
     "another node runs the same durable servers with another store; compare their NOEX_STORE";
 
 /// The data that a node needs to compare its store with others.
@@ -37,9 +40,7 @@ pub(super) struct Comparisons {
     opened: Duration,
     /// The kinds of the states that the store had when it was opened.
     found: BTreeSet<String>,
-    has_lost: AtomicBool,
-    /// The names of this node's distributed supervisors that have durable servers.
-    hosts: Mutex<BTreeSet<Arc<str>>>,
+    pub(super) subjects: RwLock<Subjects>,
     others: Mutex<BTreeMap<Creation, OtherStore>>,
 }
 
@@ -52,52 +53,44 @@ enum OtherStore {
     Unknown,
 }
 
-/// Why a node asks another one for its store.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) enum Subject {
-    /// The node wants to send a message to a durable server of the other one.
-    Message,
-    /// The node has a distributed supervisor of this name, with durable servers.
-    Host(Arc<str>),
-    /// The node starts a durable server under a name that the other one holds.
-    Name,
-}
-
 #[derive(Debug, Serialize, Deserialize)]
 struct Compare {
-    standing: Standing,
     from: Creation,
-    subject: Subject,
+    id: u64,
+    /// `None` if the caller only asks for the id of the store.
+    contest: Option<(Subject, Standing)>,
     reply: ReplyTo<Compared>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Compared {
-    standing: Standing,
-    /// Whether both nodes run the same durable servers.
-    is_contested: bool,
+    id: u64,
+    /// `None` unless this node has the subject too.
+    standing: Option<Standing>,
+}
+
+/// A subject of this node that the node `other` may have too.
+struct Contest {
+    store: Store,
+    node: LocalNode,
+    other: Creation,
+    subject: Subject,
+    states: Arc<[States]>,
 }
 
 impl Comparisons {
     pub(super) async fn new(node: &LocalNode, backend: &dyn Backend) -> Result<Self, BackendError> {
         let mut found = BTreeSet::new();
         for kind in backend.kinds().await? {
-            // `kinds` also lists the kinds whose states are all deleted.
-            let first = Scan {
-                kind: kind.as_str().into(),
-                due_by: None,
-                after: None,
-                limit: 1,
-            };
-            if kind != CLAIMS && !backend.scan(&first).await?.is_empty() {
+            // `kinds` also lists the kinds that have only deleted states.
+            if is_state(&kind) && has_kind(backend, kind.as_str().into()).await? {
                 found.insert(kind);
             }
         }
         Ok(Self {
             opened: node.wall_clock(),
             found,
-            has_lost: AtomicBool::new(false),
-            hosts: Mutex::default(),
+            subjects: RwLock::default(),
             others: Mutex::default(),
         })
     }
@@ -133,34 +126,39 @@ impl Store {
         self.comparisons.found.contains(kind)
     }
 
-    /// Fails if the store has lost against that of another node.
-    pub fn check_not_lost(&self) -> Result<(), StoreError> {
-        if self.comparisons.has_lost.load(Ordering::Acquire) {
+    /// Records that this node has the host `name`, with durable servers that have these `states`.
+    pub fn add_host(&self, name: &Arc<str>, states: Vec<States>) {
+        let mut subjects = self.comparisons.subjects.write();
+        for one in &states {
+            if let Some(child) = &one.name {
+                subjects.add(&Subject::Name(Arc::clone(child)), [one.clone()].into());
+            }
+        }
+        subjects.add(&Subject::Host(Arc::clone(name)), states.into());
+    }
+
+    /// Fails if the host `name` has to end, so that a host with another store gets its items.
+    pub fn check_not_lost(&self, name: &Arc<str>) -> Result<(), StoreError> {
+        let subjects = self.comparisons.subjects.read();
+        let states = subjects.states(&Subject::Host(Arc::clone(name)));
+        if states.is_some_and(|it| subjects.has_lost(&it)) {
             return Err(StoreError::Invalid(WRONG_STORE.into()));
         }
         Ok(())
     }
 
-    /// Ends all durable servers of this node for good, because the store of `winner` stays in use.
-    pub fn lose_against(&self, node: &LocalNode, winner: Creation) {
-        if !self.comparisons.has_lost.swap(true, Ordering::AcqRel) {
-            self.end(&ExitReason::error(WRONG_STORE));
-            let other = node.node_of(winner);
-            report!(
-                error,
-                node,
-                EventKind::WrongStore,
-                other?,
-                "another node runs the same durable servers with another store: this node neither \
-                 runs nor calls durable servers any more; give all nodes the same PostgreSQL \
-                 database, and restart this one"
-            );
-        }
+    /// Returns `true` if this node neither runs nor calls the entities of this kind.
+    #[must_use]
+    pub fn refuses_entities(&self, kind: &str) -> bool {
+        let is_kind = |it: &States| it.name.is_none() && &*it.kind == kind;
+        self.comparisons.subjects.read().refusal(is_kind).is_some()
     }
 
-    /// Records that this node has a distributed supervisor with durable servers.
-    pub fn add_host(&self, name: &Arc<str>) {
-        self.comparisons.hosts.lock().insert(Arc::clone(name));
+    /// Ends the durable servers of the host `name` for good, because `winner` runs them.
+    pub fn lose_against(&self, node: &LocalNode, winner: Creation, name: Arc<str>) {
+        if let Some(contest) = Contest::new(self, node, winner, Subject::Host(name)) {
+            contest.refuse(Refusal::Lost);
+        }
     }
 
     /// Records that the node `other` has the store `id`.
@@ -172,20 +170,7 @@ impl Store {
     /// node in the background, and returns `false`.
     #[must_use]
     pub fn is_used_by(&self, node: &LocalNode, other: Creation) -> bool {
-        let known = self.comparisons.others.lock().get(&other).copied();
-        match known {
-            Some(OtherStore::Id(id)) => id == self.backend().id(),
-            Some(OtherStore::Asked | OtherStore::Unknown) => false,
-            None => {
-                self.comparisons.note(node, other, OtherStore::Asked);
-                let (store, asking) = (self.clone(), node.clone());
-                // The task ends with the time-out of its call, at the latest.
-                drop(task::spawn(node, async move {
-                    let _asked_again_later = store.compare(&asking, other, Subject::Message).await;
-                }));
-                false
-            }
-        }
+        self.store_of(node, other) == OtherStore::Id(self.backend().id())
     }
 
     /// Returns `true` if the store of `other` is not known, because that node does not tell it.
@@ -194,67 +179,55 @@ impl Store {
         self.comparisons.others.lock().get(&other) == Some(&OtherStore::Unknown)
     }
 
-    /// Decides which store stays in use, if `other` also has the distributed supervisor `name`.
+    /// Fails if this node runs, or wants to run, a durable server with the cluster-wide `name`, and
+    /// `holder` is not known to have the same store. [`CallError::Draining`] means "not yet".
+    pub fn check_holder(&self, node: &LocalNode, name: &str, holder: Pid) -> Result<(), CallError> {
+        if !self.comparisons.subjects.read().has_name(name) {
+            return Ok(());
+        }
+        match self.is_same(node, holder.creation()) {
+            Some(true) => Ok(()),
+            Some(false) => Err(CallError::NoHost),
+            None => Err(CallError::Draining),
+        }
+    }
+
+    /// Decides which store stays in use, if `other` also has the host `name`.
     pub async fn compare_hosts(&self, node: &LocalNode, other: Creation, name: Arc<str>) {
         self.contest(node, other, Subject::Host(name)).await;
     }
 
-    /// Like [`compare`](Self::compare). If the node does not answer in time, returns `false`, and
-    /// continues in the background until it does, or is down.
-    pub(super) async fn contest(
-        &self,
-        node: &LocalNode,
-        other: Creation,
-        subject: Subject,
-    ) -> bool {
-        if let Ok(has_won) = self.compare(node, other, subject.clone()).await {
-            return has_won;
-        }
-        let (store, asking) = (self.clone(), node.clone());
+    /// Records that the process `pid` runs a durable server with a cluster-wide name.
+    pub(crate) fn add_name(&self, node: &LocalNode, pid: Pid, name: &str, states: States) {
+        let (subject, ended) = (Subject::Name(name.into()), node.ended(pid));
+        let comparisons = Arc::clone(&self.comparisons);
+        comparisons.subjects.write().add(&subject, [states].into());
         drop(task::spawn(node, async move {
-            while asking.node_of(other).is_some() && !store.is_closed() {
-                sleep(RETRY_DELAY).await;
-                if store.compare(&asking, other, subject.clone()).await.is_ok() {
-                    return;
-                }
+            // The process that has won a conflict may have another store.
+            if !matches!(ended.await, ExitReason::NameConflict(_)) {
+                comparisons.subjects.write().remove(&subject);
             }
         }));
-        false
     }
 
-    /// Returns `true` if the node `other` has lost, and has ended its durable servers.
-    async fn compare(
-        &self,
-        node: &LocalNode,
-        other: Creation,
-        subject: Subject,
-    ) -> Result<bool, CallError> {
-        let (standing, others) = (self.standing(), &self.comparisons.others);
-        if others.lock().get(&other) == Some(&OtherStore::Id(standing.id)) {
-            return Ok(false);
-        }
-        let call = StoreServer::call(ServerOf(node.clone(), other), |reply| Compare {
-            standing,
-            from: node.creation(),
-            subject,
-            reply,
+    /// Returns why this node does not run the server with the state `key`.
+    pub(crate) fn refusal(&self, key: &Key) -> Option<Refusal> {
+        let subjects = self.comparisons.subjects.read();
+        subjects.refusal(|it| it.kind == key.kind && key_of(it).is_none_or(|it| it == *key))
+    }
+
+    /// Decides which store stays in use, if `other` also has the `subject`.
+    pub(crate) async fn contest(&self, node: &LocalNode, other: Creation, subject: Subject) {
+        let Some(contest) = Contest::new(self, node, other, subject) else {
+            return;
+        };
+        let decided = task::spawn(node, async move {
+            let is_open = || contest.node.node_of(other).is_some() && !contest.store.is_closed();
+            while contest.ask().await.is_none() && is_open() {
+                sleep(RETRY_DELAY).await;
+            }
         });
-        match call.timeout(REPLY_TIMEOUT).await {
-            Ok(answer) => {
-                self.note_other(node, other, answer.standing.id);
-                Ok(answer.is_contested && self.decide(node, standing, (other, answer.standing)))
-            }
-            Err(CallError::NoProcess) => {
-                self.comparisons.note(node, other, OtherStore::Unknown);
-                Ok(false)
-            }
-            Err(error) => {
-                others
-                    .lock()
-                    .retain(|it, known| *it != other || *known != OtherStore::Asked);
-                Err(error)
-            }
-        }
+        let _continues = timeout(START_DELAY_MAX, decided).await;
     }
 
     /// Starts the server that answers the comparisons of other nodes.
@@ -265,36 +238,212 @@ impl Store {
             .map_err(|error| StoreError::Invalid(format!("`{NAME}` did not start: {error}")))
     }
 
-    /// Acts on the result of a comparison. Returns `true` if this node has won.
-    fn decide(&self, node: &LocalNode, own: Standing, other: (Creation, Standing)) -> bool {
-        let (creation, standing) = other;
-        let has_won = own.wins_over(&standing);
-        if standing.wins_over(&own) {
-            self.lose_against(node, creation);
-        } else if has_won && !standing.has_lost {
-            let other = node.node_of(creation);
-            report!(
-                error,
-                node,
-                EventKind::WrongStore,
-                other?,
-                "another node runs the same durable servers with another store: that node stops \
-                 running them; give all nodes the same PostgreSQL database"
-            );
+    /// Returns `true` if `other` has this store too, or can't tell, and `None` while it is asked.
+    fn is_same(&self, node: &LocalNode, other: Creation) -> Option<bool> {
+        match self.store_of(node, other) {
+            OtherStore::Id(id) => Some(id == self.backend().id()),
+            OtherStore::Unknown => Some(true),
+            OtherStore::Asked => None,
         }
-        has_won
     }
 
-    fn standing(&self) -> Standing {
-        Standing {
+    /// Returns the store of `other`. If it is not known, asks that node in the background.
+    fn store_of(&self, node: &LocalNode, other: Creation) -> OtherStore {
+        let known = self.comparisons.others.lock().get(&other).copied();
+        known.unwrap_or_else(|| {
+            self.comparisons.note(node, other, OtherStore::Asked);
+            let (store, asking) = (self.clone(), node.clone());
+            // The task ends with the time-out of its call, at the latest.
+            drop(task::spawn(node, async move {
+                let _asked_again_later = store.call(&asking, other, None).await;
+            }));
+            OtherStore::Asked
+        })
+    }
+
+    /// Calls the [`StoreServer`] of `other`, and notes its store. Returns its standing, if it has
+    /// the subject.
+    async fn call(
+        &self,
+        node: &LocalNode,
+        other: Creation,
+        contest: Option<(Subject, Standing)>,
+    ) -> Result<Option<Standing>, CallError> {
+        let call = StoreServer::call(ServerOf(node.clone(), other), |reply| Compare {
+            from: node.creation(),
             id: self.backend().id(),
-            is_shared: self.backend().is_shared(),
-            opened: self.comparisons.opened,
-            had_states_when_opened: !self.comparisons.found.is_empty(),
-            has_states: self.has_states(),
-            has_lost: self.check_not_lost().is_err(),
+            contest,
+            reply,
+        });
+        let (store, standing) = match call.timeout(REPLY_TIMEOUT).await {
+            Ok(answer) => (OtherStore::Id(answer.id), answer.standing),
+            Err(CallError::NoProcess) => (OtherStore::Unknown, None),
+            Err(error) => {
+                let mut others = self.comparisons.others.lock();
+                others.retain(|it, known| *it != other || *known != OtherStore::Asked);
+                return Err(error);
+            }
+        };
+        self.comparisons.note(node, other, store);
+        Ok(standing)
+    }
+}
+
+impl Contest {
+    /// Returns `None` if this node does not have the subject. Otherwise it keeps the subject for as
+    /// long as the contest exists.
+    fn new(store: &Store, node: &LocalNode, other: Creation, subject: Subject) -> Option<Self> {
+        let mut subjects = store.comparisons.subjects.write();
+        let states = subjects.states(&subject)?;
+        subjects.add(&subject, Arc::clone(&states));
+        Some(Self {
+            store: store.clone(),
+            node: node.clone(),
+            other,
+            subject,
+            states,
+        })
+    }
+
+    /// Exchanges the standings, and acts on them. Returns `None` if that has to be repeated.
+    async fn ask(&self) -> Option<()> {
+        let (store, node) = (&self.store, &self.node);
+        let known = || store.comparisons.others.lock().get(&self.other).copied();
+        if !matches!(known(), Some(OtherStore::Id(_))) {
+            store.call(node, self.other, None).await.ok()?;
+        }
+        if store.is_same(node, self.other)? {
+            return Some(());
+        }
+        let sent = self.standing().await.ok()?;
+        let contest = Some((self.subject.clone(), sent));
+        let Some(other) = store.call(node, self.other, contest).await.ok()? else {
+            return Some(());
+        };
+        // If the first state was stored meanwhile, the other node has decided without it.
+        (self.decide(&other).await?.has_states == sent.has_states).then_some(())
+    }
+
+    /// Acts on the standing of the other node. Returns the standing of this node after that, or
+    /// `None` if the store does not answer.
+    async fn decide(&self, other: &Standing) -> Option<Standing> {
+        let mut own = self.standing().await.ok()?;
+        if own.against(other) == Some(Refusal::Lost) {
+            for pid in self.refuse(Refusal::Lost) {
+                self.node.ended(pid).await;
+            }
+            // The probe is written after the last states of these servers.
+            self.store.probe().await.then_some(())?;
+            own = self.standing().await.ok()?;
+        }
+        match own.against(other) {
+            Some(refusal) => drop(self.refuse(refusal)),
+            None => self.report(None),
+        }
+        Some(own)
+    }
+
+    async fn standing(&self) -> Result<Standing, BackendError> {
+        let (backend, comparisons) = (self.store.backend(), &self.store.comparisons);
+        let has_states = has_any(backend, &self.states).await?;
+        Ok(Standing {
+            id: backend.id(),
+            is_shared: backend.is_shared(),
+            opened: comparisons.opened,
+            has_states,
+            has_lost: comparisons.subjects.read().has_lost(&self.states),
+        })
+    }
+
+    /// Ends the servers of the subject for good. Returns their pids.
+    fn refuse(&self, refusal: Refusal) -> Vec<Pid> {
+        let subjects = &self.store.comparisons.subjects;
+        let is_new = subjects
+            .write()
+            .refuse(&self.subject, &self.states, refusal);
+        if is_new {
+            self.report(Some(refusal));
+        }
+        // A server locks its key before it looks for a refusal, so none is missed.
+        let keys: BTreeSet<_> = self.states.iter().filter_map(key_of).collect();
+        let kinds = self.states.iter().filter(|it| it.name.is_none());
+        let kinds: BTreeSet<_> = kinds.map(|it| &it.kind).collect();
+        let is_refused = |key: &Key| keys.contains(key) || kinds.contains(&key.kind);
+        let pids = self.store.lease().map(|it| it.servers(is_refused));
+        let pids = pids.unwrap_or_default();
+        for pid in &pids {
+            self.node.end_process(*pid, ExitReason::error(WRONG_STORE));
+        }
+        pids
+    }
+
+    fn report(&self, refusal: Option<Refusal>) {
+        let (node, other) = (&self.node, self.node.node_of(self.other));
+        let (Subject::Host(name) | Subject::Name(name)) = &self.subject;
+        match refusal {
+            None => report!(
+                error, node, EventKind::WrongStore, %name, other?,
+                "another node runs the same durable servers with another store: that node stops \
+                 running them; give all nodes the same PostgreSQL database"
+            ),
+            Some(Refusal::Lost) => report!(
+                error, node, EventKind::WrongStore, %name, other?,
+                "another node runs the same durable servers with another store: this node neither \
+                 runs nor calls them any more; give all nodes the same PostgreSQL database, and \
+                 restart this one"
+            ),
+            Some(Refusal::Disputed) => report!(
+                error, node, EventKind::WrongStore, %name, other?,
+                "another node runs the same durable servers with another store, and both stores \
+                 have states of them: neither node runs or calls them any more; stop the nodes \
+                 with the wrong store, and then restart the others"
+            ),
         }
     }
+}
+
+impl Drop for Contest {
+    fn drop(&mut self) {
+        self.store
+            .comparisons
+            .subjects
+            .write()
+            .remove(&self.subject);
+    }
+}
+
+/// Returns the key of the one state that `states` selects, or `None` if it selects a whole kind.
+fn key_of(states: &States) -> Option<Key> {
+    Some(Key {
+        key: encode_key(states.name.as_ref()?).expect("a text can be encoded"),
+        kind: Arc::clone(&states.kind),
+    })
+}
+
+async fn has_any(backend: &dyn Backend, states: &[States]) -> Result<bool, BackendError> {
+    for states in states {
+        let has_state = match key_of(states) {
+            Some(key) => {
+                let stored = backend.read(&[key]).await?.pop().flatten();
+                stored.is_some_and(|it| it.row.data.is_some())
+            }
+            None => has_kind(backend, Arc::clone(&states.kind)).await?,
+        };
+        if has_state {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn has_kind(backend: &dyn Backend, kind: Arc<str>) -> Result<bool, BackendError> {
+    let first = Scan {
+        kind,
+        due_by: None,
+        after: None,
+        limit: 1,
+    };
+    Ok(!backend.scan(&first).await?.is_empty())
 }
 
 /// Answers the comparisons of other nodes. Each node with a store has one.
@@ -310,20 +459,22 @@ impl GenServer for StoreServer {
     }
 
     async fn handle_call(&mut self, call: Compare, cx: &mut Context<Self>) -> Flow {
-        let (store, standing) = (&self.0, self.0.standing());
-        let is_contested = match &call.subject {
-            Subject::Message => false,
-            Subject::Host(name) => store.comparisons.hosts.lock().contains(name),
-            Subject::Name => true,
-        };
-        store.note_other(cx.node(), call.from, call.standing.id);
-        if is_contested {
-            store.decide(cx.node(), standing, (call.from, call.standing));
-        }
-        call.reply.send(Compared {
-            standing,
-            is_contested,
+        let (store, node, id) = (&self.0, cx.node(), self.0.backend().id());
+        store.note_other(node, call.from, call.id);
+        let contest = call.contest.and_then(|(subject, other)| {
+            Contest::new(store, node, call.from, subject).zip(Some(other))
         });
+        let reply = call.reply;
+        match contest {
+            None => reply.send(Compared { id, standing: None }),
+            // The store may be slow, so other calls do not wait for it.
+            Some((contest, other)) => drop(task::spawn(node, async move {
+                match contest.decide(&other).await {
+                    None => reply.fail(CallError::Timeout),
+                    standing => reply.send(Compared { id, standing }),
+                }
+            })),
+        }
         Flow::Continue
     }
 

@@ -19,14 +19,15 @@ use super::comparison::Comparisons;
 use super::connection::{Connection, StoreStats};
 use super::lease::Lease;
 use super::roster;
+use super::subjects::Subject;
 use crate::GenServer;
 use crate::moving::{cause_of, decode_state};
 
 /// The maximum number of states that one listing request returns.
 const PAGE_SIZE: usize = 1_000;
 
-/// The delay before a probe that the store has refused is written again.
-const PROBE_DELAY: Duration = Duration::from_millis(500);
+/// The delay before a failed probe or check of the roster is repeated.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The file or the database that keeps the states of a node's durable servers.
 ///
@@ -87,7 +88,7 @@ pub enum StoreError {
     )]
     NoStore,
     /// The address of the store is not valid, the store has the schema of a newer release of noex,
-    /// another cluster uses the store, or the node already has a store.
+    /// another cluster runs the same servers with it, or the node already has a store.
     #[error("invalid store: {0}")]
     Invalid(String),
     /// The store can't be used at the moment.
@@ -197,7 +198,6 @@ impl Store {
         let connection = Arc::new(Connection::new(backend));
         let lease = Lease::begin(node, &connection).await?;
         let checked = async {
-            roster::check(&lease).await?;
             let store = Self {
                 comparisons: Arc::new(Comparisons::new(node, lease.backend()).await?),
                 connection,
@@ -252,7 +252,9 @@ impl Store {
 
     /// Stops using the store at once.
     pub fn abort(&self) {
-        self.end(&ExitReason::Shutdown);
+        if let Status::Leased(lease) = self.status.send_replace(Status::Closed) {
+            lease.end(&ExitReason::Shutdown);
+        }
     }
 
     /// Waits until this node holds the claim on `item`, which is a slot of entities or the name of
@@ -264,16 +266,32 @@ impl Store {
             let claim = match status {
                 Status::Leased(lease) => Claim::acquire(lease, item).await,
                 Status::Lost(_) | Status::CutOff => None,
-                Status::Closed => {
-                    self.check_not_lost()?;
-                    return Err(StoreError::Unavailable("this node has stopped".into()));
-                }
+                Status::Closed => return Err(stopped()),
             };
             match claim {
-                Some(claim) => return Ok(claim),
+                Some(claim) => return claim,
                 None => changes.changed().await.expect("`self` has the sender"),
             }
         }
+    }
+
+    /// Tells other clusters that this node has the host `name`, after [`add_host`](Self::add_host).
+    /// Fails if one of them runs the same servers. Waits while the store is unavailable.
+    pub async fn check_other_clusters(&self, name: &Arc<str>) -> Result<(), StoreError> {
+        let (subjects, subject) = (&self.comparisons.subjects, Subject::Host(Arc::clone(name)));
+        let states = subjects.read().states(&subject).unwrap_or_default();
+        while !self.is_closed() {
+            if let Some(lease) = self.lease()
+                && let Ok(rival) = roster::add_host(&lease, name, &states).await
+            {
+                return rival.map_or(Ok(()), |rival| {
+                    subjects.write().remove(&subject);
+                    Err(rival.refusal(name))
+                });
+            }
+            sleep(RETRY_DELAY).await;
+        }
+        Err(stopped())
     }
 
     /// Returns the number of this node's lease if it was not renewed in time. The lease may still
@@ -382,17 +400,10 @@ impl Store {
         })
     }
 
-    fn lease(&self) -> Option<Arc<Lease>> {
+    pub(super) fn lease(&self) -> Option<Arc<Lease>> {
         match &*self.status.borrow() {
             Status::Leased(lease) => Some(Arc::clone(lease)),
             Status::Lost(_) | Status::CutOff | Status::Closed => None,
-        }
-    }
-
-    /// Stops using the store, and ends its servers with `reason`.
-    pub(super) fn end(&self, reason: &ExitReason) {
-        if let Status::Leased(lease) = self.status.send_replace(Status::Closed) {
-            lease.end(reason);
         }
     }
 
@@ -416,7 +427,7 @@ impl Store {
     /// write first, because it may be able to renew a lease without being able to write.
     async fn offer(&self, lease: &Arc<Lease>) {
         while self.is_cut_off() && !lease.probe().await {
-            sleep(PROBE_DELAY).await;
+            sleep(RETRY_DELAY).await;
         }
         self.set_status(Status::Leased(Arc::clone(lease)));
         self.until(|status| matches!(status, Status::CutOff)).await;
@@ -427,11 +438,12 @@ impl Store {
         let node = lease.node.clone();
         let leases = async {
             loop {
+                let hosts = self.comparisons.subjects.read().hosts();
                 tokio::select! {
                     biased;
                     () = self.offer(&lease) => {}
                     () = lease.run() => {}
-                    never = roster::keep(&lease) => match never {},
+                    never = roster::keep(&lease, hosts) => match never {},
                 }
                 if !self.is_cut_off() {
                     self.set_status(Status::Lost(lease.number));
@@ -460,6 +472,10 @@ impl Store {
             let _already_closed = self.backend().close(lease.number).await;
         }
     }
+}
+
+fn stopped() -> StoreError {
+    StoreError::Unavailable("this node has stopped".into())
 }
 
 /// Encodes the name of a server, or a key in the compact form.

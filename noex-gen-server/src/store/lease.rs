@@ -9,14 +9,15 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::{ExitReason, LocalNode};
+use noex_core::{ExitReason, LocalNode, Pid};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::backend::{Backend, BackendError, Key, Row, StoredRow};
-use super::claim::{PROBE, reserved_key};
+use super::claim::{ClaimOutcome, PROBE, reserved_key};
+use super::comparison::WRONG_STORE;
 use super::connection::Connection;
 use super::lease_watch::{LeaseWatch, OWN_LEASE_TIME};
 use super::stall::Stall;
@@ -32,11 +33,13 @@ const BLOCKED_TIME_MAX: Duration = Duration::from_secs(12);
 /// How often the application's runtime shows that it runs tasks.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Returns `true` if a server has ended only because its node has lost its lease. Supervisors do
-/// not count this as a failure of the server.
+/// Returns `true` if a server has ended only because its node has lost its lease, or may no longer
+/// use its store for this server. Supervisors do not count this as a failure of the server.
 #[must_use]
 pub fn is_lease_lost(reason: &ExitReason) -> bool {
-    matches!(reason, ExitReason::Error(_)) && *reason == ExitReason::error(BackendError::LeaseLost)
+    matches!(reason, ExitReason::Error(_))
+        && (*reason == ExitReason::error(BackendError::LeaseLost)
+            || *reason == ExitReason::error(WRONG_STORE))
 }
 
 /// Receives the outcomes of writes.
@@ -73,11 +76,10 @@ pub(super) struct Lease {
 /// The mutable state of a lease. Its queues need no size limit, because each server has at most one
 /// entry in them.
 pub(super) struct State {
-    /// The epoch of the claim on each item that a server needs. The epoch is `None` while this node
-    /// does not hold the claim.
-    pub(super) claims: BTreeMap<Arc<str>, watch::Sender<Option<u64>>>,
-    /// The keys that are in use, each with the processes that wait for it to be released.
-    pub(super) locked: BTreeMap<Key, Vec<oneshot::Sender<Infallible>>>,
+    /// The claim on each item that a server needs.
+    pub(super) claims: BTreeMap<Arc<str>, watch::Sender<Option<ClaimOutcome>>>,
+    /// The keys that are in use, each with its server and the processes that wait for it.
+    pub(super) locked: BTreeMap<Key, (Pid, Vec<oneshot::Sender<Infallible>>)>,
     writes: WriteQueue<Waiter>,
     reads: VecDeque<(Key, oneshot::Sender<Option<StoredRow>>)>,
     /// The time until which this node may rely on the lease. `None` if the lease needs no renewal.
@@ -162,6 +164,15 @@ impl Lease {
 
     pub(super) fn is_removed(&self, other: u64) -> bool {
         self.with(|state| state.watch.is_removed(other, Instant::now().into_std())) == Some(true)
+    }
+
+    /// Returns the servers that use the selected keys.
+    pub(super) fn servers(&self, is_selected: impl Fn(&Key) -> bool) -> Vec<Pid> {
+        let pids = self.with(|state| {
+            let locked = state.locked.iter().filter(|(key, _)| is_selected(key));
+            locked.map(|(_, (pid, _))| *pid).collect()
+        });
+        pids.unwrap_or_default()
     }
 
     /// See [`LeaseWatch::beats`].

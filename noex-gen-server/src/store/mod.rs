@@ -20,9 +20,11 @@ mod write_queue;
 mod claim;
 mod roster;
 mod comparison;
+mod subjects;
 mod standing;
 mod record;
 mod server;
+mod stand_in;
 mod held_cast;
 
 pub use backend::StateInfo;
@@ -33,6 +35,7 @@ pub use lease::is_lease_lost;
 pub use record::{NewerFormat, Place};
 pub use roster::ClusterName;
 pub use server::{Alarm, format_of, is_durable};
+pub use subjects::States;
 
 pub(crate) use held_cast::{hold_cast, report_dropped};
 pub(crate) use record::{AlarmTimer, Record};

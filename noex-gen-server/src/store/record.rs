@@ -10,7 +10,7 @@ use std::{fmt, mem};
 use bytes::Bytes;
 use noex_core::effects::{self, Effects};
 use noex_core::id::EncodedKey;
-use noex_core::{CallError, EventKind, ExitReason, LocalNode, TimerRef, report};
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, TimerRef, report};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -57,7 +57,7 @@ pub(crate) struct AlarmTimer;
 /// a time.
 pub(crate) struct Record {
     pub(crate) effects: Arc<Effects>,
-    key: Key,
+    pub(super) key: Key,
     format: u32,
     check: Check,
     /// Hashes the encoded state to detect changes. Its key is random, so that an attacker can't
@@ -93,7 +93,7 @@ impl Record {
         check: Check,
         effects: Arc<Effects>,
     ) -> Result<(Arc<Self>, Option<Row>), BackendError> {
-        lock_key(&fenced.claim.lease, &key).await?;
+        lock_key(&fenced.claim.lease, &key, fenced.pid).await?;
         let record = Arc::new(Self {
             effects,
             key: key.clone(),
@@ -296,16 +296,16 @@ impl fmt::Display for Record {
     }
 }
 
-async fn lock_key(lease: &Lease, key: &Key) -> Result<(), BackendError> {
+async fn lock_key(lease: &Lease, key: &Key, pid: Pid) -> Result<(), BackendError> {
     loop {
         let unlocked = lease.with(|state| match state.locked.entry(key.clone()) {
             Entry::Vacant(entry) => {
-                entry.insert(Vec::new());
+                entry.insert((pid, Vec::new()));
                 None
             }
             Entry::Occupied(mut entry) => {
                 let (tx, rx) = oneshot::channel();
-                entry.get_mut().push(tx);
+                entry.get_mut().1.push(tx);
                 Some(rx)
             }
         });

@@ -1,8 +1,8 @@
 //! The life cycle of a durable server, and the methods of its context.
 
 use std::any::type_name;
-use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -13,9 +13,12 @@ use noex_core::{ExitReason, LocalNode, NameError, NodeLocal, Pid, effects};
 use tokio::time::timeout;
 
 use super::backend::{Key, Row, due_of, time_of};
-use super::comparison::Subject;
+use super::comparison::WRONG_STORE;
 use super::handle::{Store, encode_key};
 use super::record::{NewerFormat, Place, Record};
+use super::stand_in::refuse_all;
+use super::standing::Refusal;
+use super::subjects::{States, Subject};
 use crate::entity::ExitHook;
 use crate::moving::{FirstState, cause_of, check_state, decode_state, encode_state};
 use crate::run::{ServerLoop, StartArgs, run_loop};
@@ -24,9 +27,6 @@ use crate::{Accepted, Context, Flow, GenServer, Name, Request, StartError};
 /// How long an ending server waits for its remaining casts to be sent. The wait is limited because
 /// their receivers may be moving, and may themselves be waiting for this server to move.
 const LAST_CASTS_TIMEOUT: Duration = Duration::from_millis(100);
-
-/// How long a starting server waits for a name that a node with the wrong store is releasing.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The message that a durable server receives when its [alarm](Context::alarm_at) is due. Handle it
 /// with `#[info] fn ring(&mut self, _alarm: Alarm)`.
@@ -195,18 +195,38 @@ pub(crate) fn serve_named<S: GenServer>(
     Accepted::<S>::register_all();
     let server = ServerLoop::new(receiver);
     let item: Option<Arc<str>> = names.iter().find_map(|it| it.as_key()).map(Arc::from);
-    let (node, pid, mut names) = (server.cx.node().clone(), server.cx.pid(), names.into());
-    let registered = register(&node, pid, &mut names);
+    let (node, pid) = (server.cx.node().clone(), server.cx.pid());
+    let unnamed = "a durable server needs a name as the key of its state: add `.name(…)`";
+    let place = item
+        .ok_or_else(|| ExitReason::error(unnamed))
+        .and_then(|item| {
+            let key = encode_key(&item).map_err(ExitReason::error)?;
+            Ok(Place { item, key })
+        });
+    let stored = Store::of(&node).ok().zip(place.as_ref().ok());
+    let refusal = stored
+        .as_ref()
+        .and_then(|(store, place)| store.refusal(&key_of::<S>(place)));
+    let registered = match refusal {
+        // The names are left to the node with the other store.
+        Some(Refusal::Lost) => Ok(()),
+        Some(Refusal::Disputed) | None => register::<S>(&node, pid, names, stored),
+    };
     Box::pin(async move {
-        if let Err(refused) = take_from_wrong_store(&node, pid, names, registered).await {
-            effects::immediately(|| ready.send(Err(NodeLocal(Box::new(refused)))));
+        if let Err((error, name)) = registered {
+            let text = name.as_key().map(Arc::from);
+            compare_with_holder(&node, &error, text).await;
+            let refused = Box::new((StartError::of_name(&error, pid), Some(name)));
+            effects::immediately(|| ready.send(Err(NodeLocal(refused))));
             return Err(ExitReason::Normal);
         }
         let started = async {
-            let unnamed = "a durable server needs a name as the key of its state: add `.name(…)`";
-            let item = item.ok_or_else(|| ExitReason::error(unnamed))?;
-            let key = encode_key(&item).map_err(ExitReason::error)?;
-            start(server, Place { item, key }, Ok(first.into_inner()), ()).await
+            let running: Running = match refusal {
+                Some(_) if server.cx.parent().is_some() => Box::pin(refuse_all(server)),
+                Some(_) => return Err(ExitReason::error(WRONG_STORE)),
+                None => Box::pin(start(server, place?, Ok(first.into_inner()), ()).await?),
+            };
+            Ok(running)
         };
         let started = started.await;
         let failed = |reason: &ExitReason| Box::new((StartError::Init(reason.clone()), None));
@@ -221,46 +241,49 @@ pub(crate) fn serve_named<S: GenServer>(
     })
 }
 
-/// Registers and removes `names`. After an error, the refused name is the first one.
-fn register(
+/// The message loop of a server, or of its stand-in.
+type Running = Pin<Box<dyn Future<Output = ExitReason> + Send>>;
+
+/// Registers the names of a server, and tells the store about the cluster-wide ones. Returns the
+/// name that was refused.
+fn register<S: GenServer>(
     node: &LocalNode,
     pid: Pid,
-    names: &mut VecDeque<Box<dyn Name>>,
-) -> Result<(), NameError> {
-    while let Some(name) = names.front() {
-        name.register(node, pid)?;
-        names.pop_front();
+    names: Vec<Box<dyn Name>>,
+    stored: Option<(Store, &Place)>,
+) -> Result<(), (NameError, Box<dyn Name>)> {
+    for name in names {
+        if let Some(((store, place), text)) = stored.as_ref().zip(name.as_key())
+            && name.released(node, pid).is_some()
+        {
+            let states = States {
+                kind: S::protocol().into(),
+                name: Some(Arc::clone(&place.item)),
+            };
+            store.add_name(node, pid, text, states);
+        }
+        if let Err(error) = name.register(node, pid) {
+            return Err((error, name));
+        }
     }
     Ok(())
 }
 
-/// If another node holds one of the `names`, compares the stores of the two nodes. If that node
-/// loses, registers the name when it is released. Returns the error of the start otherwise.
-async fn take_from_wrong_store(
-    node: &LocalNode,
-    pid: Pid,
-    mut names: VecDeque<Box<dyn Name>>,
-    mut registered: Result<(), NameError>,
-) -> Result<(), (StartError, Option<Box<dyn Name>>)> {
-    while let Err(error) = registered {
-        let mut is_released = false;
-        if let (&NameError::Taken(holder), Ok(store)) = (&error, Store::of(node))
-            && holder.creation() != node.creation()
-        {
-            let has_won = store.contest(node, holder.creation(), Subject::Name).await;
-            let lost = |error| (StartError::Init(ExitReason::error(error)), None);
-            store.check_not_lost().map_err(lost)?;
-            let released = has_won.then(|| names[0].released(node, holder)).flatten();
-            if let Some(released) = released {
-                is_released = timeout(RELEASE_TIMEOUT, released).await.is_ok();
-            }
-        }
-        if !is_released {
-            return Err((StartError::of_name(&error, pid), names.pop_front()));
-        }
-        registered = register(node, pid, &mut names);
+/// If a process of another node has the name of a server, compares the stores of the two nodes.
+async fn compare_with_holder(node: &LocalNode, error: &NameError, name: Option<Arc<str>>) {
+    if let (NameError::Taken(holder), Some(name), Ok(store)) = (error, name, Store::of(node))
+        && holder.creation() != node.creation()
+    {
+        let subject = Subject::Name(name);
+        store.contest(node, holder.creation(), subject).await;
     }
-    Ok(())
+}
+
+fn key_of<S: GenServer>(place: &Place) -> Key {
+    Key {
+        kind: S::protocol().into(),
+        key: place.key.clone(),
+    }
 }
 
 /// Loads or creates the state of a server, and returns the future that runs its message loop.
@@ -311,20 +334,24 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
 /// Claims the server's item, opens its `Record`, and returns the stored state, if any.
 async fn load<S: GenServer>(
     cx: &Context<S>,
-    Place { item, key }: Place,
+    place: Place,
     effects: &Arc<Effects>,
 ) -> Result<Option<Box<S>>, ExitReason> {
     let store = Store::of(cx.node()).map_err(ExitReason::error)?;
+    let (key, item) = (key_of::<S>(&place), place.item);
     let claim = store.claim(&item).await.map_err(ExitReason::error)?;
-    let (kind, own_format) = (S::protocol().into(), format_of::<S>().unwrap_or_default());
+    let own_format = format_of::<S>().unwrap_or_default();
     let opened = Record::open(
         claim.fence(cx.pid()),
-        Key { kind, key },
+        key,
         own_format,
         check_state::<S>,
         Arc::clone(effects),
     );
     let (record, row) = opened.await.map_err(ExitReason::error)?;
+    if store.refusal(&record.key).is_some() {
+        return Err(ExitReason::error(WRONG_STORE));
+    }
     let record = cx.pending_work().record.get_or_init(|| record);
     let Some(Row {
         data: Some(data),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, Signal, Target, report};
 use noex_gen_server::moving::LastState;
-use noex_gen_server::store::{Claim, is_lease_lost};
+use noex_gen_server::store::{Claim, States, is_lease_lost};
 use noex_gen_server::task::Task;
 use noex_gen_server::{StartError, Store};
 use noex_registry::Item;
@@ -304,6 +304,15 @@ impl Servers for Children {
 
     fn format(&self, item: &str) -> Option<u32> {
         self.specs.get(item)?.movable()?.format
+    }
+
+    fn states(&self) -> Vec<States> {
+        let states = self.specs.iter().filter_map(|(item, spec)| {
+            let kind = (spec.movable().filter(|it| it.format.is_some())?.protocol)().into();
+            let name = Some(Arc::clone(item));
+            Some(States { kind, name })
+        });
+        states.collect()
     }
 
     fn can_finish(&self, item: &str) -> bool {

@@ -90,9 +90,9 @@ impl<E: Entity> Table<E> {
         let Some(store) = node.extension::<Store>() else {
             return Ok(());
         };
-        store
-            .check_not_lost()
-            .map_err(|_logged| CallError::NoHost)?;
+        if store.refuses_entities(E::protocol()) {
+            return Err(CallError::NoHost);
+        }
         let is_for_entities = self.hosting.read().is_some() || store.had_states_of(E::protocol());
         let has_none =
             || store.is_silent(holder) && self.old_hosts.has_no_store(node, &store, holder);

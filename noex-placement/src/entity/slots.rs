@@ -8,7 +8,7 @@ use bytes::Bytes;
 use noex_core::node::EntityTable;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_gen_server::Store;
-use noex_gen_server::store::{format_of, is_durable};
+use noex_gen_server::store::{States, format_of, is_durable};
 use noex_supervisor::parts::AnyState;
 use tokio::task::JoinHandle;
 use tokio::task::coop::consume_budget;
@@ -76,6 +76,11 @@ impl<E: Entity> Servers for Slots<E> {
 
     fn format(&self, _item: &str) -> Option<u32> {
         format_of::<E>()
+    }
+
+    fn states(&self) -> Vec<States> {
+        let (kind, name) = (E::protocol().into(), None);
+        vec![States { kind, name }]
     }
 
     fn start(&mut self, item: ItemId, state: Option<AnyState>) {

@@ -162,7 +162,7 @@ impl<E: Entity> Table<E> {
     ) -> Result<Result<EntityProcess<E>, CallError>, Route> {
         self.locked(id.slot, |shard| match shard.route(node, node.creation()) {
             Route::Here => Ok(self.find_or_add(node, shard, &id.key)),
-            _ if is_durable::<E>() && has_lost_store(node) => Ok(Err(CallError::NoHost)),
+            _ if is_refused::<E>(node) => Ok(Err(CallError::NoHost)),
             other => Err(other),
         })
     }
@@ -198,7 +198,8 @@ impl<E: Entity> Table<E> {
         key: &EncodedKey,
         origin: Origin<E>,
     ) -> Result<(u32, EntityProcess<E>), CallError> {
-        let hosting = self.hosting().ok_or(CallError::NoHost)?;
+        let hosting = self.hosting().filter(|_| !is_refused::<E>(node));
+        let hosting = hosting.ok_or(CallError::NoHost)?;
         let running = self.running.fetch_add(1, Ordering::Relaxed);
         // Entities that move or restart are exempt from the limit, because refusing them would lose
         // their state or messages that were already accepted.
@@ -393,10 +394,10 @@ impl<E: Entity> fmt::Debug for Table<E> {
     }
 }
 
-/// Returns `true` if the node's store has lost against that of another node.
-fn has_lost_store(node: &LocalNode) -> bool {
-    let store = node.extension::<Store>();
-    store.is_some_and(|store| store.check_not_lost().is_err())
+/// Returns `true` if the node does not use these entities, because of a node with another store.
+fn is_refused<E: Entity>(node: &LocalNode) -> bool {
+    let store = || node.extension::<Store>();
+    is_durable::<E>() && store().is_some_and(|it| it.refuses_entities(E::protocol()))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, ExitReason, LocalNode, Pid};
-use noex_gen_server::Store;
+use noex_gen_server::store::{States, Store};
 use noex_supervisor::parts::AnyState;
 
 use crate::plan::ItemId;
@@ -54,6 +54,9 @@ pub(crate) trait Servers: Debug + Send {
     /// Returns the format number of the item's stored state, or `None` if its servers are not
     /// durable.
     fn format(&self, item: &str) -> Option<u32>;
+
+    /// Returns the stored states of the durable servers. Only called if there are such servers.
+    fn states(&self) -> Vec<States>;
 
     /// Handles a message that the host itself does not handle.
     fn handle_info(&mut self, _info: Info) {}

@@ -33,7 +33,7 @@ impl DistributedSupervisor {
         match choice {
             Choice::Same => {}
             Choice::Compare => drop(self.compare_stores(store, from, cx)),
-            Choice::Other => store.lose_against(cx.node(), from),
+            Choice::Other => store.lose_against(cx.node(), from, Arc::clone(&self.name)),
             Choice::Own => {
                 let (supervisor, other) = (&self.name, cx.node().node_of(from));
                 report!(
@@ -79,7 +79,9 @@ impl DistributedSupervisor {
             .servers
             .store()
             .expect("only hosts with a store check it");
-        store.check_not_lost().map_err(ExitReason::error)?;
+        store
+            .check_not_lost(&self.name)
+            .map_err(ExitReason::error)?;
         let is_member = |node: &Creation| self.placement.is_host(*node);
         // Repeat the messages that may have been lost.
         for node in self.hosts.nodes().filter(is_member) {
@@ -123,10 +125,10 @@ impl DistributedSupervisor {
             .servers
             .store()
             .filter(|_| self.hosts.own_store.is_some());
-        let store = store.cloned();
+        let (store, name) = (store.cloned(), Arc::clone(&self.name));
         let mut comparisons = Vec::new();
         if let Some(store) = &store {
-            store.add_host(&self.name);
+            store.add_host(&self.name, self.servers.states());
             let compare = |other| self.compare_stores(store, other, cx);
             comparisons.extend(self.hosts.nodes().map(compare));
         }
@@ -134,7 +136,9 @@ impl DistributedSupervisor {
             for compared in comparisons {
                 compared.await.map_err(ExitReason::error)?;
             }
-            let checked = store.as_ref().map_or(Ok(()), Store::check_not_lost);
+            let Some(store) = store else { return Ok(()) };
+            store.check_not_lost(&name).map_err(ExitReason::error)?;
+            let checked = Box::pin(store.check_other_clusters(&name)).await;
             checked.map_err(ExitReason::error)
         }
     }

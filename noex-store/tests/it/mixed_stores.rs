@@ -8,35 +8,43 @@ async fn new_database(server: &PostgresServer, name: &str) -> String {
     format!("postgres://admin@127.0.0.1:{}/{name}", server.port)
 }
 
-/// Stores a balance of 100 at `right`. Then starts the node "b" with the store `wrong`: first
-/// before the node "a" with the right store, and then after it.
-async fn the_right_store_stays(role: &'static str, right: &str, wrong: [&str; 2]) {
+/// Stores a balance of 100 at `right`. Then starts the node "b" with the store `wrong`: first after
+/// the node "a" with the right store, and then before it.
+async fn the_right_store_stays(role: &'static str, right: &str, wrong: &str) {
     let mut bank = Bank::new(role);
     bank.start("a", right).await;
     assert_eq!(bank.add("a", 100).await, "100 on a");
-    bank.stop("a").await;
-
-    bank.start("b", wrong[0]).await;
-    // Alone, the node can't know better. From now on its store has a state too.
-    assert_eq!(bank.add("b", 0).await, "0 on b");
-    assert_eq!(bank.start("a", right).await, "started Ok(())");
-    assert_eq!(bank.add("a", 5).await, "105 on a", "{role}");
+    let started = bank.start("b", wrong).await;
+    // A supervisor stands by for a name, and a host ends.
+    assert_eq!(started == "started Ok(())", role == "named", "{role}");
     assert!(bank.add("b", 1).await.starts_with("failed"), "{role}");
+    assert_eq!(bank.add("a", 5).await, "105 on a", "{role}");
     bank.logs("a", "wrong_store").await;
     bank.logs("b", "wrong_store").await;
-
-    bank.kill("b");
-    assert_ne!(bank.start("b", wrong[1]).await, "started Ok(())", "{role}");
-    assert!(bank.add("b", 1).await.starts_with("failed"), "{role}");
-    assert_eq!(bank.add("a", 0).await, "105 on a", "{role}");
 
     if role == "entity" {
         bank.role = "caller";
         bank.start("c", "").await;
         assert_eq!(bank.add("c", 0).await, "105 on a");
+        bank.kill("c");
+        bank.role = role;
     }
     bank.stop("a").await;
     assert!(bank.add("b", 1).await.starts_with("failed"), "{role}");
+
+    // Alone, the node can't know better. From now on its store has a state too.
+    bank.kill("b");
+    bank.start("b", wrong).await;
+    assert_eq!(bank.add("b", 1).await, "1 on b", "{role}");
+    bank.start("a", right).await;
+    for node in ["a", "b"] {
+        bank.logs(node, "both stores have states").await;
+        assert!(bank.add(node, 1).await.starts_with("failed"), "{role}");
+    }
+    bank.stop("b").await;
+    bank.stop("a").await;
+    bank.start("a", right).await;
+    assert_eq!(bank.add("a", 0).await, "105 on a", "{role}");
 }
 
 #[tokio::test]
@@ -46,11 +54,10 @@ async fn contract_c65_an_empty_store_never_displaces_one_with_states() {
     let mistyped = new_database(&server, "mistyped").await;
     let other = new_database(&server, "other").await;
     let third = new_database(&server, "third").await;
-    let (right, fourth) = (server.url(), new_database(&server, "fourth").await);
-    the_right_store_stays("entity", &right, [&mistyped, "file:own"]).await;
+    the_right_store_stays("entity", &server.url(), &mistyped).await;
     // A shared store has no advantage.
-    the_right_store_stays("named", "file:data", [&other, "file:own"]).await;
-    the_right_store_stays("child", &fourth, ["file:own", &third]).await;
+    the_right_store_stays("named", "file:data", &other).await;
+    the_right_store_stays("child", &third, "file:own").await;
 }
 
 #[tokio::test]
@@ -81,13 +88,18 @@ async fn contract_c65_a_second_cluster_is_refused_until_the_first_has_ended() {
     assert_eq!(bank.add("a", 100).await, "100 on a");
     bank.has_seeds = false;
     bank.cluster_name += "-renamed";
-    assert_eq!(
-        bank.start("b", &server.url()).await,
-        "failed: exit status: 1"
-    );
     let advice = "give each cluster its own database or schema";
-    assert!(bank.log("b").contains(advice));
+    assert!(bank.start("b", &server.url()).await.contains(advice));
     assert_eq!(bank.add("a", 0).await, "100 on a");
+
+    // A cluster with other servers is only warned.
+    bank.kill("b");
+    bank.role = "named";
+    assert_eq!(bank.start("b", &server.url()).await, "started Ok(())");
+    assert_eq!(bank.add("b", 7).await, "7 on b");
+    bank.logs("b", "another cluster uses the same store").await;
+    bank.stop("b").await;
+    bank.role = "entity";
 
     // The lease of the killed node is still in the store.
     bank.kill("a");
@@ -95,10 +107,10 @@ async fn contract_c65_a_second_cluster_is_refused_until_the_first_has_ended() {
     assert_eq!(bank.add("c", 0).await, "100 on c");
 
     // With the same name, the node could be on the other side of a partition.
-    bank.kill("b");
     assert_eq!(bank.start("d", &server.url()).await, "started Ok(())");
-    bank.logs("c", advice).await;
-    bank.logs("d", advice).await;
+    bank.logs("c", "has the same cluster name").await;
+    bank.logs("d", "has the same cluster name").await;
+    // Each running node has a row, and another one for its host.
     let roster = "noex_state WHERE get_byte(key, 0) = 255 AND data IS NOT NULL";
-    assert_eq!(server.count(roster).await, 2);
+    assert_eq!(server.count(roster).await, 4);
 }

@@ -43,6 +43,8 @@ pub struct Movable {
     pub decode: fn(&[u8]) -> Result<AnyState, CallError>,
     /// The format number of the stored state, if the child is durable.
     pub format: Option<u32>,
+    /// Returns the protocol name of the child.
+    pub protocol: fn() -> &'static str,
 }
 
 impl Movable {
@@ -57,6 +59,7 @@ impl Movable {
                 },
                 decode: |bytes| Ok(Box::new(Contained::new(decode_state::<S>(bytes)?))),
                 format: format_of::<S>(),
+                protocol: S::protocol,
             }),
             None => None,
         }

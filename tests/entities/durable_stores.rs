@@ -1,0 +1,316 @@
+//! Nodes with different stores in one cluster, and different clusters in one store.
+
+use std::sync::Arc;
+
+use noex::gen_server::Whereis;
+use noex::prelude::*;
+use noex::store::Store;
+use noex::testing::{TestCluster, cluster};
+use noex_core::EventKind;
+use noex_gen_server::store::ClusterName;
+use noex_gen_server::store::backend::{
+    Answer, Backend, Beat, Key, Row, Scan, StateInfo, StoredRow,
+};
+use tokio::time::sleep;
+
+use crate::durable::{Purse, PurseClient};
+use crate::support::{events, millis, secs};
+
+/// A durable server of another kind than [`Purse`].
+#[derive(Serialize, Deserialize)]
+struct Jar(u64);
+
+#[noex::server(entity, durable, protocol = "jar")]
+impl Jar {
+    const fn init(_key: u64) -> Self {
+        Self(0)
+    }
+
+    #[call]
+    const fn fill(&mut self) -> u64 {
+        self.0 += 1;
+        self.0
+    }
+}
+
+/// What a node knows of a [`Purse`] if its program has only the messages.
+struct Plain;
+
+#[noex::server(protocol = "purse")]
+impl Plain {
+    const fn init() -> Self {
+        Self
+    }
+
+    #[call]
+    fn coins(&self) -> u64 {
+        unreachable!("it is never started")
+    }
+}
+
+/// The store of another test cluster, with an id of its own.
+#[derive(Debug)]
+struct Database {
+    id: u64,
+    store: Store,
+    _owner: TestCluster,
+}
+
+impl Database {
+    async fn new(id: u64) -> Arc<Self> {
+        let owner = cluster(1).await;
+        let store = owner.open_store("a").await.unwrap();
+        Arc::new(Self {
+            id,
+            store,
+            _owner: owner,
+        })
+    }
+
+    async fn open(self: &Arc<Self>, net: &TestCluster, node: &str) {
+        let opened = Store::open(net.node(node).local(), Arc::clone(self) as _).await;
+        opened.unwrap();
+    }
+}
+
+impl Backend for Database {
+    fn id(&self) -> u64 {
+        self.id
+    }
+
+    fn is_shared(&self) -> bool {
+        true
+    }
+
+    fn begin_lease(&self) -> Answer<'_, u64> {
+        self.store.backend().begin_lease()
+    }
+
+    fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
+        self.store.backend().renew(lease, expired)
+    }
+
+    fn close(&self, lease: u64) -> Answer<'_, ()> {
+        self.store.backend().close(lease)
+    }
+
+    fn write(&self, lease: u64, rows: Arc<[Row]>) -> Answer<'_, Vec<Key>> {
+        self.store.backend().write(lease, rows)
+    }
+
+    fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>> {
+        self.store.backend().read(keys)
+    }
+
+    fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {
+        self.store.backend().scan(scan)
+    }
+
+    fn kinds(&self) -> Answer<'_, Vec<String>> {
+        self.store.backend().kinds()
+    }
+}
+
+/// Starts the nodes "a" and "b", each with its own store, and "c" without one.
+async fn two_stores() -> (TestCluster, [Arc<Database>; 2]) {
+    let stores = [Database::new(1).await, Database::new(2).await];
+    let net = cluster(3).await;
+    stores[0].open(&net, "a").await;
+    stores[1].open(&net, "b").await;
+    (net, stores)
+}
+
+/// Starts the clusters "a" and "b" with one store. Each has one node, which has its name.
+async fn two_clusters(names: [&str; 2]) -> TestCluster {
+    let net = cluster(2).await;
+    net.split(&["a"]);
+    sleep(secs(30)).await;
+    for (node, name) in ["a", "b"].into_iter().zip(names) {
+        let name = Arc::new(ClusterName(name.into()));
+        net.node(node).local().extend(name);
+        net.open_store(node).await.unwrap();
+    }
+    net
+}
+
+/// Starts a supervisor with a purse for each of the cluster-wide `names`.
+async fn supervise(net: &TestCluster, node: &str, names: &[&'static str]) {
+    let child =
+        |&name: &&'static str| ChildSpec::new(name, move || Purse::start(0).name(Global(name)));
+    let supervisor = Supervisor::builder().children(names.iter().map(child));
+    net.run_on(node, supervisor.start()).await.unwrap();
+}
+
+async fn add(net: &TestCluster, node: &str, name: &str, coins: u64) -> Result<u64, CallError> {
+    net.run_on(node, Purse::at(Global(name)).add(coins)).await
+}
+
+async fn start_child(net: &TestCluster, node: &str, id: &'static str) -> Result<(), StartError> {
+    let child = ChildSpec::new(id, || Purse::start(0));
+    let supervisor = DistributedSupervisor::builder("s").child(child);
+    net.run_on(node, supervisor.start()).await.map(drop)
+}
+
+fn is_told_what_to_do<T>(started: Result<T, StartError>) -> bool {
+    started.is_err_and(|it| it.to_string().contains("its own database or schema"))
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c65_if_two_stores_have_states_of_a_type_neither_answers() {
+    let (net, [right, wrong]) = two_stores().await;
+    net.run_on("a", Purse::host(())).await.unwrap();
+    assert_eq!(net.run_on("a", Purse::of(1).add(100)).await, Ok(100));
+    net.stop("a").await;
+    net.run_on("b", Purse::host(())).await.unwrap();
+    assert_eq!(net.run_on("b", Purse::of(1).add(1)).await, Ok(1));
+
+    // The wrong store starts first, and again while the right one is there.
+    for node in ["b", "a", "b"] {
+        if node == "a" {
+            net.start("a").await;
+            right.open(&net, "a").await;
+            net.run_on("a", Jar::host(())).await.unwrap();
+        } else {
+            net.restart("b").await;
+            wrong.open(&net, "b").await;
+        }
+        net.run_on(node, Purse::host(())).await.unwrap();
+        sleep(secs(2)).await;
+    }
+    for node in ["a", "b", "c"] {
+        let answer = net.run_on(node, Purse::of(1).add(1)).await;
+        assert_eq!(answer, Err(CallError::NoHost), "{node}");
+    }
+    assert_eq!(events(&net, "a", EventKind::WrongStore), 1);
+    assert_eq!(net.run_on("b", Jar::of(1).fill()).await, Ok(1));
+
+    net.stop("b").await;
+    net.restart("a").await;
+    right.open(&net, "a").await;
+    net.run_on("a", Purse::host(())).await.unwrap();
+    assert_eq!(net.run_on("c", Purse::of(1).coins()).await, Ok(100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn states_of_another_type_do_not_make_a_store_win() {
+    let (net, [right, _wrong]) = two_stores().await;
+    net.run_on("a", Purse::host(())).await.unwrap();
+    assert_eq!(net.run_on("a", Purse::of(1).add(100)).await, Ok(100));
+    net.stop("a").await;
+    net.run_on("b", Jar::host(())).await.unwrap();
+    net.run_on("b", Purse::host(())).await.unwrap();
+    assert_eq!(net.run_on("b", Jar::of(1).fill()).await, Ok(1));
+    sleep(secs(2)).await;
+
+    net.start("a").await;
+    right.open(&net, "a").await;
+    net.run_on("a", Purse::host(())).await.unwrap();
+    assert_eq!(net.run_on("a", Purse::of(1).coins()).await, Ok(100));
+    let answer = net.run_on("b", Purse::of(1).coins()).await;
+    assert_eq!(answer, Err(CallError::NoHost));
+    assert_eq!(net.run_on("b", Jar::of(1).fill()).await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_loses_a_name_keeps_its_other_servers_and_never_takes_the_name() {
+    let (net, _stores) = two_stores().await;
+    supervise(&net, "a", &["shared"]).await;
+    assert_eq!(add(&net, "a", "shared", 100).await, Ok(100));
+    net.settle().await;
+    supervise(&net, "b", &["own", "shared"]).await;
+    assert_eq!(add(&net, "b", "shared", 1).await, Err(CallError::NoHost));
+    assert_eq!(add(&net, "c", "shared", 0).await, Ok(100));
+    assert_eq!(add(&net, "b", "own", 1).await, Ok(1));
+
+    // The caller need not know that the server is durable.
+    let plain = Plain::at(Global("shared"));
+    let answer = net.run_on("b", PlainClient::coins(&plain));
+    assert_eq!(answer.await, Err(CallError::NoHost));
+    assert_eq!(Global("shared").whereis(net.node("b").local()), None);
+
+    net.stop("a").await;
+    sleep(secs(10)).await;
+    assert_eq!(add(&net, "c", "shared", 0).await, Err(CallError::NoProcess));
+    assert_eq!(add(&net, "c", "own", 1).await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_never_answers_from_another_store_when_two_parts_of_a_cluster_meet() {
+    let (net, [_, second]) = two_stores().await;
+    net.split(&["a"]);
+    sleep(secs(30)).await;
+    supervise(&net, "a", &["of a", "shared"]).await;
+    supervise(&net, "b", &["of b", "shared"]).await;
+    assert_eq!(add(&net, "a", "shared", 100).await, Ok(100));
+    assert_eq!(add(&net, "b", "shared", 7).await, Ok(7));
+
+    net.heal();
+    let call_until_refused = async |node, own| {
+        for _ in 0..100_000 {
+            match add(&net, node, "shared", 0).await {
+                Ok(coins) => assert_eq!(coins, own, "{node}"),
+                Err(CallError::NoHost) => return,
+                Err(_server_has_ended) => {}
+            }
+            sleep(millis(1)).await;
+        }
+        panic!("{node} is not refused");
+    };
+    tokio::join!(call_until_refused("a", 100), call_until_refused("b", 7));
+    sleep(secs(10)).await;
+    assert_eq!(add(&net, "c", "of a", 1).await, Ok(1));
+    assert_eq!(add(&net, "c", "of b", 1).await, Ok(1));
+
+    // A restart does not decide between the stores.
+    net.stop("b").await;
+    net.start("b").await;
+    sleep(secs(1)).await;
+    second.open(&net, "b").await;
+    supervise(&net, "b", &["shared"]).await;
+    for node in ["a", "b", "c"] {
+        assert_eq!(add(&net, node, "shared", 0).await, Err(CallError::NoHost));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_cluster_is_refused_only_for_the_servers_that_the_first_runs() {
+    let net = two_clusters(["shop", "bank"]).await;
+    net.run_on("a", Purse::host(())).await.unwrap();
+    start_child(&net, "a", "x").await.unwrap();
+    supervise(&net, "a", &["named"]).await;
+
+    assert!(is_told_what_to_do(net.run_on("b", Purse::host(())).await));
+    assert!(is_told_what_to_do(start_child(&net, "b", "x").await));
+    let named = Purse::start(0).name(Global("named"));
+    assert!(is_told_what_to_do(net.run_on("b", named).await));
+
+    net.run_on("b", Jar::host(())).await.unwrap();
+    start_child(&net, "b", "y").await.unwrap();
+    assert_eq!(net.run_on("b", Jar::of(1).fill()).await, Ok(1));
+    assert_eq!(net.run_on("a", Purse::of(1).add(1)).await, Ok(1));
+
+    // The lease of the killed node is still in the store.
+    net.kill("a");
+    net.run_on("b", Purse::host(())).await.unwrap();
+    assert_eq!(net.run_on("b", Purse::of(1).add(1)).await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_clusters_that_start_at_the_same_time_do_not_both_get_a_type() {
+    let net = two_clusters(["shop", "bank"]).await;
+    let host = |node| net.run_on(node, Purse::host(()));
+    let (one, other) = tokio::join!(host("a"), host("b"));
+    assert!(is_told_what_to_do(one) || is_told_what_to_do(other));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_sides_of_a_partition_are_not_refused() {
+    let net = two_clusters(["noex", "noex"]).await;
+    for node in ["a", "b"] {
+        net.run_on(node, Purse::host(())).await.unwrap();
+    }
+    assert_eq!(net.run_on("a", Purse::of(1).add(1)).await, Ok(1));
+    net.heal();
+    sleep(secs(30)).await;
+    assert_eq!(net.run_on("b", Purse::of(1).add(1)).await, Ok(2));
+}
