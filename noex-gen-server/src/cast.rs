@@ -14,9 +14,9 @@ use noex_core::{CallError, Encoded, LocalNode, Target, codec, effects};
 use tokio::time::{Sleep, sleep};
 
 use crate::call_stats::count_refused_cast;
+use crate::durable::hold_cast;
 use crate::entity::table_address;
 use crate::request::protocol_of;
-use crate::store::hold_cast;
 use crate::unencoded::Unplaced;
 use crate::{Address, CastError, Dest, GenServer, Request};
 

@@ -12,11 +12,11 @@ use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Target};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
+use crate::durable::{self, Place};
 use crate::inspect::process_type;
 use crate::moving::{FirstState, StopRequest};
 pub use crate::request::protocol_of;
 use crate::run::{ServerLoop, run_loop};
-use crate::store::{self, Place};
 use crate::{Accepted, Address, Context, Dest, Flow, GenServer, HolderChange, Request};
 
 /// How long a call waits before it is sent again, after another node did not accept it.
@@ -148,7 +148,7 @@ pub fn start_durable<S: GenServer, O: ExitHook<S>>(
         Box::pin(async move {
             let server = ServerLoop::new(receiver);
             server.cx.set_idle_timeout(O::IDLE_TIMEOUT);
-            store::start(server, place, first.await, hook).await
+            durable::start(server, place, first.await, hook).await
         })
     });
 }

@@ -27,6 +27,8 @@ pub mod call_stats;
 mod cast;
 mod context;
 mod dest;
+#[doc(hidden)]
+pub mod durable;
 mod handover_retry;
 #[doc(hidden)]
 pub mod entity;
@@ -58,6 +60,8 @@ pub use cast::CastWait;
 pub use context::Context;
 pub use dest::Whereis;
 pub use dest::{Address, Dest, HolderChange};
+#[doc(inline)]
+pub use durable::Alarm;
 pub use error::{CastError, StartError};
 pub use inspect::Inspect;
 pub use moving::StateCodec;
@@ -70,4 +74,4 @@ pub use server_ref::ServerRef;
 pub use start::{Name, Start};
 pub use stop::Stop;
 #[doc(inline)]
-pub use store::{Alarm, StateInfo, Store, StoreError, StoreStats};
+pub use store::{StateInfo, Store, StoreError, StoreStats};

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::GenServer;
-use crate::store::Record;
+use crate::durable::Record;
 
 /// Work that a server has scheduled for itself: timers, values for `handle_continue`, the idle
 /// time-out, and freeing unused memory (`hibernate`).

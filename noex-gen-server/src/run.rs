@@ -15,13 +15,13 @@ use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
 use crate::context::Deadline;
+use crate::durable::{Alarm, AlarmTimer, is_durable};
 use crate::entity::{AnyEntity, ExitHook, Locate, Unhandled};
 use crate::moving::{FirstState, StopRequest, release_state};
 use crate::pending_work::Message;
 use crate::protocols::Decoder;
 use crate::request::protocol_of;
 use crate::start::FailedStart;
-use crate::store::{Alarm, AlarmTimer, is_durable};
 use crate::{Accepted, Context, Flow, GenServer, Name, Request, StartError};
 
 /// The arguments of [`serve`].

@@ -15,10 +15,10 @@ use noex_core::process::{Process, SpawnOptions, current_pid};
 use noex_core::{CallError, ExitReason, LocalNode, NameError, NodeLocal, Pid};
 use tokio::task::coop::poll_proceed;
 
+use crate::durable::{is_durable, serve_named};
 use crate::inspect::process_type;
 use crate::moving::FirstState;
 use crate::run::{StartArgs, serve};
-use crate::store::{is_durable, serve_named};
 use crate::{GenServer, HolderChange, Request, ServerRef, StartError};
 
 /// A name under which a server can be started: a local name such as `"counter"`, or a name of a

@@ -13,8 +13,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::protocol_target::ProtocolTarget;
 use super::{Accepts, Protocol, ProtocolCall, protocol_target};
+use crate::durable::report_dropped;
 use crate::request::protocol_id;
-use crate::store::report_dropped;
 use crate::{CastError, ServerRef, Whereis};
 
 /// A pid with the protocol that its server accepts. Does not depend on the type of the server.

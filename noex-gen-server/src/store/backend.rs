@@ -212,6 +212,6 @@ pub fn due_of(time: Duration) -> u64 {
     i64::try_from(millis).unwrap_or(i64::MAX).unsigned_abs()
 }
 
-pub(super) fn time_of(due: u64) -> Option<SystemTime> {
+pub(crate) fn time_of(due: u64) -> Option<SystemTime> {
     SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(due))
 }

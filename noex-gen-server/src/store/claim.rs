@@ -51,8 +51,8 @@ pub(super) type ClaimOutcome = Result<u64, StoreError>;
 /// lasts until all clones are dropped, or the node loses its lease.
 #[derive(Debug, Clone)]
 pub struct Claim {
-    pub(super) lease: Arc<Lease>,
-    pub(super) epoch: u64,
+    pub(crate) lease: Arc<Lease>,
+    pub(crate) epoch: u64,
     _wanted: Option<watch::Receiver<Option<ClaimOutcome>>>,
 }
 
@@ -103,7 +103,7 @@ impl Claim {
         }));
     }
 
-    pub(super) fn fence(self, pid: Pid) -> Fenced {
+    pub(crate) fn fence(self, pid: Pid) -> Fenced {
         let node = &self.lease.node;
         if self.lease.with(|_| node.fence(pid)).is_none() {
             node.end_process(pid, ExitReason::error(BackendError::LeaseLost));
@@ -123,9 +123,9 @@ impl Name for Claim {
 /// A claim and a process that is bound to it. The process pauses while the renewal of the lease is
 /// overdue, and ends if the lease is lost.
 #[derive(Debug)]
-pub(super) struct Fenced {
-    pub(super) claim: Claim,
-    pub(super) pid: Pid,
+pub(crate) struct Fenced {
+    pub(crate) claim: Claim,
+    pub(crate) pid: Pid,
 }
 
 impl Drop for Fenced {

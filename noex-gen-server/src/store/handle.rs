@@ -56,7 +56,7 @@ pub struct Store {
     status: watch::Sender<Status>,
     /// Counts the casts of durable servers that have not been sent yet: each of them holds a
     /// receiver of this channel.
-    pub(super) held_casts: watch::Sender<()>,
+    pub(crate) held_casts: watch::Sender<()>,
 }
 
 /// The status of this node's lease.

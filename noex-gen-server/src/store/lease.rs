@@ -2,6 +2,7 @@
 //!
 //! When a lease ends, its servers end, and its queued requests are dropped.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::fmt;
@@ -43,7 +44,7 @@ pub fn is_lease_lost(reason: &ExitReason) -> bool {
 }
 
 /// Receives the outcomes of writes.
-pub(super) trait Writer: Send + Sync {
+pub(crate) trait Writer: Send + Sync {
     fn stored(&self, version: u64);
     fn refused(&self, reason: &str);
 
@@ -58,9 +59,9 @@ pub(super) trait Writer: Send + Sync {
 type Waiter = (Arc<dyn Writer>, watch::Receiver<()>);
 type Write = (Row, Waiter);
 
-pub(super) struct Lease {
+pub(crate) struct Lease {
     pub(super) number: u64,
-    pub(super) node: LocalNode,
+    pub(crate) node: LocalNode,
     connection: Arc<Connection>,
     /// `None` after the lease has ended.
     state: Mutex<Option<State>>,
@@ -79,7 +80,7 @@ pub(super) struct State {
     /// The claim on each item that a server needs.
     pub(super) claims: BTreeMap<Arc<str>, watch::Sender<Option<ClaimOutcome>>>,
     /// The keys that are in use, each with its server and the processes that wait for it.
-    pub(super) locked: BTreeMap<Key, (Pid, Vec<oneshot::Sender<Infallible>>)>,
+    locked: BTreeMap<Key, (Pid, Vec<oneshot::Sender<Infallible>>)>,
     writes: WriteQueue<Waiter>,
     reads: VecDeque<(Key, oneshot::Sender<Option<StoredRow>>)>,
     /// The time until which this node may rely on the lease. `None` if the lease needs no renewal.
@@ -158,12 +159,37 @@ impl Lease {
     }
 
     /// Returns `true` if no other node can have removed the lease yet.
-    pub(super) fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         self.with(|state| state.valid_until.is_none_or(|end| Instant::now() <= end)) == Some(true)
     }
 
     pub(super) fn is_removed(&self, other: u64) -> bool {
         self.with(|state| state.watch.is_removed(other, Instant::now().into_std())) == Some(true)
+    }
+
+    /// Waits until no other server uses `key`, and reserves it for the server `pid`.
+    pub(crate) async fn lock_key(&self, key: &Key, pid: Pid) -> Result<(), BackendError> {
+        loop {
+            let unlocked = self.with(|state| match state.locked.entry(key.clone()) {
+                Entry::Vacant(entry) => {
+                    entry.insert((pid, Vec::new()));
+                    None
+                }
+                Entry::Occupied(mut entry) => {
+                    let (tx, rx) = oneshot::channel();
+                    entry.get_mut().1.push(tx);
+                    Some(rx)
+                }
+            });
+            match unlocked.ok_or(BackendError::LeaseLost)? {
+                Some(unlocked) => drop(unlocked.await),
+                None => return Ok(()),
+            }
+        }
+    }
+
+    pub(crate) fn unlock_key(&self, key: &Key) {
+        self.with(|state| state.locked.remove(key));
     }
 
     /// Returns the servers that use the selected keys.
@@ -217,7 +243,7 @@ impl Lease {
     }
 
     /// Queues a row, and returns its version. See [`WriteQueue::push`].
-    pub(super) fn write(&self, row: Row, writer: Arc<dyn Writer>) -> Result<u64, BackendError> {
+    pub(crate) fn write(&self, row: Row, writer: Arc<dyn Writer>) -> Result<u64, BackendError> {
         let version = self.with(|state| {
             state
                 .writes
@@ -227,7 +253,7 @@ impl Lease {
         version.ok_or(BackendError::LeaseLost)
     }
 
-    pub(super) async fn read(&self, key: Key) -> Result<Option<StoredRow>, BackendError> {
+    pub(crate) async fn read(&self, key: Key) -> Result<Option<StoredRow>, BackendError> {
         let (tx, rx) = oneshot::channel();
         self.with(|state| state.reads.push_back((key, tx)));
         self.has_reads.notify_one();

@@ -1,14 +1,9 @@
-//! The store of a node, which keeps the states of durable servers. `noex::store` has the
-//! documentation for users, and `docs/design/durable-state.md` explains the design.
+//! The client of a node's store, which keeps the states of [durable](crate::durable) servers.
+//! `noex::store` has the documentation for users, and `docs/design/durable-state.md` explains the
+//! design.
 //!
-//! ```text
-//!   server ──► Record ──► Claim ──► Lease ──► Backend
-//!              its row    its slot  its node  a file, or PostgreSQL
-//!                         or name
-//! ```
-//!
-//! Each of these keeps the next one alive, and a queued write keeps its record alive. So a key is
-//! only loaded again, and a claim is only released, after all earlier writes have an outcome.
+//! A *lease* is the right of a node to write to the store. A *claim* in the store is the right of a
+//! node to run an item, and lasts at most as long as its lease.
 
 pub mod backend;
 mod handle;
@@ -22,21 +17,17 @@ mod roster;
 mod comparison;
 mod subjects;
 mod standing;
-mod record;
-mod server;
-mod stand_in;
-mod held_cast;
 
 pub use backend::StateInfo;
 pub use claim::Claim;
 pub use connection::StoreStats;
 pub use handle::{Store, StoreError, encode_key};
 pub use lease::is_lease_lost;
-pub use record::{NewerFormat, Place};
 pub use roster::ClusterName;
-pub use server::{Alarm, format_of, is_durable};
 pub use subjects::States;
 
-pub(crate) use held_cast::{hold_cast, report_dropped};
-pub(crate) use record::{AlarmTimer, Record};
-pub(crate) use server::{serve_named, start};
+pub(crate) use claim::Fenced;
+pub(crate) use comparison::WRONG_STORE;
+pub(crate) use lease::{Lease, Writer};
+pub(crate) use standing::Refusal;
+pub(crate) use subjects::Subject;

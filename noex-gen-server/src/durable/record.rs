@@ -1,6 +1,5 @@
 //! `Record`: the stored state and the alarm of one running server.
 
-use std::collections::btree_map::Entry;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,14 +9,12 @@ use std::{fmt, mem};
 use bytes::Bytes;
 use noex_core::effects::{self, Effects};
 use noex_core::id::EncodedKey;
-use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, TimerRef, report};
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, TimerRef, report};
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
 
-use super::backend::{BackendError, Key, Row};
-use super::claim::Fenced;
-use super::lease::{Lease, Writer};
 use crate::moving::cause_of;
+use crate::store::backend::{BackendError, Key, Row};
+use crate::store::{Fenced, Lease, Writer};
 
 /// The maximum size of an encoded state.
 const STATE_SIZE_MAX: usize = 1 << 20;
@@ -93,7 +90,7 @@ impl Record {
         check: Check,
         effects: Arc<Effects>,
     ) -> Result<(Arc<Self>, Option<Row>), BackendError> {
-        lock_key(&fenced.claim.lease, &key, fenced.pid).await?;
+        fenced.claim.lease.lock_key(&key, fenced.pid).await?;
         let record = Arc::new(Self {
             effects,
             key: key.clone(),
@@ -286,32 +283,12 @@ impl Writer for Record {
 
 impl Drop for Record {
     fn drop(&mut self) {
-        self.lease().with(|state| state.locked.remove(&self.key));
+        self.lease().unlock_key(&self.key);
     }
 }
 
 impl fmt::Display for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the state of {} {:?}", self.key.kind, self.key.key)
-    }
-}
-
-async fn lock_key(lease: &Lease, key: &Key, pid: Pid) -> Result<(), BackendError> {
-    loop {
-        let unlocked = lease.with(|state| match state.locked.entry(key.clone()) {
-            Entry::Vacant(entry) => {
-                entry.insert((pid, Vec::new()));
-                None
-            }
-            Entry::Occupied(mut entry) => {
-                let (tx, rx) = oneshot::channel();
-                entry.get_mut().1.push(tx);
-                Some(rx)
-            }
-        });
-        match unlocked.ok_or(BackendError::LeaseLost)? {
-            Some(unlocked) => drop(unlocked.await),
-            None => return Ok(()),
-        }
     }
 }

@@ -12,16 +12,13 @@ use noex_core::process::{Contained, DroppedReplies, Receiver};
 use noex_core::{ExitReason, LocalNode, NameError, NodeLocal, Pid, effects};
 use tokio::time::timeout;
 
-use super::backend::{Key, Row, due_of, time_of};
-use super::comparison::WRONG_STORE;
-use super::handle::{Store, encode_key};
 use super::record::{NewerFormat, Place, Record};
 use super::stand_in::refuse_all;
-use super::standing::Refusal;
-use super::subjects::{States, Subject};
 use crate::entity::ExitHook;
 use crate::moving::{FirstState, cause_of, check_state, decode_state, encode_state};
 use crate::run::{ServerLoop, StartArgs, run_loop};
+use crate::store::backend::{Key, Row, due_of, time_of};
+use crate::store::{Refusal, States, Store, Subject, WRONG_STORE, encode_key};
 use crate::{Accepted, Context, Flow, GenServer, Name, Request, StartError};
 
 /// How long an ending server waits for its remaining casts to be sent. The wait is limited because

@@ -1,0 +1,23 @@
+//! The side of a durable server: it loads its state, stores it after each handler, and holds its
+//! casts until then. It uses the node's [`store`](crate::store), which knows nothing of it.
+//!
+//! ```text
+//!   server ──► Record ──► Claim ──► Lease ──► Backend
+//!              its row    its slot  its node  a file, or PostgreSQL
+//!                         or name
+//! ```
+//!
+//! Each of these keeps the next one alive, and a queued write keeps its record alive. So a key is
+//! only loaded again, and a claim is only released, after all earlier writes have an outcome.
+
+mod server;
+mod record;
+mod held_cast;
+mod stand_in;
+
+pub use record::{NewerFormat, Place};
+pub use server::{Alarm, format_of, is_durable};
+
+pub(crate) use held_cast::{hold_cast, report_dropped};
+pub(crate) use record::{AlarmTimer, Record};
+pub(crate) use server::{serve_named, start};
