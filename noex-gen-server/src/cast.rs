@@ -40,7 +40,8 @@ pub(crate) fn send<S: GenServer, D: Dest<S>>(
     send_to(to, to.resolve(), message)
 }
 
-fn send_to<S: GenServer, D: Dest<S>>(
+/// Like [`send`], for a cast that is not held, after `to` was resolved.
+pub(crate) fn send_to<S: GenServer, D: Dest<S>>(
     to: &D,
     address: Result<Address<S>, CallError>,
     message: S::Cast,
@@ -79,7 +80,7 @@ fn send_to<S: GenServer, D: Dest<S>>(
     }
 }
 
-fn push<S: GenServer>(
+pub(crate) fn push<S: GenServer>(
     process: &Process<Request<S>>,
     message: S::Cast,
 ) -> Result<(), CastError<S::Cast>> {

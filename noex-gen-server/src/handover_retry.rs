@@ -9,7 +9,7 @@ use noex_core::process::current_pid;
 use noex_core::{CallError, Encoded, LocalNode, Pid, ReplyTo, Target, Wire, codec};
 use tokio::time::Instant;
 
-use crate::call::CallOptions;
+use crate::exchange::CallOptions;
 use crate::unencoded::{EncodedLater, Unplaced};
 use crate::{Address, GenServer, HolderChange};
 

@@ -33,6 +33,7 @@ mod handover_retry;
 #[doc(hidden)]
 pub mod entity;
 mod error;
+mod exchange;
 mod inspect;
 #[doc(hidden)]
 pub mod moving;

@@ -48,6 +48,9 @@ pub fn protocol_of<S: GenServer>() -> u64 {
         /// types, so the name is rarely hashed again.
         static LAST: Cell<(&'static str, u64)> = const { Cell::new(("", protocol_id(""))) };
     }
+    if let Some(id) = S::PROTOCOL_ID {
+        return id;
+    }
     let name = S::protocol();
     let (last, id) = LAST.get();
     if std::ptr::eq(last, name) {

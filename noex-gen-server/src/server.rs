@@ -82,6 +82,10 @@ pub trait GenServer: Sized + Send + 'static {
     #[doc(hidden)]
     const KEY_CODEC: KeyCodec = KeyCodec::UNTYPED;
 
+    /// The id of [`protocol`](Self::protocol) on the wire, if it is known at compile time.
+    #[doc(hidden)]
+    const PROTOCOL_ID: Option<u64> = None;
+
     /// Creates the state. The server handles no messages before this has finished.
     ///
     /// # Errors

@@ -108,6 +108,18 @@ impl Purse {
         to.seen().await.unwrap().len()
     }
 
+    /// Returns whether a cast fails for lack of a connection, through each kind of reference.
+    #[call]
+    fn reach(&self, to: ServerRef<Witness>) -> [bool; 2] {
+        [
+            matches!(to.tell(String::new()), Err(CastError::NoConnection(_))),
+            matches!(
+                ListenerRef::from(&to).tell(String::new()),
+                Err(CastError::NoConnection(_))
+            ),
+        ]
+    }
+
     /// Returns how many of the casts were refused.
     #[call]
     fn flood(&mut self, to: ServerRef<Witness>, count: usize) -> usize {
@@ -213,6 +225,21 @@ async fn contract_c65_effects_and_reads_wait_until_the_change_is_stored() {
         );
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_held_cast_to_a_node_that_is_down_fails_through_each_kind_of_reference() {
+    let net = cluster(2).await;
+    host(&net, "a").await;
+    let witness = net.run_on("b", Witness::start(())).await.unwrap().pid();
+    let reach = async || Purse::of(1).reach(ServerRef::from_pid(witness)).await;
+    assert_eq!(net.run_on("a", reach()).await, Ok([false; 2]));
+    net.settle().await;
+    let seen = net.run_on("b", Witness::at(witness).seen()).await;
+    assert_eq!(seen.unwrap().len(), 2);
+    net.kill("b");
+    net.settle().await;
+    assert_eq!(net.run_on("a", reach()).await, Ok([true; 2]));
 }
 
 #[tokio::test(start_paused = true)]

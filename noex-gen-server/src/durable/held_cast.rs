@@ -52,7 +52,7 @@ fn check_room<M>(mailbox: &Mailbox<M>) -> Result<(), CallError> {
 
 /// Logs that a held cast was not sent. As with any cast, nothing is logged if the receiver has
 /// ended.
-pub(crate) fn report_dropped<C>(to: &str, error: &CastError<C>) {
+fn report_dropped<C>(to: &str, error: &CastError<C>) {
     if !matches!(error, CastError::NoProcess(_))
         && let Some(node) = LocalNode::current()
     {

@@ -18,6 +18,6 @@ mod stand_in;
 pub use record::{NewerFormat, Place};
 pub use server::{Alarm, format_of, is_durable};
 
-pub(crate) use held_cast::{hold_cast, report_dropped};
+pub(crate) use held_cast::hold_cast;
 pub(crate) use record::{AlarmTimer, Record};
 pub(crate) use server::{serve_named, start};

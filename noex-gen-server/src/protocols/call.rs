@@ -3,20 +3,19 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use noex_core::call::{CallEdge, ReplyFuture};
-use noex_core::flow::Waiting;
-use noex_core::{CallError, ReplyTo, Wire, effects};
+use noex_core::call::CallEdge;
+use noex_core::flow::Order;
+use noex_core::{CallError, ReplyTo, Target, Wire, effects};
 use tokio::time::Instant;
 
-use super::protocol_ref::ProtocolAddress;
-use super::protocol_target::{ParkedRequest, ProtocolTarget};
+use super::protocol_ref::{ProtocolAddress, Remote};
+use super::protocol_target::ProtocolTarget;
 use super::{Protocol, ProtocolRef};
-use crate::call::CallOptions;
-use crate::call_stats::{Meter, variant_name};
+use crate::call_stats::variant_name;
+use crate::exchange::{AnyParked, Exchange};
 
 /// A call to a server that accepts the protocol `P`. Created by [`ProtocolRef::call`]. The request
 /// is sent when the future is first polled.
@@ -46,28 +45,9 @@ use crate::call_stats::{Meter, variant_name};
 #[must_use = "a call does nothing unless it is awaited"]
 pub struct ProtocolCall<'a, P: Protocol + ?Sized, R, F> {
     to: &'a ProtocolRef<P>,
-    state: State<P, R, F>,
-    /// Tracks a request to another node that had to wait for flow-control credit.
-    waiting: Option<Waiting>,
-    options: CallOptions,
-    meter: Meter,
-}
-
-/// The state of a protocol call.
-///
-/// ```text
-///   Made ──► Sent              queued in the mailbox, or for sending to another node
-///     └────► Parked ──► Sent   waits for room in the mailbox, and is then queued
-/// ```
-enum State<P: Protocol + ?Sized, R, F> {
-    Made(F),
-    Parked {
-        target: Arc<dyn ProtocolTarget<P>>,
-        request: ParkedRequest,
-        reply: ReplyFuture<R>,
-    },
-    Sent(ReplyFuture<R>),
-    Done,
+    /// Builds the request from the reply handle. `None` after the request was built.
+    make: Option<F>,
+    exchange: Exchange<R, dyn AnyParked>,
 }
 
 /// No field is ever pinned.
@@ -82,119 +62,81 @@ where
     pub(super) const fn new(to: &'a ProtocolRef<P>, make: F) -> Self {
         Self {
             to,
-            state: State::Made(make),
-            waiting: None,
-            options: CallOptions::DEFAULT,
-            meter: Meter::OFF,
+            make: Some(make),
+            exchange: Exchange::new(),
         }
     }
 
     /// Waits for at most `timeout` instead of 5 s.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
-        self.options.set_timeout(timeout);
+        self.exchange.options.set_timeout(timeout);
         self
     }
 
     /// Sets a deadline in addition to the time-out, see [`Call::deadline`](crate::Call::deadline).
     pub const fn deadline(mut self, deadline: Option<Instant>) -> Self {
-        self.options.inherit(deadline);
+        self.exchange.options.inherit(deadline);
         self
     }
 
     /// See [`Call::fail_on_deadlock`](crate::Call::fail_on_deadlock).
     pub const fn fail_on_deadlock(mut self) -> Self {
-        self.options.fail_on_deadlock();
+        self.exchange.options.fail_on_deadlock();
         self
     }
+}
 
+impl<P, R, F> ProtocolCall<'_, P, R, F>
+where
+    P: Protocol + ?Sized,
+    R: Wire,
+    F: FnOnce(ReplyTo<R>) -> P::Call,
+{
     #[inline]
-    fn poll_call(&mut self, cx: &mut Context<'_>) -> Poll<Result<R, CallError>>
-    where
-        R: Wire,
-    {
-        // In most polls, the request has already been sent. In that case, poll the reply in place,
-        // to avoid the cost of moving `self.state`.
-        if let State::Sent(reply) = &mut self.state {
-            return self
-                .options
-                .map_error(Pin::new(reply).poll(cx), &mut self.waiting);
+    fn poll_call(&mut self, cx: &mut Context<'_>) -> Poll<Result<R, CallError>> {
+        if self.make.is_some() {
+            ready!(effects::poll_earlier(cx));
         }
-        ready!(effects::poll_earlier(cx));
-        let state = match std::mem::replace(&mut self.state, State::Done) {
-            State::Made(make) => self.send(make, cx.waker())?,
-            state => state,
-        };
-        let (target, mut request, mut reply) = match state {
-            State::Parked {
-                target,
-                request,
-                reply,
-            } => (target, request, reply),
-            sent @ State::Sent(_) => {
-                // No need to poll the reply yet: if it has already arrived, it has woken the task,
-                // which will poll again.
-                self.state = sent;
+        if let Some(make) = self.make.take() {
+            self.send(make, cx.waker())?;
+            if self.exchange.parked.is_none() {
+                // If the reply has already arrived, it has woken the task.
                 return Poll::Pending;
             }
-            State::Made(_) | State::Done => return Poll::Ready(Err(CallError::ReplyDropped)),
-        };
-        let queued = target.poll_parked(&mut request, cx)?;
-        let polled = Pin::new(&mut reply).poll(cx);
-        if queued.is_ready() {
-            self.state = State::Sent(reply);
-            return self.options.map_error(polled, &mut None);
         }
-        if polled.is_ready() {
-            return Poll::Ready(Err(CallError::Full));
-        }
-        self.state = State::Parked {
-            target,
-            request,
-            reply,
-        };
-        Poll::Pending
+        self.exchange.poll(cx)
     }
 
     /// Sends the request that `make` builds. The reply will wake `caller`.
-    fn send(&mut self, make: F, caller: &Waker) -> Result<State<P, R, F>, CallError> {
-        self.options.begin()?;
-        if let Some(target) = self.to.as_local() {
-            return self.push(target, make, caller);
+    fn send(&mut self, make: F, caller: &Waker) -> Result<(), CallError> {
+        let (to, exchange) = (self.to, &mut self.exchange);
+        exchange.options.begin()?;
+        if let Some(target) = to.as_local() {
+            return self.push(&**target, make, caller);
         }
-        match self.to.resolve()? {
-            ProtocolAddress::Local(target) => self.push(&target, make, caller),
+        match to.resolve()? {
+            ProtocolAddress::Local(target) => self.push(&*target, make, caller),
             ProtocolAddress::Remote(node) => {
-                let (reply, reply_to, _guard) =
-                    self.options.open(CallEdge::remote(), &node, caller);
-                let call = self.meter.wrap::<P, _, _>(make, variant_name)(reply_to);
-                self.waiting =
-                    self.to
-                        .send_encoded(&node, &call, Some(self.options.timeout()), true)?;
-                Ok(State::Sent(reply))
+                let (edge, target) = (CallEdge::remote(), Target::Process(to.pid()));
+                let (call, _guard) =
+                    exchange.open::<P, _>(edge, &node, make, variant_name, caller)?;
+                let message = exchange.encode::<Remote<P>>(&node, &target, &call, Order::Plain)?;
+                exchange.waiting = node.send_or_wait(&target, message)?;
+                Ok(())
             }
         }
     }
 
     fn push(
         &mut self,
-        target: &Arc<dyn ProtocolTarget<P>>,
+        to: &dyn ProtocolTarget<P>,
         make: F,
         caller: &Waker,
-    ) -> Result<State<P, R, F>, CallError> {
-        let edge = target.edge();
-        if edge.is_self_call() {
-            return Err(CallError::CallingSelf);
-        }
-        let (reply, reply_to, guard) = self.options.open(edge, target.node(), caller);
-        let call = self.meter.wrap::<P, _, _>(make, variant_name)(reply_to);
-        Ok(match target.call(call, guard)? {
-            None => State::Sent(reply),
-            Some(request) => State::Parked {
-                target: Arc::clone(target),
-                request,
-                reply,
-            },
-        })
+    ) -> Result<(), CallError> {
+        let (exchange, edge) = (&mut self.exchange, to.edge());
+        let (call, guard) = exchange.open::<P, _>(edge, to.node(), make, variant_name, caller)?;
+        exchange.parked = to.call(call, guard)?;
+        Ok(())
     }
 }
 
@@ -210,7 +152,7 @@ where
         let this = self.get_mut();
         let polled = this.poll_call(cx);
         if let Poll::Ready(outcome) = &polled {
-            this.meter.end::<P>(outcome.as_ref().err());
+            this.exchange.meter.end::<P>(outcome.as_ref().err());
         }
         polled
     }
@@ -220,7 +162,7 @@ impl<P: Protocol + ?Sized, R, F> fmt::Debug for ProtocolCall<'_, P, R, F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ProtocolCall")
             .field("to", self.to)
-            .field("options", &self.options)
+            .field("options", &self.exchange.options)
             .finish_non_exhaustive()
     }
 }

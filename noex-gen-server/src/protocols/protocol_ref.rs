@@ -1,21 +1,21 @@
 //! `ProtocolRef`: a pid with the protocol that its server accepts.
 
+use std::convert::Infallible;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::time::Duration;
 
-use noex_core::flow::Waiting;
 use noex_core::process::is_across_test_network;
-use noex_core::{CallError, Encoded, LocalNode, Pid, ReplyTo, Target, Wire, codec, effects};
+use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Target, effects};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::protocol_target::ProtocolTarget;
 use super::{Accepts, Protocol, ProtocolCall, protocol_target};
-use crate::durable::report_dropped;
+use crate::cast::{self, Mode};
+use crate::durable::hold_cast;
 use crate::request::protocol_id;
-use crate::{CastError, ServerRef, Whereis};
+use crate::{Address, CastError, Context, Flow, GenServer, ServerRef, Whereis};
 
 /// A pid with the protocol that its server accepts. Does not depend on the type of the server.
 /// Cheap to clone, and serialized as the pid.
@@ -132,41 +132,29 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     /// # Errors
     /// [`CastError`] if the message was not queued. The error contains the message.
     pub fn cast(&self, message: P::Cast) -> Result<(), CastError<P::Cast>> {
-        if effects::are_held() {
-            return self.hold_cast(message);
-        }
-        if let Some(target) = self.as_local() {
-            return target.cast(message);
-        }
-        match self.resolve() {
-            Ok(ProtocolAddress::Local(target)) => target.cast(message),
-            Ok(ProtocolAddress::Remote(node)) => {
-                let sent = self.send_encoded(&node, &message, None, false);
-                sent.map(drop)
-                    .map_err(|error| CastError::of(message, error))
-            }
-            Err(error) => Err(CastError::of(message, error)),
-        }
-    }
-
-    /// Holds a cast sent by a durable server until the sender's state is stored.
-    #[cold]
-    fn hold_cast(&self, message: P::Cast) -> Result<(), CastError<P::Cast>> {
-        let local = self.as_local().cloned().map(ProtocolAddress::Local);
-        let node = match local.map_or_else(|| self.resolve(), Ok) {
-            Ok(ProtocolAddress::Local(target)) => return target.hold_cast(message),
-            Ok(ProtocolAddress::Remote(node)) if effects::has_room() => node,
-            Ok(ProtocolAddress::Remote(_)) => return Err(CastError::Full(message)),
-            Err(error) => return Err(CastError::of(message, error)),
+        let found;
+        let target = match self.as_local() {
+            Some(target) => target,
+            None => match self.resolve() {
+                Ok(ProtocolAddress::Local(target)) => {
+                    found = target;
+                    &found
+                }
+                Ok(ProtocolAddress::Remote(_)) if effects::are_held() => {
+                    return hold_cast::<Remote<P>>(&self.pid, message, Mode::HeldCast);
+                }
+                Ok(ProtocolAddress::Remote(node)) => {
+                    let target = Target::Process(self.pid);
+                    let address = Ok(Address::Remote { node, target });
+                    return cast::send_to::<Remote<P>, _>(&self.pid, address, message);
+                }
+                Err(error) => return Err(CastError::of(message, error)),
+            },
         };
-        let this = self.clone();
-        effects::hold_cast(Box::pin(async move {
-            match this.send_encoded(&node, &message, None, true) {
-                Ok(waiting) => waiting.into_iter().for_each(Waiting::detach),
-                Err(error) => report_dropped(P::NAME, &CastError::of((), error)),
-            }
-        }));
-        Ok(())
+        if effects::are_held() {
+            return Arc::clone(target).hold_cast(message);
+        }
+        target.cast(message)
     }
 
     fn new(pid: Pid, target: Option<Arc<dyn ProtocolTarget<P>>>) -> Self {
@@ -196,20 +184,29 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
             None => Err(CallError::NoProcess),
         }
     }
+}
 
-    /// Sends a message to another node. Calls have a `timeout`, casts don't.
-    pub(super) fn send_encoded(
-        &self,
-        node: &LocalNode,
-        message: &impl Wire,
-        timeout: Option<Duration>,
-        can_wait: bool,
-    ) -> Result<Option<Waiting>, CallError> {
-        let target = Target::Process(self.pid);
-        let mut encoded = Encoded::empty(const { protocol_id(P::NAME) }, timeout);
-        encoded.flow.can_wait = can_wait;
-        codec::encode_into(&mut encoded, node, target.creation(), message)?;
-        node.send_or_wait(&target, encoded)
+/// A server of another node, of which only the protocol `P` is known. It is never started: its
+/// type lets the messages of `P` take the same path as those of any server.
+pub(super) struct Remote<P: ?Sized>(PhantomData<fn(&P)>);
+
+impl<P: Protocol + ?Sized> GenServer for Remote<P> {
+    type Args = Infallible;
+    type Call = P::Call;
+    type Cast = P::Cast;
+
+    const PROTOCOL_ID: Option<u64> = Some(protocol_id(P::NAME));
+
+    async fn init(never: Infallible, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        match never {}
+    }
+
+    async fn handle_call(&mut self, _call: P::Call, _cx: &mut Context<Self>) -> Flow {
+        unreachable!("it is never started")
+    }
+
+    fn protocol() -> &'static str {
+        P::NAME
     }
 }
 

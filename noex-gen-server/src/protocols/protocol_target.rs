@@ -3,17 +3,15 @@
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
 use noex_core::call::{CallEdge, CallGuard};
-use noex_core::mailbox::PushError;
 use noex_core::process::Process;
 use noex_core::{CallError, LocalNode, Pid};
 use parking_lot::RwLock;
 
 use super::{Accepts, Protocol};
-use crate::call_stats::count_refused_cast;
-use crate::{CastError, Request, ServerRef};
+use crate::exchange::{self, AnyParked, Parked};
+use crate::{CastError, Request, ServerRef, cast};
 
 /// A server of this node that accepts the protocol `P`, independent of its type. Messages are
 /// queued as messages of the server's own type, without encoding or boxing them.
@@ -23,21 +21,15 @@ pub(super) trait ProtocolTarget<P: Protocol + ?Sized>: Send + Sync {
     /// deadlock detection.
     fn edge(&self) -> CallEdge;
     /// Queues a call. Returns the request if it has to wait for room in the mailbox.
-    fn call(&self, call: P::Call, guard: CallGuard) -> Result<Option<ParkedRequest>, CallError>;
-    /// Tries again to queue a request that has to wait.
-    fn poll_parked(
+    fn call(
         &self,
-        parked: &mut ParkedRequest,
-        cx: &mut Context<'_>,
-    ) -> Poll<Result<(), CallError>>;
+        call: P::Call,
+        guard: CallGuard,
+    ) -> Result<Option<Box<dyn AnyParked>>, CallError>;
     fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
     /// Holds a cast sent by a durable server until the sender's state is stored.
     fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
 }
-
-/// A request that waits for room in the mailbox of a `ProtocolTarget`. The request is type-erased,
-/// and only the target that returned it can downcast it.
-pub(super) struct ParkedRequest(Box<dyn Any + Send>);
 
 impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<S>> {
     fn node(&self) -> &LocalNode {
@@ -48,62 +40,32 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
         CallEdge::to(self)
     }
 
-    fn call(&self, call: P::Call, guard: CallGuard) -> Result<Option<ParkedRequest>, CallError> {
-        match self
-            .mailbox()
-            .push(Request::call(S::wrap_call(call), guard))
-        {
-            Ok(()) => Ok(None),
-            Err(PushError::Full(request)) => Ok(Some(ParkedRequest(Box::new(Some(request))))),
-            Err(PushError::Closed(_)) => Err(CallError::NoProcess),
-        }
-    }
-
-    fn poll_parked(
+    fn call(
         &self,
-        parked: &mut ParkedRequest,
-        cx: &mut Context<'_>,
-    ) -> Poll<Result<(), CallError>> {
-        let slot = parked.0.downcast_mut::<Option<Request<S>>>();
-        let slot = slot.expect("a request is returned to the target that parked it");
-        let Some(request) = slot.take() else {
-            return Poll::Ready(Ok(()));
+        call: P::Call,
+        guard: CallGuard,
+    ) -> Result<Option<Box<dyn AnyParked>>, CallError> {
+        let Some(request) = exchange::push(self, S::wrap_call(call), guard) else {
+            return Ok(None);
         };
-        match self.mailbox().poll_push(request, cx) {
-            Ok(()) => Poll::Ready(Ok(())),
-            Err(PushError::Full(request)) => {
-                *slot = Some(request);
-                Poll::Pending
-            }
-            Err(PushError::Closed(_)) => Poll::Ready(Err(CallError::NoProcess)),
-        }
+        let process = self.node().find(self.pid()).or(Err(CallError::NoProcess))?;
+        Ok(Some(Parked::new(process, request)))
     }
 
     fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
-        let pushed = self.mailbox().push(Request::Cast(S::wrap_cast(cast)));
-        pushed.map_err(|refused| match refused {
-            PushError::Full(request) => {
-                count_refused_cast::<S>();
-                CastError::Full(into_cast::<P, S>(request))
-            }
-            PushError::Closed(request) => CastError::NoProcess(into_cast::<P, S>(request)),
-        })
+        cast::push(self, S::wrap_cast(cast)).map_err(unwrap_error::<P, S>)
     }
 
     fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
-        S::cast(ServerRef::local(self), S::wrap_cast(cast)).map_err(|error| {
-            let (cause, cast) = (error.cause(), Request::Cast(error.into_message()));
-            CastError::of(into_cast::<P, S>(cast), cause)
-        })
+        S::cast(ServerRef::local(self), S::wrap_cast(cast)).map_err(unwrap_error::<P, S>)
     }
 }
 
-fn into_cast<P: Protocol + ?Sized, S: Accepts<P>>(request: Request<S>) -> P::Cast {
-    let cast = match request {
-        Request::Cast(cast) => S::unwrap_cast(cast),
-        Request::Call(..) | Request::TracedCall(_) => None,
-    };
-    cast.expect("unwrap_cast reverses wrap_cast")
+fn unwrap_error<P: Protocol + ?Sized, S: Accepts<P>>(
+    error: CastError<S::Cast>,
+) -> CastError<P::Cast> {
+    let (cause, cast) = (error.cause(), S::unwrap_cast(error.into_message()));
+    CastError::of(cast.expect("unwrap_cast reverses wrap_cast"), cause)
 }
 
 /// The [`Finders`] of each protocol, by the type of the protocol. They depend only on the types in
