@@ -16,6 +16,21 @@
 //! contains [`state_machine`] for servers that handle events differently in each state, [`Agent`]
 //! for simple shared state, [`task`] for work that ends with a value, and [`blocking`] for servers
 //! that block and for callers outside of the runtime.
+//!
+//! # What this crate may know
+//!
+//! It depends only on `noex-core`: processes, mailboxes, replies and encodings. Everything else
+//! reaches it through a trait:
+//!
+//! | it does not know | it sees |
+//! |---|---|
+//! | sockets, sessions and membership | whether the node of a pid is up |
+//! | the registry | a [`Name`] to start a server under, and a [`Dest`] to send to |
+//! | supervisors, and where children and entities run | a parent, the name of an item, and a table that holds requests |
+//! | files and databases | the `Backend` of a store |
+//!
+//! `durable` is the side of a durable server. It uses `store`, the client of the node's store, and
+//! not the other way round.
 
 mod pending_work;
 mod agent;

@@ -52,7 +52,7 @@ pub trait Name: fmt::Debug + Send + 'static {
         None
     }
 
-    /// Waits until `holder` no longer holds this name, and `node` can register it. If the holder is
+    /// Waits until `holder` no longer has this name, and `node` can register it. If the holder is
     /// about to end, this also waits for its end, but only for a limited time. Returns `None` for
     /// names that are local to one node.
     ///

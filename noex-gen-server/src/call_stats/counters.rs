@@ -26,11 +26,11 @@ pub const DURATION_BOUNDS: [Duration; 12] = [
     Duration::from_secs(10),
 ];
 
-/// The number of slots in the table of counters. It limits the number of time series in the
+/// The number of entries in the table of counters. It limits the number of time series in the
 /// metrics.
-const SLOTS: usize = 1_024;
+const TABLE_SIZE: usize = 1_024;
 
-/// The maximum number of slots that are probed for a message. If none of them is free, the message
+/// The maximum number of entries that are probed for a message. If none of them is free, the message
 /// is counted as `other`.
 const PROBES_MAX: usize = 32;
 
@@ -45,7 +45,7 @@ const SAMPLES_PER_STEP: u64 = 32;
 const STEPS_MAX: u64 = 12;
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
-static TABLE: [OnceLock<Box<Counters>>; SLOTS] = [const { OnceLock::new() }; SLOTS];
+static TABLE: [OnceLock<Box<Counters>>; TABLE_SIZE] = [const { OnceLock::new() }; TABLE_SIZE];
 static OTHER: OnceLock<Box<Counters>> = OnceLock::new();
 
 /// Statistics of the calls with one message variant to the servers of one type.
@@ -110,8 +110,8 @@ pub(super) fn is_enabled() -> bool {
 }
 
 fn all() -> impl Iterator<Item = &'static Counters> {
-    let slots = TABLE.iter().chain([&OTHER]);
-    slots.filter_map(OnceLock::get).map(Box::as_ref)
+    let entries = TABLE.iter().chain([&OTHER]);
+    entries.filter_map(OnceLock::get).map(Box::as_ref)
 }
 
 #[derive(Debug, Default)]
@@ -136,7 +136,7 @@ impl Counters {
     /// Returns the counters with this key. `names` is called if they don't exist yet.
     #[inline(always)]
     pub(super) fn of(key: u64, names: impl Fn() -> (&'static str, &'static str)) -> &'static Self {
-        match TABLE[key as usize % SLOTS].get() {
+        match TABLE[key as usize % TABLE_SIZE].get() {
             Some(counters) if counters.key == key => counters,
             _ => Self::find_or_insert(key, &names),
         }
@@ -151,9 +151,9 @@ impl Counters {
                 ..Self::default()
             })
         };
-        let first = key as usize % SLOTS;
+        let first = key as usize % TABLE_SIZE;
         (first..first + PROBES_MAX)
-            .map(|slot| TABLE[slot % SLOTS].get_or_init(|| new(names())))
+            .map(|entry| TABLE[entry % TABLE_SIZE].get_or_init(|| new(names())))
             .find(|counters| counters.key == key)
             .unwrap_or_else(|| OTHER.get_or_init(|| new(("other", "other"))))
     }
@@ -219,10 +219,10 @@ mod tests {
 
     #[test]
     fn messages_that_do_not_fit_into_the_table_are_counted_together() {
-        for key in 0..2 * SLOTS as u64 {
+        for key in 0..2 * TABLE_SIZE as u64 {
             Counters::of(key, || ("server", "message")).count_call();
         }
         let calls: Vec<u64> = read().values().map(|stats| stats.calls).collect();
-        assert_eq!(calls, [SLOTS as u64; 2]);
+        assert_eq!(calls, [TABLE_SIZE as u64; 2]);
     }
 }

@@ -1,5 +1,5 @@
 //! The side of a durable server: it loads its state, stores it after each handler, and holds its
-//! casts until then. It uses the node's [`store`](crate::store), which knows nothing of it.
+//! casts until then. It uses the node's [`store`](crate::store).
 //!
 //! ```text
 //!   server ──► Record ──► Claim ──► Lease ──► Backend

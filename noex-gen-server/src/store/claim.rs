@@ -1,10 +1,10 @@
-//! `Claim`: the exclusive right of a node to run an item. An item is a slot of entities, or a named
-//! server.
+//! `Claim`: the exclusive right of a node to run an item, recorded in the store. An item is a slot of
+//! entities, or a named server.
 //!
-//! Placement decides where an item should run. The claim is the lock that keeps it from running on
-//! two nodes. A claim is stored as a row, whose version serves as the epoch (a fencing token). A
-//! node takes the claim when the first server of the item starts, and releases it when the last one
-//! has ended.
+//! The claim in the registry says where an item should run. The claim in the store is the lock that
+//! keeps it from running on two nodes. It is a row, and its version is the epoch (a fencing token).
+//! A node takes the claim when the first server of the item starts, and releases it when the last
+//! one has ended.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(super) const ROSTER: u8 = 0xff;
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
 
-/// How long a node waits for a claim before it logs a warning. The lease of a crashed holder has
+/// How long a node waits for a claim before it logs a warning. The lease of a crashed owner has
 /// expired by then.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
 
@@ -74,12 +74,12 @@ impl Claim {
         let mut wanted = lease.with(|state| {
             let epoch = state.claims.entry(Arc::clone(item)).or_insert_with(|| {
                 let epoch = watch::Sender::new(None);
-                let holder = Holder {
+                let claimant = Claimant {
                     lease: Arc::clone(&lease),
                     item: Arc::clone(item),
                     epoch: epoch.clone(),
                 };
-                drop(task::spawn(&lease.node, holder.run()));
+                drop(task::spawn(&lease.node, claimant.run()));
                 epoch
             });
             epoch.subscribe()
@@ -135,13 +135,13 @@ impl Drop for Fenced {
 }
 
 /// The task that takes and releases one claim. It ends when no server wants the claim.
-struct Holder {
+struct Claimant {
     lease: Arc<Lease>,
     item: Arc<str>,
     epoch: watch::Sender<Option<ClaimOutcome>>,
 }
 
-impl Holder {
+impl Claimant {
     async fn run(self) -> Option<()> {
         let (mut since, mut is_reported) = (Instant::now(), false);
         let (mut renewals, mut relation) = (Renewals::default(), Relation::Unknown);
@@ -153,7 +153,7 @@ impl Holder {
             };
             let epoch = last.map_or(0, |it| it.row.version) + 1;
             let name = Bytes::from(self.lease.node.id().to_string());
-            if let Some((other, holder)) = stored.and_then(|it| self.other_holder(it)) {
+            if let Some((other, owner)) = stored.and_then(|it| self.other_owner(it)) {
                 if renewals.is_renewed(other, &self.lease) {
                     relation = Relation::to(other, &self.lease).await.ok()?;
                     if let Relation::OtherCluster(entry) = &relation {
@@ -163,7 +163,7 @@ impl Holder {
                 }
                 if !is_reported && since.elapsed() >= REPORT_DELAY {
                     is_reported = true;
-                    self.report_taken(&holder, &relation);
+                    self.report_taken(&owner, &relation);
                 }
                 sleep((since.elapsed() / 4).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX)).await;
             } else if self.write(epoch, name).await? {
@@ -185,20 +185,20 @@ impl Holder {
     }
 
     /// Returns the lease and the name of the node that has the claim, if that is another node.
-    fn other_holder(&self, stored: StoredRow) -> Option<(u64, Bytes)> {
+    fn other_owner(&self, stored: StoredRow) -> Option<(u64, Bytes)> {
         let lease = stored.lease.filter(|lease| *lease != self.lease.number);
         lease.zip(stored.row.data.filter(|name| !name.is_empty()))
     }
 
-    /// Writes the claim row with the name of the holding node, or with an empty name to release the
+    /// Writes the claim row with the name of the owner, or with an empty name to release the
     /// claim. Returns `false` if another node has written this version first.
-    async fn write(&self, version: u64, holder: Bytes) -> Option<bool> {
+    async fn write(&self, version: u64, owner: Bytes) -> Option<bool> {
         let row = Row {
             key: self.key(),
             version,
             format: 0,
             due: None,
-            data: Some(holder),
+            data: Some(owner),
         };
         self.lease.write_and_wait(row).await
     }
@@ -220,8 +220,8 @@ impl Holder {
         Key::claim(self.item.as_bytes())
     }
 
-    fn report_taken(&self, holder: &[u8], relation: &Relation) {
-        let (item, holder) = (&self.item, String::from_utf8_lossy(holder));
+    fn report_taken(&self, owner: &[u8], relation: &Relation) {
+        let (item, holder) = (&self.item, String::from_utf8_lossy(owner));
         if matches!(relation, Relation::Stranger(_)) {
             report!(
                 warn, self.lease.node, EventKind::ClaimTaken, %item, %holder,
@@ -241,10 +241,10 @@ impl Holder {
 
 impl Writer for mpsc::Sender<bool> {
     fn stored(&self, _version: u64) {
-        let _holder_has_ended = self.try_send(true);
+        let _claimant_has_ended = self.try_send(true);
     }
 
     fn refused(&self, _reason: &str) {
-        let _holder_has_ended = self.try_send(false);
+        let _claimant_has_ended = self.try_send(false);
     }
 }

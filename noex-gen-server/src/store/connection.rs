@@ -38,7 +38,7 @@ pub(super) struct Connection {
     stats: Mutex<StoreStats>,
     /// When the current outage was last logged.
     reported: Mutex<Option<Instant>>,
-    /// Counts the requests that are being retried: each of them holds a clone of this `Arc`.
+    /// Counts the requests that are being retried: each of them has a clone of this `Arc`.
     retrying: Arc<()>,
     has_written_states: AtomicBool,
 }

@@ -54,7 +54,7 @@ pub struct Store {
     pub(super) connection: Arc<Connection>,
     pub(super) comparisons: Arc<Comparisons>,
     status: watch::Sender<Status>,
-    /// Counts the casts of durable servers that have not been sent yet: each of them holds a
+    /// Counts the casts of durable servers that have not been sent yet: each of them has a
     /// receiver of this channel.
     pub(crate) held_casts: watch::Sender<()>,
 }
@@ -257,7 +257,7 @@ impl Store {
         }
     }
 
-    /// Waits until this node holds the claim on `item`, which is a slot of entities or the name of
+    /// Waits until this node has the claim on `item`, which is a slot of entities or the name of
     /// a server.
     pub async fn claim(&self, item: &Arc<str>) -> Result<Claim, StoreError> {
         let mut changes = self.status.subscribe();

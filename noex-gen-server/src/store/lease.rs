@@ -67,7 +67,7 @@ pub(crate) struct Lease {
     state: Mutex<Option<State>>,
     has_writes: Notify,
     has_reads: Notify,
-    /// Used to wait for all pending writes: each write holds a receiver of this channel until its
+    /// Used to wait for all pending writes: each write has a receiver of this channel until its
     /// writer knows the outcome.
     unconfirmed: watch::Sender<()>,
     /// When the application's runtime last ran the task of this lease.
