@@ -207,7 +207,7 @@ pub(crate) fn serve_named<S: GenServer>(
     let registered = match refusal {
         // The names are left to the node with the other store.
         Some(Refusal::Lost) => Ok(()),
-        Some(Refusal::Disputed) | None => register::<S>(&node, pid, names, stored),
+        Some(Refusal::Disputed) | None => register::<S>(&node, pid, names, stored.as_ref()),
     };
     Box::pin(async move {
         if let Err((error, name)) = registered {
@@ -247,10 +247,10 @@ fn register<S: GenServer>(
     node: &LocalNode,
     pid: Pid,
     names: Vec<Box<dyn Name>>,
-    stored: Option<(Store, &Place)>,
+    stored: Option<&(Store, &Place)>,
 ) -> Result<(), (NameError, Box<dyn Name>)> {
     for name in names {
-        if let Some(((store, place), text)) = stored.as_ref().zip(name.as_key())
+        if let Some(((store, place), text)) = stored.zip(name.as_key())
             && name.released(node, pid).is_some()
         {
             let states = States {

@@ -154,12 +154,13 @@ impl Claimant {
             let epoch = last.map_or(0, |it| it.row.version) + 1;
             let name = Bytes::from(self.lease.node.id().to_string());
             if let Some((other, owner)) = stored.and_then(|it| self.other_owner(it)) {
-                if renewals.is_renewed(other, &self.lease) {
+                let is_renewed = renewals.is_renewed(other, &self.lease);
+                if is_renewed {
                     relation = Relation::to(other, &self.lease).await.ok()?;
-                    if let Relation::OtherCluster(entry) = &relation {
-                        self.publish(Err(entry.refusal(&self.item))).await?;
-                        continue;
-                    }
+                }
+                if is_renewed && let Relation::OtherCluster(entry) = &relation {
+                    self.publish(Err(entry.refusal(&self.item))).await?;
+                    continue;
                 }
                 if !is_reported && since.elapsed() >= REPORT_DELAY {
                     is_reported = true;
