@@ -15,7 +15,7 @@ use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster_with_seed};
 use noex_core::task;
-use noex_gen_server::store::format_of;
+use noex_gen_server::durable::format_of;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;

@@ -9,6 +9,9 @@ use tokio::time::Instant;
 use crate::cast::{Mode, TIMEOUT_DEFAULT};
 use crate::{Address, CastError, CastWait, Dest, GenServer, Store};
 
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::store::held_cast";
+
 /// Holds a cast until the sender's state is stored. Fails at once if the cast would be refused now.
 #[cold]
 #[inline(never)]
@@ -57,7 +60,7 @@ fn report_dropped<C>(to: &str, error: &CastError<C>) {
         && let Some(node) = LocalNode::current()
     {
         report!(
-            warn, node, EventKind::CastDropped, to, %error,
+            target: LOG, warn, node, EventKind::CastDropped, to, %error,
             "cast of a durable server dropped: it could not be sent after the state was stored"
         );
     }

@@ -16,6 +16,9 @@ use crate::moving::cause_of;
 use crate::store::backend::{BackendError, Key, Row};
 use crate::store::{Fenced, Lease, Writer};
 
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::store::record";
+
 /// The maximum size of an encoded state.
 const STATE_SIZE_MAX: usize = 1 << 20;
 
@@ -250,7 +253,7 @@ impl Record {
     fn not_stored(&self, reason: &str) -> ExitReason {
         let Key { kind, key } = &self.key;
         report!(
-            error, self.node(), EventKind::StateNotStored, %kind, ?key, reason,
+            target: LOG, error, self.node(), EventKind::StateNotStored, %kind, ?key, reason,
             "state not stored: ending the server; the store keeps the previous state"
         );
         ExitReason::error(format_args!("{self} was not stored: {reason}"))

@@ -18,7 +18,6 @@ mod comparison;
 mod subjects;
 mod standing;
 
-pub use crate::durable::{Alarm, NewerFormat, Place, format_of, is_durable};
 pub use backend::StateInfo;
 pub use claim::Claim;
 pub use connection::StoreStats;

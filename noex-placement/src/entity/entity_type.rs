@@ -4,7 +4,7 @@ use std::hash::Hash;
 use std::time::Duration;
 
 use noex_core::Wire;
-use noex_gen_server::store::is_durable;
+use noex_gen_server::durable::is_durable;
 use noex_gen_server::{Context, GenServer};
 
 use super::table::Table;

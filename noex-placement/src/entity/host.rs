@@ -6,7 +6,7 @@ use std::pin::Pin;
 
 use noex_core::process::Contained;
 use noex_core::{ExitReason, LocalNode};
-use noex_gen_server::store::is_durable;
+use noex_gen_server::durable::is_durable;
 use noex_gen_server::{ServerRef, Start, StartError, Store};
 
 use super::Entity;

@@ -8,9 +8,9 @@ use noex_core::id::EncodedKey;
 use noex_core::process::{Contained, Unstarted};
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::Request;
+use noex_gen_server::durable::{Place, is_durable};
 use noex_gen_server::entity::{ExitHook, Unhandled, start, start_durable};
 use noex_gen_server::moving::FirstState;
-use noex_gen_server::store::{Place, is_durable};
 
 use super::key::SLOTS;
 use super::names::slot_name;

@@ -9,7 +9,8 @@ use noex_core::id::EntityId;
 use noex_core::node::EntityTable;
 use noex_core::signal::Calls;
 use noex_core::{CallError, Creation, Encoded, LocalNode, Signal, Target, task};
-use noex_gen_server::store::{Store, is_durable};
+use noex_gen_server::durable::is_durable;
+use noex_gen_server::store::Store;
 use noex_gen_server::unencoded::Unencoded;
 use tokio::time::sleep;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report};
-use noex_gen_server::store::NewerFormat;
+use noex_gen_server::durable::NewerFormat;
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, Start};
 use noex_registry::{GroupEvent, ItemEvent, Registry};
 use noex_supervisor::parts::{AnyState, MachineTimer, Tasks, Tick};

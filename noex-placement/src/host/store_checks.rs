@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, report, task};
 use noex_gen_server::Context;
-use noex_gen_server::store::{NewerFormat, Store};
+use noex_gen_server::durable::NewerFormat;
+use noex_gen_server::store::Store;
 use tokio::task::JoinHandle;
 
 use super::host_store::{Choice, HostStore, States};

@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use noex_core::process::{Contained, catch};
 use noex_core::{CallError, ExitReason, LocalNode, Pid};
+use noex_gen_server::durable::format_of;
 use noex_gen_server::moving::{LastState, decode_state, seal_and_stop};
-use noex_gen_server::store::{Claim, format_of};
+use noex_gen_server::store::Claim;
 use noex_gen_server::task::Task;
 use noex_gen_server::{GenServer, Name, Start, StartError};
 use noex_registry::Item;
