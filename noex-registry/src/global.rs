@@ -91,11 +91,9 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
     fn resolve(&self) -> Result<Address<S>, CallError> {
         let (node, registry) = current_registry()?;
         let name = registry.find(self.0.as_ref());
+        check_store(&node, self.0.as_ref(), name.holder)?;
         match name.holder {
-            Some(holder) => {
-                check_store(&node, self.0.as_ref(), holder)?;
-                Address::of_pid(node, holder)
-            }
+            Some(holder) => Address::of_pid(node, holder),
             None if name.is_awaited => Err(CallError::Draining),
             None => Err(CallError::NoProcess),
         }
@@ -123,10 +121,7 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
         if *error == CallError::NoProcess && found.is_finished() {
             return None;
         }
-        if found
-            .holder
-            .is_some_and(|it| check_store(&node, &name, it).is_err())
-        {
+        if check_store(&node, &name, found.holder).is_err() {
             return Some(Box::pin(sleep(RECONNECT_DELAY)));
         }
         let can_reconnect = matches!(error, CallError::NoConnection { .. });
@@ -146,7 +141,7 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
 impl<N: AsRef<str>> Whereis for Global<N> {
     fn whereis(&self, node: &LocalNode) -> Option<Pid> {
         let holder = registry_of(node)?.whereis(self.0.as_ref());
-        holder.filter(|it| check_store(node, self.0.as_ref(), *it).is_ok())
+        holder.filter(|_| check_store(node, self.0.as_ref(), holder).is_ok())
     }
 }
 
@@ -171,8 +166,8 @@ impl<N: AsRef<str>> fmt::Display for Global<N> {
 }
 
 /// Fails if this node has a store for the server with this name, and `holder` may have another one.
-fn check_store(node: &LocalNode, name: &str, holder: Pid) -> Result<(), CallError> {
-    if holder.creation() == node.creation() {
+fn check_store(node: &LocalNode, name: &str, holder: Option<Pid>) -> Result<(), CallError> {
+    if holder.is_some_and(|it| it.creation() == node.creation()) {
         return Ok(());
     }
     let store = node.extension::<Store>();

@@ -229,6 +229,7 @@ async fn a_store_that_loses_a_name_keeps_its_other_servers_and_never_takes_the_n
     assert_eq!(Global("shared").whereis(net.node("b").local()), None);
 
     net.stop("a").await;
+    assert_eq!(add(&net, "b", "shared", 0).await, Err(CallError::NoHost));
     sleep(secs(10)).await;
     assert_eq!(add(&net, "c", "shared", 0).await, Err(CallError::NoProcess));
     assert_eq!(add(&net, "c", "own", 1).await, Ok(2));

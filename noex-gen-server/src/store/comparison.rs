@@ -180,11 +180,20 @@ impl Store {
     }
 
     /// Fails if this node runs, or wants to run, a durable server with the cluster-wide `name`, and
-    /// `holder` is not known to have the same store. [`CallError::Draining`] means "not yet".
-    pub fn check_holder(&self, node: &LocalNode, name: &str, holder: Pid) -> Result<(), CallError> {
-        if !self.comparisons.subjects.read().has_name(name) {
-            return Ok(());
-        }
+    /// refuses it, or does not know that `holder` has the same store. [`CallError::Draining`] means
+    /// "not yet".
+    pub fn check_holder(
+        &self,
+        node: &LocalNode,
+        name: &str,
+        holder: Option<Pid>,
+    ) -> Result<(), CallError> {
+        let is_refused = self.comparisons.subjects.read().refuses_name(name);
+        let holder = match (is_refused, holder) {
+            (Some(true), _) => return Err(CallError::NoHost),
+            (Some(false), Some(holder)) => holder,
+            (None, _) | (Some(false), None) => return Ok(()),
+        };
         match self.is_same(node, holder.creation()) {
             Some(true) => Ok(()),
             Some(false) => Err(CallError::NoHost),

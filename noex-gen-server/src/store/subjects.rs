@@ -89,8 +89,10 @@ impl Subjects {
         hosts.collect()
     }
 
-    pub(super) fn has_name(&self, name: &str) -> bool {
-        self.names.contains_key(name)
+    /// Returns `None` if the name is not a subject of this node.
+    pub(super) fn refuses_name(&self, name: &str) -> Option<bool> {
+        let states = &self.names.get(name)?.states;
+        Some(states.iter().any(|it| self.refused.contains_key(it)))
     }
 
     pub(super) fn has_lost(&self, states: &[States]) -> bool {
