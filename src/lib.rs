@@ -65,6 +65,9 @@
 //! | blocking work, calls from other threads | [`blocking`] |
 //! | plain processes, and what they are doing | [`process`], [`inspect`] |
 //!
+//! This crate may know all crates that run a node: it combines them into a [`Node`], and exports
+//! their API. It does not know how they work inside, such as the bytes between nodes.
+//!
 //! # Cargo features
 //!
 //! | feature | default | adds |

@@ -6,15 +6,13 @@
 //! membership, and a *lane* for *signals*, such as the messages and links between processes. A
 //! `Creation` identifies one run of a node, from its start to its exit.
 //!
-//! All decisions are made in `proto`, which has no sockets, clocks or tasks. The tokio tasks in
-//! `net` carry them out. `testing` replaces the sockets and the membership protocol with a
+//! The protocols are in `proto`, which has no sockets, clocks or tasks. The tokio tasks in `net`
+//! carry out its decisions. `testing` replaces the sockets and the membership protocol with a
 //! simulation, and runs the rest.
 //!
-//! # What this crate may know
-//!
-//! It depends on `noex-core` only. It knows nodes, pids and signals, and treats a payload as bytes.
-//! It knows no type of a user, and nothing of servers, supervisors or stores. To order the signals
-//! of a lane, it knows the local name of the registry, and the slot in the address of an entity.
+//! This crate may know nodes, pids and signals, and treats a payload as bytes. It does not know the
+//! types of a user, servers, supervisors or stores. To order the signals of a lane, it knows the
+//! local name of the registry, and the slot in the address of an entity.
 //!
 //! The modules, in the order in which to read them:
 

@@ -8,6 +8,10 @@
 //! [`LocalNode::send`] delivers a signal if its target is on the same node, and passes it to the
 //! [`Router`] otherwise.
 //!
+//! This crate may know processes, signals, encodings, and which nodes are up. It does not know
+//! sockets, servers, the registry or stores: it reaches other nodes through the [`Router`], and
+//! entities through a trait for their tables.
+//!
 //! # Terms
 //!
 //! - A *call* is a message that expects a reply. A *cast* is a message that does not.

@@ -17,10 +17,8 @@
 //! for simple shared state, [`task`] for work that ends with a value, and [`blocking`] for servers
 //! that block and for callers outside of the runtime.
 //!
-//! # What this crate may know
-//!
-//! It depends only on `noex-core`: processes, mailboxes, replies and encodings. Everything else
-//! reaches it through a trait:
+//! This crate may know processes, mailboxes, replies and encodings. It does not know the rest of
+//! noex, which reaches it through traits:
 //!
 //! | it does not know | it sees |
 //! |---|---|

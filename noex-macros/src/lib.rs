@@ -1,6 +1,9 @@
 //! Attribute macros of noex. The generated code only uses paths of the `noex` crate.
 //!
 //! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
+//!
+//! This crate may know the syntax of Rust, and the paths that `noex` exports. It does not know the
+//! other crates, or what the types of a user are: the compiler checks them in the generated code.
 
 mod crate_path;
 mod conditions;
@@ -89,8 +92,6 @@ pub fn implement(input: TokenStream) -> TokenStream {
     with_path(input, protocol::implement)
 }
 
-/// Runs `expand` with the arguments except `crate = …`, and puts the path of the crate into its
-/// result, in which `__noex` stands for it.
 /// Only runs outside of a server or a protocol. Their macros remove this marker.
 #[doc(hidden)]
 #[proc_macro_attribute]
@@ -114,6 +115,8 @@ fn misplaced(marker: &str, function: TokenStream) -> TokenStream {
     quote! { ::core::compile_error!(#advice); #function }.into()
 }
 
+/// Runs `expand` with the arguments except `crate = …`, and puts the path of the crate into its
+/// result, in which `__noex` stands for it.
 fn with_path(arguments: TokenStream, expand: impl FnOnce(Tokens) -> Tokens) -> TokenStream {
     match CratePath::take(arguments.into()) {
         Ok((path, others)) => path.insert(expand(others)).into(),

@@ -12,6 +12,9 @@
 //! - It keeps a day of history, and serves a dashboard for the whole cluster.
 //!
 //! A node without an observer does none of this work.
+//!
+//! This crate may know all crates that run a node, and reads from them. It does not know the
+//! backends of the store, and only `noex` depends on it.
 
 mod observer;
 mod processes;

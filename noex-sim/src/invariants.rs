@@ -295,7 +295,7 @@ impl Invariant for Reasons {
     }
 }
 
-/// The maximum number of sessions of a node. It allows for the node's eight observers, the eight
+/// The maximum number of sessions of a node. It allows for the node's eight watchers, the eight
 /// nodes that it observes, its neighbours from before the last change of the rings, and nodes that
 /// it dialled for a join or a partition check.
 const SESSIONS_MAX: usize = 400;

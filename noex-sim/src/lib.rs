@@ -5,8 +5,8 @@
 //! that repeats it.
 //!
 //! This crate may know the pure membership code of `noex-cluster`, and the identifiers of
-//! `noex-core`. It knows no servers, names or supervisors: their scenarios run on the real code, in
-//! `tests/placement` and `tests/entities` of the crate `noex`.
+//! `noex-core`. It does not know servers, names or supervisors: their scenarios run on the real
+//! code, in `tests/placement` and `tests/entities` of the crate `noex`.
 //!
 //! The modules, in reading order:
 

@@ -6,6 +6,9 @@
 //!
 //! A backend only executes requests. The logic for batches, retries, leases and claims is in
 //! `noex-gen-server/src/store/`.
+//!
+//! This crate may know the trait `Backend`, its rows and leases, files and databases. It does not
+//! know servers, the types of their states, the registry or the cluster.
 
 mod open;
 mod schema;

@@ -257,7 +257,7 @@ async fn a_busy_entity_has_no_second_copy_after_its_next_node_has_crashed() {
     let _may_fail = tokio::join!(net.run_on("c", busy.copy(1, secs(3))), stop, crash);
 }
 
-/// The simulated network has no flow control, so these nodes are connected by TCP.
+/// These nodes are connected by TCP, because the test cluster has no setting for the memory budget.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cast_that_waits_for_credit_follows_its_entity() {
     let config = |name| ClusterConfig::new(name).port(0).memory_budget(24 << 20);

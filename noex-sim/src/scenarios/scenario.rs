@@ -48,9 +48,9 @@ pub enum Scenario {
     Split(u8),
     /// This percentage of the nodes is cut off from the others for ten minutes.
     LongSplit(u8),
-    /// This percentage of the nodes is cut off, and each node has only two observers.
+    /// This percentage of the nodes is cut off, and each node has only two watchers.
     SparseSplit(u8),
-    /// A node and all its observers lose power at once.
+    /// A node and all its watchers lose power at once.
     Observers,
     /// One node after the other leaves and restarts.
     RollingRestart,
@@ -408,7 +408,7 @@ fn split(run: &Run, percent: u8, length: Duration) -> Outcome {
     outcome.end(world)
 }
 
-/// A node loses power together with all its observers, so others have to detect this.
+/// A node loses power together with all its watchers, so others have to detect this.
 fn observers(run: &Run) -> Outcome {
     let mut outcome = Outcome::default();
     let mut world = World::formed(run.rules(), run.size, run.seed);
