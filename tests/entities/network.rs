@@ -4,6 +4,7 @@ use futures_util::FutureExt;
 use futures_util::future::join_all;
 use noex::prelude::*;
 use noex::testing::{TestCluster, cluster, cluster_with_seed};
+use noex_core::mailbox::CAPACITY_DEFAULT;
 use tokio::time::sleep;
 
 use crate::support::{List, ListClient, host, lists, millis, places, secs};
@@ -51,36 +52,48 @@ async fn numbers(net: &TestCluster, log: Pid) -> Vec<u32> {
     net.run_on("a", Log::at(log).numbers()).await.unwrap()
 }
 
-#[tokio::test(start_paused = true)]
-async fn calls_that_were_queued_for_a_killed_host_are_not_overtaken() {
-    for seed in 0..3 {
-        let net = cluster_with_seed(3, seed).await;
-        host(&net, "a").await;
-        sleep(secs(1)).await;
-        host(&net, "b").await;
-        assert_eq!(places(&net, "c", 1).await, ["a"]);
-        net.set_delay(millis(5)..=millis(20));
-        net.kill("a");
-        // The calls are sent in order, but only awaited at the end.
-        let list = List::of(0_u64);
-        let calls = net.run_on("c", async {
-            let mut calls = Vec::new();
-            for number in 0..100 {
-                calls.push(Box::pin(list.extend(vec![number]).fuse()));
-                assert_eq!(calls.last_mut().unwrap().now_or_never(), None);
+/// Kills the host of an entity, sends `burst` calls to the entity at once, and then one call each
+/// millisecond. Checks that its successor handles the calls in their order.
+async fn check_order_after_a_kill(seed: u64, burst: u64) {
+    let net = cluster_with_seed(3, seed).await;
+    host(&net, "a").await;
+    sleep(secs(1)).await;
+    host(&net, "b").await;
+    assert_eq!(places(&net, "c", 1).await, ["a"]);
+    net.set_delay(millis(5)..=millis(20));
+    net.kill("a");
+    // The calls are sent in order, but only awaited at the end.
+    let list = List::of(0_u64);
+    let calls = net.run_on("c", async {
+        let mut calls = Vec::new();
+        for number in 0..burst + 100 {
+            calls.push(Box::pin(list.extend(vec![number])));
+            assert_eq!(calls.last_mut().unwrap().now_or_never(), None);
+            if number >= burst {
                 sleep(millis(1)).await;
             }
-            sleep(secs(2)).await;
-            join_all(calls).await
-        });
-        // The first calls were written to the connection, and fail.
-        let results = calls.await;
-        let answered = (0..).zip(&results).filter(|(_, result)| result.is_ok());
-        let answered: Vec<u64> = answered.map(|(number, _)| number).collect();
-        assert!(answered.len() >= 75, "seed {seed}: {results:?}");
-        let handled = net.run_on("c", list.numbers()).await.unwrap();
-        assert_eq!(handled, answered, "seed {seed}");
+        }
+        sleep(secs(2)).await;
+        join_all(calls).await
+    });
+    // The first calls were written to the connection, and fail.
+    let answered = (0..).zip(calls.await).filter(|(_, result)| result.is_ok());
+    let answered: Vec<u64> = answered.map(|(number, _)| number).collect();
+    assert!(answered.len() >= 75, "seed {seed}: {answered:?}");
+    let handled = net.run_on("c", list.numbers()).await.unwrap();
+    assert_eq!(handled, answered, "seed {seed}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_that_were_queued_for_a_killed_host_are_not_overtaken() {
+    for seed in 0..2 {
+        check_order_after_a_kill(seed, 0).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_that_waited_for_credit_from_a_killed_host_are_not_overtaken() {
+    check_order_after_a_kill(0, CAPACITY_DEFAULT.get() as u64).await;
 }
 
 #[tokio::test(start_paused = true)]

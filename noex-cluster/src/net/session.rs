@@ -90,7 +90,7 @@ impl Session {
     pub(super) fn shut(&self) {
         if let Some((lane, queue)) = &self.lane {
             lane.shut();
-            queue.end();
+            queue.interrupt();
         }
     }
 

@@ -71,7 +71,7 @@ impl Lane {
     /// Stops the delivery of signals, and closes the socket.
     pub(super) fn close(self) {
         self.gate.shut();
-        self.queue.end();
+        self.queue.interrupt();
         self.task.abort();
     }
 }

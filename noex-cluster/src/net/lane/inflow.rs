@@ -94,7 +94,7 @@ impl Inflow {
 
 impl Drop for Inflow {
     fn drop(&mut self) {
-        self.queue.end();
+        self.queue.interrupt();
         self.queue.returns.close();
     }
 }

@@ -63,7 +63,8 @@ pub(crate) struct Limits {
 #[derive(Debug)]
 struct State {
     scheduler: Scheduler,
-    /// The flow control windows for small and for large messages. `None` once the lane is ending.
+    /// The flow control windows for small and for large messages. `None` once the messages that
+    /// wait in them were dropped or moved.
     windows: Option<[Window<(Stream, Parked)>; 2]>,
     /// Counts down with each message that starts to wait for credit. At 0, the messages that their
     /// senders have withdrawn are removed.
@@ -249,6 +250,13 @@ impl LaneQueue {
         self.returns.wake.notify_one();
     }
 
+    /// Like [`end`](Self::end), for a lane that has failed. The messages that wait for credit stay,
+    /// so that [`abandon`](Self::abandon) finds the calls among them.
+    pub(crate) fn interrupt(&self) {
+        self.state.lock().is_ending = true;
+        self.returns.wake.notify_one();
+    }
+
     /// Like [`end`](Self::end), but the messages that wait for credit go to the `next` queue.
     /// Returns that queue if there were any.
     pub(crate) fn end_before(&self, next: Arc<Self>) -> Option<Arc<Self>> {
@@ -293,7 +301,7 @@ impl LaneQueue {
 
     /// Records that the lane's end frame was written, or that the lane has failed.
     pub(crate) fn set_ended(&self) {
-        self.end();
+        self.interrupt();
         self.ended.notify_one();
     }
 
@@ -334,6 +342,9 @@ impl LaneQueue {
     }
 
     fn admit_waiting(&self, mut guard: MutexGuard<'_, State>) {
+        if guard.is_ending {
+            return;
+        }
         let State {
             windows, scheduler, ..
         } = &mut *guard;
