@@ -52,9 +52,9 @@ async fn numbers(net: &TestCluster, log: Pid) -> Vec<u32> {
     net.run_on("a", Log::at(log).numbers()).await.unwrap()
 }
 
-/// Kills the host of an entity, sends `burst` calls to the entity at once, and then one call each
+/// Kills the host of an entity, sends `burst` casts to the entity at once, and then one call each
 /// millisecond. Checks that its successor handles the calls in their order.
-async fn check_order_after_a_kill(seed: u64, burst: u64) {
+async fn check_order_after_a_kill(seed: u64, burst: usize) {
     let net = cluster_with_seed(3, seed).await;
     host(&net, "a").await;
     sleep(secs(1)).await;
@@ -65,13 +65,12 @@ async fn check_order_after_a_kill(seed: u64, burst: u64) {
     // The calls are sent in order, but only awaited at the end.
     let list = List::of(0_u64);
     let calls = net.run_on("c", async {
+        (0..burst).for_each(|_| list.push(0).unwrap());
         let mut calls = Vec::new();
-        for number in 0..burst + 100 {
+        for number in 0..100 {
             calls.push(Box::pin(list.extend(vec![number])));
             assert_eq!(calls.last_mut().unwrap().now_or_never(), None);
-            if number >= burst {
-                sleep(millis(1)).await;
-            }
+            sleep(millis(1)).await;
         }
         sleep(secs(2)).await;
         join_all(calls).await
@@ -93,7 +92,7 @@ async fn calls_that_were_queued_for_a_killed_host_are_not_overtaken() {
 
 #[tokio::test(start_paused = true)]
 async fn calls_that_waited_for_credit_from_a_killed_host_are_not_overtaken() {
-    check_order_after_a_kill(0, CAPACITY_DEFAULT.get() as u64).await;
+    check_order_after_a_kill(0, CAPACITY_DEFAULT.get()).await;
 }
 
 #[tokio::test(start_paused = true)]
