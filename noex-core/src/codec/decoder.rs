@@ -133,15 +133,6 @@ impl<'de> Decoder<'de> {
         Ok(())
     }
 
-    /// Like [`typed`](Self::typed), and faster for an array or a map.
-    #[inline]
-    fn typed_header(&mut self) -> Result<Token<'de>, Error> {
-        match self.input.short_header() {
-            Some(header) => Ok(header),
-            None => self.typed(),
-        }
-    }
-
     fn untyped(&mut self) -> Result<Untyped<'de>, Error> {
         self.has_buffered = true;
         if let Some(reading) = self.reading
@@ -165,7 +156,7 @@ impl<'de> Decoder<'de> {
     }
 
     /// Reads a value, and notes its position in the error.
-    #[inline]
+    #[inline(always)]
     fn child<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
         let position = self.input.position();
         match seed.deserialize(self) {
@@ -194,11 +185,19 @@ impl<'de> Decoder<'de> {
         fields: &'static [Name],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        match self.typed_header()? {
-            Token::Map(len) => self.visit_map(len, fields, visitor),
-            Token::Array(len) => self.visit_array(len, visitor),
-            Token::Bytes(bytes) => visit_list(bytes, visitor),
-            token => visit_leaf(token, visitor),
+        let (is_map, len) = match self.input.short_header() {
+            Some(header) => header,
+            None => match self.typed()? {
+                Token::Map(len) => (true, len),
+                Token::Array(len) => (false, len),
+                Token::Bytes(bytes) => return visit_list(bytes, visitor),
+                token => return visit_leaf(token, visitor),
+            },
+        };
+        if is_map {
+            self.visit_map(len, fields, visitor)
+        } else {
+            self.visit_array(len, visitor)
         }
     }
 
@@ -258,11 +257,17 @@ impl<'de> Decoder<'de> {
             if !matches!(self.input.peek(), Some(0x80..=0x8f | 0xde | 0xdf)) {
                 return Ok(false);
             }
-            if self.input.token()? != Token::Map(1) {
-                return Err(Error::invalid_type(Unexpected::Map, &"one variant"));
-            }
+            self.read_long_variant_header()?;
         }
         self.depth.enter().map(|()| true)
+    }
+
+    #[cold]
+    fn read_long_variant_header(&mut self) -> Result<(), Error> {
+        match self.input.token()? {
+            Token::Map(1) => Ok(()),
+            _ => Err(Error::invalid_type(Unexpected::Map, &"one variant")),
+        }
     }
 
     /// Takes one of the first `names` as the likely one, by the length and first byte of the next text.
@@ -469,7 +474,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
 
     #[inline]
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let token = self.typed_header()?;
+        let token = self.typed()?;
         self.visit(token, visitor)
     }
 

@@ -72,7 +72,7 @@ impl Encoder {
     #[inline]
     pub(super) fn write<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
         if self.form.is_marked() {
-            self.out.put(&[MARK])?;
+            self.out.put_array([MARK])?;
         }
         value.serialize(self)
     }
@@ -121,15 +121,17 @@ impl Encoder {
     #[inline]
     fn header(&mut self, kind: Kind, len: usize) -> Written {
         match kind.with_u8 {
-            _ if len < kind.short_end => self.out.put(&[kind.short + len as u8]),
-            Some(first) if kind.short_end == 0 && len <= 0xff => self.out.put(&[first, len as u8]),
+            _ if len < kind.short_end => self.out.put_array([kind.short + len as u8]),
+            Some(first) if kind.short_end == 0 && len <= 0xff => {
+                self.out.put_array([first, len as u8])
+            }
             _ => self.long_header(kind, len),
         }
     }
 
     fn long_header(&mut self, kind: Kind, len: usize) -> Written {
         match (kind.with_u8, len) {
-            (Some(first), ..=0xff) => self.out.put(&[first, len as u8]),
+            (Some(first), ..=0xff) => self.out.put_array([first, len as u8]),
             (_, ..=0xffff) => self.number(kind.with_u16, (len as u16).to_be_bytes()),
             (_, ..=UNKNOWN) => self.number(kind.with_u16 + 1, (len as u32).to_be_bytes()),
             _ => Err(Error::new("longer than MessagePack allows")),
@@ -138,13 +140,13 @@ impl Encoder {
 
     #[inline]
     fn number<const N: usize>(&mut self, first: u8, bytes: [u8; N]) -> Written {
-        self.out.put(&[first])?;
-        self.out.put(&bytes)
+        self.out.put_array([first])?;
+        self.out.put_array(bytes)
     }
 
     fn long_unsigned(&mut self, value: u64) -> Written {
         match value {
-            ..=0xff => self.out.put(&[0xcc, value as u8]),
+            ..=0xff => self.out.put_array([0xcc, value as u8]),
             0x100..=0xffff => self.number(0xcd, (value as u16).to_be_bytes()),
             0x1_0000..=0xffff_ffff => self.number(0xce, (value as u32).to_be_bytes()),
             _ => self.number(0xcf, value.to_be_bytes()),
@@ -153,8 +155,8 @@ impl Encoder {
 
     fn negative(&mut self, value: i64) -> Written {
         match value {
-            -0x20.. => self.out.put(&[value as u8]),
-            -0x80.. => self.out.put(&[0xd0, value as u8]),
+            -0x20.. => self.out.put_array([value as u8]),
+            -0x80.. => self.out.put_array([0xd0, value as u8]),
             -0x8000.. => self.number(0xd1, (value as i16).to_be_bytes()),
             -0x8000_0000.. => self.number(0xd2, (value as i32).to_be_bytes()),
             _ => self.number(0xd3, value.to_be_bytes()),
@@ -233,8 +235,8 @@ impl Encoder {
         self.out.truncate(start);
         self.add_fragile("this `Some` would come back as `None`")?;
         self.doubts.get_mut().hides_some = true;
-        (0..marks).try_for_each(|_| self.out.put(&[MARK]))?;
-        self.out.put(&[NIL])
+        (0..marks).try_for_each(|_| self.out.put_array([MARK]))?;
+        self.out.put_array([NIL])
     }
 
     /// Turns the pair of a type and bytes at `start` into an extension.
@@ -249,10 +251,10 @@ impl Encoder {
         };
         self.out.truncate(start);
         match data.len() {
-            len @ (1 | 2 | 4 | 8 | 16) => self.out.put(&[0xd4 + len.ilog2() as u8])?,
+            len @ (1 | 2 | 4 | 8 | 16) => self.out.put_array([0xd4 + len.ilog2() as u8])?,
             len => self.header(EXTENDED, len)?,
         }
-        self.out.put(&[tag])?;
+        self.out.put_array([tag])?;
         self.out.put(data)
     }
 
@@ -330,13 +332,13 @@ impl<'a> Serializer for &'a mut Encoder {
 
     #[inline]
     fn serialize_bool(self, value: bool) -> Written {
-        self.out.put(&[0xc2 + u8::from(value)])
+        self.out.put_array([0xc2 + u8::from(value)])
     }
 
     #[inline]
     fn serialize_u64(self, value: u64) -> Written {
         match value {
-            ..0x80 => self.out.put(&[value as u8]),
+            ..0x80 => self.out.put_array([value as u8]),
             _ => self.long_unsigned(value),
         }
     }
@@ -381,7 +383,7 @@ impl<'a> Serializer for &'a mut Encoder {
     fn serialize_bytes(self, bytes: &[u8]) -> Written {
         self.add_bytes(self.out.position());
         if self.form == Form::Exact {
-            self.out.put(&[MARK])?;
+            self.out.put_array([MARK])?;
         }
         self.header(BYTES, bytes.len())?;
         self.out.put(bytes)
@@ -389,7 +391,7 @@ impl<'a> Serializer for &'a mut Encoder {
 
     #[inline]
     fn serialize_none(self) -> Written {
-        self.out.put(&[NIL])
+        self.out.put_array([NIL])
     }
 
     #[inline]
@@ -403,13 +405,13 @@ impl<'a> Serializer for &'a mut Encoder {
 
     #[inline]
     fn serialize_unit(self) -> Written {
-        self.out.put(&[NIL])
+        self.out.put_array([NIL])
     }
 
     fn serialize_unit_struct(self, _name: Name) -> Written {
         self.add_doubt();
         let byte = if self.form.is_marked() { NIL } else { 0x90 };
-        self.out.put(&[byte])
+        self.out.put_array([byte])
     }
 
     #[inline]

@@ -16,21 +16,23 @@ thread_local! {
     static PASSED: RefCell<[Entry; ENTRIES]> = const { RefCell::new([Entry::NONE; ENTRIES]) };
 }
 
+/// The address of the type's `Copier`, the number of doubts, and the size of the lead.
+type Key = (usize, usize, usize);
+
 struct Entry {
-    /// The address of the type's `Copier`, the number of doubts, and the size of the lead.
-    key: [usize; 3],
+    key: Key,
     bytes: [u8; LEAD_SIZE_MAX],
 }
 
 impl Entry {
     const NONE: Self = Self {
-        key: [0; 3],
+        key: (0, 0, 0),
         bytes: [0; LEAD_SIZE_MAX],
     };
 }
 
 pub(super) struct Lead<'a> {
-    key: [usize; 3],
+    key: Key,
     bytes: &'a [u8],
 }
 
@@ -41,13 +43,13 @@ impl<'a> Lead<'a> {
         let (size, open) = (encoder.lead_size()?, encoder.doubts().open);
         let (copied, shared) = payload.parts();
         let bytes = shared.first().map_or(copied, |it| it).get(..size)?;
-        let key = [copy as usize, open, size];
+        let key = (copy as usize, open, size);
         (size <= LEAD_SIZE_MAX).then_some(Self { key, bytes })
     }
 
     #[inline]
-    pub(super) fn has_passed(&self) -> bool {
-        PASSED.with_borrow(|passed| {
+    pub(super) fn has_passed(self) -> bool {
+        PASSED.with_borrow(move |passed| {
             let entry = &passed[self.index()];
             entry.key == self.key && entry.bytes.starts_with(self.bytes)
         })
@@ -63,6 +65,6 @@ impl<'a> Lead<'a> {
 
     #[inline]
     const fn index(&self) -> usize {
-        ((self.key[0] >> 4) + self.bytes.len()) % ENTRIES
+        ((self.key.0 >> 4) + self.bytes.len()) % ENTRIES
     }
 }

@@ -188,6 +188,16 @@ impl PayloadWriter {
         Ok(())
     }
 
+    /// Like [`put`](Self::put). The bytes stay in registers, because no function takes their address.
+    #[inline(always)]
+    pub(super) fn put_array<const N: usize>(&mut self, bytes: [u8; N]) -> Result<(), Error> {
+        if N > self.last.capacity() - self.last.len() {
+            self.grow(N)?;
+        }
+        self.last.extend_from_slice(&bytes);
+        Ok(())
+    }
+
     /// Appends about `len` bytes.
     #[inline]
     pub(super) fn extend(

@@ -153,7 +153,7 @@ fn write_erased(
     let Some(copy) = copy.filter(|_| !encoder.doubts().are_none()) else {
         return Ok(());
     };
-    if Lead::of(payload, &encoder, copy).is_some_and(|it| it.has_passed()) {
+    if Lead::of(payload, &encoder, copy).is_some_and(Lead::has_passed) {
         return Ok(());
     }
     trial::settle(payload, &encoder, write, before_repeat, copy)
@@ -196,11 +196,8 @@ pub(super) fn read_with<'de, T: DeserializeOwned>(
     decoder: &mut Decoder<'de>,
     body: &'de [u8],
 ) -> Result<T, CallError> {
-    match catch(|| T::deserialize(&mut *decoder)) {
-        Ok(Ok(value)) => Ok(value),
-        Ok(Err(error)) => Err(undecodable(&error, body)),
-        Err(panic) => Err(undecodable(&Error::new(panic), body)),
-    }
+    catch(|| T::deserialize(&mut *decoder).map_err(|error| undecodable(&error, body)))
+        .unwrap_or_else(|panic| Err(undecodable(&Error::new(panic), body)))
 }
 
 #[cold]

@@ -52,24 +52,17 @@ thread_local! {
 /// moving it.
 #[inline(always)]
 fn enter(make: impl FnOnce() -> Scope) {
-    with_scopes(|scopes| scopes.extend(std::iter::once_with(make)));
+    SCOPE.with_borrow_mut(|scopes| scopes.extend(std::iter::once_with(make)));
 }
 
 /// Removes the innermost scope, and returns the value that `take` extracts from it.
 #[inline(always)]
 fn leave<T>(take: impl FnOnce(&mut Scope) -> T) -> T {
-    with_scopes(|scopes| {
+    SCOPE.with_borrow_mut(|scopes| {
         let taken = take(scopes.last_mut().expect("a scope was entered"));
         scopes.truncate(scopes.len() - 1);
         taken
     })
-}
-
-/// Like `SCOPE.with_borrow_mut`, which the compiler does not inline.
-#[inline(always)]
-fn with_scopes<T>(work: impl FnOnce(&mut Vec<Scope>) -> T) -> T {
-    let done = SCOPE.try_with(|scopes| work(&mut scopes.borrow_mut()));
-    done.expect("a thread that exits encodes no messages")
 }
 
 #[inline(always)]

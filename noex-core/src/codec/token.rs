@@ -147,19 +147,15 @@ impl<'de> Reader<'de> {
         Some(bytes)
     }
 
-    /// Consumes the header of an array or a map with less than 16 elements.
+    /// Consumes the header of an array or a map with less than 16 elements. Returns whether it is a
+    /// map, and its length.
     #[inline]
-    pub(super) const fn short_header(&mut self) -> Option<Token<'de>> {
+    pub(super) const fn short_header(&mut self) -> Option<(bool, u32)> {
         let [first @ 0x80..=0x9f, rest @ ..] = self.input else {
             return None;
         };
         self.input = rest;
-        let len = (*first & 0x0f) as u32;
-        Some(if *first < 0x90 {
-            Token::Map(len)
-        } else {
-            Token::Array(len)
-        })
+        Some((*first < 0x90, (*first & 0x0f) as u32))
     }
 
     /// Consumes the next byte if it is `byte`.
