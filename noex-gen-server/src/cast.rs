@@ -233,8 +233,7 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
             self.wait = match address {
                 Ok(Address::Local(process)) => return self.poll_push(process, cx),
                 Ok(Address::Remote { node, target }) => self.send(&node, &target)?,
-                Ok(Address::Unplaced(entity)) if entity.is_host => self.hold(&entity),
-                Ok(Address::Unplaced(entity)) => self.send(&entity.node, &entity.target())?,
+                Ok(Address::Unplaced(entity)) => self.send_unplaced(&entity)?,
                 // The name is moving to another node.
                 Err(CallError::Draining) => Wait::retry(),
                 Err(error) => return Poll::Ready(Err(error)),
@@ -280,16 +279,21 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
 
     /// Leaves the message with the table of an entity whose node is not known yet, and returns what
     /// the cast has to wait for next.
-    fn hold(&mut self, entity: &Unplaced<S>) -> Wait<S> {
+    #[cold]
+    fn send_unplaced(&mut self, entity: &Unplaced<S>) -> Result<Wait<S>, CallError> {
+        if !entity.is_host {
+            return self.send(&entity.node, &entity.target());
+        }
         let message = self.message.take().expect("the cast is not finished");
         let Err(request) = entity.hold_cast(message) else {
-            return Wait::Nothing;
+            return Ok(Wait::Nothing);
         };
         self.message = Some(into_cast(request));
-        Wait::retry()
+        Ok(Wait::retry())
     }
 
     /// Sends the message to another node, and returns what the cast has to wait for next.
+    #[inline(always)]
     fn send(&self, node: &LocalNode, target: &Target) -> Result<Wait<S>, CallError> {
         let message = self.message.as_ref().expect("the cast is not finished");
         let mut encoded = Encoded::empty(protocol_of::<S>(), None);
