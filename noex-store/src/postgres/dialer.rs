@@ -30,7 +30,7 @@ type Login = Pin<Box<dyn Future<Output = Outcome> + Send>>;
 pub(super) struct Dialer(Mutex<Option<Login>>);
 
 impl Dialer {
-    /// Returns the outcome of `login` or of the unfinished one, whichever comes first.
+    /// Returns the outcome of `login`, unless the unfinished one succeeds first.
     ///
     /// # Cancel safety
     /// The older of the two logins is kept for the next attempt.
@@ -39,14 +39,19 @@ impl Dialer {
         login: impl Future<Output = Outcome> + Send + 'static,
     ) -> Outcome {
         let mut oldest = self.0.lock().await;
-        let login: Login = Box::pin(within(LOGIN_TIME_MAX, login));
-        let outcome = match &mut *oldest {
-            None => oldest.insert(login).await,
+        let mut login: Login = Box::pin(within(LOGIN_TIME_MAX, login));
+        let connected = match &mut *oldest {
+            None => None,
             Some(older) => tokio::select! {
                 biased;
-                outcome = older => outcome,
-                outcome = login => Ok(outcome?),
+                // Its error may be from an outage that is over.
+                outcome = older => outcome.ok(),
+                outcome = &mut login => Some(outcome?),
             },
+        };
+        let outcome = match connected {
+            Some(connection) => Ok(connection),
+            None => oldest.insert(login).await,
         };
         *oldest = None;
         outcome
