@@ -394,7 +394,7 @@ fn open_store<'a>(node: &'a LocalNode, url: &'a str) -> Compiled<'a, Result<Stor
 fn stop(node: &Node) -> Compiled<'_, ()> {
     let steps: Compiled<'_, ()> = Box::pin(node.stop_in_steps());
     // A test may stop one node from another one. The steps must not go through the network then.
-    if noex_core::process::is_across_test_network(node.local().pid()) {
+    if noex_core::process::is_across_test_network(|| node.local()) {
         return Box::pin(noex_core::task::within(node.local(), steps));
     }
     steps

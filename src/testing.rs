@@ -83,6 +83,7 @@
 //! - All nodes share the memory of the test, such as `static` variables.
 //! - Outside of [`run_on`](TestCluster::run_on), the code of a test belongs to no node. There, a
 //!   [`ServerRef`](crate::ServerRef) from the server's node reaches the server without the network.
+//!   The same holds on any node for `inspect`, an [`Agent`](crate::Agent) and a `local` server.
 //!
 //! [paused clock]: https://docs.rs/tokio/latest/tokio/time/fn.pause.html
 #![expect(clippy::panic, reason = "this is how tests fail")]
@@ -222,7 +223,7 @@ impl TestCluster {
 
     /// Stops all code of a node for some time, like `kill -STOP` and `kill -CONT`, or the
     /// suspension of a virtual machine. When the node continues, its clock has jumped forward.
-    /// Messages to the node wait until then.
+    /// Messages to the node wait until then, and so do those that are still in its own queues.
     pub fn freeze(&self, name: &str, time: Duration) {
         self.network.freeze(self.node(name).local(), time);
     }

@@ -108,6 +108,8 @@ impl<T: Send + 'static> GenServer for Agent<T> {
     type Call = AgentWork<T>;
     type Cast = AgentWork<T>;
 
+    const IS_LOCAL: bool = true;
+
     async fn init(init: AgentInit<T>, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         Ok(Self(init()))
     }

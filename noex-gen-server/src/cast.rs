@@ -13,7 +13,6 @@ use noex_core::process::Process;
 use noex_core::{CallError, Encoded, LocalNode, Target, codec, effects};
 use tokio::time::{Sleep, sleep};
 
-use crate::call_stats::count_refused_cast;
 use crate::durable::hold_cast;
 use crate::entity::table_address;
 use crate::request::protocol_of;
@@ -60,7 +59,7 @@ pub(crate) fn send_to<S: GenServer, D: Dest<S>>(
         },
         Ok(Address::Unplaced(entity)) if entity.is_host => {
             entity.hold_cast(message).map_err(|request| {
-                count_refused_cast::<S>();
+                S::COUNT_REFUSED_CAST();
                 CastError::Full(into_cast(request))
             })
         }
@@ -72,7 +71,7 @@ pub(crate) fn send_to<S: GenServer, D: Dest<S>>(
         Ok(Address::Remote { node, target }) => {
             let sent = send_encoded::<S>(&node, &target, &message, to.order());
             if sent == Err(CallError::Full) {
-                count_refused_cast::<S>();
+                S::COUNT_REFUSED_CAST();
             }
             sent.map_err(|error| CastError::of(message, error))
         }
@@ -89,7 +88,7 @@ pub(crate) fn push<S: GenServer>(
         .push_with(|| Request::Cast(message))
         .map_err(|refused| match refused {
             PushError::Full(request) => {
-                count_refused_cast::<S>();
+                S::COUNT_REFUSED_CAST();
                 CastError::Full(into_cast(request))
             }
             PushError::Closed(request) => CastError::NoProcess(into_cast(request)),
@@ -355,7 +354,7 @@ impl<S: GenServer, D: Dest<S>> Future for CastWait<S, D> {
         };
         Poll::Ready(outcome.map_err(|error| {
             if error == CallError::Full {
-                count_refused_cast::<S>();
+                S::COUNT_REFUSED_CAST();
             }
             CastError::of(this.message.take().expect("it was not queued"), error)
         }))

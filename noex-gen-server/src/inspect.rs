@@ -59,7 +59,7 @@ impl<S: GenServer> ServerRef<S> {
     /// methods of `Inspect` behave as if there were no such process.
     #[must_use]
     pub fn inspect(&self) -> Inspect<'_, S> {
-        Inspect(self.process())
+        Inspect(self.known_process())
     }
 }
 

@@ -8,7 +8,7 @@ use noex_core::mailbox::Info;
 use noex_core::process::catch;
 use noex_core::{ExitReason, ReplyTo, Wire};
 
-use crate::call_stats::variant_name;
+use crate::call_stats::{count_refused_cast, variant_name};
 use crate::{
     Accepted, At, Call, CallMany, CastError, CastWait, Context, Dest, Start, StateCodec, Stop, cast,
 };
@@ -85,6 +85,14 @@ pub trait GenServer: Sized + Send + 'static {
     /// The id of [`protocol`](Self::protocol) on the wire, if it is known at compile time.
     #[doc(hidden)]
     const PROTOCOL_ID: Option<u64> = None;
+
+    /// Whether no message of this server can leave its node.
+    #[doc(hidden)]
+    const IS_LOCAL: bool = false;
+
+    /// Counts a refused cast under the name that the metrics have for this server.
+    #[doc(hidden)]
+    const COUNT_REFUSED_CAST: fn() = count_refused_cast::<Self>;
 
     /// Creates the state. The server handles no messages before this has finished.
     ///

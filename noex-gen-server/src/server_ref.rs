@@ -124,10 +124,14 @@ impl<S: GenServer> ServerRef<S> {
         }
     }
 
+    /// Returns the process, if the running code may send to it directly.
     pub(crate) fn process(&self) -> Option<&Arc<Process<Request<S>>>> {
-        self.process
-            .as_ref()
-            .filter(|_| !is_across_test_network(self.pid))
+        self.known_process()
+            .filter(|it| S::IS_LOCAL || !is_across_test_network(|| it.node()))
+    }
+
+    pub(crate) const fn known_process(&self) -> Option<&Arc<Process<Request<S>>>> {
+        self.process.as_ref()
     }
 }
 

@@ -206,6 +206,26 @@ async fn a_reference_from_another_node_uses_the_network() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn what_no_network_can_reach_is_shared_by_the_nodes_of_a_test() {
+    let (net, outside) = (cluster(2).await, Node::start_local().await);
+    let mock = Log::start(()).on(&outside).await.unwrap();
+    let start = async {
+        (
+            Agent::start(|| 7).await.unwrap(),
+            Log::start(()).await.unwrap(),
+        )
+    };
+    let (agent, log) = net.run_on("a", start).await;
+    net.cut("a", "b");
+    let on_b = async {
+        assert_eq!(Agent::get(&agent, |it| *it).await, Ok(7));
+        assert_eq!(mock.numbers().await, Ok(vec![]));
+        assert!(log.inspect().info().is_some());
+    };
+    net.run_on("b", on_b).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_node_that_is_stopped_from_another_one_hands_over_its_entities() {
     let net = lists(&["a"]).await;
     host(&net, "b").await;

@@ -221,20 +221,24 @@ pub(crate) fn is_current_node(node: &LocalNode) -> bool {
     is_current == Ok(Ok(true))
 }
 
-/// Returns `true` if the running code belongs to a node of a simulated network, and `pid` to
-/// another node. The code must then not use the process directly, although it could.
+/// Returns `true` if the running code and `target` belong to different nodes of a simulated network.
+/// The code must then not use the processes of `target` directly, although it could.
 #[doc(hidden)]
 #[must_use]
 #[inline]
-pub fn is_across_test_network(pid: Pid) -> bool {
-    let is_other =
-        |node: &LocalNode| node.creation() != pid.creation() && node.test_control().is_simulated();
+pub fn is_across_test_network<'a>(target: impl FnOnce() -> &'a LocalNode) -> bool {
+    if !cfg!(feature = "testing") {
+        return false;
+    }
+    let target = target();
+    let is_simulated = |node: &LocalNode| node.test_control().is_simulated();
+    let is_other = |node: &LocalNode| node.creation() != target.creation() && is_simulated(node);
     let check = |scope: &Scope| match scope {
         Scope::Process(process) => is_other(process.node()),
         Scope::Node(node) => is_other(node),
         Scope::None => false,
     };
-    cfg!(feature = "testing") && CURRENT.try_with(|it| check(&it.borrow().scope)) == Ok(true)
+    is_simulated(target) && CURRENT.try_with(|it| check(&it.borrow().scope)) == Ok(true)
 }
 
 /// Makes the node in `cell` the default current node of this thread. `cell` may be filled later.

@@ -86,7 +86,7 @@ impl Meter {
 
 /// Counts a cast to a server of the type `S` that was refused because a queue was full.
 #[cold]
-pub(crate) fn count_refused_cast<S: 'static>() {
+pub(crate) fn count_refused_cast<S: ?Sized + 'static>() {
     if is_enabled() {
         without_message::<S>().count_refused_cast();
     }

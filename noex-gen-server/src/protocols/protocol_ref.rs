@@ -12,6 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::protocol_target::ProtocolTarget;
 use super::{Accepts, Protocol, ProtocolCall, protocol_target};
+use crate::call_stats::count_refused_cast;
 use crate::cast::{self, Mode};
 use crate::durable::hold_cast;
 use crate::request::protocol_id;
@@ -169,7 +170,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     pub(super) fn as_local(&self) -> Option<&Arc<dyn ProtocolTarget<P>>> {
         self.target
             .as_ref()
-            .filter(|_| !is_across_test_network(self.pid))
+            .filter(|it| !is_across_test_network(|| it.node()))
     }
 
     /// Looks up where the server runs.
@@ -196,6 +197,7 @@ impl<P: Protocol + ?Sized> GenServer for Remote<P> {
     type Cast = P::Cast;
 
     const PROTOCOL_ID: Option<u64> = Some(protocol_id(P::NAME));
+    const COUNT_REFUSED_CAST: fn() = count_refused_cast::<P>;
 
     async fn init(never: Infallible, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         match never {}
@@ -212,7 +214,7 @@ impl<P: Protocol + ?Sized> GenServer for Remote<P> {
 
 impl<P: Protocol + ?Sized, S: Accepts<P>> From<&ServerRef<S>> for ProtocolRef<P> {
     fn from(server: &ServerRef<S>) -> Self {
-        let process = server.process().cloned();
+        let process = server.known_process().cloned();
         Self::new(server.pid(), process.map(|process| process as _))
     }
 }

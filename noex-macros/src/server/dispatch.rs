@@ -32,7 +32,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         call_name(server),
         super::entity::key_codec(server),
     ];
-    let allow_attribute = Server::allow_attribute();
+    let (allow_attribute, is_local) = (Server::allow_attribute(), server.local);
     quote! {
         #[automatically_derived]
         #allow_attribute
@@ -40,6 +40,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
             type Args = #arguments;
             type Call = #calls #types;
             type Cast = #casts #types;
+            const IS_LOCAL: ::core::primitive::bool = #is_local;
             #(#parts)*
         }
     }
