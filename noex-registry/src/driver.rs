@@ -17,7 +17,7 @@ use tracing::Value;
 use crate::proto::{ClaimHistory, Envelope, GroupEvent, Input, Message, Now, Output, Replica};
 use crate::published::Published;
 use crate::server::{NAME, RegistryServer};
-use crate::{ItemHolder, ItemListener};
+use crate::{ItemHolder, ItemObserver};
 
 /// Performs the outputs of the replica, which decides what this node does with names and groups.
 /// The registry keeps the driver under a lock, so that outputs are performed in the order in which
@@ -31,8 +31,8 @@ pub(crate) struct Driver {
     next_request: u64,
     /// Notified when this node knows all names and groups of the cluster that it joins.
     synced: Arc<Notify>,
-    /// The listeners of items, each with the prefix of the names that it listens to.
-    listeners: Vec<(String, Arc<dyn ItemListener>)>,
+    /// The observers of items, each with the prefix of the names that it listens to.
+    observers: Vec<(String, Arc<dyn ItemObserver>)>,
 }
 
 impl Driver {
@@ -42,7 +42,7 @@ impl Driver {
             unconfirmed: BTreeMap::new(),
             next_request: 0,
             synced: Arc::default(),
-            listeners: Vec::new(),
+            observers: Vec::new(),
         }
     }
 
@@ -147,23 +147,23 @@ impl Driver {
         self.replica.item_holders()
     }
 
-    pub(crate) fn listen_to_items(
+    pub(crate) fn observe_items(
         &mut self,
         node: &LocalNode,
         prefix: String,
-        listener: Arc<dyn ItemListener>,
+        observer: Arc<dyn ItemObserver>,
     ) {
-        self.listeners.push((prefix, listener));
+        self.observers.push((prefix, observer));
         for (item, _) in self.item_holders() {
-            self.notify_listeners(node, &item);
+            self.notify_observers(node, &item);
         }
     }
 
-    fn notify_listeners(&self, node: &LocalNode, name: &str) {
-        for (prefix, listener) in &self.listeners {
+    fn notify_observers(&self, node: &LocalNode, name: &str) {
+        for (prefix, observer) in &self.observers {
             if let Some(item) = name.strip_prefix(prefix) {
                 let holder = self.replica.item_holder(name).zip(self.holder(name));
-                listener.holder_changed(node, item, holder);
+                observer.holder_changed(node, item, holder);
             }
         }
     }
@@ -178,7 +178,7 @@ impl Driver {
                     is_item,
                 } => {
                     published.set_holder(&name, holder, is_item);
-                    self.notify_listeners(node, &name);
+                    self.notify_observers(node, &name);
                 }
                 Output::SetAwaited { name, is_awaited } => published.set_awaited(&name, is_awaited),
                 Output::Confirmed { request } => {

@@ -29,7 +29,7 @@ mod registry;
 mod published;
 mod waiters;
 mod items;
-mod item_listener;
+mod item_observer;
 mod driver;
 mod server;
 mod proto;
@@ -41,7 +41,7 @@ mod old_names;
 
 pub use global::Global;
 pub use group::Group;
-pub use item_listener::ItemListener;
+pub use item_observer::ItemObserver;
 pub use items::Item;
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
 pub use published::Stats;

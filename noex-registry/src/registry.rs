@@ -17,7 +17,7 @@ use crate::driver::Driver;
 use crate::proto::{Input, is_valid_name};
 use crate::published::{Published, PublishedName, Stats};
 use crate::server::{Connected, NAME, RegistryServer};
-use crate::{ClaimHistory, ItemHolder, ItemListener};
+use crate::{ClaimHistory, ItemHolder, ItemObserver};
 
 /// How long a process that takes over a name waits for the previous holder to end. This is less
 /// than the default time-out of a call (5 s), because calls to the name are waiting too, and the
@@ -231,14 +231,14 @@ impl Registry {
         self.handle_now(Input::UnwatchGroup { group, watcher });
     }
 
-    /// Registers `listener` for the items whose names start with `prefix`. The listener is called
+    /// Registers `observer` for the items whose names start with `prefix`. The observer is called
     /// with the current holders and after each change, and gets the names without the prefix.
     ///
-    /// The listener is called before this node confirms a change to other nodes, and before this
+    /// The observer is called before this node confirms a change to other nodes, and before this
     /// node renews the permit that lets the servers of its items handle messages.
-    pub fn listen_to_items(&self, prefix: String, listener: Arc<dyn ItemListener>) {
+    pub fn observe_items(&self, prefix: String, observer: Arc<dyn ItemObserver>) {
         if let Some(node) = self.node.upgrade() {
-            self.driver.lock().listen_to_items(&node, prefix, listener);
+            self.driver.lock().observe_items(&node, prefix, observer);
         }
     }
 

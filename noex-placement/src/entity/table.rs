@@ -22,7 +22,7 @@ use noex_gen_server::entity::{Unhandled, create, protocol_of};
 use noex_gen_server::moving::{LastState, seal_and_stop};
 use noex_gen_server::store::Store;
 use noex_gen_server::unencoded::{Unencoded, Unplaced};
-use noex_registry::{ItemHolder, ItemListener, Registry};
+use noex_registry::{ItemHolder, ItemObserver, Registry};
 use parking_lot::{Mutex, RwLock};
 
 use super::Entity;
@@ -118,7 +118,7 @@ impl<E: Entity> Table<E> {
             old_hosts: OldHosts::new(&host_name::<E>()),
         });
         if let Some(registry) = Registry::of(node) {
-            registry.listen_to_items(host_name::<E>() + "/", Arc::clone(&table) as _);
+            registry.observe_items(host_name::<E>() + "/", Arc::clone(&table) as _);
         }
         table
     }
@@ -370,7 +370,7 @@ impl<E: Entity> EntityTable for Table<E> {
     }
 }
 
-impl<E: Entity> ItemListener for Table<E> {
+impl<E: Entity> ItemObserver for Table<E> {
     fn holder_changed(&self, node: &LocalNode, item: &str, holder: Option<(ItemHolder, Pid)>) {
         let Ok(slot @ ..SLOTS) = item.parse::<u16>() else {
             return;

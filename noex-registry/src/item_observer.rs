@@ -1,4 +1,4 @@
-//! `ItemListener`: a callback for changes of the holders of items.
+//! `ItemObserver`: a callback for changes of the holders of items.
 
 use std::fmt::Debug;
 
@@ -7,8 +7,8 @@ use noex_core::{LocalNode, Pid};
 use crate::proto::ItemHolder;
 
 /// Receives notifications when the holder of an item (a name that a distributed supervisor owns
-/// for a server) changes. See [`Registry::listen_to_items`](crate::Registry::listen_to_items).
-pub trait ItemListener: Debug + Send + Sync {
+/// for a server) changes. See [`Registry::observe_items`](crate::Registry::observe_items).
+pub trait ItemObserver: Debug + Send + Sync {
     /// Called when the holder of `item` may have changed. The pid in `holder` is the process that
     /// has the item's name. The registry is locked during the call, so this method must neither
     /// block nor use the registry.
