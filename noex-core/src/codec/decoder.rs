@@ -12,7 +12,7 @@ use super::error::Error;
 use super::form::Doubts;
 use super::limits::Depth;
 use super::repair::{Reading, Replacement};
-use super::token::{EXTENSION, MARK, NIL, Reader, Token};
+use super::token::{EXTENSION, MARK, NIL, Reader, Token, are_equal};
 
 /// The name of the newtype that serde_json's `RawValue` asks for. It writes itself as a struct.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
@@ -465,7 +465,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
             return self.visit(token, visitor);
         };
         let name = match self.likely_name {
-            likely if likely.as_bytes() == text => likely,
+            likely if are_equal(likely.as_bytes(), text) => likely,
             _ if let Ok(name) = str::from_utf8(text) => name,
             _ => return visitor.visit_borrowed_bytes(text),
         };

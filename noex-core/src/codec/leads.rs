@@ -7,6 +7,7 @@ use std::cell::RefCell;
 
 use super::encoder::Encoder;
 use super::parts::Payload;
+use super::token::are_equal;
 use super::trial::Copier;
 
 const LEAD_SIZE_MAX: usize = 64;
@@ -51,7 +52,7 @@ impl<'a> Lead<'a> {
     pub(super) fn has_passed(self) -> bool {
         PASSED.with_borrow(move |passed| {
             let entry = &passed[self.index()];
-            entry.key == self.key && entry.bytes.starts_with(self.bytes)
+            entry.key == self.key && are_equal(&entry.bytes[..self.bytes.len()], self.bytes)
         })
     }
 

@@ -232,6 +232,13 @@ impl<'de> Reader<'de> {
     }
 }
 
+/// Compares short slices byte by byte. `memcmp` is a call, and its wide loads have to wait for
+/// bytes that were just written.
+#[inline(always)]
+pub(super) fn are_equal(one: &[u8], other: &[u8]) -> bool {
+    one.len() == other.len() && one.iter().zip(other).all(|(one, other)| one == other)
+}
+
 /// Returns the number, `bool` or nil that starts with `first`, and the input after it.
 #[inline(always)]
 fn scalar(first: u8, rest: &[u8]) -> Option<(Token<'_>, &[u8])> {
