@@ -11,14 +11,14 @@ use noex_gen_server::store::ClusterName;
 use noex_gen_server::store::backend::{
     Answer, Backend, Beat, Key, Row, Scan, StateInfo, StoredRow,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::durable::{Purse, PurseClient};
 use crate::support::{events, millis, secs};
 
 /// A durable server of another kind than [`Purse`].
 #[derive(Serialize, Deserialize)]
-struct Jar(u64);
+pub(crate) struct Jar(u64);
 
 #[noex::server(entity, durable, protocol = "jar")]
 impl Jar {
@@ -271,6 +271,76 @@ async fn a_name_never_answers_from_another_store_when_two_parts_of_a_cluster_mee
     for node in ["a", "b", "c"] {
         assert_eq!(add(&net, node, "shared", 0).await, Err(CallError::NoHost));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_state_that_only_init_has_written_does_not_stop_the_store_in_use() {
+    for wrong in ["a", "b"] {
+        let right = if wrong == "a" { "b" } else { "a" };
+        let (net, _stores) = two_stores().await;
+        net.split(&[wrong]);
+        sleep(secs(30)).await;
+        for node in [wrong, right] {
+            supervise(&net, node, &["named"]).await;
+            start_child(&net, node, "x").await.unwrap();
+            sleep(secs(5)).await;
+        }
+        for name in ["named", "s/x"] {
+            assert_eq!(add(&net, right, name, 100).await, Ok(100));
+        }
+        net.heal();
+        sleep(secs(60)).await;
+        for name in ["named", "s/x"] {
+            assert_eq!(add(&net, right, name, 0).await, Ok(100), "{name}");
+            assert_eq!(add(&net, "c", name, 0).await, Ok(100), "{name}");
+            assert_eq!(add(&net, wrong, name, 0).await, Err(CallError::NoHost));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_does_not_call_a_later_holder_with_another_store() {
+    let (net, [first, _]) = two_stores().await;
+    first.open(&net, "c").await;
+    supervise(&net, "a", &["named"]).await;
+    net.settle().await;
+    supervise(&net, "c", &["named"]).await;
+    assert_eq!(add(&net, "c", "named", 100).await, Ok(100));
+    let (store, node) = (Store::of(&net.node("c")).unwrap(), net.node("c"));
+    let holder = net.node("b").local().whereis("noex.store");
+    let check = || store.check_holder(node.local(), "named", holder);
+    assert_eq!(check(), Err(CallError::Draining));
+    sleep(secs(1)).await;
+    assert_eq!(check(), Err(CallError::NoHost));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_starts_while_the_store_is_away_and_is_refused_later() {
+    let net = two_clusters(["shop", "bank"]).await;
+    net.run_on("a", Purse::host(())).await.unwrap();
+    net.cut_store("b");
+    let started = timeout(secs(4), net.run_on("b", Purse::host(()))).await;
+    let host = started.unwrap().unwrap();
+    let ended = net.node("b").local().ended(host.pid());
+    net.heal();
+    net.split(&["a"]);
+    let reason = timeout(secs(30), ended).await.unwrap();
+    assert!(reason.to_string().contains("its own database or schema"));
+    assert_eq!(net.run_on("a", Purse::of(1).add(1)).await, Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_that_has_stopped_does_not_refuse_another_cluster() {
+    let net = two_clusters(["shop", "bank"]).await;
+    let host = net.run_on("a", Purse::host(())).await.unwrap();
+    assert_eq!(net.run_on("a", Purse::of(1).add(1)).await, Ok(1));
+    let node = net.node("a");
+    node.local().end_process(host.pid(), ExitReason::Shutdown);
+    sleep(secs(1)).await;
+    net.run_on("b", Purse::host(())).await.unwrap();
+    sleep(secs(10)).await;
+    assert_eq!(net.run_on("b", Purse::of(1).add(1)).await, Ok(2));
+    assert!(is_told_what_to_do(net.run_on("a", Purse::host(())).await));
 }
 
 #[tokio::test(start_paused = true)]

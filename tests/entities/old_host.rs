@@ -9,10 +9,12 @@ use noex::prelude::*;
 use noex::process::Creation;
 use noex::registry::Registry;
 use noex::testing::{TestCluster, cluster};
+use noex_core::EventKind;
 use tokio::time::sleep;
 
 use crate::durable::{Purse, PurseClient, host};
-use crate::support::{millis, secs};
+use crate::durable_stores::{Jar, JarClient};
+use crate::support::{events, millis, secs};
 
 const NAME: &str = "noex.distributed/entity:purse";
 
@@ -38,8 +40,8 @@ struct HostStore {
     formats: BTreeMap<Arc<str>, u32>,
 }
 
-/// Claims all slots, and introduces itself and compares stores as that release does. It is slow,
-/// and never opens a slot, so each message that reaches its node is held there.
+/// Claims all slots if it is the first host, and introduces itself and compares stores as that
+/// release does. It is slow, and never opens a slot, so each message that reaches its node is held.
 struct OldHost {
     store: HostStore,
     hosts: BTreeMap<Creation, Pid>,
@@ -73,8 +75,8 @@ impl GenServer for OldHost {
         // This creates the table of the node.
         Purse::of(1).resolve().map(drop).unwrap();
         registry.watch_items(cx.pid());
-        assert!(!registry.claim_items(&items, cx.pid()).contains(&false));
-        registry.monitor_group(NAME, cx.pid()).unwrap();
+        let is_first = registry.monitor_group(NAME, cx.pid()).unwrap().is_empty();
+        assert!(!is_first || !registry.claim_items(&items, cx.pid()).contains(&false));
         registry.join(NAME, cx.pid()).unwrap();
         let store = HostStore {
             id: 99,
@@ -153,11 +155,53 @@ fn is_running(net: &TestCluster, old: &ServerRef<OldHost>) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_store_of_an_old_host_that_started_first_does_not_displace_one_with_states() {
+async fn a_store_with_states_neither_stops_an_old_host_nor_answers() {
     let (net, old) = old_host_first(100).await;
     net.run_on("a", Purse::host(())).await.unwrap();
-    assert_eq!(coins(&net).await, Ok(100));
-    assert!(!is_running(&net, &old));
+    assert_eq!(coins(&net).await, Err(CallError::NoHost));
+    assert!(is_running(&net, &old));
+
+    // The old host is not stopped after a restart either, when it is the younger one.
+    let node = net.node("b");
+    node.local().end_process(old.pid(), ExitReason::Killed);
+    sleep(secs(5)).await;
+    let old = net.run_on("b", OldHost::start(()).name(NAME)).await;
+    assert_eq!(coins(&net).await, Err(CallError::NoHost));
+    assert!(is_running(&net, &old.unwrap()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn hosts_keep_their_slots_from_an_old_host_if_any_of_them_has_stored_a_state() {
+    let net = cluster(3).await;
+    for node in ["a", "c"] {
+        host(&net, node).await;
+    }
+    net.run_on("a", Purse::of(1).add(100)).await.unwrap();
+    let old = net.run_on("b", OldHost::start(()).name(NAME)).await;
+    sleep(secs(5)).await;
+    for node in ["a", "c"] {
+        assert!(net.node(node).local().whereis(NAME).is_some(), "{node}");
+        assert_eq!(events(&net, node, EventKind::WrongStore), 1);
+        let answer = net.run_on(node, Purse::of(1).coins()).await;
+        assert_eq!(answer, Err(CallError::NoHost), "{node}");
+    }
+    assert!(is_running(&net, &old.unwrap()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_with_only_states_of_another_type_leaves_an_old_host_alone() {
+    let net = cluster(2).await;
+    net.open_store("a").await.unwrap();
+    net.run_on("a", Jar::host(())).await.unwrap();
+    net.run_on("a", Jar::of(1).fill()).await.unwrap();
+    net.restart("a").await;
+    let old = net.run_on("b", OldHost::start(()).name(NAME)).await;
+    sleep(secs(5)).await;
+    net.open_store("a").await.unwrap();
+    net.run_on("a", Purse::host(())).await.unwrap();
+    assert_eq!(coins(&net).await, Err(CallError::NoHost));
+    assert_eq!(net.node("a").local().whereis(NAME), None);
+    assert!(is_running(&net, &old.unwrap()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -209,6 +209,11 @@ pub(crate) fn serve_named<S: GenServer>(
         Some(Refusal::Lost) => Ok(()),
         Some(Refusal::Disputed) | None => register::<S>(&node, pid, names, stored.as_ref()),
     };
+    if let (Err((NameError::Taken(_), name)), Some((store, _))) = (&registered, &stored)
+        && let Some(name) = name.as_key().filter(|_| server.cx.parent().is_some())
+    {
+        store.keep_name(name);
+    }
     Box::pin(async move {
         if let Err((error, name)) = registered {
             let text = name.as_key().map(Arc::from);
@@ -293,10 +298,15 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
     let effects = Effects::new(Arc::clone(server.cx.process()));
     let state = async {
         let first = Contained::new(first?);
+        let item = Arc::clone(&place.item);
         let stored = load(&server.cx, place, &effects).await?;
         let state = match stored.map_or_else(|| first.into_inner(), FirstState::Moved) {
             FirstState::Moved(state) => server.resume(*state),
-            FirstState::New(args) => S::init(args, &mut server.cx).await?,
+            FirstState::New(args) => {
+                let state = S::init(args, &mut server.cx).await?;
+                note_initial(&server.cx, &item, &state);
+                state
+            }
         };
         // The state from `init` is stored too, because `init` may return a different state next
         // time.
@@ -326,6 +336,22 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
         .await;
         reason
     })
+}
+
+/// Tells the store that it is about to get a `state` that no handler has changed.
+fn note_initial<S: GenServer>(cx: &Context<S>, item: &str, state: &S) {
+    let row = || {
+        Some(Row {
+            key: cx.record().key.clone(),
+            version: 1,
+            format: format_of::<S>()?,
+            due: cx.record().alarm(),
+            data: Some(encode_state(state).ok()?),
+        })
+    };
+    if let Some(store) = cx.node().extension::<Store>() {
+        store.note_initial(item, row);
+    }
 }
 
 /// Claims the server's item, opens its `Record`, and returns the stored state, if any.

@@ -14,7 +14,7 @@ use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
-use super::backend::{Backend, BackendError, Key, Scan, is_state};
+use super::backend::{Backend, BackendError, Key, Row, Scan, is_state};
 use super::handle::{Store, StoreError, encode_key};
 use super::standing::{Refusal, Standing};
 use super::subjects::{States, Subject, Subjects};
@@ -108,43 +108,10 @@ impl Comparisons {
 /// These methods are for the other crates of noex.
 #[doc(hidden)]
 impl Store {
-    /// Returns `true` if the store had states when it was opened, or this node has written one.
-    #[must_use]
-    pub fn has_states(&self) -> bool {
-        !self.comparisons.found.is_empty() || self.connection.has_written_states()
-    }
-
-    /// Returns `true` if the store had states when it was opened.
-    #[must_use]
-    pub fn had_states(&self) -> bool {
-        !self.comparisons.found.is_empty()
-    }
-
     /// Returns `true` if the store had states of this kind when it was opened.
     #[must_use]
     pub fn had_states_of(&self, kind: &str) -> bool {
         self.comparisons.found.contains(kind)
-    }
-
-    /// Records that this node has the host `name`, with durable servers that have these `states`.
-    pub fn add_host(&self, name: &Arc<str>, states: Vec<States>) {
-        let mut subjects = self.comparisons.subjects.write();
-        for one in &states {
-            if let Some(child) = &one.name {
-                subjects.add(&Subject::Name(Arc::clone(child)), [one.clone()].into());
-            }
-        }
-        subjects.add(&Subject::Host(Arc::clone(name)), states.into());
-    }
-
-    /// Fails if the host `name` has to end, so that a host with another store gets its items.
-    pub fn check_not_lost(&self, name: &Arc<str>) -> Result<(), StoreError> {
-        let subjects = self.comparisons.subjects.read();
-        let states = subjects.states(&Subject::Host(Arc::clone(name)));
-        if states.is_some_and(|it| subjects.has_lost(&it)) {
-            return Err(StoreError::Invalid(WRONG_STORE.into()));
-        }
-        Ok(())
     }
 
     /// Returns `true` if this node neither runs nor calls the entities of this kind.
@@ -152,13 +119,6 @@ impl Store {
     pub fn refuses_entities(&self, kind: &str) -> bool {
         let is_kind = |it: &States| it.name.is_none() && &*it.kind == kind;
         self.comparisons.subjects.read().refusal(is_kind).is_some()
-    }
-
-    /// Ends the durable servers of the host `name` for good, because `winner` runs them.
-    pub fn lose_against(&self, node: &LocalNode, winner: Creation, name: Arc<str>) {
-        if let Some(contest) = Contest::new(self, node, winner, Subject::Host(name)) {
-            contest.refuse(Refusal::Lost);
-        }
     }
 
     /// Records that the node `other` has the store `id`.
@@ -206,17 +166,42 @@ impl Store {
         self.contest(node, other, Subject::Host(name)).await;
     }
 
+    /// Refuses the servers of the host `name`, because `other` has this host too, with the store
+    /// `id`, and can't tell whether that store has states.
+    pub async fn yield_host(&self, node: &LocalNode, other: Creation, name: Arc<str>, id: u64) {
+        if let Some(contest) = Contest::new(self, node, other, Subject::Host(name)) {
+            while contest.decide(&Standing::unknown(id)).await.is_none() && contest.is_open() {
+                sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
     /// Records that the process `pid` runs a durable server with a cluster-wide name.
     pub(crate) fn add_name(&self, node: &LocalNode, pid: Pid, name: &str, states: States) {
         let (subject, ended) = (Subject::Name(name.into()), node.ended(pid));
         let comparisons = Arc::clone(&self.comparisons);
-        comparisons.subjects.write().add(&subject, [states].into());
+        let states = [states].into();
+        comparisons.subjects.write().add(&subject, &states);
         drop(task::spawn(node, async move {
             // The process that has won a conflict may have another store.
             if !matches!(ended.await, ExitReason::NameConflict(_)) {
-                comparisons.subjects.write().remove(&subject);
+                comparisons.subjects.write().remove(&subject, &states);
             }
         }));
+    }
+
+    /// Records that a server of this node stands by for a name, after [`add_name`](Self::add_name).
+    pub(crate) fn keep_name(&self, name: &str) {
+        self.comparisons.subjects.write().keep(name);
+    }
+
+    /// Records the `row` with the state from `init`, if the server `name` is a subject.
+    pub(crate) fn note_initial(&self, name: &str, row: impl FnOnce() -> Option<Row>) {
+        let subjects = &self.comparisons.subjects;
+        let is_subject = subjects.read().refuses_name(name).is_some();
+        if is_subject && let Some(row) = row() {
+            subjects.write().set_initial(name, row);
+        }
     }
 
     /// Returns why this node does not run the server with the state `key`.
@@ -231,8 +216,7 @@ impl Store {
             return;
         };
         let decided = task::spawn(node, async move {
-            let is_open = || contest.node.node_of(other).is_some() && !contest.store.is_closed();
-            while contest.ask().await.is_none() && is_open() {
+            while contest.ask().await.is_none() && contest.is_open() {
                 sleep(RETRY_DELAY).await;
             }
         });
@@ -304,7 +288,7 @@ impl Contest {
     fn new(store: &Store, node: &LocalNode, other: Creation, subject: Subject) -> Option<Self> {
         let mut subjects = store.comparisons.subjects.write();
         let states = subjects.states(&subject)?;
-        subjects.add(&subject, Arc::clone(&states));
+        subjects.add(&subject, &states);
         Some(Self {
             store: store.clone(),
             node: node.clone(),
@@ -312,6 +296,10 @@ impl Contest {
             subject,
             states,
         })
+    }
+
+    fn is_open(&self) -> bool {
+        self.node.node_of(self.other).is_some() && !self.store.is_closed()
     }
 
     /// Exchanges the standings, and acts on them. Returns `None` if that has to be repeated.
@@ -354,7 +342,7 @@ impl Contest {
 
     async fn standing(&self) -> Result<Standing, BackendError> {
         let (backend, comparisons) = (self.store.backend(), &self.store.comparisons);
-        let has_states = has_any(backend, &self.states).await?;
+        let has_states = has_any(&self.store, &self.states).await?;
         Ok(Standing {
             id: backend.id(),
             is_shared: backend.is_shared(),
@@ -404,8 +392,9 @@ impl Contest {
             Some(Refusal::Disputed) => report!(
                 error, node, EventKind::WrongStore, %name, other?,
                 "another node runs the same durable servers with another store, and both stores \
-                 have states of them: neither node runs or calls them any more; stop the nodes \
-                 with the wrong store, and then restart the others"
+                 have states of them, or that node is too old to tell: this node neither runs nor \
+                 calls them any more; stop the nodes with the wrong store, and then restart the \
+                 others"
             ),
         }
     }
@@ -417,7 +406,7 @@ impl Drop for Contest {
             .comparisons
             .subjects
             .write()
-            .remove(&self.subject);
+            .remove(&self.subject, &self.states);
     }
 }
 
@@ -429,12 +418,16 @@ fn key_of(states: &States) -> Option<Key> {
     })
 }
 
-async fn has_any(backend: &dyn Backend, states: &[States]) -> Result<bool, BackendError> {
+/// Returns `true` if the store has one of these states, apart from those that this node has only
+/// initialized. A node starts its named servers by itself, so these do not show that a store is used.
+async fn has_any(store: &Store, states: &[States]) -> Result<bool, BackendError> {
+    let (backend, subjects) = (store.backend(), &store.comparisons.subjects);
     for states in states {
-        let has_state = match key_of(states) {
-            Some(key) => {
+        let has_state = match key_of(states).zip(states.name.as_ref()) {
+            Some((key, name)) => {
                 let stored = backend.read(&[key]).await?.pop().flatten();
-                stored.is_some_and(|it| it.row.data.is_some())
+                let row = stored.map(|it| it.row).filter(|it| it.data.is_some());
+                row.is_some_and(|it| !subjects.read().is_initial(name, &it))
             }
             None => has_kind(backend, Arc::clone(&states.kind)).await?,
         };

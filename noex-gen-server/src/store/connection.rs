@@ -1,7 +1,6 @@
 //! `Connection`: retries the requests to a backend, and logs its outages.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use noex_core::{EventKind, LocalNode, report, task};
@@ -10,7 +9,6 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
 use super::backend::{Backend, BackendError, Row};
-use super::claim::CLAIMS;
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -40,7 +38,6 @@ pub(super) struct Connection {
     reported: Mutex<Option<Instant>>,
     /// Counts the requests that are being retried: each of them has a clone of this `Arc`.
     retrying: Arc<()>,
-    has_written_states: AtomicBool,
 }
 
 struct AbortOnDrop(AbortHandle);
@@ -58,7 +55,6 @@ impl Connection {
             stats: Mutex::default(),
             reported: Mutex::default(),
             retrying: Arc::default(),
-            has_written_states: AtomicBool::new(false),
         }
     }
 
@@ -105,17 +101,10 @@ impl Connection {
     }
 
     pub(super) fn count_commit(&self, rows: &[Row], time: Duration) {
-        if !self.has_written_states() && rows.iter().any(|it| &*it.key.kind != CLAIMS) {
-            self.has_written_states.store(true, Ordering::Relaxed);
-        }
         let mut stats = self.stats.lock();
         stats.commits += 1;
         stats.rows += rows.len() as u64;
         stats.commit_time += time;
-    }
-
-    pub(super) fn has_written_states(&self) -> bool {
-        self.has_written_states.load(Ordering::Relaxed)
     }
 
     pub(super) fn stats(&self) -> StoreStats {

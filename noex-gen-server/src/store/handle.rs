@@ -18,15 +18,15 @@ use super::claim::{CLAIMS, Claim};
 use super::comparison::Comparisons;
 use super::connection::{Connection, StoreStats};
 use super::lease::Lease;
+use super::own_hosts::OwnHosts;
 use super::roster;
-use super::subjects::Subject;
 use crate::GenServer;
 use crate::moving::{cause_of, decode_state};
 
 /// The maximum number of states that one listing request returns.
 const PAGE_SIZE: usize = 1_000;
 
-/// The delay before a failed probe or check of the roster is repeated.
+/// The delay before a failed probe is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The file or the database that keeps the states of a node's durable servers.
@@ -53,6 +53,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 pub struct Store {
     pub(super) connection: Arc<Connection>,
     pub(super) comparisons: Arc<Comparisons>,
+    pub(super) hosts: Arc<OwnHosts>,
     status: watch::Sender<Status>,
     /// Counts the casts of durable servers that have not been sent yet: each of them has a
     /// receiver of this channel.
@@ -201,6 +202,7 @@ impl Store {
             let store = Self {
                 comparisons: Arc::new(Comparisons::new(node, lease.backend()).await?),
                 connection,
+                hosts: Arc::default(),
                 status: watch::Sender::new(Status::Leased(Arc::clone(&lease))),
                 held_casts: watch::Sender::new(()),
             };
@@ -273,25 +275,6 @@ impl Store {
                 None => changes.changed().await.expect("`self` has the sender"),
             }
         }
-    }
-
-    /// Tells other clusters that this node has the host `name`, after [`add_host`](Self::add_host).
-    /// Fails if one of them runs the same servers. Waits while the store is unavailable.
-    pub async fn check_other_clusters(&self, name: &Arc<str>) -> Result<(), StoreError> {
-        let (subjects, subject) = (&self.comparisons.subjects, Subject::Host(Arc::clone(name)));
-        let states = subjects.read().states(&subject).unwrap_or_default();
-        while !self.is_closed() {
-            if let Some(lease) = self.lease()
-                && let Ok(rival) = roster::add_host(&lease, name, &states).await
-            {
-                return rival.map_or(Ok(()), |rival| {
-                    subjects.write().remove(&subject);
-                    Err(rival.refusal(name))
-                });
-            }
-            sleep(RETRY_DELAY).await;
-        }
-        Err(stopped())
     }
 
     /// Returns the number of this node's lease if it was not renewed in time. The lease may still
@@ -438,12 +421,11 @@ impl Store {
         let node = lease.node.clone();
         let leases = async {
             loop {
-                let hosts = self.comparisons.subjects.read().hosts();
                 tokio::select! {
                     biased;
                     () = self.offer(&lease) => {}
                     () = lease.run() => {}
-                    never = roster::keep(&lease, hosts) => match never {},
+                    never = roster::keep(&lease, &self.hosts) => match never {},
                 }
                 if !self.is_cut_off() {
                     self.set_status(Status::Lost(lease.number));

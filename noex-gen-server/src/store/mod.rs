@@ -14,6 +14,7 @@ mod stall;
 mod write_queue;
 mod claim;
 mod roster;
+mod own_hosts;
 mod comparison;
 mod subjects;
 mod standing;

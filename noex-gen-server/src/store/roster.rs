@@ -9,7 +9,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::future::pending;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,6 +22,7 @@ use super::backend::{BackendError, Key, Row, Scan, StateInfo, StoredRow};
 use super::claim::{CLAIMS, ROSTER, reserved_key};
 use super::handle::StoreError;
 use super::lease::Lease;
+use super::own_hosts::OwnHosts;
 use super::subjects::States;
 
 /// How often a starting host checks whether the lease of another cluster is renewed or has expired.
@@ -138,12 +138,25 @@ pub(super) async fn add_host(
     Ok(rival)
 }
 
+/// Removes a host of this node from the roster.
+pub(super) async fn remove_host(lease: &Lease, name: &str) -> Result<(), BackendError> {
+    if Entry::own(lease).is_none() {
+        return Ok(());
+    }
+    write(lease, host_key(lease.number, name), None).await
+}
+
 /// Adds this node and its `hosts` to the roster, removes the nodes without a lease, and then logs
 /// the nodes that use the store without being in this cluster.
-pub(super) async fn keep(lease: &Lease, hosts: Vec<(Arc<str>, Arc<[States]>)>) -> Infallible {
+pub(super) async fn keep(lease: &Lease, hosts: &OwnHosts) -> Infallible {
     if let Some(own) = Entry::own(lease) {
+        let names = hosts.names();
         let _has_outcome = write(lease, reserved_key(ROSTER, lease.number), encode(&own)).await;
-        for (name, states) in hosts {
+        for name in names {
+            // The host may have ended during the previous writes.
+            let Some(states) = hosts.states(&name) else {
+                continue;
+            };
             let _has_outcome = write(lease, host_key(lease.number, &name), encode(&*states)).await;
         }
         let _left_to_the_next_node = remove_ended(lease).await;

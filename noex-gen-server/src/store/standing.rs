@@ -28,6 +28,17 @@ pub(crate) enum Refusal {
 }
 
 impl Standing {
+    /// Returns the standing of a store about which only the id is known. It may have states.
+    pub(super) const fn unknown(id: u64) -> Self {
+        Self {
+            id,
+            is_shared: true,
+            opened: Duration::ZERO,
+            has_states: true,
+            has_lost: false,
+        }
+    }
+
     /// Returns why this node stops running the servers, or `None` if it continues.
     pub(super) fn against(&self, other: &Self) -> Option<Refusal> {
         // Between two empty stores, any order is safe.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::backend::Row;
 use super::standing::Refusal;
 
 /// What two nodes can both run.
@@ -40,22 +41,45 @@ pub(super) struct Subjects {
 struct Entry {
     states: Arc<[States]>,
     users: usize,
+    /// The row that this node has written after `init`, if the store had no state for this name.
+    initial: Option<Row>,
 }
 
 impl Subjects {
-    /// Adds a subject, until [`remove`](Self::remove) is called as often as this method.
-    pub(super) fn add(&mut self, subject: &Subject, states: Arc<[States]>) {
+    /// Adds a subject, until [`remove`](Self::remove) is called as often as this method. The names
+    /// of a host's children are subjects too.
+    pub(super) fn add(&mut self, subject: &Subject, states: &Arc<[States]>) {
+        for (name, child) in children(subject, states) {
+            self.add(&name, &[child.clone()].into());
+        }
         let (entries, name) = self.entries(subject);
         let entry = entries.entry(name).or_default();
-        (entry.states, entry.users) = (states, entry.users + 1);
+        (entry.states, entry.users) = (Arc::clone(states), entry.users + 1);
     }
 
-    pub(super) fn remove(&mut self, subject: &Subject) {
+    /// Undoes an [`add`](Self::add) with the same arguments.
+    pub(super) fn remove(&mut self, subject: &Subject, states: &[States]) {
+        for (name, _) in children(subject, states) {
+            self.remove(&name, &[]);
+        }
         let (entries, name) = self.entries(subject);
         let entry = entries.get_mut(&name).expect("it was added");
         entry.users -= 1;
         if entry.users == 0 {
             entries.remove(&name);
+        }
+    }
+
+    /// Keeps a name that is a subject now until the node ends.
+    pub(super) fn keep(&mut self, name: &str) {
+        if let Some(entry) = self.names.get_mut(name) {
+            entry.users += 1;
+        }
+    }
+
+    pub(super) fn set_initial(&mut self, name: &str, row: Row) {
+        if let Some(entry) = self.names.get_mut(name) {
+            entry.initial = Some(row);
         }
     }
 
@@ -67,7 +91,7 @@ impl Subjects {
         states: &Arc<[States]>,
         why: Refusal,
     ) -> bool {
-        self.add(subject, Arc::clone(states));
+        self.add(subject, states);
         let before = self.refused.len();
         for states in states.iter() {
             self.refused.entry(states.clone()).or_insert(why);
@@ -83,10 +107,10 @@ impl Subjects {
         entry.map(|it| Arc::clone(&it.states))
     }
 
-    pub(super) fn hosts(&self) -> Vec<(Arc<str>, Arc<[States]>)> {
-        let hosts = self.hosts.iter();
-        let hosts = hosts.map(|(name, it)| (Arc::clone(name), Arc::clone(&it.states)));
-        hosts.collect()
+    /// Returns `true` if `row` has only what `init` has returned on this node. The version alone
+    /// does not show that, because a change replaces a row that is still queued.
+    pub(super) fn is_initial(&self, name: &str, row: &Row) -> bool {
+        self.names.get(name).and_then(|it| it.initial.as_ref()) == Some(row)
     }
 
     /// Returns `None` if the name is not a subject of this node.
@@ -111,5 +135,58 @@ impl Subjects {
             Subject::Host(name) => (&mut self.hosts, Arc::clone(name)),
             Subject::Name(name) => (&mut self.names, Arc::clone(name)),
         }
+    }
+}
+
+/// Returns the names of the children, each with its state, if `subject` is a host.
+fn children<'a>(
+    subject: &Subject,
+    states: &'a [States],
+) -> impl Iterator<Item = (Subject, &'a States)> + use<'a> {
+    let states = match subject {
+        Subject::Host(_) => states,
+        Subject::Name(_) => &[],
+    };
+    let named = |it: &'a States| Some((Subject::Name(it.name.clone()?), it));
+    states.iter().filter_map(named)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::backend::Key;
+    use super::*;
+
+    fn host() -> (Subject, Arc<[States]>) {
+        let (kind, name) = ("k".into(), Some("s/x".into()));
+        (Subject::Host("s".into()), [States { kind, name }].into())
+    }
+
+    #[test]
+    fn the_children_of_a_removed_host_stay_subjects_only_if_they_are_refused() {
+        let (mut subjects, (host, states)) = (Subjects::default(), host());
+        subjects.add(&host, &states);
+        subjects.remove(&host, &states);
+        assert_eq!(subjects.refuses_name("s/x"), None);
+        subjects.add(&host, &states);
+        subjects.refuse(&host, &states, Refusal::Lost);
+        subjects.remove(&host, &states);
+        assert_eq!(subjects.refuses_name("s/x"), Some(true));
+    }
+
+    #[test]
+    fn a_change_with_the_first_version_is_not_the_initial_state() {
+        let row = |data: &'static str| Row {
+            key: Key::claim(b"x"),
+            version: 1,
+            format: 0,
+            due: None,
+            data: Some(data.into()),
+        };
+        let (mut subjects, (host, states)) = (Subjects::default(), host());
+        subjects.add(&host, &states);
+        assert!(!subjects.is_initial("s/x", &row("0")));
+        subjects.set_initial("s/x", row("0"));
+        assert!(subjects.is_initial("s/x", &row("0")));
+        assert!(!subjects.is_initial("s/x", &row("7")));
     }
 }

@@ -128,7 +128,7 @@ impl DistributedSupervisor {
 
     fn introduce(&self, node: Creation, cx: &Context<Self>) {
         if let Some(store) = &self.hosts.own_store {
-            self.send(node, Content::Store(store.announced()), cx);
+            self.send(node, Content::Store(store.clone()), cx);
         }
         self.send(node, Content::Items(self.servers.items()), cx);
     }

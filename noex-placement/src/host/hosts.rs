@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use noex_core::{Creation, Pid};
 
-use super::host_store::{Choice, HostStore, States};
+use super::host_store::HostStore;
 use crate::plan::{Input, ItemId};
 
 /// The number of other hosts that each check of the store asks about this node's overdue lease.
@@ -74,12 +74,6 @@ impl Hosts {
         stores.is_some_and(|(own, other)| own != other.id)
     }
 
-    /// Chooses between this host's store and that of `node`, if both have durable servers.
-    pub(super) fn choose_store(&self, states: States, node: Creation) -> Option<Choice> {
-        let (own, other) = self.own_store.as_ref().zip(self.stores.get(&node))?;
-        Some(own.choose(states, other))
-    }
-
     /// Returns the inputs that tell the placement what the host on `node` can run: nothing if it
     /// has another store, and an item only as the last choice if it has an older format for it.
     pub(super) fn inputs_about(&self, node: Creation) -> Vec<Input> {
@@ -126,8 +120,6 @@ impl Hosts {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     const fn node(number: u64) -> Creation {
@@ -135,7 +127,7 @@ mod tests {
     }
 
     fn store(id: u64, format: u32) -> HostStore {
-        HostStore::new(id, true, Duration::ZERO, [("x".into(), format)].into()).unwrap()
+        HostStore::new(id, [("x".into(), format)].into()).unwrap()
     }
 
     /// Returns a list with the hosts 1 to `count`. This host has the store 7, and the format 1.

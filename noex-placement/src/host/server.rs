@@ -293,7 +293,7 @@ impl GenServer for DistributedSupervisor {
         let has_items = !items.is_empty();
         let mut supervisor = Self {
             placement: Placement::new(me, items, settings, now()),
-            hosts: Hosts::new(store_id, store_of_servers(&*servers, cx.node())),
+            hosts: Hosts::new(store_id, store_of_servers(&*servers)),
             timer: MachineTimer::new(cx.node(), cx.pid()),
             servers,
             transfers: Transfers::default(),

@@ -3,17 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::{Creation, EventKind, ExitReason, LocalNode, report, task};
+use noex_core::{Creation, ExitReason, task};
 use noex_gen_server::Context;
 use noex_gen_server::durable::NewerFormat;
 use noex_gen_server::store::Store;
 use tokio::task::JoinHandle;
 
-use super::host_store::{Choice, HostStore, States};
+use super::host_store::HostStore;
 use super::message::Content;
 use super::server::{DistributedSupervisor, Posted, Role, local_name};
 use super::servers::Servers;
-use crate::log_target::HOST as LOG;
 use crate::plan::{Input, ItemId};
 
 /// How often a host checks whether its node can still reach the store.
@@ -25,25 +24,21 @@ pub(super) struct CheckStore;
 impl DistributedSupervisor {
     /// Acts on the store of another host.
     pub(super) fn store_announced(&mut self, from: Creation, other: HostStore, cx: &Context<Self>) {
-        let id = other.id;
+        let (id, can_compare) = (other.id, other.can_compare);
         self.hosts.set_store(from, other);
-        let Some((store, choice)) = self.servers.store().zip(self.choose_store(from)) else {
+        let Some(store) = self.durable_store().cloned() else {
             return;
         };
         store.note_other(cx.node(), from, id);
-        match choice {
-            Choice::Same => {}
-            Choice::Compare => drop(self.compare_stores(store, from, cx)),
-            Choice::Other => store.lose_against(cx.node(), from, Arc::clone(&self.name)),
-            Choice::Own => {
-                let (supervisor, other) = (&self.name, cx.node().node_of(from));
-                report!(
-                    target: LOG, error, cx.node(), EventKind::WrongStore, %supervisor, other?,
-                    "another node runs the same durable servers with another store: that node \
-                     stops running them; give all nodes the same PostgreSQL database"
-                );
-                self.overrule(from, cx);
-            }
+        if !self.hosts.has_other_store(from) {
+            return;
+        }
+        if can_compare {
+            drop(self.compare_stores(&store, from, cx));
+        } else {
+            let (node, name) = (cx.node().clone(), Arc::clone(&self.name));
+            self.tasks
+                .spawn(async move { store.yield_host(&node, from, name, id).await });
         }
     }
 
@@ -80,16 +75,13 @@ impl DistributedSupervisor {
             .servers
             .store()
             .expect("only hosts with a store check it");
-        store
-            .check_not_lost(&self.name)
-            .map_err(ExitReason::error)?;
+        store.check_host(&self.name).map_err(ExitReason::error)?;
         let is_member = |node: &Creation| self.placement.is_host(*node);
         // Repeat the messages that may have been lost.
         for node in self.hosts.nodes().filter(is_member) {
             if !self.hosts.has_sent_items(node) {
                 self.send(node, Content::Introduce, cx);
             }
-            self.overrule(node, cx);
         }
         if let Some(lease) = store.overdue_lease().or_else(|| store.stalled_lease()) {
             let turn = cx.node().uptime().div_duration_f64(STORE_CHECK_INTERVAL) as usize;
@@ -116,31 +108,30 @@ impl DistributedSupervisor {
         Ok(())
     }
 
-    /// Returns a future that compares this node's store with those of the running hosts. If one of
-    /// them has the wrong store, its servers have ended before the program calls them.
+    /// Returns a future that compares this node's store with those of the running hosts, and looks
+    /// for another cluster in it. If the other nodes and the store answer in time, the wrong servers
+    /// have ended before the program calls them. Otherwise the checks continue after the start.
     pub(super) fn compare_at_start(
         &self,
         cx: &Context<Self>,
     ) -> impl Future<Output = Result<(), ExitReason>> + use<> {
-        let store = self
-            .servers
-            .store()
-            .filter(|_| self.hosts.own_store.is_some());
-        let (store, name) = (store.cloned(), Arc::clone(&self.name));
-        let mut comparisons = Vec::new();
-        if let Some(store) = &store {
-            store.add_host(&self.name, self.servers.states());
+        let name = Arc::clone(&self.name);
+        let checks = self.durable_store().map(|store| {
+            let states = self.servers.states().into();
+            let added = store.add_host(cx.node(), cx.pid(), Arc::clone(&name), states);
             let compare = |other| self.compare_stores(store, other, cx);
-            comparisons.extend(self.hosts.nodes().map(compare));
-        }
+            let comparisons: Vec<_> = self.hosts.nodes().map(compare).collect();
+            (store.clone(), added, comparisons)
+        });
         async move {
+            let Some((store, added, comparisons)) = checks else {
+                return Ok(());
+            };
+            added.await;
             for compared in comparisons {
                 compared.await.map_err(ExitReason::error)?;
             }
-            let Some(store) = store else { return Ok(()) };
-            store.check_not_lost(&name).map_err(ExitReason::error)?;
-            let checked = Box::pin(store.check_other_clusters(&name)).await;
-            checked.map_err(ExitReason::error)
+            store.check_host(&name).map_err(ExitReason::error)
         }
     }
 
@@ -151,22 +142,11 @@ impl DistributedSupervisor {
             .filter(|_| !self.hosts.has_other_store(node))
     }
 
-    fn choose_store(&self, other: Creation) -> Option<Choice> {
-        let states = match self.servers.store()? {
-            store if store.had_states() => States::Found,
-            store if store.has_states() => States::New,
-            _empty => States::None,
-        };
-        self.hosts.choose_store(states, other)
-    }
-
-    /// Stops the host on `other`, if it is of an old release and its store has lost.
-    fn overrule(&self, other: Creation, cx: &Context<Self>) {
-        if let Some(own) = &self.hosts.own_store
-            && self.choose_store(other) == Some(Choice::Own)
-        {
-            self.send(other, Content::Store(own.overruling()), cx);
-        }
+    /// Returns this node's store, if the host has durable servers.
+    fn durable_store(&self) -> Option<&Store> {
+        self.servers
+            .store()
+            .filter(|_| self.hosts.own_store.is_some())
     }
 
     /// Compares the stores of this node and of `other` in a task, which ends after a time-out.
@@ -179,7 +159,7 @@ impl DistributedSupervisor {
 }
 
 /// Describes the store of `servers`. Returns `None` unless some of them are durable.
-pub(super) fn store_of_servers(servers: &dyn Servers, node: &LocalNode) -> Option<HostStore> {
+pub(super) fn store_of_servers(servers: &dyn Servers) -> Option<HostStore> {
     let backend = servers.store()?.backend();
     let with_format = |item: ItemId| servers.format(&item).map(|format| (item, format));
     let formats = servers
@@ -187,10 +167,5 @@ pub(super) fn store_of_servers(servers: &dyn Servers, node: &LocalNode) -> Optio
         .into_iter()
         .filter_map(with_format)
         .collect();
-    HostStore::new(
-        backend.id(),
-        backend.is_shared(),
-        node.wall_clock(),
-        formats,
-    )
+    HostStore::new(backend.id(), formats)
 }
