@@ -17,6 +17,11 @@ impl TestControl {
     }
 
     #[expect(clippy::unused_self, reason = "the version for tests uses it")]
+    pub(crate) const fn is_killed(&self) -> bool {
+        false
+    }
+
+    #[expect(clippy::unused_self, reason = "the version for tests uses it")]
     pub(crate) fn wrap<F>(self, future: F) -> F {
         future
     }

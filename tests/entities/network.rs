@@ -203,6 +203,9 @@ async fn a_reference_from_another_node_uses_the_network() {
     );
     assert_eq!(net.run_on("a", log.numbers()).await, Ok(vec![]));
     assert_eq!(log.numbers().await, Ok(vec![]));
+    net.kill("a");
+    let call = tokio::time::timeout(secs(60), log.numbers()).await;
+    assert!(call.expect("the call ends").is_err());
 }
 
 #[tokio::test(start_paused = true)]

@@ -236,7 +236,8 @@ pub fn is_across_test_network<'a>(target: impl FnOnce() -> &'a LocalNode) -> boo
     let check = |scope: &Scope| match scope {
         Scope::Process(process) => is_other(process.node()),
         Scope::Node(node) => is_other(node),
-        Scope::None => false,
+        // A killed node would neither answer a call nor let it time out.
+        Scope::None => target.test_control().is_killed(),
     };
     is_simulated(target) && CURRENT.try_with(|it| check(&it.borrow().scope)) == Ok(true)
 }

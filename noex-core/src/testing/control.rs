@@ -158,6 +158,10 @@ impl TestControl {
         self.0.is_some()
     }
 
+    pub(crate) fn is_killed(&self) -> bool {
+        (self.0.as_ref()).is_some_and(|it| it.state.lock().condition == Condition::Killed)
+    }
+
     /// Returns a future that only runs while the node runs.
     pub(crate) fn wrap<F>(self, future: F) -> Controlled<F> {
         Controlled {
