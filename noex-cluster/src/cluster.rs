@@ -196,22 +196,30 @@ impl Cluster {
     /// If this is called outside a tokio runtime.
     #[must_use]
     pub fn alone(node: &LocalNode) -> Self {
-        let limits = Limits {
-            message_size_max: 0,
-            queue_size_max: 0,
-            memory_budget: 0,
-            silence_max: Duration::MAX,
-        };
-        let router = ClusterRouter::new(node.creation(), limits);
-        let view = Arc::new(View::new(Arc::new(router)));
+        let view = Self::view_without_network(node);
         view.enter(Status::Running);
         Self::new(node, view, Handle::current(), now(), None, None)
     }
 
     /// Returns the cluster of a node in a simulated network.
     #[cfg(feature = "testing")]
-    pub(crate) fn simulated(node: &LocalNode, view: Arc<View>, thread: Thread) -> Self {
+    pub(crate) fn in_test_network(node: &LocalNode, view: Arc<View>, thread: Thread) -> Self {
         Self::new(node, view, Handle::current(), now(), Some(thread), None)
+    }
+
+    /// Returns the cluster of a node without a network, and a handle through which a test reports
+    /// changes to it.
+    ///
+    /// # Panics
+    /// If this is called outside a tokio runtime.
+    #[cfg(feature = "testing")]
+    #[deprecated = "use `noex::testing::cluster`"]
+    #[must_use]
+    pub fn simulated(node: &LocalNode) -> (Self, crate::testing::TestMembership) {
+        let view = Self::view_without_network(node);
+        let membership = crate::testing::TestMembership::new(node, Arc::clone(&view));
+        let cluster = Self::new(node, view, Handle::current(), now(), None, None);
+        (cluster, membership)
     }
 
     /// Makes this node ignore the flow control windows that `peer` has granted it. Used to test how
@@ -222,6 +230,17 @@ impl Cluster {
         if let Ok(queue) = self.0.view.router.queue_of(peer) {
             queue.resize_windows(usize::MAX);
         }
+    }
+
+    fn view_without_network(node: &LocalNode) -> Arc<View> {
+        let limits = Limits {
+            message_size_max: 0,
+            queue_size_max: 0,
+            memory_budget: 0,
+            silence_max: Duration::MAX,
+        };
+        let router = ClusterRouter::new(node.creation(), limits);
+        Arc::new(View::new(Arc::new(router)))
     }
 
     fn new(

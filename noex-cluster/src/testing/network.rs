@@ -157,7 +157,7 @@ impl Network {
         let drive = Arc::clone(&self.shared).drive(node.clone(), Arc::clone(&view), commands, end);
         // The task ends when the node leaves, or when its `Cluster` is dropped.
         drop(task::spawn(node, drive));
-        let cluster = Cluster::simulated(node, Arc::clone(&view), thread);
+        let cluster = Cluster::in_test_network(node, Arc::clone(&view), thread);
         if !is_first {
             let joined = async {
                 while !matches!(events.next().await, Some(Ok(ClusterEvent::NodeUp(_)))) {}
