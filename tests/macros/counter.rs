@@ -150,6 +150,8 @@ async fn names_and_references_of_another_node_are_called_alike() {
         let _inside = b.enter();
         let elsewhere = ServerRef::<Counter>::from_pid(counter.pid());
         exercise(elsewhere).await;
+        let holder = Global("counter").wait_for_holder().await;
+        assert_eq!(holder.ok(), Some(counter.pid()));
         Counter::cast(Global("counter"), CounterCast::Add { by: 40 }).expect("queued");
         exercise(Global("counter")).await;
     }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use noex::prelude::*;
 
 use crate::probe::{Probe, ProbeCall, ProbeCast};
@@ -60,9 +61,11 @@ async fn no_message_is_lost_or_overtaken_while_sessions_are_closed_again_and_aga
     let node = sparse.node.clone();
     let _inside = node.enter();
     let pids = sparse.pids();
-    let mut sent = 0;
+    let (all, mut sent) = (sparse.others.len(), 0);
+    // If the nodes have started slowly, the first sessions are already closed.
+    let opened = pids.iter().map(|pid| Probe::call(*pid, ProbeCall::Where));
+    assert!(join_all(opened).await.iter().all(Result::is_ok));
     for _ in 0..ROUNDS {
-        let all = sparse.others.len();
         eventually("all have a session", async || sparse.sessions() == all).await;
         // All idle sessions are closed at about the same time. Send while that is going on.
         while sparse.sessions() == all {
