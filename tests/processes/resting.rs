@@ -62,11 +62,16 @@ async fn no_message_is_lost_or_overtaken_while_sessions_are_closed_again_and_aga
     let _inside = node.enter();
     let pids = sparse.pids();
     let (all, mut sent) = (sparse.others.len(), 0);
-    // If the nodes have started slowly, the first sessions are already closed.
-    let opened = pids.iter().map(|pid| Probe::call(*pid, ProbeCall::Where));
-    assert!(join_all(opened).await.iter().all(Result::is_ok));
     for _ in 0..ROUNDS {
-        eventually("all have a session", async || sparse.sessions() == all).await;
+        // A peer can close its session just after the last cast, so open the sessions with calls.
+        eventually("all have a session", async || {
+            let calls = pids.iter().map(|pid| Probe::call(*pid, ProbeCall::Where));
+            for reply in join_all(calls).await {
+                reply.unwrap();
+            }
+            sparse.sessions() == all
+        })
+        .await;
         // All idle sessions are closed at about the same time. Send while that is going on.
         while sparse.sessions() == all {
             tokio::task::yield_now().await;
