@@ -352,7 +352,7 @@ impl Contest {
         })
     }
 
-    /// Ends the servers of the subject for good. Returns their pids.
+    /// Ends the servers of the subject, and refuses them until the node restarts. Returns their pids.
     fn refuse(&self, refusal: Refusal) -> Vec<Pid> {
         let subjects = &self.store.comparisons.subjects;
         let is_new = subjects

@@ -54,7 +54,7 @@ pub(crate) struct Placement {
 pub(super) struct Host {
     pub(super) seed: Seed,
     pub(super) items: Option<BTreeSet<ItemId>>,
-    /// The items whose state this host has reported that it can't decode.
+    /// The items for which this host has already reported a state that it can't decode.
     pub(super) refused: BTreeSet<ItemId>,
 }
 
