@@ -1,9 +1,9 @@
 //! Sessions with an AI agent. Each session is a durable entity, and its transcript is its log,
 //! which browsers follow as server-sent events. A stub plays the model.
 //!
-//! Run `cargo run --example agents --features store`, open <http://localhost:3000>, and send
-//! `count to 500`. Stop the program with Ctrl+C or `kill -9`, and start it again. The answer
-//! continues after its last stored token. The data is in the file `agents.redb`.
+//! Run `cargo run --example agents`, open <http://localhost:3000>, and send `count to 500`. Stop
+//! the program with Ctrl+C or `kill -9`, and start it again. The answer continues after its last
+//! stored token. The data is in the file `agents.redb`.
 //!
 //! For a cluster, run each of these nodes in a terminal of its own:
 //!

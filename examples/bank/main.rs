@@ -2,7 +2,7 @@
 //! is a durable entity, and each node serves all accounts. Its data is in the file `bank.redb`:
 //!
 //! ```sh
-//! cargo run --example bank --features store
+//! cargo run --example bank
 //! ```
 //!
 //! `README.md` has the requests, and the commands for three nodes with PostgreSQL.

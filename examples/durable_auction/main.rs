@@ -2,7 +2,7 @@
 //! ends five minutes after its first bid. Start it, and open <http://localhost:3000>:
 //!
 //! ```sh
-//! NOEX_STORE=file:auction.redb cargo run --example durable_auction --features store
+//! NOEX_STORE=file:auction.redb cargo run --example durable_auction
 //! ```
 //!
 //! For several nodes, use `--features postgres`, and give each the same `NOEX_STORE=postgres://…`.

@@ -3,9 +3,9 @@
 //!
 //! ```sh
 //! export NOEX_SEEDS=127.0.0.1:4401
-//! NOEX_NAME=orders NOEX_PORT=4401 cargo run --example traces --features store
-//! NOEX_NAME=stock NOEX_PORT=4402 cargo run --example traces --features store
-//! NOEX_NAME=web NOEX_PORT=4403 cargo run --example traces --features store
+//! NOEX_NAME=orders NOEX_PORT=4401 cargo run --example traces
+//! NOEX_NAME=stock NOEX_PORT=4402 cargo run --example traces
+//! NOEX_NAME=web NOEX_PORT=4403 cargo run --example traces
 //! curl -X POST -H 'x-tenant: acme' localhost:3000/orders/7
 //! ```
 
