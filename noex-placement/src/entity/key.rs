@@ -136,7 +136,7 @@ fn slot_of(key: &[u8]) -> u16 {
 }
 
 /// Like [`slot_of`], but caches the slots of recently used keys. Computing the BLAKE3 hash every
-/// time would make a call to a busy entity take a third longer.
+/// time would be a large part of the cost of a call to a busy entity.
 #[inline]
 fn cached_slot_of(key: &[u8]) -> u16 {
     thread_local! {
