@@ -11,7 +11,7 @@ use crate::exit::ExitReason;
 use crate::id::{Creation, MonitorRef, Pid, TimerRef};
 use crate::node::PeerEvent;
 
-/// An item in the mailbox of a process. Items are received in the order in which they were sent.
+/// An item in the mailbox of a process. Items are received in the order in which they arrived.
 #[derive(Debug)]
 #[expect(
     clippy::exhaustive_enums,

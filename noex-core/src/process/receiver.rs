@@ -66,7 +66,7 @@ impl<M: Send + 'static> Receiver<M> {
         (self.process, self.inbox)
     }
 
-    /// Receives the next item. Items are received in the order in which they were sent.
+    /// Receives the next item. Items are received in the order in which they arrived.
     ///
     /// # Cancel safety
     /// No message is lost if the future is dropped.
