@@ -2,7 +2,7 @@
 //!
 //! A server with `#[noex::server(durable, protocol = "…")]` keeps its state in the *store* of its
 //! node. Its replies and casts are sent only after the state is stored, so a change that a reply
-//! has confirmed is never lost.
+//! has confirmed survives a crash of every node.
 //!
 //! | store | feature | for |
 //! |---|---|---|

@@ -262,6 +262,7 @@ pub trait GenServer: Sized + Send + 'static {
     /// # Delivery
     /// At most once. After an error the server may have handled the request, unless
     /// [`CallError::is_not_executed`](noex_core::CallError::is_not_executed) returns `true`.
+    /// For order and loss, see "Delivery guarantees" in `noex::guide`.
     ///
     /// # Cancel safety
     /// Dropping the future cancels the call. The server skips the request if it is still queued.
@@ -296,7 +297,8 @@ pub trait GenServer: Sized + Send + 'static {
     ///
     /// # Delivery
     /// At most once. `Ok` means that the message was queued, not that it was handled. Messages that
-    /// the same process sends during the wait are queued before this one.
+    /// the same process sends during the wait are queued before this one. For order and loss, see
+    /// "Delivery guarantees" in `noex::guide`.
     ///
     /// # Errors
     /// The future returns a [`CastError`] if the message was not queued. The error contains the

@@ -1,6 +1,6 @@
 //! `Deadlines`: ends the calls of a node that time out.
 //!
-//! A timer for each call would cost several times as much as the call itself, and reading the clock
+//! A timer for each call would cost more than the call itself, and reading the clock
 //! is expensive as well. Instead, a call only stores its time-out in its reply cell. One task, the
 //! sweep, checks the cells every [`TICK`] while calls are made. It sets the deadlines of new calls,
 //! and wakes the callers of those that have timed out.

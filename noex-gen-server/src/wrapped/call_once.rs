@@ -24,7 +24,7 @@ use crate::{Call, Dest, GenServer};
 /// # Delivery
 /// The state changes once, with everything else in its commit. A handler that has not reached its
 /// commit runs again, with its calls and HTTP requests. A repeat can arrive after messages that the
-/// caller has sent while it was waiting.
+/// caller has sent while it was waiting. See "Delivery guarantees" in `noex::guide`.
 ///
 /// The call is encoded even if the server is on the same node, and can't contain the reply handle of
 /// another call.

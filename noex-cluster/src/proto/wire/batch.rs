@@ -43,7 +43,7 @@ impl Batch {
     }
 }
 
-/// Appends bytes in steps of 2 KiB. For larger copies, glibc uses `rep movsb`, which is 20 times
+/// Appends bytes in steps of 2 KiB. For larger copies, glibc uses `rep movsb`, which is much
 /// slower on some AMD processors if the alignments of source and destination differ by only a few
 /// bytes, such as the size of a header.
 pub(crate) fn put_large(out: &mut BytesMut, mut bytes: impl Buf) {

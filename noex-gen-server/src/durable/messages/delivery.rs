@@ -28,7 +28,7 @@ impl<S: GenServer> Context<S> {
     /// # Delivery
     /// The message is stored if and only if the sender's state is, and it changes the receiver's
     /// state exactly once. Messages from one server to another keep their order. They have no order
-    /// with calls and plain casts.
+    /// with calls and plain casts. See "Delivery guarantees" in `noex::guide`.
     ///
     /// The receiver's handler runs again if its node crashes before its first commit. If it panics,
     /// or the message can't be decoded, the message is retried after a delay that doubles from 1 s
