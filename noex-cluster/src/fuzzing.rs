@@ -311,7 +311,7 @@ impl Lane {
         match kind {
             129 => self.mailbox.clear(),
             130 => self.waiting.clear(),
-            131 => self.queue.take(&mut Batch::default()),
+            131 => _ = self.queue.take(&mut Batch::default()),
             144 => self.finish_transfer()?,
             145 => self.serve(0),
             146 => self.serve(1 << 20),

@@ -2,6 +2,7 @@
 //! after it.
 
 use std::io;
+use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,8 +26,8 @@ use crate::proto::handshake::{
 };
 use crate::proto::wire::{Batch, Frame, FrameReader, WireError};
 
-/// The buffer space that is reserved for each read. Twice as much is reserved if the previous read
-/// left an incomplete record, which is a sign of heavy traffic.
+/// The buffer space that is reserved for each read. Four times as much is reserved if the previous
+/// read left an incomplete record, which is a sign of heavy traffic.
 const READ_SIZE: usize = 64 << 10;
 
 /// The approximate size of one socket write. A larger batch is encrypted and written in several
@@ -270,7 +271,7 @@ impl SecureReader {
             self.plain = BytesMut::new();
         }
         let is_busy = !self.wire.is_empty();
-        self.wire.reserve(READ_SIZE << u8::from(is_busy));
+        self.wire.reserve(READ_SIZE * if is_busy { 4 } else { 1 });
         if self.half.read_buf(&mut self.wire).await? == 0 {
             if !self.ending.is_expected() {
                 let Origin { node, address, .. } = &self.origin;
@@ -367,22 +368,18 @@ impl Origin {
 }
 
 impl SecureWriter {
-    /// Limits the bytes in the kernel's socket buffers, because a small signal can't overtake data
-    /// that is already there. The receive buffer is only limited if the peer is on the same host. A
-    /// longer path needs a large one to be used fully, so the kernel chooses its size.
-    pub(super) fn limit_socket_buffers(&self) {
-        let socket = SockRef::from(self.half.as_ref());
-        #[cfg(any(target_os = "linux", target_os = "android"))]
-        if let Err(error) = socket.set_tcp_notsent_lowat(128 << 10) {
+    /// Limits the unsent bytes in the kernel, because a small signal can't overtake them.
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    pub(super) fn limit_unsent_bytes(&self) {
+        if let Err(error) = SockRef::from(self.half.as_ref()).set_tcp_notsent_lowat(128 << 10) {
             tracing::debug!(%error, "TCP_NOTSENT_LOWAT not set");
         }
-        // Linux doubles the size of the receive buffer, to have room for its own data.
-        if let (Ok(own), Ok(peer)) = (self.half.local_addr(), self.half.peer_addr())
-            && (own.ip() == peer.ip() || peer.ip().is_loopback())
-            && let Err(error) = socket.set_recv_buffer_size(160 << 10)
-        {
-            tracing::debug!(%error, "SO_RCVBUF not set");
-        }
+    }
+
+    /// Returns `true` if the socket has bytes to read, or was closed by the peer.
+    pub(super) fn has_input(&self) -> bool {
+        let socket = SockRef::from(self.half.as_ref());
+        socket.peek(&mut [MaybeUninit::uninit()]).is_ok()
     }
 
     /// Encrypts and writes whole frames.

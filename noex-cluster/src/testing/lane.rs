@@ -112,7 +112,7 @@ impl LaneContext {
                     }
                     continue;
                 }
-                Work::Write | Work::WriteNow | Work::WriteSoon => queue.take(&mut batch),
+                Work::Write | Work::WriteNow | Work::WriteSoon => _ = queue.take(&mut batch),
                 Work::End => encode_frame(&Frame::LaneEnd, queue.ends, &mut batch.tail)
                     .expect("the frame has no content"),
             }

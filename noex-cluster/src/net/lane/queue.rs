@@ -98,6 +98,16 @@ impl SinceWrite {
     fn is_complete(&self) -> bool {
         self.has_paused || (1..=self.queued).contains(&self.received)
     }
+
+    /// Returns how many of the queued signals probably answer a received one. It is 0 if a sender
+    /// has paused, because that sender must run right after the write.
+    fn answers(&self) -> u64 {
+        if self.has_paused {
+            0
+        } else {
+            self.received.min(self.queued)
+        }
+    }
 }
 
 /// What the writer has to do next.
@@ -366,18 +376,19 @@ impl LaneQueue {
         self.returns.wake.notified().await;
     }
 
-    /// Appends the frames for the next write to `out`.
-    pub(crate) fn take(&self, out: &mut Batch) {
+    /// Appends the frames for the next write to `out`. Returns how many of them probably answer
+    /// a signal of the peer.
+    pub(crate) fn take(&self, out: &mut Batch) -> u64 {
         let before = out.size();
         self.returns
             .take(self.limits.message_size_max, &mut out.tail);
         let mut state = self.state.lock();
         state.scheduler.take(out);
-        state.since_write = SinceWrite::default();
         state.sent_bytes += (out.size() - before) as u64;
         if state.scheduler.load().replies <= self.congested_size() / 2 {
             self.returns.set_congested(false);
         }
+        std::mem::take(&mut state.since_write).answers()
     }
 
     fn admit_waiting(&self, mut guard: MutexGuard<'_, State>) {

@@ -1,93 +1,144 @@
-//! `Spinner`: keeps the reader's thread awake while the peer's next signal is about to arrive.
+//! `Spinner`: keeps a thread awake while the answer of a nearby peer is about to arrive.
 //!
 //! A thread that waits for a socket goes to sleep, and waking it can take longer than a whole round
-//! trip to a nearby node. So after a single signal, such as a call or its reply, the reader keeps
-//! yielding for a moment. The runtime runs other tasks and checks its sockets in the meantime.
+//! trip on one host. So after the writer has answered the peer, it watches the socket for a moment.
+//! It does not yield in that time, because tokio wakes a second worker for each yield.
 
-use std::pin::pin;
+use std::time::Duration;
 
-use tokio::task::yield_now;
+use tokio::runtime::RuntimeMetrics;
 
-/// How often the reader yields before it lets its thread sleep. That takes about 50 µs.
-const SPINS: u32 = 50;
+use crate::net::clock::now;
 
-/// Limits the back-off: the reader spins in at least one of 2^8 waits.
-const DOUBLINGS_MAX: u32 = 8;
+/// How long a spin lasts, about as long as it takes to sleep and wake up. Each signal of the write
+/// adds a microsecond, in which the peer handles it, up to the same time again.
+const SPIN_TIME: Duration = Duration::from_micros(50);
 
-/// Decides whether the reader spins. If the data does not arrive in time, the reader spins more and
-/// more rarely, so that a peer with long gaps between its signals costs next to no processor time.
+/// How many successful spins make up for one in vain. Unrelated signals also arrive during a spin,
+/// and must not keep the writer spinning for a distant peer.
+const MISS_WEIGHT: u32 = 8;
+
+/// Limits the back-off: the writer spins after at least one of 2^9 writes.
+const DOUBLINGS_MAX: u32 = 9;
+
+/// Decides whether the writer spins. If the answers come too late, it spins more and more rarely,
+/// so that a distant or quiet peer costs next to no processor time.
 #[derive(Debug, Default)]
 pub(super) struct Spinner {
-    /// How many spins in a row were in vain.
-    misses: u32,
-    /// How many waits pass without spinning before the next attempt.
+    /// How many successful spins it takes to make up for the misses.
+    debt: u32,
+    /// How many writes pass without a spin before the next attempt.
     skips: u32,
 }
 
 impl Spinner {
-    /// Waits for `read`. `signals` is the number of signals that the previous read delivered.
-    pub(super) async fn wait<T>(&mut self, signals: usize, read: impl Future<Output = T>) -> T {
-        if signals != 1 {
-            return read.await;
-        }
+    /// Blocks for a moment after a write of `signals`, until `has_arrived` returns `true`. Returns
+    /// at once if no other worker is idle, because ready tasks would then have to wait.
+    pub(super) fn spin(
+        &mut self,
+        signals: u64,
+        is_idle: impl FnOnce() -> bool,
+        has_arrived: impl Fn() -> bool,
+    ) {
         if self.skips > 0 {
             self.skips -= 1;
-            return read.await;
+            return;
         }
-        let mut read = pin!(read);
-        tokio::select! {
-            biased;
-            data = &mut read => {
-                self.misses = 0;
-                return data;
+        // An answer that is already there says nothing about spinning. It is typical of a peer that
+        // shares this core, and so can only run while this thread does not.
+        if !is_idle() || has_arrived() {
+            return;
+        }
+        let end = now() + SPIN_TIME + SPIN_TIME.min(Duration::from_micros(signals));
+        while !has_arrived() {
+            if now() >= end {
+                // The first miss causes no back-off, because the peer may only have been delayed.
+                self.skips = (1 << (self.debt / MISS_WEIGHT)) - 1;
+                self.debt = (self.debt + MISS_WEIGHT).min(DOUBLINGS_MAX * MISS_WEIGHT);
+                return;
             }
-            () = spin() => {}
         }
-        // The first miss causes no back-off, because the peer may only have been asleep.
-        self.skips = (1 << self.misses) - 1;
-        self.misses = DOUBLINGS_MAX.min(self.misses + 1);
-        read.await
+        self.debt = self.debt.saturating_sub(1);
     }
 }
 
-async fn spin() {
-    for _ in 0..SPINS {
-        yield_now().await;
-    }
+/// Returns `true` if a worker of a runtime sleeps. The calling worker does not, so this is `false`
+/// for a runtime with one thread.
+pub(super) fn has_idle_worker(runtime: &RuntimeMetrics) -> bool {
+    let workers = runtime.num_workers();
+    workers > 1 && (0..workers).any(|it| runtime.worker_park_unpark_count(it) % 2 == 1)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::future::poll_fn;
-    use std::time::Duration;
+    use std::cell::Cell;
+    use std::sync::Barrier;
 
-    use tokio::time::sleep;
+    use tokio::runtime::Handle;
 
     use super::*;
 
-    /// Waits for data that arrives late, and returns whether the reader has spun.
-    async fn spins(spinner: &mut Spinner, signals: usize) -> bool {
-        let (mut late, mut polls) = (pin!(sleep(Duration::from_secs(1))), 0);
-        let read = poll_fn(|cx| {
-            polls += 1;
-            late.as_mut().poll(cx)
-        });
-        spinner.wait(signals, read).await;
-        polls > SPINS
+    const AT_ONCE: u64 = 0;
+    const SOON: u64 = 1;
+    const NEVER: u64 = u64::MAX;
+
+    /// Returns whether the writer spins for an answer that it `misses` this many times.
+    fn spins(spinner: &mut Spinner, is_idle: bool, misses: u64) -> bool {
+        let looks = Cell::new(0);
+        let look = || looks.replace(looks.get() + 1) >= misses;
+        spinner.spin(1, || is_idle, look);
+        looks.get() > 1
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn the_reader_rarely_spins_for_a_slow_peer_until_the_peer_is_fast_again() {
+    #[test]
+    fn the_writer_rarely_spins_for_a_slow_peer_until_the_peer_is_fast_again() {
         let mut spinner = Spinner::default();
-        assert!(!spins(&mut spinner, 2).await);
-        let mut count = 0;
-        for _ in 0..1_000 {
-            count += u32::from(spins(&mut spinner, 1).await);
+        let mut count = |writes: u32, misses| {
+            let spun = (0..writes).filter(|_| spins(&mut spinner, true, misses));
+            u32::try_from(spun.count()).unwrap()
+        };
+        assert_eq!(count(3 << DOUBLINGS_MAX, NEVER), DOUBLINGS_MAX + 3);
+        count(1 << DOUBLINGS_MAX, AT_ONCE);
+        assert_eq!(count(100, NEVER), 1);
+        count(1 << DOUBLINGS_MAX, SOON);
+        assert_eq!(count(100, SOON), 100);
+    }
+
+    #[test]
+    fn the_writer_rarely_spins_if_only_some_answers_come_in_time() {
+        let (mut spinner, mut count) = (Spinner::default(), 0);
+        for _ in 0..100_000 {
+            let misses = if count % 4 == 0 { NEVER } else { SOON };
+            count += u32::from(spins(&mut spinner, true, misses));
         }
-        assert_eq!(count, DOUBLINGS_MAX + 3);
-        for _ in 0..1 << DOUBLINGS_MAX {
-            spinner.wait(1, yield_now()).await;
+        assert!(count < 1_000, "{count}");
+    }
+
+    #[test]
+    fn the_writer_does_not_spin_without_an_idle_worker() {
+        assert!(!spins(&mut Spinner::default(), false, SOON));
+    }
+
+    #[tokio::test]
+    async fn a_runtime_with_one_thread_has_no_idle_worker() {
+        assert!(!has_idle_worker(&Handle::current().metrics()));
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_worker_is_idle_until_all_of_them_run_tasks() {
+        static BOTH: Barrier = Barrier::new(2);
+        let runtime = Handle::current();
+        while !has_idle_worker(&runtime.metrics()) {
+            std::thread::yield_now();
         }
-        assert!(spins(&mut spinner, 1).await);
+        let look = || async {
+            BOTH.wait();
+            let is_idle = has_idle_worker(&Handle::current().metrics());
+            BOTH.wait();
+            is_idle
+        };
+        for task in [look(), look()].map(|it| noex_core::task::spawn_on(&runtime, it)) {
+            assert!(!task.await.unwrap());
+        }
     }
 }

@@ -16,7 +16,7 @@ use super::deliver::{Gate, deliver};
 use super::inflow::Inflow;
 use super::queue::{LaneQueue, Work};
 use super::shortage::report_shortages;
-use super::spinner::Spinner;
+use super::spinner::{Spinner, has_idle_worker};
 use crate::net::driver_event::DriverEvent;
 use crate::net::session::AbortOnDrop;
 use crate::net::stream::{SecureReader, SecureStream, SecureWriter, StreamError};
@@ -24,7 +24,7 @@ use crate::proto::membership::{SessionId, Stream};
 use crate::proto::wire::{Batch, Frame, SessionEnds, encode_frame};
 
 /// The reader lets other tasks run after it has read this many bytes.
-const READ_SLICE: u64 = 128 << 10;
+const READ_SLICE: u64 = 256 << 10;
 
 /// How long the writer delays returned credit, so that it can share a write with other frames.
 const CREDIT_DELAY: Duration = Duration::from_millis(1);
@@ -83,7 +83,8 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
     let _reports = AbortOnDrop(spawn_on(&Handle::current(), reports));
     let ended = match stream.move_to_current_runtime() {
         Ok(SecureStream { reader, writer }) => {
-            writer.limit_socket_buffers();
+            #[cfg(any(target_os = "linux", target_os = "android"))]
+            writer.limit_unsent_bytes();
             let mut inflow = Inflow::open(Arc::clone(&queue));
             let mut writing = Writing::start(writer, &queue, context.ends);
             let reading = read_to_end(reader, &mut inflow, &gate, &queue, &context);
@@ -154,7 +155,8 @@ async fn write(
     queue: Arc<LaneQueue>,
     ends: SessionEnds,
 ) -> io::Result<()> {
-    let mut batch = Batch::default();
+    let (mut batch, mut spinner) = (Batch::default(), Spinner::default());
+    let runtime = Handle::current().metrics();
     loop {
         match queue.work() {
             Work::WriteNow => {}
@@ -177,8 +179,13 @@ async fn write(
                 return Ok(());
             }
         }
-        queue.take(&mut batch);
+        let answers = queue.take(&mut batch);
         writer.write_batch(&mut batch).await?;
+        if answers > 0 {
+            // If another worker reads the answer first, the next signal is queued soon after.
+            let has_arrived = || writer.has_input() || queue.work() != Work::Wait;
+            spinner.spin(answers, || has_idle_worker(&runtime), has_arrived);
+        }
     }
 }
 
@@ -197,7 +204,6 @@ async fn read_to_end(
     context: &LaneContext,
 ) -> Result<(), StreamError> {
     let mut yield_at = READ_SLICE;
-    let mut spinner = Spinner::default();
     loop {
         let Some(signals) = deliver(
             &mut reader,
@@ -216,7 +222,7 @@ async fn read_to_end(
             yield_at = reader.received_bytes + READ_SLICE;
             yield_now().await;
         }
-        if !spinner.wait(signals, reader.fill()).await? {
+        if !reader.fill().await? {
             return Err(StreamError::Closed);
         }
     }
