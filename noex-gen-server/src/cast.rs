@@ -91,18 +91,25 @@ pub(crate) fn push<S: GenServer>(
     process: &Process<Request<S>>,
     message: S::Cast,
 ) -> Result<(), CastError<S::Cast>> {
-    let mailbox = process.mailbox();
-    let pushed = match TraceContext::current() {
-        None => mailbox.push_with(|| Request::Cast(message)),
-        trace => Request::cast(message, trace).push_traced(mailbox),
-    };
-    pushed.map_err(|refused| match refused {
+    push_request(process, message).map_err(|refused| match refused {
         PushError::Full(request) => {
             S::COUNT_REFUSED_CAST();
             CastError::Full(into_cast(request))
         }
         PushError::Closed(request) => CastError::NoProcess(into_cast(request)),
     })
+}
+
+#[inline(always)]
+fn push_request<S: GenServer>(
+    process: &Process<Request<S>>,
+    message: S::Cast,
+) -> Result<(), PushError<Request<S>>> {
+    let mailbox = process.mailbox();
+    match TraceContext::current() {
+        None => mailbox.push_with(|| Request::Cast(message)),
+        trace => Request::cast(message, trace).push_traced(mailbox),
+    }
 }
 
 #[inline]
@@ -223,6 +230,22 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
                 return Poll::Ready(Err(cause));
             }
             self.wait = Wait::retry();
+        }
+    }
+
+    /// The fast path, for a local server that has room. Returns `true` if the cast is queued.
+    #[inline]
+    fn try_push(&mut self) -> bool {
+        let (Wait::Nothing, Some(process)) = (&self.wait, self.to.as_local()) else {
+            return false;
+        };
+        let message = self.message.take().expect("the cast is not finished");
+        match push_request(process, message) {
+            Ok(()) => true,
+            Err(PushError::Full(request) | PushError::Closed(request)) => {
+                self.message = Some(into_cast(request));
+                false
+            }
         }
     }
 
@@ -397,6 +420,8 @@ impl<S: GenServer, D: Dest<S>> Future for CastWait<S, D> {
         let this = self.get_mut();
         let polled = if effects::are_held() {
             this.poll_held(cx)
+        } else if this.try_push() {
+            return Poll::Ready(Ok(()));
         } else {
             this.poll_queued(cx)
         };
