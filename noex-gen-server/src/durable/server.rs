@@ -1,6 +1,7 @@
 //! The life cycle of a durable server, and the methods of its context.
 
 use std::any::type_name;
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use noex_core::effects::Effects;
 use noex_core::process::{Contained, DroppedReplies, Receiver};
 use noex_core::{ExitReason, LocalNode, NameError, NodeLocal, Pid, effects};
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::history_start::{Found, has_history};
@@ -310,9 +312,12 @@ async fn compare_with_holder(node: &LocalNode, error: &NameError, name: Option<A
     }
 }
 
+/// Returns the key of a state. Keys share their kind, which saves memory and speeds up comparisons.
 fn key_of<S: GenServer>(place: &Place) -> Key {
+    static KINDS: Mutex<BTreeMap<&str, Arc<str>>> = Mutex::new(BTreeMap::new());
+    let (name, mut kinds) = (S::protocol(), KINDS.lock());
     Key {
-        kind: S::protocol().into(),
+        kind: Arc::clone(kinds.entry(name).or_insert_with(|| name.into())),
         key: place.key.clone(),
     }
 }

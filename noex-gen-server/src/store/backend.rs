@@ -6,6 +6,7 @@
     reason = "only noex-store uses them"
 )]
 
+use std::cmp::Ordering;
 use std::fmt::Debug;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -94,12 +95,30 @@ pub enum BackendError {
 }
 
 /// Identifies a row.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Key {
     /// The protocol name of the server.
     pub kind: Arc<str>,
     /// The key of the entity, or the name of the server.
     pub key: EncodedKey,
+}
+
+/// By kind, and then by key. All releases lock the rows of a batch in this order.
+impl Ord for Key {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        if Arc::ptr_eq(&self.kind, &other.kind) {
+            return self.key.cmp(&other.key);
+        }
+        (&self.kind, &self.key).cmp(&(&other.kind, &other.key))
+    }
+}
+
+impl PartialOrd for Key {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Key {

@@ -24,7 +24,7 @@ pub struct StoreStats {
     pub commits: u64,
     /// The number of rows that the transactions have written.
     pub rows: u64,
-    /// The total duration of the transactions, including retries.
+    /// The total duration of the transactions, including retries. Two of them can overlap.
     pub commit_time: Duration,
     /// Whether the node has a lease, and no request is being retried.
     pub is_available: bool,

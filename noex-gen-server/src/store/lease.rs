@@ -12,7 +12,6 @@ use std::time::Duration;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
-use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::backend::{Backend, BackendError, Commit, Key, Row, StoredRow};
@@ -70,8 +69,7 @@ struct KeyUse {
     writer: Option<Weak<dyn Writer>>,
 }
 
-type Waiter = (Arc<dyn Writer>, watch::Receiver<()>);
-type Write = (Commit, Waiter);
+pub(super) type Waiter = (Arc<dyn Writer>, watch::Receiver<()>);
 type Read = (Vec<Key>, oneshot::Sender<Vec<Option<StoredRow>>>);
 
 pub(crate) struct Lease {
@@ -79,10 +77,10 @@ pub(crate) struct Lease {
     /// When the lease began, by the wall clock.
     pub(super) since: Duration,
     pub(crate) node: LocalNode,
-    connection: Arc<Connection>,
+    pub(super) connection: Arc<Connection>,
     /// `None` after the lease has ended.
     state: Mutex<Option<State>>,
-    has_writes: Notify,
+    pub(super) has_writes: Notify,
     has_reads: Notify,
     pub(crate) reads: FurtherReads,
     /// The kinds of named servers that a task scans for messages.
@@ -104,13 +102,13 @@ pub(super) struct State {
     locked: BTreeMap<Key, KeyUse>,
     /// See [`Lease::settle`].
     pub(super) unsettled: BTreeSet<Key>,
-    writes: WriteQueue<Waiter>,
+    pub(super) writes: WriteQueue<Waiter>,
     reads: VecDeque<Read>,
     /// The time until which this node may rely on the lease. `None` if the lease needs no renewal.
     valid_until: Option<Instant>,
     watch: LeaseWatch,
     read_stall: Stall,
-    write_stall: Stall,
+    pub(super) write_stall: Stall,
 }
 
 impl State {
@@ -172,7 +170,7 @@ impl Lease {
             never = self.show_progress() => match never {},
             _lost = self.connection.on_lease_runtime(&self.node, renew) => {}
             _lost = self.read_forever() => {}
-            _lost = self.write_forever() => {}
+            () = Box::pin(self.write_forever()) => {}
             () = Box::pin(self.reads.run(self)) => {}
         }
     }
@@ -325,13 +323,13 @@ impl Lease {
         commit: Commit,
         writer: Arc<dyn Writer>,
     ) -> Result<u64, BackendError> {
-        let version = self.with(|state| {
-            state
-                .writes
-                .push(commit, (writer, self.unconfirmed.subscribe()))
-        });
-        self.has_writes.notify_one();
-        version.ok_or(BackendError::LeaseLost)
+        let waiter = (writer, self.unconfirmed.subscribe());
+        let queued = self.with(|state| (state.writes.push(commit, waiter), state.writes.is_due()));
+        let (version, is_due) = queued.ok_or(BackendError::LeaseLost)?;
+        if is_due {
+            self.has_writes.notify_one();
+        }
+        Ok(version)
     }
 
     pub(crate) async fn read(&self, key: Key) -> Result<Option<StoredRow>, BackendError> {
@@ -393,7 +391,7 @@ impl Lease {
     }
 
     /// Repeats a read or a write until its outcome is known, and records its failures in `stall`.
-    async fn retry<T, F>(
+    pub(super) async fn retry<T, F>(
         &self,
         stall: fn(&mut State) -> &mut Stall,
         request: impl Fn() -> F,
@@ -470,67 +468,6 @@ impl Lease {
             rows.extend(self.connection.backend.read(key).await?);
         }
         Ok(rows)
-    }
-
-    /// Sends one batch at a time. The rows that arrive meanwhile form the next one.
-    async fn write_forever(&self) -> Option<Infallible> {
-        let mut stored = Vec::new();
-        loop {
-            // Write the next batch while the previous one is confirmed, which sends the replies and
-            // casts that waited for it.
-            let (next, ()) = tokio::join!(biased; self.write_batch(), Self::confirm(stored));
-            stored = next?;
-        }
-    }
-
-    /// Waits for a batch, and writes it. Returns the rows that are stored, or `None` if the lease
-    /// is lost.
-    async fn write_batch(&self) -> Option<Vec<Write>> {
-        while self.with(|state| state.writes.is_empty())? {
-            self.has_writes.notified().await;
-        }
-        let mut batch = self.with(|state| state.writes.take_batch())?;
-        batch.retain(|(_, (writer, _))| !writer.has_failed());
-        let (mut parts, mut refused) = (vec![&batch[..]], BTreeMap::new());
-        while let Some(part) = parts.pop() {
-            let conflict = |key| (key, "the store has another version of it".to_owned());
-            match (self.commit(part).await, part) {
-                (Ok(keys), _) => refused.extend(keys.into_iter().map(conflict)),
-                (Err(BackendError::LeaseLost), _) => return None,
-                (Err(error), [(it, _)]) => {
-                    refused.extend([(it.row.key.clone(), error.to_string())]);
-                }
-                // Retry the halves to find the bad commit, so that only its server ends.
-                (Err(_), _) => parts.extend(part.chunks(part.len().div_ceil(2).max(1))),
-            }
-        }
-        for (Commit { row, .. }, (writer, _unconfirmed)) in
-            batch.extract_if(.., |(it, _)| refused.contains_key(&it.row.key))
-        {
-            writer.refused(&refused[&row.key]);
-        }
-        Some(batch)
-    }
-
-    async fn commit(&self, batch: &[Write]) -> Result<Vec<Key>, BackendError> {
-        let rows: Arc<[Commit]> = batch.iter().map(|(it, _)| it.clone()).collect();
-        let write = || {
-            self.connection
-                .backend
-                .write(self.number, Arc::clone(&rows))
-        };
-        let began = Instant::now();
-        let refused = self.retry(|it| &mut it.write_stall, write).await?;
-        self.connection.count_commit(rows.len(), began.elapsed());
-        Ok(refused)
-    }
-
-    async fn confirm(stored: Vec<Write>) {
-        for (Commit { row, .. }, (writer, _unconfirmed)) in stored {
-            writer.stored(row.version);
-            // Yield regularly, so that a large batch does not delay the reads or the next batch.
-            consume_budget().await;
-        }
     }
 }
 

@@ -14,6 +14,7 @@ mod lease;
 mod lease_watch;
 mod stall;
 mod write_queue;
+mod batches;
 mod unsettled;
 mod further_reads;
 mod message_scanner;

@@ -3,6 +3,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
@@ -13,12 +14,35 @@ const BATCH_ROWS: usize = 1_024;
 const BATCH_FURTHER_ROWS: usize = 8_192;
 const BATCH_BYTES: usize = 3 << 20;
 
-/// Commits in the order of their arrival, at most one for each key. Each has a writer `W`, which
-/// waits for the outcome of the write.
+/// The smallest batch that is sent while another one is being written.
+const SECOND_ROWS_MIN: usize = 16;
+
+/// A second batch is only sent while batches take less than this. It waits for the first, and a
+/// slow store could not write both within the time-out of one request.
+const FAST_TIME: Duration = Duration::from_millis(100);
+
+/// Queued commits, at most one for each key. Each has a writer `W`, which waits for the outcome of
+/// the write.
+///
+/// Up to two batches are open, so that the store need not wait between them. No key is in both: a
+/// commit only gets its place in the order when no open batch has its key.
 #[derive(Debug)]
 pub(super) struct WriteQueue<W> {
     rows: BTreeMap<Key, (Commit, W)>,
+    /// The keys that the next batch can have.
     order: VecDeque<Key>,
+    open: Vec<OpenBatch>,
+    is_fast: bool,
+}
+
+/// A batch that was taken, and has no outcome yet.
+#[derive(Debug)]
+struct OpenBatch {
+    /// Sorted.
+    keys: Vec<Key>,
+    /// Those of the keys that have a further commit.
+    waiting: Vec<Key>,
+    since: Instant,
 }
 
 impl<W> WriteQueue<W> {
@@ -26,6 +50,8 @@ impl<W> WriteQueue<W> {
         Self {
             rows: BTreeMap::new(),
             order: VecDeque::new(),
+            open: Vec::new(),
+            is_fast: false,
         }
     }
 
@@ -34,7 +60,11 @@ impl<W> WriteQueue<W> {
     pub(super) fn push(&mut self, commit: Commit, writer: W) -> u64 {
         match self.rows.entry(commit.row.key.clone()) {
             Entry::Vacant(entry) => {
-                self.order.push_back(commit.row.key.clone());
+                let (key, mut open) = (commit.row.key.clone(), self.open.iter_mut());
+                match open.find(|it| it.keys.binary_search(&key).is_ok()) {
+                    Some(batch) => batch.waiting.push(key),
+                    None => self.order.push_back(key),
+                }
                 entry.insert((commit, writer)).0.row.version
             }
             Entry::Occupied(mut entry) => {
@@ -53,8 +83,19 @@ impl<W> WriteQueue<W> {
         }
     }
 
-    /// Takes the oldest commits. They are sorted by key, so that transactions can't deadlock.
-    pub(super) fn take_batch(&mut self) -> Vec<(Commit, W)> {
+    /// Returns `true` if a batch should be taken now. A second one must be as large as the first,
+    /// because batches would otherwise get smaller and smaller.
+    pub(super) fn is_due(&self) -> bool {
+        match &self.open[..] {
+            [] => !self.order.is_empty(),
+            [first] => self.is_fast && self.order.len() >= SECOND_ROWS_MIN.max(first.keys.len()),
+            _ => false,
+        }
+    }
+
+    /// Takes the oldest commits, which are open until they are [closed](Self::close). They are
+    /// sorted by key, so that transactions can't deadlock.
+    pub(super) fn take_batch(&mut self, now: Instant) -> Vec<(Commit, W)> {
         let (mut batch, mut further_rows, mut bytes) = (Vec::new(), 0, 0);
         while batch.len() < BATCH_ROWS
             && further_rows < BATCH_FURTHER_ROWS
@@ -69,26 +110,44 @@ impl<W> WriteQueue<W> {
             batch.push((commit, writer));
         }
         batch.sort_unstable_by(|(one, _), (other, _)| one.row.key.cmp(&other.row.key));
+        self.open.push(OpenBatch {
+            keys: batch.iter().map(|(it, _)| it.row.key.clone()).collect(),
+            waiting: Vec::new(),
+            since: now,
+        });
         batch
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.order.is_empty()
+    /// Records that the batch that begins with the key `first` has an outcome.
+    pub(super) fn close(&mut self, first: &Key, now: Instant) {
+        // The other batch counts too. If it keeps failing, successes must not hide the stall.
+        self.is_fast = self.open.iter().all(|it| now < it.since + FAST_TIME);
+        for batch in self
+            .open
+            .extract_if(.., |it| it.keys.first() == Some(first))
+        {
+            self.order.extend(batch.waiting);
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use super::*;
     use crate::store::further::{Further, Message, MessageId};
 
-    fn row(key: u8, version: u64, size: usize) -> Commit {
-        let key = Key {
+    fn key(key: u8) -> Key {
+        Key {
             kind: "k".into(),
             key: [key][..].into(),
-        };
+        }
+    }
+
+    fn row(number: u8, version: u64, size: usize) -> Commit {
         Row {
-            key,
+            key: key(number),
             version,
             format: 0,
             due: None,
@@ -102,8 +161,73 @@ mod tests {
         let mut queue = WriteQueue::new();
         assert_eq!(queue.push(row(1, 5, 1), ()), 5);
         assert_eq!(queue.push(row(1, 6, 2), ()), 5);
-        assert_eq!(queue.take_batch(), [(row(1, 5, 2), ())]);
+        assert_eq!(queue.take_batch(Instant::now()), [(row(1, 5, 2), ())]);
         assert_eq!(queue.push(row(1, 6, 3), ()), 6);
+    }
+
+    fn push_all(queue: &mut WriteQueue<u8>, keys: Range<u8>) {
+        for key in keys {
+            queue.push(row(key, 1, 1), key);
+        }
+    }
+
+    fn take_keys(queue: &mut WriteQueue<u8>, now: Instant) -> Vec<u8> {
+        assert!(queue.is_due());
+        queue.take_batch(now).iter().map(|it| it.1).collect()
+    }
+
+    /// Returns a queue that has written a batch in no time, and has an open batch of these `keys`.
+    fn busy_queue(keys: Range<u8>, now: Instant) -> WriteQueue<u8> {
+        let mut queue = WriteQueue::new();
+        push_all(&mut queue, 0..1);
+        take_keys(&mut queue, now);
+        queue.close(&key(0), now);
+        push_all(&mut queue, keys);
+        take_keys(&mut queue, now);
+        queue
+    }
+
+    #[test]
+    fn a_key_waits_until_its_open_batch_has_an_outcome() {
+        let now = Instant::now();
+        let mut queue = busy_queue(0..4, now);
+        push_all(&mut queue, 2..20);
+        assert_eq!(take_keys(&mut queue, now), Vec::from_iter(4..20));
+        push_all(&mut queue, 4..5);
+        queue.close(&key(4), now);
+        assert!(!queue.is_due());
+        queue.close(&key(0), now);
+        assert_eq!(take_keys(&mut queue, now), [2, 3, 4]);
+    }
+
+    #[test]
+    fn a_second_batch_is_as_large_as_the_first_and_there_is_no_third() {
+        let now = Instant::now();
+        for (first, second) in [(1, 16), (30, 30)] {
+            let mut queue = busy_queue(0..first, now);
+            push_all(&mut queue, 101..100 + second);
+            assert!(!queue.is_due());
+            push_all(&mut queue, 100..101);
+            take_keys(&mut queue, now);
+            push_all(&mut queue, 150..250);
+            assert!(!queue.is_due());
+        }
+    }
+
+    #[test]
+    fn there_is_no_second_batch_after_a_slow_one_or_beside_one() {
+        let now = Instant::now();
+        let late = now + FAST_TIME;
+        let mut queue = busy_queue(0..1, now);
+        push_all(&mut queue, 10..30);
+        take_keys(&mut queue, late);
+        queue.close(&key(10), late);
+        push_all(&mut queue, 30..50);
+        assert!(!queue.is_due());
+        queue.close(&key(0), late);
+        take_keys(&mut queue, late);
+        push_all(&mut queue, 50..100);
+        assert!(!queue.is_due());
     }
 
     #[test]
@@ -135,7 +259,8 @@ mod tests {
                 (),
             );
         }
-        let further = queue.take_batch().remove(0).0.further.unwrap();
+        let (commit, ()) = queue.take_batch(Instant::now()).remove(0);
+        let further = commit.further.unwrap();
         assert_eq!(further.entries, [(1, Bytes::new()), (2, Bytes::new())]);
         assert_eq!(further.own, [(id, None)].into());
     }
@@ -146,7 +271,6 @@ mod tests {
         for key in [9, 7, 8, 1] {
             queue.push(row(key, 1, 1 << 20), key);
         }
-        let keys: Vec<u8> = queue.take_batch().iter().map(|it| it.1).collect();
-        assert_eq!(keys, [7, 8, 9]);
+        assert_eq!(take_keys(&mut queue, Instant::now()), [7, 8, 9]);
     }
 }

@@ -77,7 +77,7 @@ async fn file(folder: &TempDir) {
     line(
         &format!("calls/s of {CALLERS} callers, in batches of {batch}"),
         [calls, two_phases],
-        "≥ 0.7",
+        "≥ 0.75",
     );
     line("  by hand with one-phase commits", [calls, one_phase], "");
     let rates = medians(ROUNDS, async || {

@@ -21,3 +21,4 @@ mod ledger;
 mod ending;
 
 mod late_copies;
+mod two_batches;
