@@ -9,6 +9,7 @@
 mod durable;
 mod entity;
 mod sql;
+mod task;
 
 use std::fmt::Display;
 use std::process::ExitCode;
@@ -27,6 +28,7 @@ type Failure = (StatusCode, String);
 fn main() -> ExitCode {
     match option("--variant").as_str() {
         "stateless" => without_node(async { stateless_routes() }),
+        "task" => without_node(async { task::routes() }),
         "sql" => without_node(sql::routes()),
         "entity" => with_entities(),
         "postgres" | "file" => with_durable_entities(),
