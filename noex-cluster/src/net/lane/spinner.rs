@@ -16,7 +16,7 @@ const SPIN_TIME: Duration = Duration::from_micros(50);
 
 /// How many successful spins make up for one in vain. Unrelated signals also arrive during a spin,
 /// and must not keep the writer spinning for a distant peer.
-const MISS_WEIGHT: u32 = 8;
+const MISS_WEIGHT: u32 = 2;
 
 /// Limits the back-off: the writer spins after at least one of 2^9 writes.
 const DOUBLINGS_MAX: u32 = 9;
@@ -105,10 +105,10 @@ mod tests {
     }
 
     #[test]
-    fn the_writer_rarely_spins_if_only_some_answers_come_in_time() {
+    fn the_writer_rarely_spins_if_only_half_of_the_answers_come_in_time() {
         let (mut spinner, mut count) = (Spinner::default(), 0);
         for _ in 0..100_000 {
-            let misses = if count % 4 == 0 { NEVER } else { SOON };
+            let misses = if count % 2 == 0 { NEVER } else { SOON };
             count += u32::from(spins(&mut spinner, true, misses));
         }
         assert!(count < 1_000, "{count}");
