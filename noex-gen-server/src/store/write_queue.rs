@@ -138,6 +138,10 @@ mod tests {
     use super::*;
     use crate::store::further::{Further, Message, MessageId};
 
+    fn now() -> Instant {
+        tokio::time::Instant::now().into_std()
+    }
+
     fn key(key: u8) -> Key {
         Key {
             kind: "k".into(),
@@ -161,7 +165,7 @@ mod tests {
         let mut queue = WriteQueue::new();
         assert_eq!(queue.push(row(1, 5, 1), ()), 5);
         assert_eq!(queue.push(row(1, 6, 2), ()), 5);
-        assert_eq!(queue.take_batch(Instant::now()), [(row(1, 5, 2), ())]);
+        assert_eq!(queue.take_batch(now()), [(row(1, 5, 2), ())]);
         assert_eq!(queue.push(row(1, 6, 3), ()), 6);
     }
 
@@ -189,7 +193,7 @@ mod tests {
 
     #[test]
     fn a_key_waits_until_its_open_batch_has_an_outcome() {
-        let now = Instant::now();
+        let now = now();
         let mut queue = busy_queue(0..4, now);
         push_all(&mut queue, 2..20);
         assert_eq!(take_keys(&mut queue, now), Vec::from_iter(4..20));
@@ -202,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_second_batch_is_as_large_as_the_first_and_there_is_no_third() {
-        let now = Instant::now();
+        let now = now();
         for (first, second) in [(1, 16), (30, 30)] {
             let mut queue = busy_queue(0..first, now);
             push_all(&mut queue, 101..100 + second);
@@ -216,7 +220,7 @@ mod tests {
 
     #[test]
     fn there_is_no_second_batch_after_a_slow_one_or_beside_one() {
-        let now = Instant::now();
+        let now = now();
         let late = now + FAST_TIME;
         let mut queue = busy_queue(0..1, now);
         push_all(&mut queue, 10..30);
@@ -259,7 +263,7 @@ mod tests {
                 (),
             );
         }
-        let (commit, ()) = queue.take_batch(Instant::now()).remove(0);
+        let (commit, ()) = queue.take_batch(now()).remove(0);
         let further = commit.further.unwrap();
         assert_eq!(further.entries, [(1, Bytes::new()), (2, Bytes::new())]);
         assert_eq!(further.own, [(id, None)].into());
@@ -271,6 +275,6 @@ mod tests {
         for key in [9, 7, 8, 1] {
             queue.push(row(key, 1, 1 << 20), key);
         }
-        assert_eq!(take_keys(&mut queue, Instant::now()), [7, 8, 9]);
+        assert_eq!(take_keys(&mut queue, now()), [7, 8, 9]);
     }
 }

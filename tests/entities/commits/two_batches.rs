@@ -31,7 +31,7 @@ impl Runner {
     #[call]
     fn run(&mut self, next: u64, cx: &mut Context<Self>) -> u64 {
         self.laps += 1;
-        cx.deliver(Runner::of(next)).hear(self.laps);
+        cx.deliver(Self::of(next)).hear(self.laps);
         self.laps
     }
 
