@@ -26,7 +26,7 @@ impl Lease {
                 _lost = self.write_batches(&stored) => {}
             }
         };
-        // If the lease is lost, the batches that are already stored are still confirmed.
+        // If the lease is lost, the batches in the channel are still confirmed.
         tokio::join!(biased; write, confirm(unconfirmed));
     }
 

@@ -10,7 +10,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::{ADD, Failure, SUM, padding, unavailable};
 
-/// Takes a number to add, and where to send the new count.
+/// Takes a number to add, and where to send the new count. The channel is unbounded like that of
+/// the local floor, but each of wrk's connections has at most one request in it.
 type Counter = mpsc::UnboundedSender<(u64, oneshot::Sender<u64>)>;
 
 struct Counters {
