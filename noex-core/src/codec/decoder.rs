@@ -26,7 +26,6 @@ const READ_SIZE_MAX: usize = 64;
 const GUESSES_MAX: usize = 8;
 
 /// All uses share this one type, so that the `Deserialize` of a value is only compiled once.
-#[expect(clippy::struct_excessive_bools, reason = "independent observations")]
 pub(super) struct Decoder<'de> {
     input: Reader<'de>,
     is_marked: bool,

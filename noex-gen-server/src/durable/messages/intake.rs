@@ -35,7 +35,6 @@ enum Phase {
 }
 
 #[derive(Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Intake {
     phase: Phase,
     /// The last versions that were queued and stored.
