@@ -3,8 +3,8 @@
 use std::io::{Write, stderr, stdout};
 use std::process::ExitCode;
 
-use noex_store::further::{Message, PARKED};
-use noex_store::further_tables::{FurtherTables, Verdict};
+use noex_store::auxiliary::{Message, PARKED};
+use noex_store::auxiliary_tables::{AuxiliaryTables, Verdict};
 use noex_store::{Key, MessageRef, MessageSource, NO_LEASE, ParkedPages, StoreError};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -23,11 +23,11 @@ pub(crate) fn parked(store: &str, kind: Option<&str>) -> Outcome<ExitCode> {
                    STORE` prints the parked messages of all kinds";
     run(store, missing, async |rows, out| {
         // A time of 0 leaves out the timers that have not failed.
-        let mut kinds = rows.further().backlog(0).await?;
+        let mut kinds = rows.auxiliary().backlog(0).await?;
         kinds.retain(|it| kind.is_none_or(|wanted| *wanted == *it.kind));
         for backlog in kinds.iter().filter(|it| it.parked > 0) {
             let mut pages = ParkedPages::new(&backlog.kind, None);
-            while let Some(page) = pages.next(rows.further()).await? {
+            while let Some(page) = pages.next(rows.auxiliary()).await? {
                 let mut lines = page.iter().map(|(to, it)| Line::new(&to.key, it));
                 lines.try_for_each(|line| out.write(&line))?;
             }
@@ -51,7 +51,7 @@ pub(crate) fn settle(
         // Opening a store to write would create it, or migrate one that has no messages.
         let rows = noex_store::open_to_read(store).await?;
         if ParkedPages::new(kind, None)
-            .next(rows.further())
+            .next(rows.auxiliary())
             .await?
             .is_none()
         {
@@ -62,7 +62,7 @@ pub(crate) fn settle(
             Err(error) if is_locked(&error) => return Err(LOCKED.into()),
             opened => opened?,
         };
-        let count = change(backend.further(), kind, one, verdict).await;
+        let count = change(backend.auxiliary(), kind, one, verdict).await;
         let _each_change_is_stored = backend.close(NO_LEASE).await;
         let hint = "some messages may have been changed; `noex store parked` prints the others";
         Ok(count.map_err(|error| format!("{error}; {hint}"))?)
@@ -84,7 +84,7 @@ pub(crate) fn settle(
 }
 
 async fn change(
-    tables: &dyn FurtherTables,
+    tables: &dyn AuxiliaryTables,
     kind: &str,
     one: Option<MessageRef>,
     verdict: Verdict,

@@ -4,7 +4,7 @@ use std::io::{Write, stderr};
 use std::process::ExitCode;
 
 use noex_core::codec::encode_value;
-use noex_store::further_tables::{LogPosition, LogRead, PAGE_ROWS};
+use noex_store::auxiliary_tables::{LogPosition, LogRead, PAGE_ROWS};
 use noex_store::{Details, Key, NO_LEASE, Row, Rows};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -20,7 +20,7 @@ pub(crate) fn show(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
             return Ok(false);
         };
         // A role may have the right to read only the states.
-        let details = Details::read(rows.further(), &key, None).await;
+        let details = Details::read(rows.auxiliary(), &key, None).await;
         let details = details.inspect_err(|error| {
             let hint = "noex: the view, the log and the messages can't be read";
             let error = harmless(&error.to_string());
@@ -50,7 +50,7 @@ pub(crate) fn log(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
             from: LogPosition::After(0),
             limit: PAGE_ROWS,
         }];
-        while let Some(page) = rows.further().entries(NO_LEASE, &reads).await?.pop()
+        while let Some(page) = rows.auxiliary().entries(NO_LEASE, &reads).await?.pop()
             && let Some((last, _)) = page.entries.last()
         {
             reads[0].from = LogPosition::After(*last);
@@ -72,7 +72,7 @@ async fn locate(rows: &dyn Rows, kind: &str, text: &str) -> Outcome<Option<(Key,
             kind: kind.into(),
             key: bytes[..].into(),
         };
-        let details = Details::read(rows.further(), &key, None).await;
+        let details = Details::read(rows.auxiliary(), &key, None).await;
         if details.is_ok_and(|it| !it.is_empty()) {
             return Ok(Some((key, None)));
         }

@@ -20,7 +20,7 @@ pub(crate) fn run(
         let line = Some((progress.step, line));
         let is_due = printed.replace(line) != line || done == total;
         let text = match progress.step {
-            Step::CopyingFurther => {
+            Step::CopyingAuxiliary => {
                 format!("copied {done} rows of receipts, messages, logs and views")
             }
             Step::Copying if is_due => format!("copied {done} of {total} states"),

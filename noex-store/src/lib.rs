@@ -23,5 +23,5 @@ pub use copy::{CopyError, Progress, Step, backup, copy};
 pub use noex_gen_server::store::backend::{Key, NO_LEASE, Row, StateInfo};
 pub use noex_gen_server::store::pages::{Pages, Rows};
 pub use noex_gen_server::store::{Details, MessageRef, MessageSource, ParkedPages, StoreError};
-pub use noex_gen_server::store::{further, further_tables};
+pub use noex_gen_server::store::{auxiliary, auxiliary_tables};
 pub use open::{open, open_to_read};

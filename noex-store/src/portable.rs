@@ -1,10 +1,10 @@
-//! `Portable`: how a copy takes all further rows out of one backend, and puts them into another.
+//! `Portable`: how a copy takes all auxiliary rows out of one backend, and puts them into another.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use noex_gen_server::store::auxiliary::{Message, Receipt, Receiver, View};
 use noex_gen_server::store::backend::{Answer, Backend, Key};
-use noex_gen_server::store::further::{Message, Receipt, Receiver, View};
 
 /// A backend that can be the source and the target of a copy. No node uses it meanwhile.
 ///
@@ -13,25 +13,25 @@ pub(crate) trait Portable: Backend {
     /// Returns the rows of `table` that follow `after`, which is a row of the same table. The limits
     /// of a page hold, and only the last page is empty. Missing tables read as empty.
     ///
-    /// The rows are ordered by the bytes of the kind and of the key, and then as [`FurtherRow`] says.
+    /// The rows are ordered by the bytes of the kind and of the key, and then as [`AuxiliaryRow`] says.
     /// Entries below the `first` of their log are left out, even if they are not purged yet.
     fn export<'a>(
         &'a self,
-        table: FurtherTable,
-        after: Option<&'a FurtherRow>,
-    ) -> Answer<'a, Vec<FurtherRow>>;
+        table: AuxiliaryTable,
+        after: Option<&'a AuxiliaryRow>,
+    ) -> Answer<'a, Vec<AuxiliaryRow>>;
 
     /// Stores a page of `export` in one transaction. The store has none of its rows yet. Messages keep
     /// their numbers, and those that are sent later get higher ones.
-    fn import(&self, lease: u64, rows: Arc<[FurtherRow]>) -> Answer<'_, ()>;
+    fn import(&self, lease: u64, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()>;
 
-    /// Removes some further rows of any table, including trimmed entries. Returns `true` if more may be
+    /// Removes some auxiliary rows of any table, including trimmed entries. Returns `true` if more may be
     /// left. Missing tables count as empty.
     fn clear(&self, lease: u64) -> Answer<'_, bool>;
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FurtherTable {
+pub(crate) enum AuxiliaryTable {
     Receipts,
     Messages,
     Trims,
@@ -39,7 +39,7 @@ pub(crate) enum FurtherTable {
     Views,
 }
 
-impl FurtherTable {
+impl AuxiliaryTable {
     pub(crate) const ALL: [Self; 5] = [
         Self::Receipts,
         Self::Messages,
@@ -49,9 +49,9 @@ impl FurtherTable {
     ];
 }
 
-/// A stored row of one of the further tables.
+/// A stored row of one of the auxiliary tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum FurtherRow {
+pub(crate) enum AuxiliaryRow {
     /// Ordered by id and part.
     Receipt(Key, Receipt),
     /// A message or a timer. Ordered by lane and number; the slot does not count.
@@ -63,7 +63,7 @@ pub(crate) enum FurtherRow {
     View(Key, View),
 }
 
-impl FurtherRow {
+impl AuxiliaryRow {
     /// Returns the size of the value, which counts for the limits of a page.
     pub(crate) fn size(&self) -> usize {
         match self {

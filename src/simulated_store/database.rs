@@ -7,16 +7,16 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use noex_core::testing::Rng;
+use noex_gen_server::store::auxiliary::AuxiliaryRows;
+use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
 use noex_gen_server::store::backend::{
     Answer, Backend, BackendError, Beat, Commit, Key, NO_LEASE, Outcome, Replacement, Row, Scan,
     StateInfo, StoredRow,
 };
-use noex_gen_server::store::further::Further;
-use noex_gen_server::store::further_tables::FurtherTables;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-use super::further_rows::FurtherRows;
+use super::auxiliary_rows::AuxiliaryData;
 use super::interceptor::{Fate, Interceptor};
 use super::table::Table;
 
@@ -42,7 +42,7 @@ pub(crate) struct Database {
     pub(crate) interceptor: Option<Box<dyn Interceptor>>,
     /// The stored rows, each with the lease under which it was written.
     rows: Table<Key, (Row, u64)>,
-    pub(super) further: FurtherRows,
+    pub(super) auxiliary: AuxiliaryData,
     beats: BTreeMap<u64, u64>,
     last_lease: u64,
     /// The requests in flight, by arrival time. They arrive even if their node is killed meanwhile.
@@ -57,7 +57,7 @@ impl SimulatedStore {
             failure_rate: 0.0,
             interceptor: None,
             rows: Table::default(),
-            further: FurtherRows::default(),
+            auxiliary: AuxiliaryData::default(),
             beats: BTreeMap::new(),
             last_lease: 0,
             in_flight: BTreeMap::new(),
@@ -95,7 +95,7 @@ impl Database {
     pub(crate) fn fail_over(&mut self, lag: Duration) {
         self.in_flight.clear();
         self.rows.undo(lag);
-        self.further.undo(lag);
+        self.auxiliary.undo(lag);
     }
 
     pub(super) fn check_lease(&self, lease: u64) -> Result<(), BackendError> {
@@ -118,8 +118,8 @@ impl Database {
             }
         }
         for commit in &written {
-            if let Some(further) = &commit.further {
-                self.further.check(&commit.row.key, further)?;
+            if let Some(auxiliary) = &commit.auxiliary {
+                self.auxiliary.check(&commit.row.key, auxiliary)?;
             }
             if let Some(cause) = self.interceptor.as_mut().and_then(|it| it.refusal(commit)) {
                 return Err(BackendError::BadData(cause));
@@ -129,7 +129,7 @@ impl Database {
             if let Some(interceptor) = &mut self.interceptor {
                 interceptor.written(&mut commit);
             }
-            self.put(&commit.row, commit.further.as_deref(), lease);
+            self.put(&commit.row, commit.auxiliary.as_deref(), lease);
         }
         Ok(refused)
     }
@@ -138,20 +138,20 @@ impl Database {
         self.check_lease(lease)?;
         let mut refused = Vec::new();
         for it in all {
-            let further = it.further.as_deref();
+            let auxiliary = it.auxiliary.as_deref();
             match self.rows.get(&it.old.key).filter(|(row, _)| *row == it.old) {
-                Some((_, by)) if it.is_unnoticed() => self.put(&it.new, further, *by),
-                Some(_) => self.put(&it.new, further, NO_LEASE),
+                Some((_, by)) if it.is_unnoticed() => self.put(&it.new, auxiliary, *by),
+                Some(_) => self.put(&it.new, auxiliary, NO_LEASE),
                 None => refused.push(it.old.key.clone()),
             }
         }
         Ok(refused)
     }
 
-    fn put(&mut self, row: &Row, further: Option<&Further>, lease: u64) {
+    fn put(&mut self, row: &Row, auxiliary: Option<&AuxiliaryRows>, lease: u64) {
         self.rows.set(row.key.clone(), Some((row.clone(), lease)));
-        if let Some(further) = further {
-            self.further.write(row, further);
+        if let Some(auxiliary) = auxiliary {
+            self.auxiliary.write(row, auxiliary);
         }
     }
 
@@ -303,7 +303,7 @@ impl Backend for Client {
         })
     }
 
-    fn further(&self) -> &dyn FurtherTables {
+    fn auxiliary(&self) -> &dyn AuxiliaryTables {
         self
     }
 }

@@ -3,8 +3,8 @@
 mod database;
 mod interceptor;
 mod table;
-mod further_rows;
-mod further_client;
+mod auxiliary_rows;
+mod auxiliary_client;
 
 pub(crate) use database::SimulatedStore;
 pub use interceptor::{Fate, Interceptor};

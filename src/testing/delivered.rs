@@ -4,8 +4,8 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use noex_core::LocalNode;
+use noex_gen_server::store::auxiliary_tables::{AuxiliaryTables, Backlog, MessageList};
 use noex_gen_server::store::backend::{BackendError, due_of};
-use noex_gen_server::store::further_tables::{Backlog, FurtherTables, MessageList};
 use tokio::time::{Instant, sleep};
 
 use crate::store::Store;
@@ -32,7 +32,7 @@ pub async fn delivered() {
     let node = LocalNode::current();
     let node = node.expect("`delivered` runs on a node: use `net.run_on(name, delivered())`");
     let store = Store::of(&node).expect("`delivered` runs on a node that has opened its store");
-    let (tables, began) = (store.backend().further(), Instant::now());
+    let (tables, began) = (store.backend().auxiliary(), Instant::now());
     loop {
         let now = due_of(node.wall_clock());
         let backlog = tables.backlog(now).await;
@@ -49,7 +49,7 @@ pub async fn delivered() {
 }
 
 async fn describe(
-    tables: &dyn FurtherTables,
+    tables: &dyn AuxiliaryTables,
     backlog: Result<Vec<Backlog>, BackendError>,
     now: u64,
 ) -> Result<String, BackendError> {

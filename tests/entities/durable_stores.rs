@@ -8,10 +8,10 @@ use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
 use noex_gen_server::store::ClusterName;
+use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
 use noex_gen_server::store::backend::{
     Answer, Backend, Beat, Commit, Key, Replacement, Scan, StateInfo, StoredRow,
 };
-use noex_gen_server::store::further_tables::FurtherTables;
 use tokio::time::{sleep, timeout};
 
 use crate::durable::{Purse, PurseClient};
@@ -115,8 +115,8 @@ impl Backend for Database {
         self.store.backend().kinds()
     }
 
-    fn further(&self) -> &dyn FurtherTables {
-        self.store.backend().further()
+    fn auxiliary(&self) -> &dyn AuxiliaryTables {
+        self.store.backend().auxiliary()
     }
 }
 

@@ -1,9 +1,9 @@
 //! A stored server with a log, a view and parked messages, and how the dashboard shows it.
 
 use noex_core::codec::encode_value;
+use noex_gen_server::store::auxiliary::{AuxiliaryRows, Message, MessageId, PARKED, View};
 use noex_gen_server::store::backend::{Commit, Key, Row};
 use noex_gen_server::store::encode_key;
-use noex_gen_server::store::further::{Further, Message, MessageId, PARKED, View};
 use serde_json::json;
 
 use crate::browser::Browser;
@@ -27,14 +27,14 @@ pub(crate) async fn write(url: &str) {
         data: value.clone(),
     });
     let entry = |number| encode_value(&format!("{number}{MARKUP}")).unwrap();
-    let further = Further {
+    let auxiliary = AuxiliaryRows {
         own: messages.map(|it| (it.id.clone(), Some(it))).collect(),
         entries: (1..=30).map(|it| (it, entry(it))).collect(),
         view: Some(View {
             digest: 1,
             json: json!({ "owner": MARKUP }).to_string().into(),
         }),
-        ..Further::default()
+        ..AuxiliaryRows::default()
     };
     let row = Row {
         key: Key {
@@ -46,11 +46,11 @@ pub(crate) async fn write(url: &str) {
         due: None,
         data: Some(encode_value(&json!({ "cents": 5 })).unwrap()),
     };
-    let further = Some(further.into());
+    let auxiliary = Some(auxiliary.into());
     let store = noex_store::open(url).await.unwrap();
     let lease = store.begin_lease().await.unwrap();
     store
-        .write(lease, [Commit { row, further }].into())
+        .write(lease, [Commit { row, auxiliary }].into())
         .await
         .unwrap();
     store.close(lease).await.unwrap();

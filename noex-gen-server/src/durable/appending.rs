@@ -43,13 +43,13 @@ impl<S: HasLog> Context<S> {
         let data = encode_state(&entry);
         let data = data.and_then(|data| check_state::<S::Entry>(&data).map(|()| data));
         let data = data.map_err(|it| format!("an entry can't be stored: {}", cause_of(&it)));
-        self.record_with_log().further(|it| it.append(data))
+        self.record_with_log().auxiliary(|it| it.append(data))
     }
 
     /// Removes the entries with a number below `first`, with the next commit. The numbers go on,
     /// also if no entry is left. See [`append`](Self::append) for an example.
     pub fn trim_log(&self, first: u64) {
-        self.record_with_log().further(|it| it.trim(first));
+        self.record_with_log().auxiliary(|it| it.trim(first));
     }
 
     /// Returns the log of this server. A page has the entries of all earlier handlers. It has those

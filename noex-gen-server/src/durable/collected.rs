@@ -1,10 +1,10 @@
-//! Pure: `Collected`, the further rows of one server that are not stored yet.
+//! Pure: `Collected`, the auxiliary rows of one server that are not stored yet.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::history::History;
-use crate::store::further::{Further, Load, Receipt};
+use crate::store::auxiliary::{AuxiliaryRows, Load, Receipt};
 
 /// The maximum size of a message, an entry, a stored reply or a view.
 const ROW_BYTES_MAX: usize = 256 << 10;
@@ -21,18 +21,18 @@ const QUEUED_MAX: Load = Load {
     bytes: 1 << 20,
 };
 
-/// A server has this from its first further row on.
+/// A server has this from its first auxiliary row on.
 #[derive(Debug, Default)]
 pub(super) struct Collected {
     /// The rows of the running handler.
-    pub(super) current: Further,
+    pub(super) current: AuxiliaryRows,
     load: Load,
     /// A receipt that is only stored if there is a commit anyway.
     pub(super) incidental: Option<Receipt>,
     /// Why the commit of the running handler must fail.
     error: Option<String>,
     /// The rows of earlier handlers, each with the version that they are written with.
-    queued: VecDeque<(u64, Arc<Further>, Load)>,
+    queued: VecDeque<(u64, Arc<AuxiliaryRows>, Load)>,
     queued_load: Load,
     pub(super) history: History,
 }
@@ -40,7 +40,7 @@ pub(super) struct Collected {
 impl Collected {
     /// Lets `add` put a row with a value of `size` bytes into the next commit. If a limit forbids
     /// that, the commit fails instead. `what` is the subject of the error: "a message".
-    pub(super) fn add(&mut self, what: &str, size: usize, add: impl FnOnce(&mut Further)) {
+    pub(super) fn add(&mut self, what: &str, size: usize, add: impl FnOnce(&mut AuxiliaryRows)) {
         self.load.add(size);
         let Load { rows, bytes } = HANDLER_MAX;
         if size > ROW_BYTES_MAX {
@@ -80,7 +80,7 @@ impl Collected {
     }
 
     /// Takes the rows of the running handler, for its commit.
-    pub(super) fn take(&mut self) -> Result<(Further, Load), String> {
+    pub(super) fn take(&mut self) -> Result<(AuxiliaryRows, Load), String> {
         if let Some(receipt) = self.incidental.take() {
             self.load
                 .add(receipt.reply.as_ref().map_or(0, |it| it.len()));
@@ -96,7 +96,7 @@ impl Collected {
     }
 
     /// Records that the rows from [`take`](Self::take) are written with `version`.
-    pub(super) fn queue(&mut self, version: u64, rows: Arc<Further>, load: Load) {
+    pub(super) fn queue(&mut self, version: u64, rows: Arc<AuxiliaryRows>, load: Load) {
         if load.rows > 0 {
             self.queued_load.rows += load.rows;
             self.queued_load.bytes += load.bytes;
@@ -113,12 +113,15 @@ impl Collected {
     }
 
     /// Returns the rows of earlier handlers that are not confirmed yet, the oldest first.
-    pub(super) fn queued(&self) -> impl DoubleEndedIterator<Item = &Further> {
+    pub(super) fn queued(&self) -> impl DoubleEndedIterator<Item = &AuxiliaryRows> {
         self.queued.iter().map(|(_, rows, _)| &**rows)
     }
 
     /// Like [`queued`](Self::queued), for the rows that are written with `version` or before it.
-    pub(super) fn queued_until(&self, version: u64) -> impl Iterator<Item = &Further> + Clone {
+    pub(super) fn queued_until(
+        &self,
+        version: u64,
+    ) -> impl Iterator<Item = &AuxiliaryRows> + Clone {
         let until = self.queued.iter().take_while(move |it| it.0 <= version);
         until.map(|(_, rows, _)| &**rows)
     }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::collected::Collected;
-use crate::store::further::View;
+use crate::store::auxiliary::View;
 use crate::versions::Storable;
 
 /// Describes the log and the view as they are after the running handler.

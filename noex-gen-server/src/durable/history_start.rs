@@ -4,9 +4,9 @@ use noex_core::{ExitReason, report};
 
 use super::record::Record;
 use crate::GenServer;
+use crate::store::auxiliary::View;
+use crate::store::auxiliary_tables::LogRead;
 use crate::store::backend::{BackendError, Key, Replacement, Row};
-use crate::store::further::View;
-use crate::store::further_tables::LogRead;
 use crate::store::{Replaced, Store, group_of};
 
 /// Returns `true` if an `S` has a log or a view.
@@ -39,8 +39,8 @@ impl Record {
     async fn open_log_and_view(&self, has_log: bool, found: Found) -> Result<(), ExitReason> {
         let store = Store::of(self.node()).map_err(ExitReason::error)?;
         store.check_tables().await.map_err(ExitReason::error)?;
-        // From here on each commit has further rows, so that a deletion removes the view.
-        self.further(|_| {});
+        // From here on each commit has auxiliary rows, so that a deletion removes the view.
+        self.auxiliary(|_| {});
         let has_state = matches!(found, Found::State(..));
         let log = async {
             match has_log {
@@ -62,7 +62,7 @@ impl Record {
         let read = LogRead::bounds(self.key().clone());
         let page = self.lease().reads.entries.ask(read).await?;
         let group = group_of(self.key());
-        self.further(|collected| {
+        self.auxiliary(|collected| {
             let history = &mut collected.history;
             (history.first, history.next, history.group) = (page.first, page.next, group);
             // A program that knows no log leaves it behind when it deletes a state.
@@ -92,7 +92,7 @@ impl Record {
                 }
             }
         }
-        self.further(|it| (it.history.digest, it.history.is_excused) = (digest, is_excused));
+        self.auxiliary(|it| (it.history.digest, it.history.is_excused) = (digest, is_excused));
         Ok(())
     }
 

@@ -12,8 +12,8 @@ use noex_core::{CallError, ExitReason};
 use parking_lot::Mutex;
 
 use super::record::Record;
+use crate::store::auxiliary::Receipt;
 use crate::store::backend::{BackendError, due_of};
-use crate::store::further::Receipt;
 use crate::wrapped::{Absent, Answer, Handling, RequestId, answer_first, answer_of};
 
 /// The call with an id that a server is working on. There is at most one.
@@ -133,7 +133,7 @@ impl Record {
             self.receipts.put(Stage::Alone);
         }
         let saved = save();
-        self.further(|it| it.incidental = None);
+        self.auxiliary(|it| it.incidental = None);
         saved
     }
 
@@ -227,18 +227,18 @@ impl Record {
             Some(CopiedReply::Sent(answer)) => Some(answer),
             Some(CopiedReply::Unstorable(error)) => {
                 let cause = format!("the reply to a call with an id can't be stored: {error}");
-                return self.further(|it| it.refuse(cause));
+                return self.auxiliary(|it| it.refuse(cause));
             }
         };
         let Some(receipt) = handling.commit(answer.as_ref(), self.now()) else {
             return;
         };
         let size = answer.and_then(Result::ok).map_or(0, |it| it.len());
-        self.further(|it| it.add_receipt(receipt, size, is_quiet));
+        self.auxiliary(|it| it.add_receipt(receipt, size, is_quiet));
     }
 
     fn unconfirmed_receipts(&self, id: &RequestId) -> Vec<Receipt> {
-        self.further(|it| {
+        self.auxiliary(|it| {
             let receipts = it.queued().flat_map(|rows| &rows.receipts);
             receipts.filter(|it| it.id == id.hash).cloned().collect()
         })

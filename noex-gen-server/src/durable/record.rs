@@ -75,7 +75,7 @@ struct State {
     /// Whether the running handler is read-only, so that the state need not be encoded after it.
     is_read_only: bool,
     is_deleted: bool,
-    further: Option<Box<Collected>>,
+    auxiliary: Option<Box<Collected>>,
     /// The last version that the store has confirmed.
     stored: u64,
     post: Option<Box<Post>>,
@@ -93,7 +93,7 @@ impl State {
     /// Returns `true` if there must be a commit, even if the state has not changed.
     fn is_outdated(&self) -> bool {
         self.loaded.as_ref().is_some_and(|it| !it.is_written)
-            || self.further.as_ref().is_some_and(|it| it.has_changes())
+            || self.auxiliary.as_ref().is_some_and(|it| it.has_changes())
     }
 }
 
@@ -171,8 +171,8 @@ impl Record {
             if is_changed {
                 state.loaded = None;
             }
-            if let Some(further) = &mut state.further {
-                further.complete_history(data.is_some().then_some(value), is_changed);
+            if let Some(auxiliary) = &mut state.auxiliary {
+                auxiliary.complete_history(data.is_some().then_some(value), is_changed);
             }
             let stored = match (&mut state.loaded, data) {
                 (Some(loaded), _) => {
@@ -202,9 +202,9 @@ impl Record {
         Ok(())
     }
 
-    /// Queues `row`, with the further rows of the running handler.
+    /// Queues `row`, with the auxiliary rows of the running handler.
     fn queue(self: &Arc<Self>, state: &mut State, row: Row) -> Result<(), ExitReason> {
-        let taken = state.further.as_mut().map(|it| it.take()).transpose();
+        let taken = state.auxiliary.as_mut().map(|it| it.take()).transpose();
         let taken = taken.map_err(|cause| self.not_stored(&cause))?;
         let taken = taken.map(|(mut rows, load)| {
             if row.data.is_none() {
@@ -212,24 +212,24 @@ impl Record {
             }
             (Arc::new(rows), load)
         });
-        let further = taken.as_ref().map(|(rows, _)| Arc::clone(rows));
+        let auxiliary = taken.as_ref().map(|(rows, _)| Arc::clone(rows));
         let queued = self
             .lease()
-            .write(Commit { row, further }, Arc::clone(self) as _);
+            .write(Commit { row, auxiliary }, Arc::clone(self) as _);
         state.version = queued.map_err(ExitReason::error)?;
         if let Some(post) = &mut state.post {
             post.queued(state.version, taken.as_ref().map(|(rows, _)| &**rows));
         }
-        if let Some((collected, (rows, load))) = state.further.as_mut().zip(taken) {
+        if let Some((collected, (rows, load))) = state.auxiliary.as_mut().zip(taken) {
             collected.queue(state.version, rows, load);
         }
         Ok(())
     }
 
-    /// Gives `work` the further rows that are not stored yet. From then on, the commits of this
+    /// Gives `work` the auxiliary rows that are not stored yet. From then on, the commits of this
     /// server must follow the stored version exactly.
-    pub(super) fn further<T>(&self, work: impl FnOnce(&mut Collected) -> T) -> T {
-        work(self.state.lock().further.get_or_insert_default())
+    pub(super) fn auxiliary<T>(&self, work: impl FnOnce(&mut Collected) -> T) -> T {
+        work(self.state.lock().auxiliary.get_or_insert_default())
     }
 
     /// Gives `work` what the server knows of its messages and timers.
@@ -264,7 +264,7 @@ impl Record {
     /// Deletes a state that is not stored, so that the store removes what goes with it.
     pub(super) async fn delete_again(&self) -> Result<(), ExitReason> {
         let this = self.this.upgrade().expect("the server has its record");
-        self.further(|_| ());
+        self.auxiliary(|_| ());
         {
             let mut state = self.state.lock();
             let row = Row::deleted(self.key().clone(), state.version + 1);
@@ -304,7 +304,7 @@ impl Record {
             }
             None => (false, false),
         };
-        let has_room = state.further.as_ref().is_none_or(|it| it.has_room());
+        let has_room = state.auxiliary.as_ref().is_none_or(|it| it.has_room());
         drop(state);
         if has_page {
             self.queue_turn();
@@ -409,9 +409,9 @@ impl Writer for Record {
     fn stored(&self, version: u64) {
         let mut state = self.state.lock();
         state.stored = version;
-        if let Some(further) = &mut state.further {
-            self.publish_entries(further, version);
-            further.stored(version);
+        if let Some(auxiliary) = &mut state.auxiliary {
+            self.publish_entries(auxiliary, version);
+            auxiliary.stored(version);
         }
         let has_post = state.post.is_some();
         drop(state);
@@ -451,7 +451,7 @@ impl Drop for Record {
             open: Arc::clone(&self.open),
             home: self.home,
             stored: state.stored,
-            is_refused: *self.has_failed.get_mut() && state.further.is_some(),
+            is_refused: *self.has_failed.get_mut() && state.auxiliary.is_some(),
             cause: state.cause.take(),
         };
         aftermath.begin(state.post.take());

@@ -148,8 +148,8 @@ impl<S: GenServer> Context<S> {
     pub fn delete_state(&self) {
         let record = self.checked_record();
         if has_casts::<S>() {
-            // The store only removes the timers if the commit has further rows, even if none.
-            record.further(|_| ());
+            // The store only removes the timers if the commit has auxiliary rows, even if none.
+            record.auxiliary(|_| ());
         }
         record.delete();
     }

@@ -20,8 +20,8 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 use tokio::runtime::Handle;
 
-use super::further::Further;
-use super::further_tables::FurtherTables;
+use super::auxiliary::AuxiliaryRows;
+use super::auxiliary_tables::AuxiliaryTables;
 
 /// The answer of a backend. If the future is dropped, the request may still take effect.
 pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, BackendError>> + Send + 'a>>;
@@ -77,7 +77,7 @@ pub trait Backend: Debug + Send + Sync + 'static {
     fn kinds(&self) -> Answer<'_, Vec<String>>;
 
     /// Returns the tables of the rows that commits store together with states.
-    fn further(&self) -> &dyn FurtherTables;
+    fn auxiliary(&self) -> &dyn AuxiliaryTables;
 }
 
 /// Why a request has failed.
@@ -204,9 +204,9 @@ impl Row {
 pub struct Commit {
     /// The state.
     pub row: Row,
-    /// The further rows. Once a server has written some, all its commits have this, even if it is
+    /// The auxiliary rows. Once a server has written some, all its commits have this, even if it is
     /// empty. If such a commit deletes a state, every store keeps the version for a day.
-    pub further: Option<Arc<Further>>,
+    pub auxiliary: Option<Arc<AuxiliaryRows>>,
 }
 
 impl Commit {
@@ -216,7 +216,7 @@ impl Commit {
         let Some(stored) = stored else {
             return Outcome::Written;
         };
-        match self.further {
+        match self.auxiliary {
             None if self.row.replaces(stored, is_same_lease) => Outcome::Written,
             Some(_) if self.row.version == stored + 1 => Outcome::Written,
             Some(_) if self.row.version == stored && is_same_lease => Outcome::Repeated,
@@ -227,14 +227,17 @@ impl Commit {
 
 impl From<Row> for Commit {
     fn from(row: Row) -> Self {
-        Self { row, further: None }
+        Self {
+            row,
+            auxiliary: None,
+        }
     }
 }
 
 /// What a store does with a [`Commit`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// It writes the state and the further rows.
+    /// It writes the state and the auxiliary rows.
     Written,
     /// It has written this commit before. It changes nothing, and confirms the commit.
     Repeated,
@@ -250,7 +253,7 @@ pub struct Replacement {
     /// The row that takes its place.
     pub new: Row,
     /// Rows that are written with it, as in a commit. Only `first` and `view` are used.
-    pub further: Option<Arc<Further>>,
+    pub auxiliary: Option<Arc<AuxiliaryRows>>,
 }
 
 impl Replacement {

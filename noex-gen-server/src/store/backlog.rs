@@ -30,7 +30,7 @@ impl Store {
     pub async fn backlog(&self) -> Result<Vec<Backlog>, StoreError> {
         let now = self.lease().map(|it| due_of(it.node.wall_clock()));
         let now = now.ok_or(BackendError::LeaseLost)?;
-        let kinds = self.backend().further().backlog(now).await?;
+        let kinds = self.backend().auxiliary().backlog(now).await?;
         let kinds = kinds.into_iter().map(|it| Backlog {
             kind: (*it.kind).into(),
             waiting: it.waiting,

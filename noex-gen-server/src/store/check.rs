@@ -171,7 +171,7 @@ impl CheckReport {
         }
     }
 
-    fn fmt_further(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_auxiliary(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let counts = [
             ("entries of logs", self.entries),
             ("waiting messages and timers", self.messages),
@@ -217,7 +217,7 @@ impl fmt::Display for CheckReport {
                 self.failed.saturating_sub(LINES_MAX as u64)
             )?;
         }
-        self.fmt_further(f)?;
+        self.fmt_auxiliary(f)?;
         if self.named > 0 {
             write!(f, "\n  have a name instead of a key: {}", self.named)?;
         }

@@ -34,7 +34,7 @@ pub struct StoreStats {
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) backend: Arc<dyn Backend>,
-    /// Whether the tables of further rows were found.
+    /// Whether the tables of auxiliary rows were found.
     pub(super) has_tables: AtomicBool,
     stats: Mutex<StoreStats>,
     /// When the current outage was last logged.

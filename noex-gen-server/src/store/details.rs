@@ -4,9 +4,11 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
+use super::auxiliary::{Message, View};
+use super::auxiliary_tables::{
+    AuxiliaryTables, LogPage, LogPosition, LogRead, MessageList, ViewList,
+};
 use super::backend::{BackendError, Key, NO_LEASE};
-use super::further::{Message, View};
-use super::further_tables::{FurtherTables, LogPage, LogPosition, LogRead, MessageList, ViewList};
 use super::message_ref::MessageRef;
 
 /// The number of entries of the log.
@@ -32,7 +34,7 @@ impl Details {
     /// # Errors
     /// Those of `tables`.
     pub async fn read(
-        tables: &dyn FurtherTables,
+        tables: &dyn AuxiliaryTables,
         key: &Key,
         before: Option<u64>,
     ) -> Result<Self, BackendError> {
@@ -77,7 +79,7 @@ impl Details {
 }
 
 async fn messages(
-    tables: &dyn FurtherTables,
+    tables: &dyn AuxiliaryTables,
     key: &Key,
     after: MessageRef,
 ) -> Result<Vec<Message>, BackendError> {

@@ -14,12 +14,12 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::auxiliary_reads::AuxiliaryReads;
+use super::auxiliary_tables::AuxiliaryTables;
 use super::backend::{Backend, BackendError, Commit, Key, Row, StoredRow};
 use super::claim::{ItemClaim, PROBE, reserved_key};
 use super::comparison::WRONG_STORE;
 use super::connection::Connection;
-use super::further_reads::FurtherReads;
-use super::further_tables::FurtherTables;
 use super::lease_watch::{LeaseWatch, OWN_LEASE_TIME};
 use super::partition::WORSE_SIDE;
 use super::stall::Stall;
@@ -82,7 +82,7 @@ pub(crate) struct Lease {
     state: Mutex<Option<State>>,
     pub(super) has_writes: Notify,
     has_reads: Notify,
-    pub(crate) reads: FurtherReads,
+    pub(crate) reads: AuxiliaryReads,
     /// The kinds of named servers that a task scans for messages.
     pub(crate) scanned_kinds: Mutex<BTreeSet<Arc<str>>>,
     /// Used to wait for all pending writes: each write has a receiver of this channel until its
@@ -150,7 +150,7 @@ impl Lease {
             state: Mutex::new(Some(state)),
             has_writes: Notify::new(),
             has_reads: Notify::new(),
-            reads: FurtherReads::default(),
+            reads: AuxiliaryReads::default(),
             scanned_kinds: Mutex::default(),
             unconfirmed: watch::Sender::new(()),
             progress: watch::Sender::new(Instant::now()),
@@ -192,8 +192,8 @@ impl Lease {
         &*self.connection.backend
     }
 
-    pub(crate) fn further(&self) -> &dyn FurtherTables {
-        self.backend().further()
+    pub(crate) fn auxiliary(&self) -> &dyn AuxiliaryTables {
+        self.backend().auxiliary()
     }
 
     /// Repeats a request until its outcome is known.

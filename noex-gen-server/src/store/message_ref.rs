@@ -5,7 +5,7 @@ use std::fmt;
 
 use noex_core::id::EncodedKey;
 
-use super::further::MessageId;
+use super::auxiliary::MessageId;
 
 /// Identifies a message among those of one kind. Its text is the key of the receiver and the lane in
 /// hexadecimal, and the number, separated by dots.

@@ -6,8 +6,8 @@ use noex_core::LocalNode;
 use tokio::time::sleep;
 
 use super::LEAD_TIME;
+use super::auxiliary_tables::{AuxiliaryTables, DueMessage, MessageScan};
 use super::backend::due_of;
-use super::further_tables::{DueMessage, FurtherTables, MessageScan};
 
 const PAGE_SIZE: usize = 1_000;
 
@@ -33,7 +33,7 @@ impl MessageScanner {
 
     /// Returns the next page. An error ends the pass too, because the next one finds the same rows,
     /// and the store logs its own outages.
-    pub async fn next(&mut self, tables: &dyn FurtherTables) -> Option<Vec<DueMessage>> {
+    pub async fn next(&mut self, tables: &dyn AuxiliaryTables) -> Option<Vec<DueMessage>> {
         if self.0.slots.is_empty() {
             return None;
         }

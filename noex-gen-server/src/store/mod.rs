@@ -6,8 +6,8 @@
 //! node to run an item or a key, and lasts at most as long as its lease.
 
 pub mod backend;
-pub mod further;
-pub mod further_tables;
+pub mod auxiliary;
+pub mod auxiliary_tables;
 mod handle;
 mod connection;
 mod lease;
@@ -16,7 +16,7 @@ mod stall;
 mod write_queue;
 mod batches;
 mod unsettled;
-mod further_reads;
+mod auxiliary_reads;
 mod message_scanner;
 mod claim;
 mod key_claim;
@@ -33,7 +33,7 @@ mod log;
 mod view;
 mod state_type;
 mod check;
-mod check_further;
+mod check_auxiliary;
 mod refresh;
 mod repair;
 mod shown;
@@ -43,13 +43,13 @@ mod message_ref;
 mod parked_pages;
 mod details;
 
+pub use auxiliary_reads::LEAD_TIME;
 pub use backend::StateInfo;
 pub use backlog::Backlog;
 pub use check::{CheckReport, FailedState};
 pub use claim::Claim;
 pub use connection::StoreStats;
 pub use details::Details;
-pub use further_reads::LEAD_TIME;
 pub use handle::{Store, StoreError, encode_key};
 pub use lease::is_lease_lost;
 pub use log::{Follow, Groups, HasLog, Log, LogError};

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use super::auxiliary_tables::AuxiliaryTables;
 use super::backend::{Backend, Key, Row, Scan, StateInfo, StoredRow, is_state};
-use super::further_tables::FurtherTables;
 use super::handle::StoreError;
 
 /// A page ends at this number of rows, or when it has reached this size.
@@ -27,9 +27,9 @@ pub trait Rows: Send + Sync {
     /// See [`Backend::kinds`].
     fn kinds(&self) -> Reading<'_, Vec<String>>;
 
-    /// See [`Backend::further`]. Only its reads may be used, with
+    /// See [`Backend::auxiliary`]. Only its reads may be used, with
     /// [`NO_LEASE`](super::backend::NO_LEASE).
-    fn further(&self) -> &dyn FurtherTables;
+    fn auxiliary(&self) -> &dyn AuxiliaryTables;
 
     /// Returns the rows of the keys that have data.
     fn read_existing<'a>(&'a self, keys: &'a [Key]) -> Reading<'a, Vec<Row>> {
@@ -73,8 +73,8 @@ impl Rows for BackendRows {
         Box::pin(async { Ok(self.0.kinds().await?) })
     }
 
-    fn further(&self) -> &dyn FurtherTables {
-        self.0.further()
+    fn auxiliary(&self) -> &dyn AuxiliaryTables {
+        self.0.auxiliary()
     }
 }
 

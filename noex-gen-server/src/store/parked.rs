@@ -10,9 +10,9 @@ use noex_core::id::EncodedKey;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use super::auxiliary::{Message, MessageId};
+use super::auxiliary_tables::{MessageList, Verdict};
 use super::backend::{Key, time_of};
-use super::further::{Message, MessageId};
-use super::further_tables::{MessageList, Verdict};
 use super::handle::{Store, StoreError};
 use super::shown::Shown;
 
@@ -94,7 +94,7 @@ impl Store {
             is_parked_only: true,
             after: after.map(|it| (it.receiver.key.clone(), it.id.clone())),
         };
-        let rows = self.backend().further().list_messages(&list).await?;
+        let rows = self.backend().auxiliary().list_messages(&list).await?;
         let rows = rows.iter().map(|(to, it)| ParkedMessage::new(&to.key, it));
         Ok(rows.collect())
     }
@@ -126,7 +126,7 @@ impl Store {
             kind: message.receiver.kind.as_str().into(),
             key: message.receiver.key.clone(),
         };
-        let tables = self.backend().further();
+        let tables = self.backend().auxiliary();
         Ok(tables.settle(&key, &message.id, verdict).await?)
     }
 }

@@ -1,9 +1,9 @@
 //! `ParkedPages`: goes through the parked messages of a kind in bounded memory. This is not part of
 //! the public API.
 
+use super::auxiliary::{Message, Receiver};
+use super::auxiliary_tables::{AuxiliaryTables, MessageList, Verdict};
 use super::backend::BackendError;
-use super::further::{Message, Receiver};
-use super::further_tables::{FurtherTables, MessageList, Verdict};
 use super::message_ref::MessageRef;
 
 /// A position in the parked messages of one kind. It only advances, so a message that is parked
@@ -28,7 +28,7 @@ impl ParkedPages {
     /// Those of `tables`.
     pub async fn next(
         &mut self,
-        tables: &dyn FurtherTables,
+        tables: &dyn AuxiliaryTables,
     ) -> Result<Option<Vec<(Receiver, Message)>>, BackendError> {
         let page = tables.list_messages(&self.0).await?;
         let Some((to, last)) = page.last() else {
@@ -44,7 +44,7 @@ impl ParkedPages {
     /// Those of `tables`. Some of the messages may have been changed.
     pub async fn settle(
         mut self,
-        tables: &dyn FurtherTables,
+        tables: &dyn AuxiliaryTables,
         verdict: Verdict,
     ) -> Result<u64, BackendError> {
         let mut count = 0;

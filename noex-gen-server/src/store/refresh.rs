@@ -5,8 +5,8 @@
 use noex_core::report;
 use tokio::task::coop::consume_budget;
 
+use super::auxiliary::View;
 use super::backend::{BackendError, Key, Replacement, Row};
-use super::further::View;
 use super::handle::{Store, StoreError};
 use super::pages::{PAGE_BYTES, Pages, Rows};
 use super::state_type::StateType;
@@ -120,7 +120,7 @@ impl Refresh<'_> {
                 && let Some((row, digest)) = page.next()
             {
                 if let Some(it) = self.replacement(row, digest) {
-                    let view_size = it.further.as_ref().map_or(0, |it| it.load().bytes);
+                    let view_size = it.auxiliary.as_ref().map_or(0, |it| it.load().bytes);
                     bytes += it.new.info().size + view_size;
                     batch.push(it);
                 }
@@ -138,9 +138,9 @@ impl Refresh<'_> {
         let (backend, lease) = (self.store.backend(), self.store.lease_number()?);
         let outcomes = replace_all(backend, lease, &batch).await?;
         let mut changed = Vec::new();
-        for (Replacement { old, further, .. }, outcome) in batch.into_iter().zip(outcomes) {
+        for (Replacement { old, auxiliary, .. }, outcome) in batch.into_iter().zip(outcomes) {
             let is_bad = match outcome {
-                Replaced::Done => further.is_some_and(|it| it.view == Some(View::null())),
+                Replaced::Done => auxiliary.is_some_and(|it| it.view == Some(View::null())),
                 Replaced::WithoutView(cause) => {
                     let Key { kind, key } = old.key;
                     report!(
@@ -200,6 +200,6 @@ impl Refresh<'_> {
             return Ok(vec![None; page.len()]);
         }
         let keys = Vec::from_iter(page.iter().map(|it| it.key.clone()));
-        Ok(self.store.backend().further().view_digests(&keys).await?)
+        Ok(self.store.backend().auxiliary().view_digests(&keys).await?)
     }
 }

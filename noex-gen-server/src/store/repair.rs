@@ -12,9 +12,9 @@ use noex_core::key::KeyCodec;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::auxiliary::AuxiliaryRows;
+use super::auxiliary_tables::LogRead;
 use super::backend::{BackendError, Key, Replacement, Row, StateInfo};
-use super::further::Further;
-use super::further_tables::LogRead;
 use super::handle::{Store, StoreError};
 use super::pages::Rows;
 use super::state_type::{StateType, contained, storable};
@@ -167,8 +167,12 @@ impl Store {
             let view = state_type.examine(&new, &|_| true).map_err(refusal)?.view;
             Replacement::with_view(old, new, view.transpose().map_err(refusal)?)
         } else {
-            let further = Some(Arc::new(self.rows_of_deletion(&old.key).await?));
-            Replacement { old, new, further }
+            let auxiliary = Some(Arc::new(self.rows_of_deletion(&old.key).await?));
+            Replacement {
+                old,
+                new,
+                auxiliary,
+            }
         };
         let replaced = self
             .backend()
@@ -185,11 +189,11 @@ impl Store {
     }
 
     /// The state was read before this. So if a server has appended since, the deletion is refused.
-    async fn rows_of_deletion(&self, key: &Key) -> Result<Further, BackendError> {
+    async fn rows_of_deletion(&self, key: &Key) -> Result<AuxiliaryRows, BackendError> {
         let log = self.entries(&[LogRead::bounds(key.clone())]).await?.pop();
-        Ok(Further {
+        Ok(AuxiliaryRows {
             first: log.filter(|it| it.first < it.next).map(|it| it.next),
-            ..Further::default()
+            ..AuxiliaryRows::default()
         })
     }
 }

@@ -2,8 +2,8 @@
 
 use std::any::type_name;
 
+use super::auxiliary::View;
 use super::backend::Row;
-use super::further::View;
 use crate::GenServer;
 use crate::durable::check_cast;
 use crate::moving::cause_of;

@@ -6,7 +6,7 @@ use super::backend::BackendError;
 use super::handle::{Store, StoreError};
 
 impl Store {
-    /// Fails with the remedy if this node can't use the tables of further rows. Waits while the store
+    /// Fails with the remedy if this node can't use the tables of auxiliary rows. Waits while the store
     /// is unavailable. After the first success, this sends no request.
     #[doc(hidden)]
     pub async fn check_tables(&self) -> Result<(), StoreError> {
@@ -18,7 +18,7 @@ impl Store {
         let Some(lease) = self.lease() else {
             return Ok(());
         };
-        match lease.until_known(|| lease.further().check()).await {
+        match lease.until_known(|| lease.auxiliary().check()).await {
             Ok(()) => is_checked.store(true, Ordering::Relaxed),
             Err(BackendError::BadData(remedy)) => return Err(StoreError::Invalid(remedy)),
             Err(BackendError::LeaseLost | BackendError::Unavailable(_)) => {}

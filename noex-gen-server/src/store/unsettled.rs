@@ -26,8 +26,8 @@ impl Lease {
         }
         let mut row = row.unwrap_or_else(|| Row::deleted(key.clone(), 0));
         row.version += 1;
-        let further = Some(Arc::default());
-        let is_stored = self.write_and_wait(Commit { row, further }).await;
+        let auxiliary = Some(Arc::default());
+        let is_stored = self.write_and_wait(Commit { row, auxiliary }).await;
         if !is_stored.ok_or(BackendError::LeaseLost)? {
             let cause = "the store has refused a commit, and now also refuses the state before it";
             return Err(BackendError::BadData(cause.into()));

@@ -11,7 +11,7 @@ use super::backend::{Commit, Key, Row};
 
 /// The limits of a batch: it is full when it reaches one of them.
 const BATCH_ROWS: usize = 1_024;
-const BATCH_FURTHER_ROWS: usize = 8_192;
+const BATCH_AUXILIARY_ROWS: usize = 8_192;
 const BATCH_BYTES: usize = 3 << 20;
 
 /// The smallest batch that is sent while another one is being written.
@@ -40,7 +40,7 @@ pub(super) struct WriteQueue<W> {
 struct OpenBatch {
     /// Sorted.
     keys: Vec<Key>,
-    /// Those of the keys that have a further commit.
+    /// Those of the keys that have another commit.
     waiting: Vec<Key>,
     since: Instant,
 }
@@ -56,7 +56,7 @@ impl<W> WriteQueue<W> {
     }
 
     /// Queues a commit, and returns its version. If one with the same key is already queued, it
-    /// takes the new state and the further rows, but keeps its position, version and writer.
+    /// takes the new state and the auxiliary rows, but keeps its position, version and writer.
     pub(super) fn push(&mut self, commit: Commit, writer: W) -> u64 {
         match self.rows.entry(commit.row.key.clone()) {
             Entry::Vacant(entry) => {
@@ -68,9 +68,9 @@ impl<W> WriteQueue<W> {
                 entry.insert((commit, writer)).0.row.version
             }
             Entry::Occupied(mut entry) => {
-                let (queued, Commit { row, further }) = (&mut entry.get_mut().0, commit);
-                if let Some(later) = further {
-                    let all = Arc::make_mut(queued.further.get_or_insert_default());
+                let (queued, Commit { row, auxiliary }) = (&mut entry.get_mut().0, commit);
+                if let Some(later) = auxiliary {
+                    let all = Arc::make_mut(queued.auxiliary.get_or_insert_default());
                     all.append(&later);
                     if row.data.is_none() {
                         all.delete_state();
@@ -96,17 +96,17 @@ impl<W> WriteQueue<W> {
     /// Takes the oldest commits, which are open until they are [closed](Self::close). They are
     /// sorted by key, so that transactions can't deadlock.
     pub(super) fn take_batch(&mut self, now: Instant) -> Vec<(Commit, W)> {
-        let (mut batch, mut further_rows, mut bytes) = (Vec::new(), 0, 0);
+        let (mut batch, mut auxiliary_rows, mut bytes) = (Vec::new(), 0, 0);
         while batch.len() < BATCH_ROWS
-            && further_rows < BATCH_FURTHER_ROWS
+            && auxiliary_rows < BATCH_AUXILIARY_ROWS
             && bytes < BATCH_BYTES
             && let Some(key) = self.order.pop_front()
         {
             let (commit, writer) = self.rows.remove(&key).expect("each queued key has a row");
-            let further = commit.further.as_ref().map(|it| it.load());
-            let further = further.unwrap_or_default();
-            further_rows += further.rows;
-            bytes += commit.row.data.as_ref().map_or(0, Bytes::len) + further.bytes;
+            let auxiliary = commit.auxiliary.as_ref().map(|it| it.load());
+            let auxiliary = auxiliary.unwrap_or_default();
+            auxiliary_rows += auxiliary.rows;
+            bytes += commit.row.data.as_ref().map_or(0, Bytes::len) + auxiliary.bytes;
             batch.push((commit, writer));
         }
         batch.sort_unstable_by(|(one, _), (other, _)| one.row.key.cmp(&other.row.key));
@@ -136,7 +136,7 @@ mod tests {
     use std::ops::Range;
 
     use super::*;
-    use crate::store::further::{Further, Message, MessageId};
+    use crate::store::auxiliary::{AuxiliaryRows, Message, MessageId};
 
     fn now() -> Instant {
         tokio::time::Instant::now().into_std()
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn further_rows_add_up_and_the_last_change_of_a_timer_counts() {
+    fn auxiliary_rows_add_up_and_the_last_change_of_a_timer_counts() {
         let id = MessageId {
             lane: Bytes::from_static(b"timer"),
             number: 0,
@@ -250,23 +250,23 @@ mod tests {
         };
         let mut queue = WriteQueue::new();
         for (number, timer) in [(1, Some(timer)), (2, None)] {
-            let further = Some(Arc::new(Further {
+            let auxiliary = Some(Arc::new(AuxiliaryRows {
                 entries: vec![(number, Bytes::new())],
                 own: [(id.clone(), timer)].into(),
-                ..Further::default()
+                ..AuxiliaryRows::default()
             }));
             queue.push(
                 Commit {
-                    further,
+                    auxiliary,
                     ..row(1, number, 1)
                 },
                 (),
             );
         }
         let (commit, ()) = queue.take_batch(now()).remove(0);
-        let further = commit.further.unwrap();
-        assert_eq!(further.entries, [(1, Bytes::new()), (2, Bytes::new())]);
-        assert_eq!(further.own, [(id, None)].into());
+        let auxiliary = commit.auxiliary.unwrap();
+        assert_eq!(auxiliary.entries, [(1, Bytes::new()), (2, Bytes::new())]);
+        assert_eq!(auxiliary.own, [(id, None)].into());
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::StateCodec;
 use super::migration::{Direction, Downgrade, Upgrade};
 use crate::GenServer;
 use crate::moving::cause_of;
-use crate::store::further::View;
+use crate::store::auxiliary::View;
 
 /// The maximum size of the encoded state of a durable server.
 const STATE_SIZE_MAX: usize = 1 << 20;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use noex_core::{CallError, Wire, codec};
 
 use super::migration::{Direction, Migration};
-use crate::store::further::View;
+use crate::store::auxiliary::View;
 use crate::store::{HasLog, HasView, view_of};
 
 /// Encodes and decodes the state of a server; see

@@ -18,8 +18,8 @@ use crate::detailed::{CallFailure, Explain};
 use crate::durable::is_durable;
 use crate::exchange::{CallOptions, Exchange, Parked};
 use crate::request::protocol_of;
+use crate::store::auxiliary::RequestHash;
 use crate::store::backend::due_of;
-use crate::store::further::RequestHash;
 use crate::{Address, Dest, GenServer};
 
 /// The time-out of a call with an id that does not set one. It outlasts the move after a crash.

@@ -6,7 +6,7 @@ use noex_core::{CallError, codec};
 use serde::Serialize;
 
 use crate::request::protocol_id;
-use crate::store::further::RequestHash;
+use crate::store::auxiliary::RequestHash;
 
 /// The protocol of wrapped calls. A release that does not know it answers `WrongServer`.
 pub(crate) const PROTOCOL: u64 = protocol_id("noex.wrapped");

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use noex_core::{CallError, codec};
 
 use super::envelope::{Origin, RequestId};
-use crate::store::further::Receipt;
+use crate::store::auxiliary::Receipt;
 
 /// How long a receipt is kept.
 const RETENTION: u64 = 24 * 60 * 60_000;

@@ -2,9 +2,9 @@
 
 use axum::http::StatusCode;
 use noex_core::{EventKind, LocalNode, report};
+use noex_gen_server::store::auxiliary::{Message, PARKED};
+use noex_gen_server::store::auxiliary_tables::Verdict;
 use noex_gen_server::store::backend::Key;
-use noex_gen_server::store::further::{Message, PARKED};
-use noex_gen_server::store::further_tables::Verdict;
 use noex_gen_server::store::{MessageRef, ParkedPages};
 use noex_gen_server::{Backlog, ParkedMessage, Store, StoreError};
 use serde::Deserialize;
@@ -76,7 +76,7 @@ pub(super) async fn parked(store: Store, listing: Listing) -> Result<Value, Stor
     let mut rows = Vec::new();
     // A page of the store can end early, if its messages are large.
     while rows.len() <= PAGE_SIZE
-        && let Some(page) = pages.next(store.backend().further()).await?
+        && let Some(page) = pages.next(store.backend().auxiliary()).await?
     {
         rows.extend(
             page.iter()
@@ -110,7 +110,7 @@ pub(super) async fn settle(
         Decision::Retry => Verdict::Retry,
         Decision::Discard => Verdict::Discard,
     };
-    let tables = store.backend().further();
+    let tables = store.backend().auxiliary();
     let Some(MessageRef(key, id)) = one else {
         let count = ParkedPages::new(&kind, None).settle(tables, verdict).await;
         return Ok(count.map_err(StoreError::from)?);

@@ -90,7 +90,7 @@ pub(super) async fn details(store: Store, lookup: Lookup) -> Result<Value, Store
             kind: lookup.kind.as_str().into(),
             key,
         };
-        let details = Details::read(store.backend().further(), &key, lookup.before).await?;
+        let details = Details::read(store.backend().auxiliary(), &key, lookup.before).await?;
         if !details.is_empty() {
             return Ok(shown(&key, &details));
         }

@@ -10,8 +10,8 @@ use noex_core::{CallError, LocalNode, Pid, ReplyTo};
 use noex_gen_server::detailed::Addressee;
 use noex_gen_server::durable::{Durable, Recipient, Route};
 use noex_gen_server::entity::{EntityDest, locate, protocol_of, retry, table_address};
+use noex_gen_server::store::auxiliary::Receiver;
 use noex_gen_server::store::backend::Key;
-use noex_gen_server::store::further::Receiver;
 use noex_gen_server::{Address, Call, CastError, CastWait, Dest, HolderChange, ServerRef, Stop};
 
 use super::entities::Found;

@@ -10,7 +10,7 @@ use noex_gen_server::Store;
 use noex_gen_server::durable::{has_casts, wake_up};
 use noex_gen_server::entity::protocol_of;
 use noex_gen_server::store::MessageScanner;
-use noex_gen_server::store::further::Receiver;
+use noex_gen_server::store::auxiliary::Receiver;
 use tokio::time::sleep;
 
 use super::alarm_pacer::{AlarmPacer, Attempt, Progress};
@@ -59,7 +59,7 @@ pub(super) async fn wake_due<E: Entity>(node: LocalNode, store: Store, limit: us
         pacer.begin_scan(look, now());
         let slots = (0..SLOTS).filter(is_own).map(u16::cast_signed).collect();
         let mut scanner = MessageScanner::new(&node, E::protocol(), slots);
-        while let Some(page) = scanner.next(store.backend().further()).await {
+        while let Some(page) = scanner.next(store.backend().auxiliary()).await {
             for found in page {
                 if !store.wake(E::protocol(), &found.key) {
                     pacer.add(found.key, found.due, now());

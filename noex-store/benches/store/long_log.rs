@@ -3,7 +3,7 @@
 use noex::prelude::*;
 use noex::store::Store;
 use noex_core::codec::encode_value;
-use noex_gen_server::store::further::Further;
+use noex_gen_server::store::auxiliary::AuxiliaryRows;
 
 use crate::memory;
 use crate::place::{Place, commit};
@@ -99,9 +99,9 @@ async fn fill(place: &Place, length: u64) {
         encode_value(&"x".repeat(ENTRY_SIZE)).unwrap(),
     );
     let commit = |key, version, first, last| {
-        let rows = Further {
+        let rows = AuxiliaryRows {
             entries: (first..=last).map(|it| (it, entry.clone())).collect(),
-            ..Further::default()
+            ..AuxiliaryRows::default()
         };
         commit(&kind, key, version, rows)
     };

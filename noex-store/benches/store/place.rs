@@ -6,8 +6,8 @@ use std::sync::Arc;
 use noex::prelude::*;
 use noex::store::Store;
 use noex_core::codec::encode_value;
+use noex_gen_server::store::auxiliary::AuxiliaryRows;
 use noex_gen_server::store::backend::{Commit, Key, Row};
-use noex_gen_server::store::further::Further;
 use tempfile::TempDir;
 
 use crate::postgres_server::PostgresServer;
@@ -66,7 +66,7 @@ impl Place {
 }
 
 /// Returns a commit of an entity that has a number as its key, and the number 0 as its state.
-pub(crate) fn commit(kind: &Arc<str>, key: u64, version: u64, rows: Further) -> Commit {
+pub(crate) fn commit(kind: &Arc<str>, key: u64, version: u64, rows: AuxiliaryRows) -> Commit {
     let (kind, key) = (Arc::clone(kind), encode_value(&key).unwrap()[..].into());
     let row = Row {
         key: Key { kind, key },
@@ -75,6 +75,6 @@ pub(crate) fn commit(kind: &Arc<str>, key: u64, version: u64, rows: Further) -> 
         due: None,
         data: Some(encode_value(&0).unwrap()),
     };
-    let further = Some(Arc::new(rows));
-    Commit { row, further }
+    let auxiliary = Some(Arc::new(rows));
+    Commit { row, auxiliary }
 }

@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use noex_core::id::EncodedKey;
+use noex_gen_server::store::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
+use noex_gen_server::store::auxiliary_tables::{
+    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Verdict,
+    ViewList,
+};
 use noex_gen_server::store::backend::{
     Answer, Backend, Beat, Commit, Key, Replacement, Scan, StateInfo, StoredRow,
-};
-use noex_gen_server::store::further::{Message, MessageId, Receipt, Receiver, RequestHash, View};
-use noex_gen_server::store::further_tables::{
-    Backlog, DueMessage, FurtherTables, LogPage, LogRead, MessageList, MessageScan, Verdict,
-    ViewList,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -72,7 +72,7 @@ impl Backend for Spy {
     }
 
     fn write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
-        let mut rows = commits.iter().flat_map(|it| &it.further);
+        let mut rows = commits.iter().flat_map(|it| &it.auxiliary);
         let is_sending = rows.any(|it| !it.sent.is_empty());
         Box::pin(async move {
             let refused = self.inner.write(lease, commits).await;
@@ -83,13 +83,13 @@ impl Backend for Spy {
         })
     }
 
-    fn further(&self) -> &dyn FurtherTables {
+    fn auxiliary(&self) -> &dyn AuxiliaryTables {
         self
     }
 }
 
-impl FurtherTables for Spy {
-    pass_on! { Backend::further;
+impl AuxiliaryTables for Spy {
+    pass_on! { Backend::auxiliary;
         check() -> ();
         receipts(calls: &'a [(Key, RequestHash)]) -> Vec<Vec<Receipt>>;
         messages(lease: u64, receivers: &'a [Receiver], due_by: u64) -> Vec<Vec<Message>>;
@@ -105,6 +105,6 @@ impl FurtherTables for Spy {
 
     fn entries<'a>(&'a self, lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
         self.log_requests.fetch_add(1, Ordering::Relaxed);
-        self.inner.further().entries(lease, reads)
+        self.inner.auxiliary().entries(lease, reads)
     }
 }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use noex::prelude::*;
+use noex_gen_server::store::auxiliary::{AuxiliaryRows, Message, MessageId};
+use noex_gen_server::store::auxiliary_tables::MessageScan;
 use noex_gen_server::store::backend::{Commit, due_of};
-use noex_gen_server::store::further::{Further, Message, MessageId};
-use noex_gen_server::store::further_tables::MessageScan;
 use tokio::time::sleep;
 
 use crate::memory;
@@ -64,7 +64,7 @@ pub(crate) async fn measure(place: &Place) {
             after: None,
             limit: 1_000,
         };
-        time(async { assert_eq!(store.further().scan_messages(&scan).await, Ok(vec![])) }).await
+        time(async { assert_eq!(store.auxiliary().scan_messages(&scan).await, Ok(vec![])) }).await
     };
     let scans = medians(21, async || [scan(KINDS[0]).await, scan(KINDS[1]).await]).await;
     store.close(0).await.unwrap();
@@ -122,10 +122,10 @@ fn timer(kind: &Arc<str>, key: u64, due: u64) -> Commit {
         error: None,
         data: b"\x81\xa4cast\xa4ring"[..].into(),
     };
-    let rows = Further {
+    let rows = AuxiliaryRows {
         own: [(id, Some(timer))].into(),
         slot: (key % SLOTS) as i16,
-        ..Further::default()
+        ..AuxiliaryRows::default()
     };
     commit(kind, key, 1, rows)
 }

@@ -35,7 +35,7 @@ pub enum CopyError {
     /// The source and the target are the same store.
     #[error("the source and the target are the same store")]
     SameStore,
-    /// The target has states or further rows, and they are not those of the source.
+    /// The target has states or auxiliary rows, and they are not those of the source.
     #[error("the target has other states, and they were not changed: choose a new file or schema")]
     TargetHasStates,
     /// The target has a part of the states of another store.

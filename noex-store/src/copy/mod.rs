@@ -1,4 +1,4 @@
-//! Copies the states and the further rows of one store to another, for `noex store copy` and `noex store backup`.
+//! Copies the states and the auxiliary rows of one store to another, for `noex store copy` and `noex store backup`.
 //!
 //! The target has a *mark* until it is compared with the source. Nodes refuse a store with a mark,
 //! and a second run continues in it, unless a node of the first release has changed its states.
@@ -9,7 +9,7 @@ mod source;
 mod target;
 mod mark;
 mod reader;
-mod further_rows;
+mod auxiliary_rows;
 mod sole_lease;
 
 pub use error::CopyError;

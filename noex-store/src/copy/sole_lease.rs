@@ -7,8 +7,8 @@ use noex_gen_server::store::backend::{Answer, Backend, BackendError, Beat};
 use noex_gen_server::store::pages::BackendRows;
 use tokio::time::sleep;
 
-use super::further_rows::Export;
-use crate::portable::{FurtherRow, FurtherTable, Portable};
+use super::auxiliary_rows::Export;
+use crate::portable::{AuxiliaryRow, AuxiliaryTable, Portable};
 
 /// The leases of other nodes are removed if they stand still in this many polls. That is longer
 /// than the time after which a node stops relying on its lease.
@@ -74,9 +74,9 @@ impl SoleLease {
 impl Export for SoleLease {
     fn export<'a>(
         &'a self,
-        table: FurtherTable,
-        after: Option<&'a FurtherRow>,
-    ) -> Answer<'a, Vec<FurtherRow>> {
+        table: AuxiliaryTable,
+        after: Option<&'a AuxiliaryRow>,
+    ) -> Answer<'a, Vec<AuxiliaryRow>> {
         self.backend.export(table, after)
     }
 }

@@ -4,14 +4,14 @@ use noex_gen_server::StoreError;
 use noex_gen_server::store::backend::{Answer, BackendError};
 use noex_gen_server::store::pages::Rows;
 
+use super::auxiliary_rows::{AuxiliaryPages, Export};
 use super::error::CopyError;
-use super::further_rows::{Export, FurtherRows};
 use super::reader::Reader;
 use super::sole_lease::SoleLease;
 use super::target::check_is_whole;
 use crate::file::Snapshot;
 use crate::open::{IfMissing, file_of, open_database};
-use crate::portable::{FurtherRow, FurtherTable};
+use crate::portable::{AuxiliaryRow, AuxiliaryTable};
 
 pub(super) enum Source {
     File(Box<Snapshot>),
@@ -66,12 +66,12 @@ impl Source {
         Reader { rows, error }
     }
 
-    pub(super) fn further_rows(&self) -> FurtherRows<'_> {
+    pub(super) fn auxiliary_rows(&self) -> AuxiliaryPages<'_> {
         let store: &dyn Export = match self {
             Self::File(file) => &**file,
             Self::Database(lease) => lease,
         };
-        FurtherRows::new(store, CopyError::Source)
+        AuxiliaryPages::new(store, CopyError::Source)
     }
 
     /// Fails if the source is itself an unfinished copy.
@@ -117,11 +117,11 @@ impl Source {
 impl Export for Snapshot {
     fn export<'a>(
         &'a self,
-        table: FurtherTable,
-        after: Option<&'a FurtherRow>,
-    ) -> Answer<'a, Vec<FurtherRow>> {
+        table: AuxiliaryTable,
+        after: Option<&'a AuxiliaryRow>,
+    ) -> Answer<'a, Vec<AuxiliaryRow>> {
         Box::pin(async move {
-            let page = self.with_view(|view| view.further()?.export(table, after));
+            let page = self.with_view(|view| view.auxiliary()?.export(table, after));
             page.map_err(|error| BackendError::Unavailable(error.to_string()))
         })
     }

@@ -8,14 +8,14 @@ use noex_gen_server::StoreError;
 use noex_gen_server::store::backend::{Key, Row, is_state};
 use noex_gen_server::store::pages::Rows;
 
+use super::auxiliary_rows::AuxiliaryPages;
 use super::error::CopyError;
-use super::further_rows::FurtherRows;
 use super::mark::{Mark, sum_of};
 use super::reader::{Reader, keys_of};
 use super::sole_lease::SoleLease;
 use crate::file::FileStore;
 use crate::open::{IfMissing, file_of, open_database};
-use crate::portable::{FurtherRow, Portable};
+use crate::portable::{AuxiliaryRow, Portable};
 
 pub(super) struct Target {
     lease: SoleLease,
@@ -53,17 +53,17 @@ impl Target {
         }
     }
 
-    pub(super) fn further_rows(&self) -> FurtherRows<'_> {
-        FurtherRows::new(&self.lease, CopyError::Target)
+    pub(super) fn auxiliary_rows(&self) -> AuxiliaryPages<'_> {
+        AuxiliaryPages::new(&self.lease, CopyError::Target)
     }
 
     /// Marks the target, or checks the mark of an earlier run. Returns `false`, and changes nothing,
-    /// if the target has states or further rows, but no mark.
+    /// if the target has states or auxiliary rows, but no mark.
     pub(super) async fn mark(&self) -> Result<bool, CopyError> {
         let mut states = self.reader().states().await?;
         match self.stored_mark().await? {
             None if states.next().await?.is_some() => return Ok(false),
-            None if self.further_rows().next().await?.is_some() => return Ok(false),
+            None if self.auxiliary_rows().next().await?.is_some() => return Ok(false),
             None => self.put(vec![Mark::new(self.source_id).row()]).await?,
             Some(mark) if mark.source != self.source_id => return Err(CopyError::OtherSource),
             Some(mark) => {
@@ -138,8 +138,8 @@ impl Target {
         self.replace(&second_old, second).await
     }
 
-    /// Removes the further rows that an earlier run has copied.
-    pub(super) async fn clear_further(&self) -> Result<(), CopyError> {
+    /// Removes the auxiliary rows that an earlier run has copied.
+    pub(super) async fn clear_auxiliary(&self) -> Result<(), CopyError> {
         let SoleLease {
             backend, number, ..
         } = &self.lease;
@@ -149,7 +149,7 @@ impl Target {
         Ok(())
     }
 
-    pub(super) async fn put_further(&self, rows: Vec<FurtherRow>) -> Result<(), CopyError> {
+    pub(super) async fn put_auxiliary(&self, rows: Vec<AuxiliaryRow>) -> Result<(), CopyError> {
         self.check_is_unused().await?;
         let imported = self.lease.backend.import(self.lease.number, rows.into());
         imported.await.map_err(CopyError::of_target)

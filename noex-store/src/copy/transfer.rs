@@ -2,15 +2,15 @@
 
 use std::fs;
 
+use super::auxiliary_rows;
 use super::error::CopyError;
-use super::further_rows;
 use super::reader::keys_of;
 use super::source::{Epochs, Source};
 use super::target::{Target, deleted, is_copy};
 use crate::open::file_of;
 
-/// The number of further rows between two reports.
-const FURTHER_ROWS_PER_REPORT: u64 = 100_000;
+/// The number of auxiliary rows between two reports.
+const AUXILIARY_ROWS_PER_REPORT: u64 = 100_000;
 
 /// How far a copy has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub enum Step {
     /// The states are written to the target.
     Copying,
     /// The receipts, messages, entries and views are written to the target. Their total is not known.
-    CopyingFurther,
+    CopyingAuxiliary,
     /// The states are read from both stores.
     Comparing,
 }
@@ -116,10 +116,10 @@ struct Transfer<'a> {
 impl Transfer<'_> {
     async fn run(&self, epochs: Epochs) -> Result<(), CopyError> {
         let (source, target) = (self.source, self.target);
-        target.clear_further().await?;
+        target.clear_auxiliary().await?;
         self.delete_surplus().await?;
         self.copy_states().await?;
-        self.copy_further().await?;
+        self.copy_auxiliary().await?;
         target.raise_epochs(epochs.highest).await?;
         if !self.are_equal().await? {
             return Err(CopyError::Different);
@@ -155,34 +155,34 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    async fn copy_further(&self) -> Result<(), CopyError> {
-        let (mut pages, mut done, mut reported) = (self.source.further_rows(), 0, 0);
+    async fn copy_auxiliary(&self) -> Result<(), CopyError> {
+        let (mut pages, mut done, mut reported) = (self.source.auxiliary_rows(), 0, 0);
         while let Some(rows) = pages.next_page().await? {
             self.source.check_is_unused().await?;
             done += rows.len() as u64;
-            self.target.put_further(rows).await?;
-            if reported == 0 || done >= reported + FURTHER_ROWS_PER_REPORT {
-                self.report(Step::CopyingFurther, done);
+            self.target.put_auxiliary(rows).await?;
+            if reported == 0 || done >= reported + AUXILIARY_ROWS_PER_REPORT {
+                self.report(Step::CopyingAuxiliary, done);
                 reported = done;
             }
         }
         if done > reported {
-            self.report(Step::CopyingFurther, done);
+            self.report(Step::CopyingAuxiliary, done);
         }
         Ok(())
     }
 
     async fn are_equal(&self) -> Result<bool, CopyError> {
-        Ok(self.are_states_equal().await? && self.are_further_rows_equal().await?)
+        Ok(self.are_states_equal().await? && self.are_auxiliary_rows_equal().await?)
     }
 
-    async fn are_further_rows_equal(&self) -> Result<bool, CopyError> {
-        let (mut pages, mut copies) = (self.source.further_rows(), self.target.further_rows());
+    async fn are_auxiliary_rows_equal(&self) -> Result<bool, CopyError> {
+        let (mut pages, mut copies) = (self.source.auxiliary_rows(), self.target.auxiliary_rows());
         while let Some(rows) = pages.next_page().await? {
             self.target.check_is_unused().await?;
             for row in &rows {
                 let copy = copies.next().await?;
-                if !copy.is_some_and(|it| further_rows::is_copy(&it, row)) {
+                if !copy.is_some_and(|it| auxiliary_rows::is_copy(&it, row)) {
                     return Ok(false);
                 }
             }

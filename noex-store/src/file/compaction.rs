@@ -9,7 +9,7 @@ use std::{io, mem};
 
 use redb::{Error, ReadableTable, ReadableTableMetadata, TableHandle, WriteTransaction};
 
-use super::further::{FURTHER, Fields, verified};
+use super::auxiliary::{AUXILIARY, Fields, verified};
 use super::locked_file::LockedFile;
 use super::migrations::SCHEMA;
 use super::tables::{
@@ -30,7 +30,7 @@ pub(super) struct Compaction {
     position: Option<Position>,
     /// The states up to `position` that were written since the last step.
     changed: BTreeSet<Position>,
-    further: FurtherCopy,
+    auxiliary: AuxiliaryCopy,
     /// Whether something was deleted that the draft may have contained.
     has_remains: bool,
     bytes: usize,
@@ -41,7 +41,7 @@ impl Compaction {
         let known = [STORE.name(), STATES.name(), ALARMS.name()];
         let known = [
             &known[..],
-            &[SCHEMA.name(), COMPACTED.name(), FURTHER.name()],
+            &[SCHEMA.name(), COMPACTED.name(), AUXILIARY.name()],
         ]
         .concat();
         let is_known = file.with_tables(|tables| {
@@ -56,7 +56,7 @@ impl Compaction {
             draft: file.create_draft()?,
             position: None,
             changed: BTreeSet::new(),
-            further: FurtherCopy::default(),
+            auxiliary: AuxiliaryCopy::default(),
             has_remains: false,
             bytes: 0,
         })
@@ -73,8 +73,8 @@ impl Compaction {
             }
         }
         let has_deleted = traces.has_deleted();
-        for name in traces.further {
-            self.has_remains |= self.further.handle_write(name) && has_deleted;
+        for name in traces.auxiliary {
+            self.has_remains |= self.auxiliary.handle_write(name) && has_deleted;
         }
     }
 
@@ -109,7 +109,7 @@ impl Compaction {
             }
             Ok(true)
         };
-        let both = |it: &WriteTransaction| Ok(copy(it)? & self.further.step(&view, it)?);
+        let both = |it: &WriteTransaction| Ok(copy(it)? & self.auxiliary.step(&view, it)?);
         self.draft.with_tables(|tables| tables.change(both))
     }
 
@@ -121,13 +121,13 @@ impl Compaction {
             .with_tables(|tables| tables.change(|it| complete(it, &view, has_remains)))?;
         drop(view);
         file.replace_with(self.draft)?;
-        Ok(self.bytes + self.further.bytes)
+        Ok(self.bytes + self.auxiliary.bytes)
     }
 }
 
-/// The progress in the table of further rows.
+/// The progress in the table of auxiliary rows.
 #[derive(Default)]
-struct FurtherCopy {
+struct AuxiliaryCopy {
     /// The last row that was copied. No row has the empty name.
     position: Fields,
     /// The rows up to `position` that were written since the last step.
@@ -138,7 +138,7 @@ struct FurtherCopy {
     bytes: usize,
 }
 
-impl FurtherCopy {
+impl AuxiliaryCopy {
     /// Returns `true` if the draft may have the row.
     fn handle_write(&mut self, name: Fields) -> bool {
         let is_passed = name <= self.position;
@@ -151,10 +151,10 @@ impl FurtherCopy {
     }
 
     fn step(&mut self, view: &View, draft: &WriteTransaction) -> Result<bool, Error> {
-        let Some(rows) = view.further()?.into_table() else {
+        let Some(rows) = view.auxiliary()?.into_table() else {
             return Ok(true);
         };
-        let mut draft = draft.open_table(FURTHER)?;
+        let mut draft = draft.open_table(AUXILIARY)?;
         for Fields(name) in mem::take(&mut self.changed) {
             match rows.get(&*name)? {
                 Some(value) => {
@@ -190,11 +190,11 @@ fn complete(draft: &WriteTransaction, view: &View, has_remains: bool) -> Result<
     if draft.open_table(STATES)?.len()? != file.open_table(STATES)?.len()? {
         return Err(Error::Corrupted("not all states can be listed".into()));
     }
-    if let Some(rows) = view.further()?.into_table()
-        && draft.open_table(FURTHER)?.len()? != rows.len()?
+    if let Some(rows) = view.auxiliary()?.into_table()
+        && draft.open_table(AUXILIARY)?.len()? != rows.len()?
     {
         return Err(Error::Corrupted(
-            "not all further rows can be listed".into(),
+            "not all auxiliary rows can be listed".into(),
         ));
     }
     draft.open_table(STORE)?.insert((), (view.id, view.lease))?;

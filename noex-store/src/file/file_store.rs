@@ -5,23 +5,23 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use noex_gen_server::StoreError;
+use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
 use noex_gen_server::store::backend::{
     Answer, Backend, Beat, Commit, Key, Replacement, Row, Scan, StateInfo, StoredRow,
 };
-use noex_gen_server::store::further_tables::FurtherTables;
 
 use super::access;
-use super::further::{Client, Gate, Readers};
+use super::auxiliary::{Client, Gate, Readers};
 use super::owner::Owner;
 use super::tables::Tables;
-use crate::portable::{FurtherRow, FurtherTable, Portable};
+use crate::portable::{AuxiliaryRow, AuxiliaryTable, Portable};
 
 /// A backend that runs its requests on a dedicated thread, which owns the file. The thread ends
 /// when the `FileStore` is closed or dropped.
 pub(crate) struct FileStore {
     id: u64,
     owner: Owner,
-    further: Client,
+    auxiliary: Client,
 }
 
 impl FileStore {
@@ -44,8 +44,12 @@ impl FileStore {
     async fn start(path: PathBuf, copy_mark: Option<Row>) -> Result<Self, StoreError> {
         let gate = Gate::default();
         let (owner, id) = Owner::start(path, copy_mark, gate.clone()).await?;
-        let further = Client::Running(owner.clone(), Readers::new(gate));
-        Ok(Self { id, owner, further })
+        let auxiliary = Client::Running(owner.clone(), Readers::new(gate));
+        Ok(Self {
+            id,
+            owner,
+            auxiliary,
+        })
     }
 }
 
@@ -95,30 +99,30 @@ impl Backend for FileStore {
         self.owner.request(|tables| tables.view()?.kinds())
     }
 
-    fn further(&self) -> &dyn FurtherTables {
-        &self.further
+    fn auxiliary(&self) -> &dyn AuxiliaryTables {
+        &self.auxiliary
     }
 }
 
 impl Portable for FileStore {
     fn export<'a>(
         &'a self,
-        table: FurtherTable,
-        after: Option<&'a FurtherRow>,
-    ) -> Answer<'a, Vec<FurtherRow>> {
+        table: AuxiliaryTable,
+        after: Option<&'a AuxiliaryRow>,
+    ) -> Answer<'a, Vec<AuxiliaryRow>> {
         let after = after.cloned();
-        self.further
+        self.auxiliary
             .list(move |it| it.export(table, after.as_ref()))
     }
 
-    fn import(&self, lease: u64, rows: Arc<[FurtherRow]>) -> Answer<'_, ()> {
+    fn import(&self, lease: u64, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()> {
         self.owner.change(Some(lease), move |tables| {
-            tables.edit_further(|editor| rows.iter().try_for_each(|it| editor.import(it)))
+            tables.edit_auxiliary(|editor| rows.iter().try_for_each(|it| editor.import(it)))
         })
     }
 
     fn clear(&self, lease: u64) -> Answer<'_, bool> {
-        let clear = |tables: &Tables| tables.edit_further(|editor| editor.clear());
+        let clear = |tables: &Tables| tables.edit_auxiliary(|editor| editor.clear());
         self.owner.change(Some(lease), clear)
     }
 }

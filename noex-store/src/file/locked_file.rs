@@ -12,7 +12,7 @@ use noex_gen_server::store::backend::Row;
 use redb::{Database, Error};
 
 use super::access;
-use super::further::Gate;
+use super::auxiliary::Gate;
 use super::staged_file::StagedFile;
 use super::tables::Tables;
 use crate::schema::NewerSchema;

@@ -9,9 +9,9 @@ use crate::schema::Schema;
 /// The version and the revision of the schema. No release may change this table.
 pub(super) const SCHEMA: TableDefinition<'_, (), (u32, u32)> = TableDefinition::new("noex_schema");
 
-/// The version of a file from its first further row on. Earlier releases refuse it, because their
+/// The version of a file from its first auxiliary row on. Earlier releases refuse it, because their
 /// copies and backups would leave these rows out.
-const FURTHER_VERSION: u32 = 2;
+const AUXILIARY_VERSION: u32 = 2;
 
 /// Returns the schema of the file. A newer version is an IO error that contains a
 /// [`NewerSchema`](crate::schema::NewerSchema).
@@ -22,7 +22,7 @@ pub(super) fn schema_of(database: &impl ReadableDatabase) -> Result<Schema, Erro
     };
     let row = table.get(())?.map(|it| it.value());
     let (version, revision) = row.ok_or_else(|| Error::Corrupted("no schema version".into()))?;
-    let schema = Schema { version, revision }.check_up_to(FURTHER_VERSION);
+    let schema = Schema { version, revision }.check_up_to(AUXILIARY_VERSION);
     schema.map_err(|newer| io::Error::other(newer).into())
 }
 
@@ -31,9 +31,9 @@ pub(super) fn migrate(transaction: &WriteTransaction) -> Result<(), Error> {
     raise(transaction, Schema::CURRENT.version)
 }
 
-/// Records that the file has further rows.
-pub(super) fn require_further(transaction: &WriteTransaction) -> Result<(), Error> {
-    raise(transaction, FURTHER_VERSION)
+/// Records that the file has auxiliary rows.
+pub(super) fn require_auxiliary(transaction: &WriteTransaction) -> Result<(), Error> {
+    raise(transaction, AUXILIARY_VERSION)
 }
 
 fn raise(transaction: &WriteTransaction, version: u32) -> Result<(), Error> {

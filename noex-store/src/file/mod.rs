@@ -6,7 +6,7 @@ mod locked_file;
 mod staged_file;
 mod tables;
 mod view;
-mod further;
+mod auxiliary;
 mod migrations;
 mod compactor;
 mod compaction;

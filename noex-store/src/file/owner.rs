@@ -11,8 +11,8 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::auxiliary::Gate;
 use super::compactor::Compactor;
-use super::further::Gate;
 use super::locked_file::LockedFile;
 use super::tables::{Edited, Tables};
 

@@ -9,13 +9,13 @@ use std::thread;
 use std::time::Duration;
 
 use noex_gen_server::StoreError;
+use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
 use noex_gen_server::store::backend::{Key, Scan, StateInfo, StoredRow};
-use noex_gen_server::store::further_tables::FurtherTables;
 use noex_gen_server::store::pages::{Reading, Rows};
 use redb::{ConcurrencyMode, Database, DatabaseError, Error, ReadableDatabase};
 
 use super::access;
-use super::further::Client;
+use super::auxiliary::Client;
 use super::locked_file::{CACHE_SIZE, store_error};
 use super::migrations::schema_of;
 use super::staged_file::StagedFile;
@@ -27,7 +27,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 pub(crate) struct Snapshot {
     moment: Arc<Moment>,
-    further: Client,
+    auxiliary: Client,
 }
 
 pub(crate) struct Moment {
@@ -116,8 +116,8 @@ impl Snapshot {
             path: path.into(),
             _open: Box::new(database),
         });
-        let further = Client::Snapshot(Arc::clone(&moment));
-        Ok(Self { moment, further })
+        let auxiliary = Client::Snapshot(Arc::clone(&moment));
+        Ok(Self { moment, auxiliary })
     }
 }
 
@@ -135,8 +135,8 @@ impl Rows for Snapshot {
         Box::pin(async { self.with_view(View::kinds) })
     }
 
-    fn further(&self) -> &dyn FurtherTables {
-        &self.further
+    fn auxiliary(&self) -> &dyn AuxiliaryTables {
+        &self.auxiliary
     }
 }
 

@@ -4,13 +4,13 @@ use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
 
 use noex_core::id::Creation;
+use noex_gen_server::store::auxiliary::AuxiliaryRows;
 use noex_gen_server::store::backend::{
     BackendError, Commit, Key, NO_LEASE, Outcome, Replacement, is_state,
 };
-use noex_gen_server::store::further::Further;
 use redb::{Database, Error, ReadableDatabase, Table, TableDefinition, WriteTransaction};
 
-use super::further::{Editor, Fields, Gate};
+use super::auxiliary::{Editor, Fields, Gate};
 use super::migrations::{migrate, schema_of};
 use super::view::View;
 use crate::schema::Schema;
@@ -46,15 +46,15 @@ pub(super) type Edited<T> = Result<(T, Traces), BackendError>;
 pub(crate) struct Traces {
     /// The keys of states, and whether each one was deleted.
     pub(super) states: Vec<(Key, bool)>,
-    /// The names of further rows.
-    pub(super) further: Vec<Fields>,
-    /// Whether the bytes of some of these further rows must leave the file.
-    pub(super) has_deleted_further: bool,
+    /// The names of auxiliary rows.
+    pub(super) auxiliary: Vec<Fields>,
+    /// Whether the bytes of some of these auxiliary rows must leave the file.
+    pub(super) has_deleted_auxiliary: bool,
 }
 
 impl Traces {
     pub(super) fn has_deleted(&self) -> bool {
-        self.has_deleted_further || self.states.iter().any(|it| it.1)
+        self.has_deleted_auxiliary || self.states.iter().any(|it| it.1)
     }
 }
 
@@ -65,7 +65,7 @@ pub(super) struct Tables {
     id: u64,
     lease: Cell<u64>,
     has_remains: Cell<bool>,
-    has_further: Cell<bool>,
+    has_auxiliary: Cell<bool>,
 }
 
 impl Tables {
@@ -92,7 +92,7 @@ impl Tables {
         let view = View::new(database.begin_read()?)?;
         view.transaction.open_table(STATES)?;
         let (id, lease, has_remains) = (view.id, view.lease, view.has_remains()?);
-        let has_further = view.further()?.into_table().is_some();
+        let has_auxiliary = view.auxiliary()?.into_table().is_some();
         drop(view);
         if schema.needs_migration() {
             tracing::info!(from = %schema, to = %Schema::CURRENT, "migrating the store");
@@ -106,7 +106,7 @@ impl Tables {
             id,
             lease: Cell::new(lease),
             has_remains: Cell::new(has_remains),
-            has_further: Cell::new(has_further),
+            has_auxiliary: Cell::new(has_auxiliary),
         })
     }
 
@@ -157,15 +157,15 @@ impl Tables {
                 refused.push(it.old.key.clone());
                 continue;
             };
-            let further = it.further.as_ref().map(|it| {
-                Arc::new(Further {
+            let auxiliary = it.auxiliary.as_ref().map(|it| {
+                Arc::new(AuxiliaryRows {
                     first: it.first,
                     view: it.view.clone(),
-                    ..Further::default()
+                    ..AuxiliaryRows::default()
                 })
             });
             let (row, lease) = (it.new.clone(), stored.lease.filter(|_| it.is_unnoticed()));
-            commits.push((Commit { row, further }, lease.unwrap_or(NO_LEASE)));
+            commits.push((Commit { row, auxiliary }, lease.unwrap_or(NO_LEASE)));
         }
         let commits = commits.iter().map(|(commit, lease)| (commit, *lease));
         let edited = self.put(commits, |_, _, _| Outcome::Written)?;
@@ -173,11 +173,11 @@ impl Tables {
     }
 
     /// Runs `work`, which changes no state. If it changes nothing, the disk is not written.
-    pub(super) fn edit_further<T>(
+    pub(super) fn edit_auxiliary<T>(
         &self,
         work: impl FnOnce(&mut Editor<'_>) -> Result<T, Error>,
     ) -> Result<Edited<T>, Error> {
-        self.edit(work, |traces| !traces.further.is_empty())
+        self.edit(work, |traces| !traces.auxiliary.is_empty())
     }
 
     pub(super) fn view(&self) -> Result<View, Error> {
@@ -244,7 +244,7 @@ impl Tables {
         is_needed: fn(&Traces) -> bool,
     ) -> Result<Edited<T>, Error> {
         let transaction = begin_write(&self.database)?;
-        let mut editor = Editor::new(&transaction, self.has_further.get())?;
+        let mut editor = Editor::new(&transaction, self.has_auxiliary.get())?;
         let answer = work(&mut editor)?;
         let traces = match editor.finish()? {
             Ok(traces) if is_needed(&traces) => traces,
@@ -260,8 +260,8 @@ impl Tables {
         }
         transaction.commit()?;
         self.has_remains.update(|it| it || is_first_deletion);
-        self.has_further
-            .update(|it| it || !traces.further.is_empty());
+        self.has_auxiliary
+            .update(|it| it || !traces.auxiliary.is_empty());
         Ok(Ok((answer, traces)))
     }
 }
@@ -279,7 +279,7 @@ impl Drop for Tables {
 fn put_commit(
     (states, alarms): (&mut States<'_>, &mut Alarms<'_>),
     editor: &mut Editor<'_>,
-    Commit { row, further }: &Commit,
+    Commit { row, auxiliary }: &Commit,
     lease: u64,
     decide: impl Fn(Option<(u64, u64)>) -> Outcome,
 ) -> Result<Outcome, Error> {
@@ -316,14 +316,14 @@ fn put_commit(
     if let Some(due) = new_due.filter(|_| old_due != new_due) {
         alarms.insert((kind, due, key), ())?;
     }
-    if let Some(further) = further {
-        editor.write(row, further)?;
+    if let Some(auxiliary) = auxiliary {
+        editor.write(row, auxiliary)?;
     }
     // The first release does not know the kept versions, so there can be one next to a state.
     if deleted.is_some() || row.data.is_none() {
         editor.forget_version(&row.key)?;
     }
-    if row.data.is_none() && (further.is_some() || deleted.is_some()) {
+    if row.data.is_none() && (auxiliary.is_some() || deleted.is_some()) {
         editor.keep_version(row, lease)?;
     }
     Ok(outcome)

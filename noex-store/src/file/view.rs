@@ -6,7 +6,7 @@ use bytes::Bytes;
 use noex_gen_server::store::backend::{Key, Row, Scan, StateInfo, StoredRow};
 use redb::{Error, ReadTransaction, ReadableTable, TableError};
 
-use super::further::FurtherView;
+use super::auxiliary::AuxiliaryView;
 use super::tables::{ALARMS, COMPACTED, STATES, STORE, State, checksum, key_of};
 
 pub(crate) struct View {
@@ -38,20 +38,20 @@ impl View {
         Ok(lease != Some(self.lease))
     }
 
-    pub(crate) fn further(&self) -> Result<FurtherView, Error> {
-        FurtherView::open(&self.transaction)
+    pub(crate) fn auxiliary(&self) -> Result<AuxiliaryView, Error> {
+        AuxiliaryView::open(&self.transaction)
     }
 
     pub(crate) fn read(&self, keys: Vec<Key>) -> Result<Vec<Option<StoredRow>>, Error> {
         let states = self.transaction.open_table(STATES)?;
-        let further = self.further()?;
+        let auxiliary = self.auxiliary()?;
         let stored = |row, lease| StoredRow {
             row,
             lease: (lease == self.lease).then_some(lease),
         };
         let read = |key| {
             let Some(state) = states.get(key_of(&key))? else {
-                let deleted = further.deleted(&key)?;
+                let deleted = auxiliary.deleted(&key)?;
                 return Ok(deleted.map(|(version, by)| stored(without_data(key, version), by)));
             };
             let (version, lease, format, due, data, sum) = state.value();

@@ -4,9 +4,9 @@ use noex_core::report;
 use noex_gen_server::store::backend::{BackendError, Row};
 
 use super::address::Address;
+use super::auxiliary_access::Obstacle;
 use super::connection::{Connection, Tables};
 use super::dialer::LOGIN_TIME_MAX;
-use super::further_access::Obstacle;
 use super::sql;
 use crate::schema::Schema;
 
@@ -23,13 +23,13 @@ const MIGRATIONS: [&str; Schema::CURRENT.revision as usize] = [
      toast.autovacuum_vacuum_scale_factor = 0.02); \
      UPDATE noex_store SET revision = 2 WHERE revision < 2;",
     concat!(
-        include_str!("further.sql"),
+        include_str!("auxiliary.sql"),
         "UPDATE noex_store SET revision = 3 WHERE revision < 3;"
     ),
 ];
 
-/// The last schema without the tables of `further.sql`.
-const WITHOUT_FURTHER: Schema = Schema {
+/// The last schema without the tables of `auxiliary.sql`.
+const WITHOUT_AUXILIARY: Schema = Schema {
     version: 1,
     revision: 2,
 };
@@ -100,7 +100,7 @@ pub(super) async fn confirm_primary(connection: &Connection) -> Result<(), Backe
     Ok(())
 }
 
-/// Warns if the further tables can't be used, unless a failed migration has already explained that.
+/// Warns if the auxiliary tables can't be used, unless a failed migration has already explained that.
 pub(super) fn warn_of(obstacle: &Obstacle, tables: &Tables, schema: Schema) {
     if !obstacle.is_missing {
         report!(
@@ -110,8 +110,8 @@ pub(super) fn warn_of(obstacle: &Obstacle, tables: &Tables, schema: Schema) {
             "tables of the store not granted: this node works without request ids, durable \
              messages, logs and views until they are"
         );
-    } else if schema.revision > WITHOUT_FURTHER.revision {
-        let script = script_after(WITHOUT_FURTHER, &tables.namespace);
+    } else if schema.revision > WITHOUT_AUXILIARY.revision {
+        let script = script_after(WITHOUT_AUXILIARY, &tables.namespace);
         let sql = format!("BEGIN; {script} COMMIT;");
         report!(
             warn, EventKind::StoreNotMigrated,

@@ -1,15 +1,15 @@
-//! The store for a cluster: the PostgreSQL tables of `schema.sql` and `further.sql`.
+//! The store for a cluster: the PostgreSQL tables of `schema.sql` and `auxiliary.sql`.
 
 mod postgres_store;
 mod postgres_rows;
 mod reads;
 mod writes;
 mod sql;
-mod further_writes;
-mod further_client;
-mod further_access;
-mod further_copy;
-mod further_sql;
+mod auxiliary_writes;
+mod auxiliary_client;
+mod auxiliary_access;
+mod auxiliary_copy;
+mod auxiliary_sql;
 mod migrations;
 mod existing;
 mod channel;

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_gen_server::StoreError;
+use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
 use noex_gen_server::store::backend::{BackendError, Key, Scan, StateInfo, StoredRow};
-use noex_gen_server::store::further_tables::FurtherTables;
 use noex_gen_server::store::pages::{Reading, Rows};
 
+use super::auxiliary_access::{AuxiliaryAccess, READER};
+use super::auxiliary_client::AuxiliaryClient;
 use super::connection::{Connection, Parameters, Tables, within};
 use super::existing::no_store;
-use super::further_access::{FurtherAccess, READER};
-use super::further_client::FurtherClient;
 use super::locate::locate;
 use super::postgres_store::{OPEN_TIMEOUT, open_primary};
 use super::reads::{self, Session};
@@ -23,7 +23,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
 #[derive(Debug)]
 pub(crate) struct PostgresRows {
     session: Arc<ReadSession>,
-    further: FurtherClient<ReadSession>,
+    auxiliary: AuxiliaryClient<ReadSession>,
 }
 
 #[derive(Debug)]
@@ -51,12 +51,12 @@ impl PostgresRows {
         let schema = schema.check();
         schema.map_err(|newer| StoreError::Invalid(format!("{address:?}: {newer}")))?;
         let session = Arc::new(ReadSession { connection, tables });
-        let further = FurtherClient {
-            access: FurtherAccess::new(READER),
+        let auxiliary = AuxiliaryClient {
+            access: AuxiliaryAccess::new(READER),
             lookups: Arc::clone(&session),
             scans: Arc::clone(&session),
         };
-        Ok(Self { session, further })
+        Ok(Self { session, auxiliary })
     }
 
     pub(crate) fn id(&self) -> u64 {
@@ -89,7 +89,7 @@ impl Rows for PostgresRows {
         Box::pin(async { Ok(reads::kinds(&*self.session).await?) })
     }
 
-    fn further(&self) -> &dyn FurtherTables {
-        &self.further
+    fn auxiliary(&self) -> &dyn AuxiliaryTables {
+        &self.auxiliary
     }
 }

@@ -6,21 +6,21 @@ use std::time::Duration;
 use noex_core::id::Creation;
 use noex_core::{report, task};
 use noex_gen_server::StoreError;
+use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
 use noex_gen_server::store::backend::{
     Answer, Backend, BackendError, Beat, Commit, Key, Replacement, Row, Scan, StateInfo, StoredRow,
 };
-use noex_gen_server::store::further_tables::FurtherTables;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::address::Address;
+use super::auxiliary_access::{AuxiliaryAccess, WRITER};
+use super::auxiliary_client::AuxiliaryClient;
 use super::channel::{Channel, Database, Role};
 use super::connection::{Connection, within};
 use super::dialer::{ATTEMPT_TIMEOUT, Dialer};
-use super::further_access::{FurtherAccess, WRITER};
-use super::further_client::FurtherClient;
 use super::lease_thread::LeaseThread;
 use super::reads::{self, column, number};
 use super::writes::Writer;
@@ -43,14 +43,14 @@ const PURGE_INTERVAL: Duration = Duration::from_mins(10);
 
 /// The PostgreSQL backend. It has separate connections for leases, writes and reads, so that lease
 /// renewals and reads don't wait for a batch of writes. A fourth one is opened at the first scan or
-/// purge of further rows, so that no handler waits for these.
+/// purge of auxiliary rows, so that no handler waits for these.
 #[derive(Debug)]
 pub(crate) struct PostgresStore {
     id: i64,
     leases: Channel,
     writes: Arc<Channel>,
     reads: Arc<Channel>,
-    pub(super) further: FurtherClient<Channel>,
+    pub(super) auxiliary: AuxiliaryClient<Channel>,
     purge: JoinHandle<()>,
     lease_thread: LeaseThread,
 }
@@ -98,7 +98,7 @@ impl PostgresStore {
         let channel = |first, role, timeout| Channel::new(first, role, &database, timeout);
         let [writes, reads, scans] = [Some(writes), Some(reads), None]
             .map(|first| Arc::new(channel(first, Role::States, REQUEST_TIMEOUT)));
-        let access = FurtherAccess::new(WRITER);
+        let access = AuxiliaryAccess::new(WRITER);
         // After an error, the first request that needs the tables asks again.
         if let Ok(Some(obstacle)) = access.obstacle(&*reads).await {
             migrations::warn_of(&obstacle, &database.tables, schema);
@@ -106,7 +106,7 @@ impl PostgresStore {
         Ok(Ok(Self {
             id,
             leases: channel(Some(leases), Role::Leases, RENEWAL_TIMEOUT),
-            further: FurtherClient {
+            auxiliary: AuxiliaryClient {
                 access,
                 lookups: Arc::clone(&reads),
                 scans,
@@ -121,7 +121,7 @@ impl PostgresStore {
     pub(super) fn writer(&self, lease: u64) -> Writer<'_> {
         Writer {
             channel: &self.writes,
-            access: &self.further.access,
+            access: &self.auxiliary.access,
             lease,
         }
     }
@@ -165,7 +165,7 @@ impl Backend for PostgresStore {
                 // time-out would detect that later.
                 self.writes.disconnect();
                 self.reads.disconnect();
-                self.further.scans.disconnect();
+                self.auxiliary.scans.disconnect();
             }
             let beats = column(&rows?, |row| Beat {
                 lease: number(row, 0),
@@ -187,7 +187,7 @@ impl Backend for PostgresStore {
                 self.leases.close(),
                 self.writes.close(),
                 self.reads.close(),
-                self.further.scans.close()
+                self.auxiliary.scans.close()
             );
             ended.map(drop)
         })
@@ -209,8 +209,8 @@ impl Backend for PostgresStore {
         Box::pin(reads::scan(&*self.reads, scan))
     }
 
-    fn further(&self) -> &dyn FurtherTables {
-        &self.further
+    fn auxiliary(&self) -> &dyn AuxiliaryTables {
+        &self.auxiliary
     }
 
     fn kinds(&self) -> Answer<'_, Vec<String>> {

@@ -15,7 +15,7 @@ pub(super) struct Statement<'a> {
     pub(super) types: &'a [Type],
 }
 
-/// The beginning and the end of a statement that writes states. The parts that write further rows go
+/// The beginning and the end of a statement that writes states. The parts that write auxiliary rows go
 /// in between.
 ///
 /// The head defines `gate`. It has no row if the lease no longer exists. Otherwise, `skipped` has the
@@ -168,11 +168,11 @@ pub(super) static WRITE: Statement<'_> = Statement {
     ],
 };
 
-/// Like [`WRITE`], for a batch with further rows. `$8` says which commits have none.
+/// Like [`WRITE`], for a batch with auxiliary rows. `$8` says which commits have none.
 ///
 /// The snapshot of the statement may lack a copy of the batch that is committing right now. So only
 /// `ON CONFLICT`, which sees the latest version, decides which commits are written or repeated.
-/// `gate` locks all states, in the order of their keys, before any further row is touched.
+/// `gate` locks all states, in the order of their keys, before any auxiliary row is touched.
 pub(super) static COMMIT: Frame = Frame {
     head: "
     WITH own AS (

@@ -1,18 +1,18 @@
-//! The writes of states, together with their further rows.
+//! The writes of states, together with their auxiliary rows.
 
 use noex_gen_server::store::backend::{BackendError, Commit, Key, Replacement};
 
+use super::auxiliary_access::AuxiliaryAccess;
+use super::auxiliary_writes::AuxiliaryWrites;
 use super::channel::Channel;
 use super::connection::Parameters;
-use super::further_access::FurtherAccess;
-use super::further_writes::FurtherWrites;
 use super::reads::column;
 use super::sql::{self, Frame, Statement};
 
 #[derive(Clone, Copy)]
 pub(super) struct Writer<'a> {
     pub(super) channel: &'a Channel,
-    pub(super) access: &'a FurtherAccess,
+    pub(super) access: &'a AuxiliaryAccess,
     pub(super) lease: u64,
 }
 
@@ -27,12 +27,12 @@ impl Writer<'_> {
             &column(all, |it| it.row.due.map(u64::cast_signed)),
             &column(all, |it| it.row.data.as_deref()),
         ];
-        let refused = if all.iter().all(|it| it.further.is_none()) {
+        let refused = if all.iter().all(|it| it.auxiliary.is_none()) {
             refused(&self.channel.execute(&sql::WRITE, parameters).await?)?
         } else {
-            let is_plain = column(all, |it| it.further.is_none());
+            let is_plain = column(all, |it| it.auxiliary.is_none());
             let parameters = [parameters, &[&is_plain]].concat();
-            let rows = FurtherWrites::of(all.iter().map(|it| (&it.row, it.further.as_deref())));
+            let rows = AuxiliaryWrites::of(all.iter().map(|it| (&it.row, it.auxiliary.as_deref())));
             self.run(&sql::COMMIT, &parameters, rows).await?
         };
         Ok(column(&refused, |it| all[*it as usize].row.key.clone()))
@@ -51,7 +51,7 @@ impl Writer<'_> {
             &column(all, |it| it.new.due.map(u64::cast_signed)),
             &column(all, |it| it.new.data.as_deref()),
         ];
-        let rows = FurtherWrites::of(all.iter().map(|it| (&it.new, it.further.as_deref())));
+        let rows = AuxiliaryWrites::of(all.iter().map(|it| (&it.new, it.auxiliary.as_deref())));
         let refused = self.run(&sql::REPLACE, parameters, rows).await?;
         Ok(column(&refused, |it| all[*it as usize].old.key.clone()))
     }
@@ -62,7 +62,7 @@ impl Writer<'_> {
         self,
         frame: &Frame,
         parameters: Parameters<'_>,
-        mut rows: FurtherWrites<'_>,
+        mut rows: AuxiliaryWrites<'_>,
     ) -> Result<Vec<i64>, BackendError> {
         if rows.has_rows() {
             self.access.check(self.channel).await?;

@@ -38,7 +38,7 @@ pub(crate) async fn conforms(store: &dyn Backend) {
     only_a_row_that_is_as_it_was_read_is_replaced(store).await;
     a_writer_notices_a_replacement_only_if_it_has_the_next_version(store).await;
     scans_are_ordered_and_paged(store).await;
-    Box::pin(crate::further::conforms(store)).await;
+    Box::pin(crate::auxiliary::conforms(store)).await;
     if store.is_shared() {
         only_a_lease_that_stands_still_is_removed(store).await;
     }
@@ -185,7 +185,7 @@ async fn only_a_row_that_is_as_it_was_read_is_replaced(store: &dyn Backend) {
     stored[2].data = Some("other".into());
     let lease = write_all(store, stored.clone()).await;
     let mut all = [missing, version, format, data, same, deleted].map(|old| Replacement {
-        further: None,
+        auxiliary: None,
         new: Row {
             format: 9,
             data: Some("new".into()),
@@ -230,7 +230,7 @@ async fn a_writer_notices_a_replacement_only_if_it_has_the_next_version(store: &
             [Replacement {
                 old,
                 new,
-                further: None,
+                auxiliary: None,
             }]
             .into(),
         );

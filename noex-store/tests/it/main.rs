@@ -10,10 +10,10 @@
 )]
 
 mod conformance;
-mod further;
+mod auxiliary;
 mod file;
 mod postgres;
-mod postgres_further;
+mod postgres_auxiliary;
 mod address;
 mod urls;
 mod settings;

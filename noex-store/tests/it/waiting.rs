@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use noex_core::codec::encode_value;
+use noex_gen_server::store::auxiliary::{AuxiliaryRows, Message, MessageId, PARKED, View};
 use noex_gen_server::store::backend::{Backend, Commit};
-use noex_gen_server::store::further::{Further, Message, MessageId, PARKED, View};
 use serde_json::json;
 
 use crate::stored_wallets::state;
@@ -37,13 +37,13 @@ pub(crate) fn timer(name: &str, due: u64) -> Message {
 /// Returns the first commit of the account `key`, with these messages for it.
 pub(crate) fn account(key: u8, messages: impl IntoIterator<Item = Message>) -> Commit {
     let own = messages.into_iter().map(|it| (it.id.clone(), Some(it)));
-    let further = Further {
+    let auxiliary = AuxiliaryRows {
         own: own.collect(),
-        ..Further::default()
+        ..AuxiliaryRows::default()
     };
     Commit {
         row: state("account", key, 0, json!({ "cents": 5 })),
-        further: Some(further.into()),
+        auxiliary: Some(auxiliary.into()),
     }
 }
 
@@ -52,11 +52,11 @@ pub(crate) fn account(key: u8, messages: impl IntoIterator<Item = Message>) -> C
 pub(crate) fn accounts() -> [Commit; 2] {
     let later = timer("fee", PARKED - 1);
     let mut first = account(1, [message(9, 4, PARKED), message(9, 5, 0), later]);
-    let further = Arc::make_mut(first.further.as_mut().unwrap());
+    let auxiliary = Arc::make_mut(first.auxiliary.as_mut().unwrap());
     let entry = |number: u64| encode_value(&json!({ "Paid": number })).unwrap();
-    further.entries = (1..=300).map(|it| (it, entry(it))).collect();
-    further.first = Some(3);
-    further.view = Some(View {
+    auxiliary.entries = (1..=300).map(|it| (it, entry(it))).collect();
+    auxiliary.first = Some(3);
+    auxiliary.view = Some(View {
         digest: 1,
         json: r#"{"owner":"\u001b[2J"}"#.into(),
     });

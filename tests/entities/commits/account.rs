@@ -58,7 +58,7 @@ impl Account {
         }
     }
 
-    /// Has further rows, but leaves the state as it is.
+    /// Has auxiliary rows, but leaves the state as it is.
     #[call]
     fn tell(&self, call: Id, _is_other: bool, cx: &mut Context<Self>) -> Reply {
         let mut draft = self.begin(Fact::Called(call), cx);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use noex::prelude::*;
 use noex::store::Store;
-use noex_gen_server::store::further_tables::MessageList;
+use noex_gen_server::store::auxiliary_tables::MessageList;
 use tokio::time::{Instant, sleep};
 
 use super::account::Account;
@@ -141,7 +141,7 @@ async fn check_that_nothing_is_left() -> Result<(), String> {
         is_parked_only: false,
         after: None,
     };
-    let messages = store.backend().further().list_messages(&list).await;
+    let messages = store.backend().auxiliary().list_messages(&list).await;
     same("messages", &messages.unwrap(), &[])?;
     same(
         "states",

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use noex::testing::{Fate, Interceptor};
+use noex_gen_server::store::auxiliary::{AuxiliaryRows, PARKED};
 use noex_gen_server::store::backend::{Commit, is_state};
-use noex_gen_server::store::further::{Further, PARKED};
 use tokio::time::Instant;
 
 use super::account::{Account, Balance};
@@ -78,7 +78,7 @@ impl Interceptor for StoreFaults {
             let (key, version) = (written.key, commit.row.version);
             let steps = world.ledger.steps_of(&written);
             let own = commit
-                .further
+                .auxiliary
                 .iter()
                 .flat_map(|it| it.own.values().flatten());
             let failed = own.filter(|it| it.failures > 0);
@@ -99,7 +99,7 @@ impl Interceptor for StoreFaults {
                 names.into_iter().for_each(|it| world.count(it));
                 Ok(())
             });
-            if let Some(rows) = &mut commit.further {
+            if let Some(rows) = &mut commit.auxiliary {
                 damage(Arc::make_mut(rows), world);
             }
         });
@@ -107,7 +107,7 @@ impl Interceptor for StoreFaults {
 }
 
 /// Garbles letters, and saves the hour for which a message with a lasting flaw would back off.
-fn damage(rows: &mut Further, world: &mut World) {
+fn damage(rows: &mut AuxiliaryRows, world: &mut World) {
     for (_, letter) in &mut rows.sent {
         let id = id_in(&letter.data);
         if (world.flaws.get(&id)).is_some_and(|it| it.effect == Effect::Garbled) {
@@ -125,14 +125,14 @@ fn damage(rows: &mut Further, world: &mut World) {
 }
 
 /// Returns `None` for the rows of claims.
-fn decode(Commit { row, further }: &Commit) -> Option<Written> {
+fn decode(Commit { row, auxiliary }: &Commit) -> Option<Written> {
     if !is_state(&row.key.kind) {
         return None;
     }
     let account = (row.data.as_ref()).map(|it| rmp_serde::from_slice::<Account>(it).unwrap());
-    let entries = further.iter().flat_map(|it| &it.entries);
+    let entries = auxiliary.iter().flat_map(|it| &it.entries);
     let entries = entries.map(|(number, it)| (*number, rmp_serde::from_slice(it).unwrap()));
-    let view = further.as_ref().and_then(|it| it.view.as_ref());
+    let view = auxiliary.as_ref().and_then(|it| it.view.as_ref());
     Some(Written {
         key: rmp_serde::from_slice(&row.key.key.0).unwrap(),
         state: account.map(|it| (it.last, it.cents)),

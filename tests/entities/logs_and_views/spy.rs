@@ -8,15 +8,15 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
 use noex_core::id::EncodedKey;
+use noex_gen_server::store::auxiliary::{
+    AuxiliaryRows, Message, MessageId, Receipt, Receiver, RequestHash, View,
+};
+use noex_gen_server::store::auxiliary_tables::{
+    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Verdict,
+    ViewList,
+};
 use noex_gen_server::store::backend::{
     Answer, Backend, BackendError, Beat, Commit, Key, Replacement, Scan, StateInfo, StoredRow,
-};
-use noex_gen_server::store::further::{
-    Further, Message, MessageId, Receipt, Receiver, RequestHash, View,
-};
-use noex_gen_server::store::further_tables::{
-    Backlog, DueMessage, FurtherTables, LogPage, LogRead, MessageList, MessageScan, Verdict,
-    ViewList,
 };
 
 /// The index refuses a view that contains this.
@@ -59,7 +59,10 @@ impl Spy {
         self.view_writes.swap(0, Relaxed)
     }
 
-    fn index<'a>(&self, rows: impl Iterator<Item = &'a Arc<Further>>) -> Result<(), BackendError> {
+    fn index<'a>(
+        &self,
+        rows: impl Iterator<Item = &'a Arc<AuxiliaryRows>>,
+    ) -> Result<(), BackendError> {
         for view in rows.filter_map(|it| it.view.as_ref()) {
             self.view_writes.fetch_add(1, Relaxed);
             if view.json.contains(TAKEN) {
@@ -99,25 +102,25 @@ impl Backend for Spy {
 
     fn write(&self, lease: u64, all: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         Box::pin(async move {
-            self.index(all.iter().flat_map(|it| &it.further))?;
+            self.index(all.iter().flat_map(|it| &it.auxiliary))?;
             self.store.backend().write(lease, all).await
         })
     }
 
     fn replace(&self, lease: u64, all: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
         Box::pin(async move {
-            self.index(all.iter().flat_map(|it| &it.further))?;
+            self.index(all.iter().flat_map(|it| &it.auxiliary))?;
             self.store.backend().replace(lease, all).await
         })
     }
 
-    fn further(&self) -> &dyn FurtherTables {
+    fn auxiliary(&self) -> &dyn AuxiliaryTables {
         self
     }
 }
 
-impl FurtherTables for Spy {
-    pass_on! { Backend::further;
+impl AuxiliaryTables for Spy {
+    pass_on! { Backend::auxiliary;
         receipts(calls: &'a [(Key, RequestHash)]) -> Vec<Vec<Receipt>>;
         messages(lease: u64, receivers: &'a [Receiver], due_by: u64) -> Vec<Vec<Message>>;
         scan_messages(scan: &'a MessageScan) -> Vec<DueMessage>;
@@ -139,6 +142,6 @@ impl FurtherTables for Spy {
 
     fn entries<'a>(&'a self, lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
         self.log_reads.fetch_add(1, Relaxed);
-        self.store.backend().further().entries(lease, reads)
+        self.store.backend().auxiliary().entries(lease, reads)
     }
 }

@@ -6,7 +6,7 @@ use std::ops::Bound;
 use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
-use noex_gen_server::store::further_tables::ViewList;
+use noex_gen_server::store::auxiliary_tables::ViewList;
 use serde_json::Value;
 
 use super::chat::{
@@ -22,7 +22,7 @@ pub(super) async fn stored_topics(store: &Store) -> Vec<Value> {
         from: Bound::Unbounded,
         limit: 100,
     };
-    let views = store.backend().further().views(&list).await.unwrap();
+    let views = store.backend().auxiliary().views(&list).await.unwrap();
     let topic = |json: &str| serde_json::from_str::<Value>(json).unwrap()["topic"].clone();
     views.iter().map(|it| topic(&it.1.json)).collect()
 }

@@ -156,10 +156,10 @@ async fn messages_wait_for_a_host_of_their_type() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_without_messages_writes_no_further_rows() {
+async fn a_server_without_messages_writes_no_auxiliary_rows() {
     let net = office(&["b"]).await;
     net.run_on("a", Desk::of(1).notes()).await.unwrap();
     sleep(secs(10)).await;
-    let further: Vec<_> = COMMITS.take().into_iter().map(|it| it.further).collect();
-    assert_eq!(further, [None]);
+    let auxiliary: Vec<_> = COMMITS.take().into_iter().map(|it| it.auxiliary).collect();
+    assert_eq!(auxiliary, [None]);
 }

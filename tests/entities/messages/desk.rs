@@ -237,15 +237,15 @@ struct Clerk;
 
 impl Interceptor for Clerk {
     fn sent(&mut self, _node: &str, batch: &[Commit]) -> Fate {
-        let mut further = batch.iter().filter_map(|it| it.further.as_ref());
-        if further.any(|it| !it.sent.is_empty()) {
+        let mut auxiliary = batch.iter().filter_map(|it| it.auxiliary.as_ref());
+        if auxiliary.any(|it| !it.sent.is_empty()) {
             return FATE.replace(Fate::Usual);
         }
         Fate::Usual
     }
 
     fn refusal(&mut self, commit: &Commit) -> Option<String> {
-        let rows = commit.further.as_ref()?;
+        let rows = commit.auxiliary.as_ref()?;
         let is_selected = !rows.sent.is_empty() || rows.own.values().any(Option::is_none);
         REFUSALS.set(REFUSALS.get().checked_sub(1).filter(|_| is_selected)?);
         Some("not today".into())

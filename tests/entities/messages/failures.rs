@@ -125,7 +125,7 @@ async fn contract_c68_the_messages_of_a_refused_commit_are_retried_with_a_commit
         assert_eq!(own, [&key, &(key + 10)], "{notes:?}");
     }
     assert!(texts(&net, EventKind::MessageFailed).contains("not today"));
-    let commits = COMMITS.take().into_iter().filter_map(|it| it.further);
+    let commits = COMMITS.take().into_iter().filter_map(|it| it.auxiliary);
     let (mut failed, mut retries) = (Vec::new(), 0);
     for rows in commits {
         let has_retry = rows

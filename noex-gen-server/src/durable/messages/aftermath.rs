@@ -8,8 +8,8 @@ use super::failure::after_failure;
 use super::post::Post;
 use super::stored_cast::trace_of;
 use super::wake_up::Home;
+use crate::store::auxiliary::{AuxiliaryRows, Message, PARKED, Receiver};
 use crate::store::backend::{Commit, Key, Row, due_of};
-use crate::store::further::{Further, Message, PARKED, Receiver};
 use crate::store::{MessageSource, OpenKey};
 
 /// The cause of a failure if the server had no chance to name one.
@@ -21,7 +21,7 @@ pub(crate) struct Aftermath {
     pub(crate) home: Home,
     /// The last version that the store has confirmed.
     pub(crate) stored: u64,
-    /// Whether the store has refused a commit with further rows.
+    /// Whether the store has refused a commit with auxiliary rows.
     pub(crate) is_refused: bool,
     /// Why the server has ended.
     pub(crate) cause: Option<Box<str>>,
@@ -72,13 +72,13 @@ impl Aftermath {
         let (cause, now) = (self.cause.as_deref(), due_of(lease.node.wall_clock()));
         let failed = failed.into_iter();
         let failed = failed.map(|it| after_failure(it, cause.unwrap_or(INTERRUPTED), now));
-        let rows = Arc::new(Further {
+        let rows = Arc::new(AuxiliaryRows {
             own: failed.map(|it| (it.id.clone(), Some(it))).collect(),
             slot: self.home.slot,
-            ..Further::default()
+            ..AuxiliaryRows::default()
         });
-        let further = Some(Arc::clone(&rows));
-        let is_stored = lease.write_and_wait(Commit { row, further }).await?;
+        let auxiliary = Some(Arc::clone(&rows));
+        let is_stored = lease.write_and_wait(Commit { row, auxiliary }).await?;
         if !is_stored {
             lease.set_unsettled(key);
         }

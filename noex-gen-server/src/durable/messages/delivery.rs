@@ -10,9 +10,9 @@ use super::stored_cast::{encode_cast, lane_of_sender, timer_id};
 use super::wake_up::wake_up;
 use crate::durable::{Record, is_durable};
 use crate::moving::cause_of;
+use crate::store::auxiliary::{Message, MessageId, NO_SLOT, PARKED, Receiver};
 use crate::store::backend::{Key, due_of};
 use crate::store::encode_key;
-use crate::store::further::{Message, MessageId, NO_SLOT, PARKED, Receiver};
 use crate::{Address, At, Context, Dest, GenServer, Name};
 
 /// Durable messages and timers. Calling these methods in a server that is not durable is a compile
@@ -165,7 +165,7 @@ impl<S: GenServer> Context<S> {
         let record = self.checked_record();
         match timer_id(name.as_ref()) {
             Ok(id) => record.change_own(id, None),
-            Err(cause) => record.further(|it| it.refuse(cause)),
+            Err(cause) => record.auxiliary(|it| it.refuse(cause)),
         }
     }
 }
@@ -279,7 +279,7 @@ impl<'a, S: GenServer> Delivery<'a, S> {
     pub fn cast(self, cast: S::Cast) {
         let data = encode_cast::<S>(cast, TraceContext::current().as_ref());
         if let Err(cause) = self.target.add(self.record, S::protocol(), data) {
-            self.record.further(|it| it.refuse(cause));
+            self.record.auxiliary(|it| it.refuse(cause));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use noex_core::ExitReason;
 
-use crate::store::further::{Message, PARKED};
+use crate::store::auxiliary::{Message, PARKED};
 
 /// The limits of the delay before the next attempt, in milliseconds.
 const BACKOFF_MIN: u64 = 1_000;

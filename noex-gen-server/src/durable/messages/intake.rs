@@ -7,8 +7,8 @@ use std::mem;
 use bytes::Bytes;
 
 use crate::store::LEAD_TIME;
-use crate::store::further::{Further, Message};
-use crate::store::further_tables::{PAGE_BYTES, PAGE_ROWS};
+use crate::store::auxiliary::{AuxiliaryRows, Message};
+use crate::store::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
 
 /// What the shell must do next.
 #[derive(Debug, PartialEq, Eq)]
@@ -137,11 +137,11 @@ impl Intake {
         Some(row)
     }
 
-    pub(super) fn handle_queued(&mut self, version: u64, rows: Option<&Further>) {
+    pub(super) fn handle_queued(&mut self, version: u64, rows: Option<&AuxiliaryRows>) {
         self.queued = version;
         self.taken
             .extend(self.current.take().map(|it| (version, it)));
-        let Some(Further { own, .. }) = rows else {
+        let Some(AuxiliaryRows { own, .. }) = rows else {
             return;
         };
         let timers = own.keys().filter(|it| it.is_timer());
@@ -245,7 +245,7 @@ impl Intake {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::store::further::MessageId;
+    use crate::store::auxiliary::MessageId;
 
     pub(in super::super) fn row(lane: u8, number: u64, due: u64) -> Message {
         let lane = vec![lane].into();
@@ -288,9 +288,9 @@ pub(super) mod tests {
     fn a_timer_that_changes_during_a_read_is_skipped() {
         let (mut intake, timer) = (reading(), row(0, 0, 5));
         let own = [(timer.id.clone(), None)].into();
-        let rows = Further {
+        let rows = AuxiliaryRows {
             own,
-            ..Further::default()
+            ..AuxiliaryRows::default()
         };
         intake.handle_queued(2, Some(&rows));
         intake.handle_stored(2, 10);

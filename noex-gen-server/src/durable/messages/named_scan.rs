@@ -7,8 +7,8 @@ use std::time::Duration;
 use noex_core::task;
 use tokio::time::sleep;
 
+use crate::store::auxiliary::NO_SLOT;
 use crate::store::backend::Key;
-use crate::store::further::NO_SLOT;
 use crate::store::{Lease, MessageScanner};
 
 /// The pause between two scans.
@@ -27,7 +27,7 @@ pub(super) fn scan_for_names(lease: &Arc<Lease>, kind: &Arc<str>) {
                 return;
             };
             let mut scanner = MessageScanner::new(&lease.node, &kind, vec![NO_SLOT]);
-            while let Some(page) = scanner.next(lease.further()).await {
+            while let Some(page) = scanner.next(lease.auxiliary()).await {
                 for found in page {
                     let (kind, key) = (Arc::clone(&kind), found.key);
                     lease.wake(&Key { kind, key });

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::store::further::Receiver;
+use crate::store::auxiliary::Receiver;
 
 /// The number of messages between two checks of a lane. It is prime, so that a sender that serves
 /// several receivers in turn checks each of them.

@@ -22,8 +22,8 @@ use super::outflow::{LANE_MAX, Outflow};
 use super::stored_cast::decode_cast;
 use super::wake_up::{take_wake_up, wake_up};
 use crate::durable::Record;
+use crate::store::auxiliary::{AuxiliaryRows, Message, MessageId, Receiver};
 use crate::store::backend::Key;
-use crate::store::further::{Further, Message, MessageId, Receiver};
 use crate::{Context, GenServer};
 
 /// The longest pause of a sender. Without a limit, two servers could wait for each other for ever.
@@ -64,7 +64,7 @@ impl Post {
     }
 
     /// Records that the running handler has queued a commit with these `rows`.
-    pub(crate) fn queued(&mut self, version: u64, rows: Option<&Further>) {
+    pub(crate) fn queued(&mut self, version: u64, rows: Option<&AuxiliaryRows>) {
         self.intake.handle_queued(version, rows);
         self.outflow.handle_queued(version);
     }
@@ -226,7 +226,7 @@ impl Record {
     pub(super) fn send(&self, Route { to, wake }: Route, message: Message) {
         let (lane, size, key) = (message.id.lane.clone(), message.data.len(), to.key.clone());
         let row = (to.clone(), message);
-        self.further(|it| it.add("a message", size, |rows| rows.sent.push(row)));
+        self.auxiliary(|it| it.add("a message", size, |rows| rows.sent.push(row)));
         let is_checked = self.step(|post| {
             post.outflow.handle_sent(to, wake);
             // A server that pauses for itself would only delay its backlog.
@@ -242,7 +242,7 @@ impl Record {
         let (size, slot) = (row.as_ref().map_or(0, |it| it.data.len()), self.home.slot);
         // The intake must exist, to learn of the commit.
         self.step(|_| ());
-        self.further(|it| {
+        self.auxiliary(|it| {
             it.add("a timer", size, |rows| {
                 rows.own.insert(id, row);
                 rows.slot = slot;
@@ -325,7 +325,10 @@ async fn check_lane(sender: Weak<Record>, to: Key, lane: Bytes) -> Option<()> {
     let check = async {
         loop {
             // Without an answer, the sender goes on. Its commits wait for the store anyway.
-            let length = lease.further().lane_length(&to, &lane, LANE_MAX + 1).await;
+            let length = lease
+                .auxiliary()
+                .lane_length(&to, &lane, LANE_MAX + 1)
+                .await;
             let handle = |post: &mut Post| post.outflow.handle_length(length.unwrap_or(0));
             if !sender.upgrade().is_some_and(|it| it.step(handle)) {
                 return;

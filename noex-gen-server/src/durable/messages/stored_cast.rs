@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use crate::GenServer;
 use crate::durable::is_durable;
 use crate::moving::cause_of;
+use crate::store::auxiliary::MessageId;
 use crate::store::backend::Key;
-use crate::store::further::MessageId;
 
 /// The first byte of a lane.
 const TIMER: u8 = 0;

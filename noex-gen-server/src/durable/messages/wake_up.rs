@@ -9,7 +9,7 @@ use noex_core::process::Process;
 use noex_core::{Encoded, LocalNode};
 
 use crate::request::protocol_id;
-use crate::store::further::{NO_SLOT, Receiver};
+use crate::store::auxiliary::{NO_SLOT, Receiver};
 
 const PROTOCOL: u64 = protocol_id("noex.wake");
 

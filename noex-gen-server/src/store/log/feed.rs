@@ -5,7 +5,7 @@ use std::task::Waker;
 
 use bytes::Bytes;
 
-use crate::store::further_tables::{LogPage, PAGE_BYTES, PAGE_ROWS};
+use crate::store::auxiliary_tables::{LogPage, PAGE_BYTES, PAGE_ROWS};
 
 /// The capacity that the empty queue of a follower keeps.
 const IDLE_CAPACITY: usize = 4;

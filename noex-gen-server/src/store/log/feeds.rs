@@ -8,8 +8,8 @@ use bytes::Bytes;
 
 use super::feed::{Feed, FollowerId, Item};
 use super::reader::NUMBER_MAX;
+use crate::store::auxiliary_tables::{LogPage, LogPosition, LogRead, PAGE_ROWS};
 use crate::store::backend::Key;
-use crate::store::further_tables::{LogPage, LogPosition, LogRead, PAGE_ROWS};
 
 /// How often the ends of all logs are read, in case that a message was lost.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -7,9 +7,9 @@ use noex_core::{CallError, LocalNode, Pid};
 use serde::{Deserialize, Serialize};
 
 use crate::store::Lease;
+use crate::store::auxiliary_tables::page_of;
 use crate::store::backend::Key;
 use crate::store::comparison::StoreServer;
-use crate::store::further_tables::page_of;
 use crate::{Address, Dest, GenServer};
 
 /// The process groups of a node. The registry adds this to its node as an extension.

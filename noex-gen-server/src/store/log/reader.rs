@@ -12,8 +12,8 @@ use thiserror::Error;
 
 use super::{Follow, HasLog};
 use crate::moving::cause_of;
+use crate::store::auxiliary_tables::{LogPage, LogPosition, LogRead, PAGE_ROWS};
 use crate::store::backend::{BackendError, Key};
-use crate::store::further_tables::{LogPage, LogPosition, LogRead, PAGE_ROWS};
 use crate::store::{StateKey, Store, StoreError};
 
 /// The highest number that a store can compare with.
@@ -86,7 +86,7 @@ impl Store {
         reads: &[LogRead],
     ) -> Result<Vec<LogPage>, BackendError> {
         let lease = self.lease_number()?;
-        self.backend().further().entries(lease, reads).await
+        self.backend().auxiliary().entries(lease, reads).await
     }
 }
 

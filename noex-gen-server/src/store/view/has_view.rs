@@ -4,7 +4,7 @@ use noex_core::Wire;
 use serde::Serialize;
 
 use crate::GenServer;
-use crate::store::further::View;
+use crate::store::auxiliary::View;
 use crate::versions::contained;
 
 /// A durable server with a view: a summary of its state, which is stored as JSON in the same

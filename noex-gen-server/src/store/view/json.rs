@@ -3,7 +3,7 @@
 
 use serde::Serialize;
 
-use crate::store::further::View;
+use crate::store::auxiliary::View;
 
 /// The limits of a view. A store may have its own limit of the depth, which is higher.
 const BYTES_MAX: usize = 256 << 10;

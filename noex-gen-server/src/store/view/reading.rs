@@ -9,9 +9,9 @@ use serde::de::DeserializeOwned;
 
 use super::HasView;
 use crate::moving::cause_of;
+use crate::store::auxiliary::View;
+use crate::store::auxiliary_tables::{PAGE_ROWS, ViewList};
 use crate::store::backend::Key;
-use crate::store::further::View;
-use crate::store::further_tables::{PAGE_ROWS, ViewList};
 use crate::store::pages::Rows;
 use crate::store::state_type::contained;
 use crate::store::{StateKey, Store, StoreError};
@@ -104,7 +104,7 @@ impl Store {
     ) -> Result<Vec<(EncodedKey, View)>, StoreError> {
         let kind = S::protocol().into();
         let list = ViewList { kind, from, limit };
-        Ok(self.backend().further().views(&list).await?)
+        Ok(self.backend().auxiliary().views(&list).await?)
     }
 
     async fn decode_views<S: HasView<View: DeserializeOwned>>(

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use crate::store::auxiliary::{AuxiliaryRows, View};
 use crate::store::backend::{Backend, BackendError, Replacement, Row};
-use crate::store::further::{Further, View};
 
 /// What became of a [`Replacement`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,13 +20,17 @@ pub(crate) enum Replaced {
 impl Replacement {
     /// Returns the replacement of `old` with `new`, which also stores `view`.
     pub(crate) fn with_view(old: Row, new: Row, view: Option<View>) -> Self {
-        let further = view.is_some().then(|| {
-            Arc::new(Further {
+        let auxiliary = view.is_some().then(|| {
+            Arc::new(AuxiliaryRows {
                 view,
-                ..Further::default()
+                ..AuxiliaryRows::default()
             })
         });
-        Self { old, new, further }
+        Self {
+            old,
+            new,
+            auxiliary,
+        }
     }
 }
 
@@ -45,7 +49,14 @@ pub(crate) async fn replace_all(
                     false => Replaced::Done,
                 }));
             }
-            (Err(BackendError::BadData(cause)), [Replacement { further: None, .. }]) => {
+            (
+                Err(BackendError::BadData(cause)),
+                [
+                    Replacement {
+                        auxiliary: None, ..
+                    },
+                ],
+            ) => {
                 outcomes.push(Replaced::Refused(cause));
             }
             (Err(BackendError::BadData(cause)), [Replacement { old, new, .. }]) => {

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
 use noex_gen_server::store::backend::{
     Answer, Backend, Beat, Commit, Key, Replacement, Scan, StateInfo, StoredRow,
 };
-use noex_gen_server::store::further_tables::FurtherTables;
 use parking_lot::Mutex;
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::runtime::Handle;
@@ -68,8 +68,8 @@ impl Backend for Crashing {
         })
     }
 
-    fn further(&self) -> &dyn FurtherTables {
-        self.0.further()
+    fn auxiliary(&self) -> &dyn AuxiliaryTables {
+        self.0.auxiliary()
     }
 
     fn id(&self) -> u64 {

@@ -8,4 +8,4 @@ mod cluster;
 mod upgrade;
 mod interfaces;
 mod tools;
-mod further;
+mod auxiliary;

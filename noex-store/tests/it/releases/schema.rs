@@ -67,7 +67,7 @@ async fn contract_c80_a_database_is_migrated_and_a_newer_version_is_refused() {
     let stores = join_all((0..6).map(|_| noex_store::open(&url))).await;
     let stores: Vec<_> = stores.into_iter().map(Result::unwrap).collect();
     assert_eq!(server.count(IS_MIGRATED).await, 1);
-    assert_eq!(stores[5].further().check().await, Ok(()));
+    assert_eq!(stores[5].auxiliary().check().await, Ok(()));
 
     // The revision in between is migrated too.
     let undo = "ALTER TABLE noex_state RESET (autovacuum_vacuum_scale_factor, \
@@ -119,7 +119,7 @@ async fn contract_c80_a_migration_is_printed_for_a_user_that_may_not_run_it() {
     let log = Program::current().run("read-again", &url).unwrap();
     assert!(!log.contains("migrat"), "{log}");
     let store = noex_store::open(&url).await.unwrap();
-    assert_eq!(store.further().check().await, Ok(()));
+    assert_eq!(store.auxiliary().check().await, Ok(()));
 }
 
 #[tokio::test]

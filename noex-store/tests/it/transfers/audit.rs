@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use noex_core::codec::decode_value;
+use noex_gen_server::store::auxiliary_tables::{LogPosition, LogRead, MessageList, ViewList};
 use noex_gen_server::store::backend::{Key, NO_LEASE};
-use noex_gen_server::store::further_tables::{LogPosition, LogRead, MessageList, ViewList};
 use noex_store::{Pages, Rows};
 
 use super::tellers::{Outcome, Tellers};
@@ -27,7 +27,7 @@ pub(super) async fn audit(url: &str, tellers: &mut Tellers) {
             after: None,
         };
         let store = noex_store::open_to_read(url).await.unwrap();
-        let waiting = store.further().list_messages(&all).await;
+        let waiting = store.auxiliary().list_messages(&all).await;
         waiting.unwrap().is_empty()
     })
     .await;
@@ -103,7 +103,7 @@ async fn view(store: &dyn Rows, key: &Key) -> Balance {
         from: Bound::Included(key.key.clone()),
         limit: 1,
     };
-    let views = store.further().views(&list).await.unwrap();
+    let views = store.auxiliary().views(&list).await.unwrap();
     serde_json::from_str(&views[0].1.json).unwrap()
 }
 
@@ -116,7 +116,7 @@ async fn log(store: &dyn Rows, key: &Key) -> Vec<Entry> {
             from: LogPosition::After(entries.len() as u64),
             limit: usize::MAX,
         }];
-        let page = store.further().entries(NO_LEASE, &reads).await;
+        let page = store.auxiliary().entries(NO_LEASE, &reads).await;
         let page = page.unwrap().remove(0);
         for (number, data) in page.entries {
             entries.push(decode_value(&data).unwrap());

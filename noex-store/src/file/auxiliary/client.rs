@@ -1,0 +1,147 @@
+//! `Client`: the `AuxiliaryTables` of a file.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use noex_core::id::EncodedKey;
+use noex_gen_server::store::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
+use noex_gen_server::store::auxiliary_tables::{
+    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Verdict,
+    ViewList,
+};
+use noex_gen_server::store::backend::{Answer, BackendError, Key};
+use redb::Error;
+
+use super::editor::Editor;
+use super::queries::AuxiliaryView;
+use super::readers::{Purpose, Readers};
+use crate::file::owner::{Owner, in_time};
+use crate::file::snapshot::Moment;
+
+/// A file has one lease at a time and no standby, so reads don't check their lease.
+pub(crate) enum Client {
+    Running(Owner, Readers),
+    /// Its reads block their thread.
+    Snapshot(Arc<Moment>),
+}
+
+impl Client {
+    pub(crate) fn list<T: Send + 'static>(
+        &self,
+        work: impl Fn(&AuxiliaryView) -> Result<T, Error> + Send + Sync + 'static,
+    ) -> Answer<'_, T> {
+        self.read(Purpose::List, work)
+    }
+
+    /// Answers each of the `questions` for the same moment.
+    fn answer_each<Q: Clone + Send + Sync + 'static, A: Send + 'static>(
+        &self,
+        questions: &[Q],
+        answer: impl Fn(&AuxiliaryView, &Q) -> Result<A, Error> + Send + Sync + 'static,
+    ) -> Answer<'_, Vec<A>> {
+        let questions = questions.to_vec();
+        self.read(Purpose::Lookup, move |view| {
+            questions.iter().map(|it| answer(view, it)).collect()
+        })
+    }
+
+    fn read<T: Send + 'static>(
+        &self,
+        purpose: Purpose,
+        work: impl Fn(&AuxiliaryView) -> Result<T, Error> + Send + Sync + 'static,
+    ) -> Answer<'_, T> {
+        match self {
+            Self::Running(owner, readers) => Box::pin(async move {
+                let work = Arc::new(work);
+                let shared = Arc::clone(&work);
+                match in_time(readers.read(purpose, move |view| shared(view))).await? {
+                    Some(answer) => Ok(answer),
+                    None => {
+                        owner
+                            .request(move |it| work(&it.view()?.auxiliary()?))
+                            .await
+                    }
+                }
+            }),
+            Self::Snapshot(moment) => Box::pin(async move {
+                let answer = moment.with_view(|view| work(&view.auxiliary()?));
+                answer.map_err(|error| BackendError::Unavailable(error.to_string()))
+            }),
+        }
+    }
+
+    fn edit<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Editor<'_>) -> Result<T, Error> + Send + 'static,
+    ) -> Answer<'_, T> {
+        match self {
+            Self::Running(owner, _) => owner.change(None, |tables| tables.edit_auxiliary(work)),
+            Self::Snapshot(_) => {
+                let error = BackendError::BadData("the file is only open for reading".into());
+                Box::pin(ready(Err(error)))
+            }
+        }
+    }
+}
+
+impl AuxiliaryTables for Client {
+    fn check(&self) -> Answer<'_, ()> {
+        Box::pin(ready(Ok(())))
+    }
+
+    fn receipts<'a>(&'a self, calls: &'a [(Key, RequestHash)]) -> Answer<'a, Vec<Vec<Receipt>>> {
+        self.answer_each(calls, AuxiliaryView::receipts)
+    }
+
+    fn messages<'a>(
+        &'a self,
+        _lease: u64,
+        receivers: &'a [Receiver],
+        due_by: u64,
+    ) -> Answer<'a, Vec<Vec<Message>>> {
+        self.answer_each(receivers, move |view, it| view.messages(it, due_by))
+    }
+
+    fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
+        let scan = scan.clone();
+        self.list(move |view| view.scan(&scan))
+    }
+
+    fn lane_length<'a>(&'a self, key: &'a Key, lane: &'a [u8], limit: usize) -> Answer<'a, usize> {
+        let (key, lane) = (key.clone(), lane.to_vec());
+        self.read(Purpose::Lookup, move |it| {
+            it.lane_length(&key, &lane, limit)
+        })
+    }
+
+    fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>> {
+        let list = list.clone();
+        self.list(move |view| view.list(&list))
+    }
+
+    fn settle<'a>(&'a self, key: &'a Key, id: &'a MessageId, verdict: Verdict) -> Answer<'a, bool> {
+        let (key, id) = (key.clone(), id.clone());
+        self.edit(move |editor| editor.settle(&key, &id, verdict))
+    }
+
+    fn backlog(&self, now: u64) -> Answer<'_, Vec<Backlog>> {
+        self.list(move |view| view.backlog(now))
+    }
+
+    fn entries<'a>(&'a self, _lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
+        self.answer_each(reads, AuxiliaryView::entries)
+    }
+
+    fn view_digests<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<u64>>> {
+        self.answer_each(keys, AuxiliaryView::view_digest)
+    }
+
+    fn views<'a>(&'a self, list: &'a ViewList) -> Answer<'a, Vec<(EncodedKey, View)>> {
+        let list = list.clone();
+        self.list(move |view| view.views(&list))
+    }
+
+    fn purge(&self, now: u64) -> Answer<'_, bool> {
+        self.edit(move |editor| editor.purge(now))
+    }
+}

@@ -1,0 +1,262 @@
+//! `Editor`: changes the auxiliary rows in one write transaction.
+
+use std::time::{Duration, SystemTime};
+
+use noex_gen_server::store::auxiliary::{AuxiliaryRows, Receipt, Receiver};
+use noex_gen_server::store::backend::{Key, Row, due_of};
+use redb::{Error, ReadableTable, Table, WriteTransaction};
+
+use super::layout::{Fields, Record, Section, receipt_name, receipt_value, view_value};
+use super::sections::{AUXILIARY, Raw, Sections, record};
+use crate::file::migrations::require_auxiliary;
+use crate::file::tables::{STATES, Traces, key_of};
+use crate::portable::AuxiliaryRow;
+
+/// For how long the version of a deleted state is kept.
+const DELETED_TIME: Duration = Duration::from_hours(24);
+
+/// The maximum number of rows of one sort that a purge removes. Writes wait for it.
+const STEP_ROWS: usize = 4_096;
+
+pub(crate) struct Editor<'a> {
+    pub(crate) transaction: &'a WriteTransaction,
+    pub(crate) rows: Sections<Table<'a, Raw, Raw>>,
+    pub(crate) traces: Traces,
+    /// Why the transaction must not be committed.
+    bad_data: Option<&'static str>,
+    /// The highest number of a message, if this transaction has needed it.
+    pub(super) last_number: Option<u64>,
+}
+
+impl<'a> Editor<'a> {
+    pub(crate) fn new(transaction: &'a WriteTransaction, has_table: bool) -> Result<Self, Error> {
+        let table = has_table.then(|| transaction.open_table(AUXILIARY));
+        Ok(Self {
+            transaction,
+            rows: Sections(table.transpose()?),
+            traces: Traces::default(),
+            bad_data: None,
+            last_number: None,
+        })
+    }
+
+    /// Returns what has changed, or why the rows can never be written.
+    pub(crate) fn finish(mut self) -> Result<Result<Traces, &'static str>, Error> {
+        if let Some(number) = self.last_number {
+            self.put(Section::Sequence.name(), Fields::default().number(number))?;
+        }
+        Ok(self.bad_data.map_or(Ok(self.traces), Err))
+    }
+
+    /// Writes the rows that go with `state`.
+    pub(crate) fn write(&mut self, state: &Row, rows: &AuxiliaryRows) -> Result<(), Error> {
+        let key = &state.key;
+        for receipt in &rows.receipts {
+            self.add_receipt(key, receipt)?;
+        }
+        for (to, message) in &rows.sent {
+            self.send(to, message)?;
+        }
+        for (id, message) in &rows.own {
+            let (key, slot) = (key.clone(), rows.slot);
+            self.set_message(&Receiver { key, slot }, id, message.as_ref())?;
+        }
+        for (number, data) in &rows.entries {
+            self.add_entry(key, *number, data)?;
+        }
+        if let Some(first) = rows.first {
+            self.trim(key, first)?;
+        }
+        if state.data.is_none() {
+            self.remove(Section::Views.of(key))?;
+            self.remove_timers(key)?;
+        } else if let Some(view) = &rows.view {
+            self.put(Section::Views.of(key), view_value(view))?;
+        }
+        Ok(())
+    }
+
+    /// Keeps the version of a deleted state, so that a retry of its commit is recognized.
+    ///
+    /// In a file without auxiliary rows, a retry can't write any of them twice, and requests never
+    /// overtake each other. Such a file keeps nothing, so that earlier releases can still use it.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "a stored time must outlast the process"
+    )]
+    pub(crate) fn keep_version(&mut self, state: &Row, lease: u64) -> Result<(), Error> {
+        if self.rows.0.is_none() {
+            return Ok(());
+        }
+        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+        let expires = due_of(now.unwrap_or_default() + DELETED_TIME);
+        let name = Section::Deleted.of(&state.key);
+        self.put(expiry(expires, &name), Fields::default())?;
+        let value = Fields::default().number(state.version).number(lease);
+        self.put(name, value.number(expires)).map(drop)
+    }
+
+    pub(crate) fn forget_version(&mut self, key: &Key) -> Result<(), Error> {
+        if let Some(old) = self.remove(Section::Deleted.of(key))? {
+            let mut value = old.fields();
+            let [_version, _lease, expires] = [(); 3].map(|()| value.number());
+            self.remove(expiry(expires, &old.name))?;
+        }
+        Ok(())
+    }
+
+    /// Removes some rows that have expired or are trimmed. Returns `true` if more may be left.
+    pub(crate) fn purge(&mut self, now: u64) -> Result<bool, Error> {
+        Ok(self.purge_expired(now)? | self.purge_trimmed()?)
+    }
+
+    pub(crate) fn import(&mut self, row: &AuxiliaryRow) -> Result<(), Error> {
+        match row {
+            AuxiliaryRow::Receipt(key, receipt) => self.add_receipt(key, receipt),
+            AuxiliaryRow::Message(to, message) => {
+                self.last_number = Some(self.last_number()?.max(message.id.number));
+                self.set_message(to, &message.id, Some(message))
+            }
+            AuxiliaryRow::Trim(key, first) => self.trim(key, *first),
+            AuxiliaryRow::Entry(key, number, data) => self.add_entry(key, *number, data),
+            AuxiliaryRow::View(key, view) => {
+                self.put(Section::Views.of(key), view_value(view)).map(drop)
+            }
+        }
+    }
+
+    /// Removes some rows of any section. Returns `true` if more may be left.
+    pub(crate) fn clear(&mut self) -> Result<bool, Error> {
+        let removed = self.remove_some(&Fields::default(), &Fields(vec![0xff]), STEP_ROWS)?;
+        self.traces.has_deleted_auxiliary |= !removed.is_empty();
+        Ok(removed.len() == STEP_ROWS)
+    }
+
+    /// Stores a row, and returns the one that it replaces.
+    pub(super) fn put(&mut self, name: Fields, value: Fields) -> Result<Option<Record>, Error> {
+        let table = match &mut self.rows.0 {
+            Some(table) => table,
+            missing @ None => {
+                require_auxiliary(self.transaction)?;
+                missing.insert(self.transaction.open_table(AUXILIARY)?)
+            }
+        };
+        let old = table.insert(&*name.0, &*value.sealed(&name))?;
+        let old = old.map(|it| record(name.clone(), it.value())).transpose()?;
+        self.traces.auxiliary.push(name);
+        Ok(old)
+    }
+
+    pub(super) fn remove(&mut self, name: Fields) -> Result<Option<Record>, Error> {
+        let old = self.rows.0.as_mut().map(|it| it.remove(&*name.0));
+        let Some(old) = old.transpose()?.flatten() else {
+            return Ok(None);
+        };
+        self.traces.auxiliary.push(name.clone());
+        record(name, old.value()).map(Some)
+    }
+
+    fn add_receipt(&mut self, key: &Key, receipt: &Receipt) -> Result<(), Error> {
+        let name = receipt_name(key, receipt);
+        self.put(expiry(receipt.expires, &name), Fields::default())?;
+        if self.put(name, receipt_value(receipt))?.is_some() {
+            self.bad_data = Some("a receipt for this request id is already stored");
+        }
+        Ok(())
+    }
+
+    fn add_entry(&mut self, key: &Key, number: u64, data: &[u8]) -> Result<(), Error> {
+        let name = Section::Entries.of(key).number(number);
+        if self.put(name, Fields(data.into()))?.is_some() {
+            self.bad_data = Some("the log already has an entry with this number");
+        }
+        Ok(())
+    }
+
+    fn trim(&mut self, key: &Key, first: u64) -> Result<(), Error> {
+        self.put(Section::Trims.of(key), Fields::default().number(first))?;
+        self.put(Section::Trimmed.of(key), Fields::default())?;
+        Ok(())
+    }
+
+    fn purge_expired(&mut self, now: u64) -> Result<bool, Error> {
+        let all = Section::Expiries.name();
+        let expired = self.remove_some(&all, &all.clone().number(now).end(), STEP_ROWS)?;
+        for index in &expired {
+            let name = Fields(index.0[all.0.len() + 8..].into());
+            let (key, is_version) = (name.parse().server(), name.is_in(Section::Deleted));
+            self.remove(name)?;
+            if is_version {
+                self.release_trim(&key)?;
+            }
+            // The row has the key of a state, which must leave the file if that state is deleted.
+            if !self.traces.has_deleted_auxiliary && !self.has_state(&key)? {
+                self.traces.has_deleted_auxiliary = true;
+            }
+        }
+        Ok(expired.len() == STEP_ROWS)
+    }
+
+    fn purge_trimmed(&mut self) -> Result<bool, Error> {
+        let (start, end) = (Section::Trimmed.name(), Section::Trimmed.name().end());
+        let mut left = STEP_ROWS;
+        while left > 0
+            && let Some(Record { name, .. }) = self.rows.first(&start, &end)?
+        {
+            let key = name.parse().server();
+            let (log, first) = (Section::Entries.of(&key), self.rows.trim(&key)?);
+            let count = self
+                .remove_some(&log, &log.clone().number(first), left)?
+                .len();
+            self.traces.has_deleted_auxiliary |= count > 0;
+            if count < left {
+                self.remove(name)?;
+                self.release_trim(&key)?;
+            }
+            left -= count.max(1);
+        }
+        Ok(left == 0)
+    }
+
+    /// Removes the `first` of a log if the entries give the next number, or no server needs that.
+    fn release_trim(&mut self, key: &Key) -> Result<(), Error> {
+        if self.rows.get(Section::Trimmed.of(key))?.is_some() {
+            return Ok(());
+        }
+        let is_gone = !self.has_state(key)? && self.rows.deleted(key)?.is_none();
+        if is_gone || self.rows.count(&Section::Entries.of(key), 1)? > 0 {
+            let old = self.remove(Section::Trims.of(key))?;
+            self.traces.has_deleted_auxiliary |= is_gone && old.is_some();
+        }
+        Ok(())
+    }
+
+    /// Removes the first rows of a range, and returns their names.
+    fn remove_some(
+        &mut self,
+        start: &Fields,
+        end: &Fields,
+        limit: usize,
+    ) -> Result<Vec<Fields>, Error> {
+        let Some(table) = &mut self.rows.0 else {
+            return Ok(Vec::new());
+        };
+        let rows = table.range(&*start.0..&*end.0)?.take(limit);
+        let names = rows.map(|row| Ok(Fields(row?.0.value().into())));
+        let names = names.collect::<Result<Vec<_>, Error>>()?;
+        if let Some(last) = names.last() {
+            table.retain_in(&*start.0..=&*last.0, |_, _| false)?;
+        }
+        self.traces.auxiliary.extend_from_slice(&names);
+        Ok(names)
+    }
+
+    fn has_state(&self, key: &Key) -> Result<bool, Error> {
+        let states = self.transaction.open_table(STATES)?;
+        Ok(states.get(key_of(key))?.is_some())
+    }
+}
+
+fn expiry(expires: u64, name: &Fields) -> Fields {
+    Section::Expiries.name().number(expires).raw(&name.0)
+}

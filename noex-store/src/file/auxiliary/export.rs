@@ -1,0 +1,72 @@
+//! How a [`AuxiliaryView`] lists its rows for a copy.
+
+use std::iter::from_fn;
+
+use redb::Error;
+
+use super::layout::{Fields, Record, Section, receipt_name};
+use super::queries::AuxiliaryView;
+use super::sections::page;
+use crate::portable::{AuxiliaryRow, AuxiliaryTable};
+
+impl AuxiliaryView {
+    /// See [`Portable::export`](crate::portable::Portable::export).
+    pub(crate) fn export(
+        &self,
+        table: AuxiliaryTable,
+        after: Option<&AuxiliaryRow>,
+    ) -> Result<Vec<AuxiliaryRow>, Error> {
+        let section = match table {
+            AuxiliaryTable::Receipts => Section::Receipts,
+            AuxiliaryTable::Messages => Section::Messages,
+            AuxiliaryTable::Trims => Section::Trims,
+            AuxiliaryTable::Entries => Section::Entries,
+            AuxiliaryTable::Views => Section::Views,
+        };
+        let mut start = after.map_or_else(|| section.name(), |it| name_of(it).end());
+        let end = section.name().end();
+        let mut next = || -> Result<Option<AuxiliaryRow>, Error> {
+            while let Some(record) = self.first(&start, &end)? {
+                start = record.name.clone().end();
+                let row = row_of(table, record);
+                if let AuxiliaryRow::Entry(key, number, _) = &row
+                    && let first = self.trim(key)?
+                    && *number < first
+                {
+                    start = Section::Entries.of(key).number(first);
+                    continue;
+                }
+                return Ok(Some(row));
+            }
+            Ok(None)
+        };
+        page(from_fn(|| next().transpose()), AuxiliaryRow::size)
+    }
+}
+
+fn name_of(row: &AuxiliaryRow) -> Fields {
+    match row {
+        AuxiliaryRow::Receipt(key, receipt) => receipt_name(key, receipt),
+        AuxiliaryRow::Message(to, message) => Section::Messages.of_message(&to.key, &message.id),
+        AuxiliaryRow::Trim(key, _) => Section::Trims.of(key),
+        AuxiliaryRow::Entry(key, number, _) => Section::Entries.of(key).number(*number),
+        AuxiliaryRow::View(key, _) => Section::Views.of(key),
+    }
+}
+
+fn row_of(table: AuxiliaryTable, record: Record) -> AuxiliaryRow {
+    let key = record.name.parse().server();
+    match table {
+        AuxiliaryTable::Receipts => AuxiliaryRow::Receipt(key, record.receipt().1),
+        AuxiliaryTable::Messages => {
+            let (to, message) = record.message();
+            AuxiliaryRow::Message(to, message)
+        }
+        AuxiliaryTable::Trims => AuxiliaryRow::Trim(key, record.fields().number()),
+        AuxiliaryTable::Entries => {
+            let (number, data) = record.entry();
+            AuxiliaryRow::Entry(key, number, data)
+        }
+        AuxiliaryTable::Views => AuxiliaryRow::View(key, record.view().1),
+    }
+}

@@ -1,0 +1,299 @@
+//! Pure: the names and the values of auxiliary rows, as bytes. This is a stored format.
+//!
+//! A name begins with its [`Section`], and names sort like their fields. A value ends with a checksum
+//! of the name and the value.
+
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+use noex_gen_server::store::auxiliary::{Message, MessageId, PARKED, Receipt, Receiver, View};
+use noex_gen_server::store::backend::Key;
+use redb::Error;
+
+/// A part of the table. The comments give the fields of the name, and then those of the value. A
+/// *server* is a kind and a key.
+#[derive(Clone, Copy)]
+pub(super) enum Section {
+    /// None → the highest number that a message has had.
+    Sequence = 0,
+    /// Server, id, part → digest, expires, reply.
+    Receipts = 1,
+    /// Server, lane, number → slot, due, since, failures, error, data.
+    Messages = 2,
+    /// An index of the ready messages. Kind, slot, due, key, number, lane → since, failures.
+    Ready = 3,
+    /// An index of the ready messages with a `due` above 0. Server, due, lane, number → none.
+    Timed = 4,
+    /// An index of the messages that have failed or are not ready. Server, lane, number → due, since,
+    /// failures.
+    Stuck = 5,
+    /// Server → first.
+    Trims = 6,
+    /// An index of the logs that may have trimmed entries. Server → none.
+    Trimmed = 7,
+    /// Server, number → data.
+    Entries = 8,
+    /// Server → digest, JSON.
+    Views = 9,
+    /// Server → version, lease, expires.
+    Deleted = 10,
+    /// An index of `Receipts` and `Deleted`. Expires, the name of the row → none.
+    Expiries = 11,
+}
+
+impl Section {
+    pub(super) fn name(self) -> Fields {
+        let mut bytes = Vec::with_capacity(64);
+        bytes.push(self as u8);
+        Fields(bytes)
+    }
+
+    pub(super) fn of_kind(self, kind: &str) -> Fields {
+        self.name().text(kind.as_bytes())
+    }
+
+    pub(super) fn of(self, server: &Key) -> Fields {
+        self.of_kind(&server.kind).text(&server.key.0)
+    }
+
+    pub(super) fn of_message(self, server: &Key, id: &MessageId) -> Fields {
+        self.of(server).text(&id.lane).number(id.number)
+    }
+}
+
+/// A name, the beginning of some names, or a value without its checksum.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Fields(pub(crate) Vec<u8>);
+
+impl Fields {
+    pub(super) fn number(self, number: u64) -> Self {
+        self.raw(&number.to_be_bytes())
+    }
+
+    pub(super) fn slot(self, slot: i16) -> Self {
+        self.raw(&(slot ^ i16::MIN).to_be_bytes())
+    }
+
+    /// Adds bytes of any length. They end with two zeros, so each zero in them is followed by 0xff.
+    pub(super) fn text(mut self, text: &[u8]) -> Self {
+        for &byte in text {
+            self.0.push(byte);
+            if byte == 0 {
+                self.0.push(0xff);
+            }
+        }
+        self.raw(&[0, 0])
+    }
+
+    /// Adds bytes of a fixed length, or the last field.
+    pub(super) fn raw(mut self, bytes: &[u8]) -> Self {
+        self.0.extend_from_slice(bytes);
+        self
+    }
+
+    /// Returns the lowest name that is above all names with this beginning.
+    pub(super) fn end(mut self) -> Self {
+        while self.0.pop_if(|it| *it == 0xff).is_some() {}
+        *self.0.last_mut().expect("no section is 0xff") += 1;
+        self
+    }
+
+    /// Returns this value as it is stored under `name`.
+    pub(super) fn sealed(self, name: &Self) -> Vec<u8> {
+        let sum = checksum(&name.0, &self.0);
+        self.raw(&sum).0
+    }
+
+    pub(super) fn is_in(&self, section: Section) -> bool {
+        self.0.first() == Some(&(section as u8))
+    }
+
+    /// Reads the fields of a name that follow its section.
+    pub(super) fn parse(&self) -> Parser<'_> {
+        Parser(&self.0[1..])
+    }
+
+    fn flag(self, is_set: bool) -> Self {
+        self.raw(&[is_set.into()])
+    }
+}
+
+/// Returns a stored value without its checksum. redb verifies its own checksums only when it opens
+/// the file.
+pub(crate) fn verified<'a>(name: &[u8], stored: &'a [u8]) -> Result<&'a [u8], Error> {
+    match stored.split_last_chunk() {
+        Some((value, sum)) if checksum(name, value) == *sum => Ok(value),
+        _ => Err(Error::Corrupted(
+            "wrong checksum of a receipt, a message, an entry or a view".into(),
+        )),
+    }
+}
+
+fn checksum(name: &[u8], value: &[u8]) -> [u8; 4] {
+    let mut sum = crc32fast::Hasher::new();
+    sum.update(name);
+    sum.update(value);
+    sum.finalize().to_le_bytes()
+}
+
+/// Reads [`Fields`]. It panics if one is missing, which a row with the right checksum rules out.
+pub(super) struct Parser<'a>(pub(super) &'a [u8]);
+
+impl Parser<'_> {
+    pub(super) fn number(&mut self) -> u64 {
+        self.0.get_u64()
+    }
+
+    pub(super) fn slot(&mut self) -> i16 {
+        self.0.get_i16() ^ i16::MIN
+    }
+
+    pub(super) fn text(&mut self) -> Vec<u8> {
+        let mut text = Vec::new();
+        loop {
+            let byte = self.0.get_u8();
+            if byte == 0 && self.0.get_u8() == 0 {
+                return text;
+            }
+            text.push(byte);
+        }
+    }
+
+    pub(super) fn string(&mut self) -> Arc<str> {
+        String::from_utf8_lossy(&self.text()).into()
+    }
+
+    pub(super) fn server(&mut self) -> Key {
+        Key {
+            kind: self.string(),
+            key: self.text()[..].into(),
+        }
+    }
+
+    pub(super) fn message_id(&mut self) -> MessageId {
+        MessageId {
+            lane: self.text().into(),
+            number: self.number(),
+        }
+    }
+
+    fn flag(&mut self) -> bool {
+        self.0.get_u8() != 0
+    }
+}
+
+/// A row with the right checksum.
+pub(super) struct Record {
+    pub(super) name: Fields,
+    pub(super) value: Bytes,
+}
+
+impl Record {
+    pub(super) fn fields(&self) -> Parser<'_> {
+        Parser(&self.value)
+    }
+
+    pub(super) fn receipt(&self) -> (Key, Receipt) {
+        let (mut name, mut value) = (self.name.parse(), self.fields());
+        let server = name.server();
+        let receipt = Receipt {
+            id: name.0.get_u128().to_be_bytes(),
+            part: name.0.get_u8(),
+            digest: value.number(),
+            expires: value.number(),
+            reply: value.flag().then(|| self.value.slice_ref(value.0)),
+        };
+        (server, receipt)
+    }
+
+    pub(super) fn message(&self) -> (Receiver, Message) {
+        let (mut name, mut value) = (self.name.parse(), self.fields());
+        let (key, slot) = (name.server(), value.slot());
+        let message = Message {
+            id: name.message_id(),
+            due: value.number(),
+            since: value.number(),
+            failures: value.0.get_u32(),
+            error: value.flag().then(|| value.string()),
+            data: self.value.slice_ref(value.0),
+        };
+        (Receiver { key, slot }, message)
+    }
+
+    /// Returns the number and the data of an entry.
+    pub(super) fn entry(self) -> (u64, Bytes) {
+        let name = &self.name.0;
+        (Parser(&name[name.len() - 8..]).number(), self.value)
+    }
+
+    pub(super) fn view(&self) -> (Key, View) {
+        let mut value = self.fields();
+        let view = View {
+            digest: value.number(),
+            json: String::from_utf8_lossy(value.0).into(),
+        };
+        (self.name.parse().server(), view)
+    }
+}
+
+pub(super) fn receipt_name(server: &Key, receipt: &Receipt) -> Fields {
+    let call = Section::Receipts.of(server).raw(&receipt.id);
+    call.raw(&[receipt.part])
+}
+
+pub(super) fn receipt_value(receipt: &Receipt) -> Fields {
+    let value = Fields::default().number(receipt.digest);
+    let value = value.number(receipt.expires).flag(receipt.reply.is_some());
+    value.raw(receipt.reply.as_deref().unwrap_or_default())
+}
+
+pub(super) fn message_value(slot: i16, message: &Message) -> Fields {
+    let value = Fields::default().slot(slot).number(message.due);
+    let value = value.number(message.since);
+    let value = value.raw(&message.failures.to_be_bytes());
+    let value = match &message.error {
+        Some(error) => value.flag(true).text(error.as_bytes()),
+        None => value.flag(false),
+    };
+    value.raw(&message.data)
+}
+
+pub(super) fn view_value(view: &View) -> Fields {
+    let value = Fields::default().number(view.digest);
+    value.raw(view.json.as_bytes())
+}
+
+/// Returns the beginning of the names in `Ready` of one receiver and one `due`.
+pub(super) fn ready_name(kind: &str, slot: i16, due: u64, key: &[u8]) -> Fields {
+    let name = Section::Ready.of_kind(kind).slot(slot);
+    name.number(due).text(key)
+}
+
+/// Returns `true` if this message blocks the later ones of its lane.
+pub(super) const fn has_failed(message: &Message) -> bool {
+    message.failures > 0 || message.due == PARKED
+}
+
+/// Returns the names and values that a message has in the indexes.
+pub(super) fn index_rows(
+    Receiver { key, slot }: &Receiver,
+    message: &Message,
+    is_ready: bool,
+) -> impl Iterator<Item = (Fields, Fields)> + use<> {
+    let Message { id, due, .. } = message;
+    let with_age = |value: Fields| value.number(message.since).number(message.failures.into());
+    let ready = is_ready.then(|| {
+        let name = ready_name(&key.kind, *slot, *due, &key.key.0);
+        let name = name.number(id.number).text(&id.lane);
+        (name, with_age(Fields::default()))
+    });
+    let timed = (is_ready && *due > 0).then(|| {
+        let name = Section::Timed.of(key).number(*due);
+        (name.text(&id.lane).number(id.number), Fields::default())
+    });
+    let stuck = (!is_ready || has_failed(message)).then(|| {
+        let value = with_age(Fields::default().number(*due));
+        (Section::Stuck.of_message(key, id), value)
+    });
+    [ready, timed, stuck].into_iter().flatten()
+}

@@ -1,0 +1,208 @@
+//! `AuxiliaryView`: answers the questions of `AuxiliaryTables` for one moment.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use noex_core::id::EncodedKey;
+use noex_gen_server::store::auxiliary::{
+    Message, MessageId, PARKED, Receipt, Receiver, RequestHash, View,
+};
+use noex_gen_server::store::auxiliary_tables::{
+    Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, ViewList,
+};
+use noex_gen_server::store::backend::Key;
+use redb::{Error, ReadOnlyTable, ReadTransaction, TableError};
+
+use super::layout::{Fields, Parser, Record, Section, ready_name};
+use super::sections::{AUXILIARY, Raw, Sections, page};
+
+pub(crate) type AuxiliaryView = Sections<ReadOnlyTable<Raw, Raw>>;
+
+impl AuxiliaryView {
+    pub(crate) fn open(transaction: &ReadTransaction) -> Result<Self, Error> {
+        match transaction.open_table(AUXILIARY) {
+            Err(TableError::TableDoesNotExist(_)) => Ok(Self(None)),
+            table => Ok(Self(Some(table?))),
+        }
+    }
+
+    pub(crate) fn into_table(self) -> Option<ReadOnlyTable<Raw, Raw>> {
+        self.0
+    }
+
+    pub(super) fn receipts(&self, (key, id): &(Key, RequestHash)) -> Result<Vec<Receipt>, Error> {
+        let parts = self.under(&Section::Receipts.of(key).raw(id))?;
+        parts.map(|it| Ok(it?.receipt().1)).collect()
+    }
+
+    pub(super) fn messages(&self, of: &Receiver, due_by: u64) -> Result<Vec<Message>, Error> {
+        let (key, size) = (&of.key, |it: &Message| it.data.len());
+        let timed = Section::Timed.of(key);
+        let rows = self.range(&timed, &timed.clone().number(due_by).end())?;
+        let rows = rows.map(|row| {
+            let id = Parser(&row?.name.0[timed.0.len() + 8..]).message_id();
+            Ok(self.indexed(key, &id)?.1)
+        });
+        let mut messages = page(rows, size)?;
+        let new = ready_name(&key.kind, of.slot, 0, &key.key.0);
+        let rows = self.under(&new)?.map(|row| {
+            let row = row?;
+            let mut name = Parser(&row.name.0[new.0.len()..]);
+            let (number, lane) = (name.number(), name.text().into());
+            Ok(self.indexed(key, &MessageId { lane, number })?.1)
+        });
+        messages.extend(page(rows, size)?);
+        Ok(messages)
+    }
+
+    /// Each step seeks the next row that can be a result, so later timers cost one step for each slot.
+    pub(super) fn scan(&self, scan: &MessageScan) -> Result<Vec<DueMessage>, Error> {
+        let kind = Section::Ready.of_kind(&scan.kind);
+        let after = |it: &DueMessage| ready_name(&scan.kind, it.slot, it.due, &it.key.0).end();
+        let mut start = scan.after.as_ref().map_or_else(|| kind.clone(), after);
+        let (end, mut found) = (kind.clone().end(), Vec::new());
+        while found.len() < scan.limit
+            && let Some(row) = self.first(&start, &end)?
+        {
+            let mut name = Parser(&row.name.0[kind.0.len()..]);
+            let (slot, due, key) = (name.slot(), name.number(), name.text()[..].into());
+            if due <= scan.due_by && scan.slots.binary_search(&slot).is_ok() {
+                let message = DueMessage { slot, due, key };
+                start = after(&message);
+                found.push(message);
+            } else {
+                let next = scan.slots.get(scan.slots.partition_point(|it| *it <= slot));
+                start = next.map_or_else(|| end.clone(), |it| kind.clone().slot(*it));
+            }
+        }
+        Ok(found)
+    }
+
+    pub(super) fn lane_length(&self, key: &Key, lane: &[u8], limit: usize) -> Result<usize, Error> {
+        self.count(&Section::Messages.of(key).text(lane), limit)
+    }
+
+    pub(super) fn list(&self, list: &MessageList) -> Result<Vec<(Receiver, Message)>, Error> {
+        let size = |it: &(Receiver, Message)| it.1.data.len();
+        let rows = |section: Section| {
+            let kind = section.of_kind(&list.kind);
+            let after = list.after.as_ref().map(|(key, id)| {
+                let name = kind.clone().text(&key.0).text(&id.lane);
+                name.number(id.number).end()
+            });
+            self.range(after.as_ref().unwrap_or(&kind), &kind.clone().end())
+        };
+        if !list.is_parked_only {
+            return page(rows(Section::Messages)?.map(|it| Ok(it?.message())), size);
+        }
+        let is_parked = |row: &Record| row.fields().number() == PARKED;
+        let parked = rows(Section::Stuck)?.filter(|it| it.as_ref().map_or(true, is_parked));
+        let parked = parked.map(|row| {
+            let row = row?;
+            let mut name = row.name.parse();
+            self.indexed(&name.server(), &name.message_id())
+        });
+        page(parked, size)
+    }
+
+    pub(super) fn backlog(&self, now: u64) -> Result<Vec<Backlog>, Error> {
+        let mut kinds = BTreeMap::new();
+        let (mut start, end) = (Section::Ready.name(), Section::Ready.name().end());
+        while let Some(row) = self.first(&start, &end)? {
+            let mut name = row.name.parse();
+            let kind = name.string();
+            let slot = Section::Ready.of_kind(&kind).slot(name.slot());
+            let due_by = now.min(PARKED - 1);
+            for row in self.range(&slot, &slot.clone().number(due_by).end())? {
+                let row = row?;
+                let mut value = row.fields();
+                // The failed ones are counted below.
+                if let (since, 0) = (value.number(), value.number()) {
+                    count(&mut kinds, &kind, Some(since));
+                }
+            }
+            start = slot.end();
+        }
+        for row in self.under(&Section::Stuck.name())? {
+            let row = row?;
+            let mut value = row.fields();
+            let (due, since, failures) = (value.number(), value.number(), value.number());
+            if due <= now || failures > 0 {
+                let since = (due != PARKED).then_some(since);
+                count(&mut kinds, &row.name.parse().string(), since);
+            }
+        }
+        Ok(kinds.into_values().collect())
+    }
+
+    pub(super) fn entries(&self, LogRead { key, from, limit }: &LogRead) -> Result<LogPage, Error> {
+        let log = Section::Entries.of(key);
+        let between = |low: u64, high: u64| {
+            let rows = self.range(&log.clone().number(low), &log.clone().number(high))?;
+            Ok::<_, Error>(rows.map(|row| row.map(Record::entry)))
+        };
+        let trim = self.trim(key)?;
+        let last = between(trim, u64::MAX)?.next_back().transpose()?;
+        let next = last.map_or(trim, |it| it.0 + 1);
+        let oldest = between(trim, next)?.next().transpose()?;
+        let first = oldest.map_or(next, |it| it.0);
+        let size = |it: &(u64, bytes::Bytes)| it.1.len();
+        let entries = match *from {
+            LogPosition::After(last) => {
+                let start = first.max(last.saturating_add(1));
+                page(between(start, next)?.take(*limit), size)?
+            }
+            LogPosition::Before(end) => page(between(first, end)?.rev().take(*limit), size)?,
+        };
+        Ok(LogPage {
+            first,
+            next,
+            entries,
+        })
+    }
+
+    pub(super) fn view_digest(&self, key: &Key) -> Result<Option<u64>, Error> {
+        let view = self.get(Section::Views.of(key))?;
+        Ok(view.map(|it| it.fields().number()))
+    }
+
+    pub(super) fn views(&self, list: &ViewList) -> Result<Vec<(EncodedKey, View)>, Error> {
+        let kind = Section::Views.of_kind(&list.kind);
+        let start: Fields = match &list.from {
+            Bound::Included(key) => kind.clone().text(&key.0),
+            Bound::Excluded(key) => kind.clone().text(&key.0).end(),
+            Bound::Unbounded => kind.clone(),
+        };
+        let rows = self.range(&start, &kind.end())?.take(list.limit);
+        let rows = rows.map(|row| {
+            let (server, view) = row?.view();
+            Ok((server.key, view))
+        });
+        page(rows, |it| it.1.json.len())
+    }
+
+    /// Returns a message that an index has named.
+    fn indexed(&self, key: &Key, id: &MessageId) -> Result<(Receiver, Message), Error> {
+        let row = self.get(Section::Messages.of_message(key, id))?;
+        let missing = || Error::Corrupted(format!("a message for {key:?} is missing"));
+        Ok(row.ok_or_else(missing)?.message())
+    }
+}
+
+/// Counts a message that waits `since` some time, or a parked one.
+fn count(kinds: &mut BTreeMap<Arc<str>, Backlog>, kind: &Arc<str>, since: Option<u64>) {
+    let backlog = kinds.entry(Arc::clone(kind)).or_insert_with(|| Backlog {
+        kind: Arc::clone(kind),
+        waiting: 0,
+        oldest: None,
+        parked: 0,
+    });
+    match since {
+        Some(since) => {
+            backlog.waiting += 1;
+            backlog.oldest = Some(backlog.oldest.map_or(since, |it| it.min(since)));
+        }
+        None => backlog.parked += 1,
+    }
+}

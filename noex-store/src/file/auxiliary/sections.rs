@@ -1,0 +1,88 @@
+//! `Sections`: finds auxiliary rows by their names, in a read or a write transaction.
+
+use bytes::Bytes;
+use noex_gen_server::store::auxiliary_tables::page_of;
+use noex_gen_server::store::backend::Key;
+use redb::{Error, ReadableTable, TableDefinition};
+
+use super::layout::{Fields, Record, Section, verified};
+
+pub(crate) const AUXILIARY: TableDefinition<'_, Raw, Raw> = TableDefinition::new("noex_further");
+
+pub(super) type Raw = &'static [u8];
+
+/// The table, or `None` if the file has never had an auxiliary row.
+pub(crate) struct Sections<T>(pub(super) Option<T>);
+
+impl<T: ReadableTable<Raw, Raw>> Sections<T> {
+    /// Returns the version of a deleted state, and the lease that has deleted it.
+    pub(crate) fn deleted(&self, server: &Key) -> Result<Option<(u64, u64)>, Error> {
+        if self.0.is_none() {
+            return Ok(None);
+        }
+        Ok(self.get(Section::Deleted.of(server))?.map(|record| {
+            let mut value = record.fields();
+            (value.number(), value.number())
+        }))
+    }
+
+    /// Returns the number below which a log is trimmed.
+    pub(super) fn trim(&self, server: &Key) -> Result<u64, Error> {
+        let record = self.get(Section::Trims.of(server))?;
+        Ok(record.map_or(1, |it| it.fields().number()))
+    }
+
+    pub(super) fn get(&self, name: Fields) -> Result<Option<Record>, Error> {
+        let stored = self.0.as_ref().map(|it| it.get(&*name.0)).transpose()?;
+        let record = stored.flatten().map(|it| record(name, it.value()));
+        record.transpose()
+    }
+
+    /// Returns the rows from the name `start`, up to but not including `end`.
+    pub(super) fn range<'a>(
+        &'a self,
+        start: &Fields,
+        end: &Fields,
+    ) -> Result<impl DoubleEndedIterator<Item = Result<Record, Error>> + use<'a, T>, Error> {
+        let table = self.0.as_ref().filter(|_| start < end);
+        let range = table.map(|it| it.range(&*start.0..&*end.0)).transpose()?;
+        Ok(range.into_iter().flatten().map(|row| {
+            let (name, stored) = row?;
+            record(Fields(name.value().into()), stored.value())
+        }))
+    }
+
+    /// Returns the rows with names that begin with `start`.
+    pub(super) fn under<'a>(
+        &'a self,
+        start: &Fields,
+    ) -> Result<impl DoubleEndedIterator<Item = Result<Record, Error>> + use<'a, T>, Error> {
+        self.range(start, &start.clone().end())
+    }
+
+    pub(super) fn first(&self, start: &Fields, end: &Fields) -> Result<Option<Record>, Error> {
+        self.range(start, end)?.next().transpose()
+    }
+
+    /// Counts the rows with names that begin with `start`, without reading their values.
+    pub(super) fn count(&self, start: &Fields, limit: usize) -> Result<usize, Error> {
+        let end = start.clone().end();
+        let range = self.0.as_ref().map(|it| it.range(&*start.0..&*end.0));
+        let mut rows = range.transpose()?.into_iter().flatten().take(limit);
+        rows.try_fold(0, |count, row| Ok(row.map(|_| count + 1)?))
+    }
+}
+
+pub(super) fn record(name: Fields, stored: &[u8]) -> Result<Record, Error> {
+    let value = Bytes::copy_from_slice(verified(&name.0, stored)?);
+    Ok(Record { name, value })
+}
+
+/// Like [`page_of`], for rows that can fail to be read.
+pub(super) fn page<R>(
+    rows: impl Iterator<Item = Result<R, Error>>,
+    size: impl Fn(&R) -> usize,
+) -> Result<Vec<R>, Error> {
+    let size = |row: &Result<R, Error>| row.as_ref().map_or(0, &size);
+    page_of(rows, size).into_iter().collect()
+}

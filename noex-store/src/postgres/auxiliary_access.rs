@@ -1,0 +1,98 @@
+//! `AuxiliaryAccess`: whether the tables of `auxiliary.sql` exist, and this user may use them.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+use noex_gen_server::store::backend::BackendError;
+use tokio_postgres::Row;
+
+use super::auxiliary_sql;
+use super::connection::Parameters;
+use super::reads::Session;
+use super::sql::Statement;
+
+pub(super) const READER: &[&str] = &["SELECT"];
+pub(super) const WRITER: &[&str] = &["SELECT", "INSERT", "UPDATE", "DELETE"];
+
+const MISSING: &str = "the store has no tables for request ids, durable messages, logs and views; \
+    start a node as the owner of the store's tables, or have the owner run the `sql` that each node \
+    logs at its start; running nodes need no restart";
+
+/// The server is asked before each statement, until it grants access. It is asked again after an
+/// error.
+#[derive(Debug)]
+pub(super) struct AuxiliaryAccess {
+    rights: &'static [&'static str],
+    is_granted: AtomicBool,
+}
+
+/// Why the tables can't be used.
+#[derive(Debug)]
+pub(super) struct Obstacle {
+    /// The cause, and what to do about it.
+    pub(super) remedy: String,
+    pub(super) is_missing: bool,
+    /// Otherwise it is certain that they have no rows.
+    pub(super) may_have_rows: bool,
+}
+
+impl AuxiliaryAccess {
+    pub(super) const fn new(rights: &'static [&'static str]) -> Self {
+        Self {
+            rights,
+            is_granted: AtomicBool::new(false),
+        }
+    }
+
+    pub(super) async fn obstacle(
+        &self,
+        session: &impl Session,
+    ) -> Result<Option<Obstacle>, BackendError> {
+        if self.is_granted.load(Relaxed) {
+            return Ok(None);
+        }
+        let rows = session.run(&auxiliary_sql::ACCESS, &[&self.rights]).await?;
+        let row = rows.first().expect("an aggregate has a row");
+        let (exists, is_granted): (bool, bool) = (row.get(0), row.get(1));
+        if exists && is_granted {
+            self.is_granted.store(true, Relaxed);
+            return Ok(None);
+        }
+        let remedy = if exists {
+            format!(
+                "this user lacks rights on the store's tables for request ids, durable messages, \
+                 logs and views; have their owner run: GRANT {} ON {} TO {};",
+                self.rights.join(", "),
+                row.get::<_, &str>(3),
+                row.get::<_, &str>(4),
+            )
+        } else {
+            MISSING.into()
+        };
+        Ok(Some(Obstacle {
+            remedy,
+            is_missing: !exists,
+            may_have_rows: row.get(2),
+        }))
+    }
+
+    /// Fails with `BadData` if there is an obstacle.
+    pub(super) async fn check(&self, session: &impl Session) -> Result<(), BackendError> {
+        let obstacle = self.obstacle(session).await?;
+        obstacle.map_or(Ok(()), |it| Err(BackendError::BadData(it.remedy)))
+    }
+
+    /// Runs a statement that uses the tables.
+    pub(super) async fn run(
+        &self,
+        session: &impl Session,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        let rows = session.run(statement, parameters).await;
+        if rows.is_err() {
+            self.is_granted.store(false, Relaxed);
+        }
+        rows
+    }
+}

@@ -1,0 +1,334 @@
+//! `AuxiliaryClient`: translates the requests of the `AuxiliaryTables` trait into SQL statements.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use noex_core::id::EncodedKey;
+use noex_gen_server::store::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
+use noex_gen_server::store::auxiliary_tables::{
+    AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
+    PAGE_ROWS, Verdict, ViewList,
+};
+use noex_gen_server::store::backend::{Answer, BackendError, Key};
+use tokio_postgres::Row;
+
+use super::auxiliary_access::AuxiliaryAccess;
+use super::auxiliary_sql as sql;
+use super::connection::Parameters;
+use super::reads::{Session, column, kind_of, number, optional_number, unavailable};
+use super::sql::Statement;
+
+/// The minimum number of messages that a scan looks at. Many of them may be for one server.
+const SCAN_ROWS: usize = 1_000;
+
+#[derive(Debug)]
+pub(super) struct AuxiliaryClient<S> {
+    pub(super) access: AuxiliaryAccess,
+    /// For the reads that a handler waits for.
+    pub(super) lookups: Arc<S>,
+    /// For everything else.
+    pub(super) scans: Arc<S>,
+}
+
+/// What a request gets if the tables have rows that this user may not read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum IfDenied {
+    /// Nothing is found. This is safe if a commit that relies on the answer has an auxiliary row,
+    /// because that commit is refused. Servers that use no auxiliary rows keep working.
+    Empty,
+    Fail,
+}
+
+impl<S: Session> AuxiliaryClient<S> {
+    /// Answers `count` questions. The rows have the index of their question.
+    async fn look_up(
+        &self,
+        if_denied: IfDenied,
+        count: usize,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        let rows = self.run(&self.lookups, if_denied, statement, parameters);
+        match rows.await {
+            // The encoding of the database lacks a character of the kind, so no row has it.
+            Err(BackendError::BadData(_)) if count == 1 => Ok(Vec::new()),
+            rows => rows.map_err(|error| unavailable(&error)),
+        }
+    }
+
+    pub(super) async fn scan(
+        &self,
+        if_denied: IfDenied,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        let rows = self.run(&self.scans, if_denied, statement, parameters);
+        rows.await.map_err(|error| unavailable(&error))
+    }
+
+    async fn run(
+        &self,
+        session: &S,
+        if_denied: IfDenied,
+        statement: &Statement<'_>,
+        parameters: Parameters<'_>,
+    ) -> Result<Vec<Row>, BackendError> {
+        match self.access.obstacle(session).await? {
+            None => self.access.run(session, statement, parameters).await,
+            Some(it) if it.may_have_rows && if_denied == IfDenied::Fail => {
+                Err(BackendError::Unavailable(it.remedy))
+            }
+            Some(_) => Ok(Vec::new()),
+        }
+    }
+}
+
+impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
+    fn check(&self) -> Answer<'_, ()> {
+        Box::pin(self.access.check(&*self.lookups))
+    }
+
+    fn receipts<'a>(&'a self, calls: &'a [(Key, RequestHash)]) -> Answer<'a, Vec<Vec<Receipt>>> {
+        Box::pin(async move {
+            let parameters: Parameters<'_> = &[
+                &column(calls, |it| kind_of(&it.0.kind)),
+                &column(calls, |it| &*it.0.key.0),
+                &column(calls, |it| &it.1[..]),
+            ];
+            let rows = self.look_up(IfDenied::Empty, calls.len(), &sql::RECEIPTS, parameters);
+            let mut found = vec![Vec::new(); calls.len()];
+            for row in rows.await? {
+                let index = number(&row, 4) as usize;
+                found[index].push(receipt_of(&row, calls[index].1));
+            }
+            Ok(found)
+        })
+    }
+
+    fn messages<'a>(
+        &'a self,
+        _lease: u64,
+        receivers: &'a [Receiver],
+        due_by: u64,
+    ) -> Answer<'a, Vec<Vec<Message>>> {
+        Box::pin(async move {
+            let parameters: Parameters<'_> = &[
+                &column(receivers, |it| kind_of(&it.key.kind)),
+                &column(receivers, |it| &*it.key.key.0),
+                &column(receivers, |it| it.slot),
+                &signed(due_by),
+            ];
+            let count = receivers.len();
+            let rows = self.look_up(IfDenied::Empty, count, &sql::MESSAGES, parameters);
+            let mut pages = vec![Vec::new(); count];
+            for row in rows.await? {
+                pages[number(&row, 7) as usize].push(message_of(&row));
+            }
+            Ok(pages)
+        })
+    }
+
+    fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
+        Box::pin(async move {
+            let after = scan.after.as_ref();
+            let first = after.map_or(i16::MIN, |it| it.slot);
+            let parameters: Parameters<'_> = &[
+                &kind_of(&scan.kind),
+                &&scan.slots[scan.slots.partition_point(|slot| *slot < first)..],
+                &signed(scan.due_by),
+                &first,
+                &after.map_or(-1, |it| signed(it.due)),
+                &after.map_or(&[][..], |it| &*it.key.0),
+                &signed(scan.limit.max(SCAN_ROWS) as u64),
+            ];
+            let rows = self.scan(IfDenied::Empty, &sql::SCAN, parameters).await?;
+            let mut found = column(&rows, |row| DueMessage {
+                slot: row.get(0),
+                due: number(row, 1),
+                key: row.get::<_, &[u8]>(2).into(),
+            });
+            found.dedup();
+            found.truncate(scan.limit);
+            Ok(found)
+        })
+    }
+
+    fn lane_length<'a>(&'a self, key: &'a Key, lane: &'a [u8], limit: usize) -> Answer<'a, usize> {
+        Box::pin(async move {
+            let (kind, limit) = (kind_of(&key.kind), signed(limit as u64));
+            let parameters: Parameters<'_> = &[&kind, &&*key.key.0, &lane, &limit];
+            let rows = self.look_up(IfDenied::Empty, 1, &sql::LANE_LENGTH, parameters);
+            Ok(rows.await?.first().map_or(0, |it| number(it, 0) as usize))
+        })
+    }
+
+    fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>> {
+        Box::pin(async move {
+            let (key, lane, after) = match &list.after {
+                Some((key, id)) => (&*key.0, &*id.lane, signed(id.number)),
+                None => (&[][..], &[][..], -1),
+            };
+            let statement = if list.is_parked_only {
+                &sql::LIST_PARKED
+            } else {
+                &sql::LIST
+            };
+            let parameters: Parameters<'_> = &[&kind_of(&list.kind), &key, &lane, &after];
+            let rows = self.scan(IfDenied::Fail, statement, parameters).await?;
+            Ok(column(&rows, |row| {
+                let key = Key {
+                    kind: Arc::clone(&list.kind),
+                    key: row.get::<_, &[u8]>(8).into(),
+                };
+                let slot = row.get(7);
+                (Receiver { key, slot }, message_of(row))
+            }))
+        })
+    }
+
+    fn settle<'a>(&'a self, key: &'a Key, id: &'a MessageId, verdict: Verdict) -> Answer<'a, bool> {
+        Box::pin(async move {
+            let statement = match verdict {
+                Verdict::Retry => &sql::RETRY,
+                Verdict::Discard => &sql::DISCARD,
+            };
+            let (kind, number) = (kind_of(&key.kind), id.number.cast_signed());
+            let parameters: Parameters<'_> = &[&kind, &&*key.key.0, &&*id.lane, &number];
+            let changed = self.scan(IfDenied::Fail, statement, parameters).await?;
+            Ok(!changed.is_empty())
+        })
+    }
+
+    fn backlog(&self, now: u64) -> Answer<'_, Vec<Backlog>> {
+        Box::pin(async move {
+            let parameters: Parameters<'_> = &[&signed(now)];
+            let rows = self.scan(IfDenied::Fail, &sql::BACKLOG, parameters).await?;
+            let mut backlog = column(&rows, |row| Backlog {
+                kind: row.get::<_, &str>(0).into(),
+                waiting: number(row, 1),
+                oldest: optional_number(row, 2),
+                parked: number(row, 3),
+            });
+            backlog.sort_by(|one, other| one.kind.cmp(&other.kind));
+            Ok(backlog)
+        })
+    }
+
+    fn entries<'a>(&'a self, _lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
+        Box::pin(async move {
+            let parameters: Parameters<'_> = &[
+                &column(reads, |it| kind_of(&it.key.kind)),
+                &column(reads, |it| &*it.key.key.0),
+                &column(reads, |it| match it.from {
+                    LogPosition::After(edge) | LogPosition::Before(edge) => signed(edge),
+                }),
+                &column(reads, |it| matches!(it.from, LogPosition::After(_))),
+                &column(reads, |it| it.limit.min(PAGE_ROWS) as i64),
+            ];
+            let rows = self.look_up(IfDenied::Fail, reads.len(), &sql::ENTRIES, parameters);
+            let empty = LogPage {
+                first: 1,
+                next: 1,
+                entries: Vec::new(),
+            };
+            let mut pages = vec![empty; reads.len()];
+            for row in rows.await? {
+                let page = &mut pages[number(&row, 0) as usize];
+                page.next = optional_number(&row, 3).map_or_else(|| number(&row, 1), |it| it + 1);
+                page.first = optional_number(&row, 2).unwrap_or(page.next);
+                let entry = optional_number(&row, 4).map(|number| (number, bytes_of(&row, 5)));
+                page.entries.extend(entry);
+            }
+            Ok(pages)
+        })
+    }
+
+    fn view_digests<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<u64>>> {
+        Box::pin(async move {
+            let parameters: Parameters<'_> = &[
+                &column(keys, |it| kind_of(&it.kind)),
+                &column(keys, |it| &*it.key.0),
+            ];
+            let rows = self.look_up(IfDenied::Empty, keys.len(), &sql::VIEW_DIGESTS, parameters);
+            let mut digests = vec![None; keys.len()];
+            for row in rows.await? {
+                digests[number(&row, 0) as usize] = Some(number(&row, 1));
+            }
+            Ok(digests)
+        })
+    }
+
+    fn views<'a>(&'a self, list: &'a ViewList) -> Answer<'a, Vec<(EncodedKey, View)>> {
+        Box::pin(async move {
+            let lowest = match &list.from {
+                Bound::Included(key) => key.0.to_vec(),
+                // Appending a zero byte gives the smallest key that is greater.
+                Bound::Excluded(key) => [&*key.0, &[0]].concat(),
+                Bound::Unbounded => Vec::new(),
+            };
+            let limit = list.limit.min(PAGE_ROWS) as i64;
+            let parameters: Parameters<'_> = &[&kind_of(&list.kind), &lowest, &limit];
+            let rows = self.scan(IfDenied::Fail, &sql::VIEWS, parameters).await?;
+            Ok(column(&rows, |row| {
+                (row.get::<_, &[u8]>(2).into(), view_of(row))
+            }))
+        })
+    }
+
+    fn purge(&self, now: u64) -> Answer<'_, bool> {
+        Box::pin(async move {
+            let mut has_more = false;
+            for statement in [&sql::PURGE_RECEIPTS, &sql::PURGE_ENTRIES] {
+                let parameters: Parameters<'_> = &[&signed(now)];
+                let rows = self.scan(IfDenied::Empty, statement, parameters).await?;
+                has_more |= rows.first().is_some_and(|row| row.get(0));
+            }
+            Ok(has_more)
+        })
+    }
+}
+
+/// Reads the first four columns.
+pub(super) fn receipt_of(row: &Row, id: RequestHash) -> Receipt {
+    Receipt {
+        id,
+        part: row.get::<_, i16>(0) as u8,
+        digest: number(row, 1),
+        expires: number(row, 2),
+        reply: row.get::<_, Option<&[u8]>>(3).map(Bytes::copy_from_slice),
+    }
+}
+
+/// Reads the first seven columns.
+pub(super) fn message_of(row: &Row) -> Message {
+    let error: Option<&[u8]> = row.get(5);
+    Message {
+        id: MessageId {
+            lane: bytes_of(row, 0),
+            number: number(row, 1),
+        },
+        due: number(row, 2),
+        since: number(row, 3),
+        failures: number(row, 4) as u32,
+        error: error.map(|it| String::from_utf8_lossy(it).into()),
+        data: bytes_of(row, 6),
+    }
+}
+
+/// Reads the first two columns.
+pub(super) fn view_of(row: &Row) -> View {
+    View {
+        digest: number(row, 0),
+        json: row.get::<_, &str>(1).into(),
+    }
+}
+
+pub(super) fn bytes_of(row: &Row, index: usize) -> Bytes {
+    Bytes::copy_from_slice(row.get(index))
+}
+
+/// Converts a bound. No stored value is above `i64::MAX`.
+fn signed(bound: u64) -> i64 {
+    i64::try_from(bound).unwrap_or(i64::MAX)
+}

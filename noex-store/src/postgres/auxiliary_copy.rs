@@ -1,0 +1,116 @@
+//! Exports, imports and removes all auxiliary rows, for a copy of a store.
+
+use std::sync::Arc;
+
+use noex_gen_server::store::auxiliary::Receiver;
+use noex_gen_server::store::backend::{Answer, BackendError, Key};
+use tokio_postgres::Row;
+
+use super::auxiliary_client::{IfDenied, bytes_of, message_of, receipt_of, view_of};
+use super::auxiliary_sql as sql;
+use super::auxiliary_writes::AuxiliaryWrites;
+use super::connection::Parameters;
+use super::postgres_store::PostgresStore;
+use super::reads::number;
+use crate::portable::{AuxiliaryRow, AuxiliaryTable, Portable};
+
+/// The position of a row: its kind and key, and what else orders the rows of its table.
+type Position<'a> = (&'a str, &'a [u8], &'a [u8], i64);
+
+impl Portable for PostgresStore {
+    fn export<'a>(
+        &'a self,
+        table: AuxiliaryTable,
+        after: Option<&'a AuxiliaryRow>,
+    ) -> Answer<'a, Vec<AuxiliaryRow>> {
+        Box::pin(async move {
+            let statement = match table {
+                AuxiliaryTable::Receipts => &sql::EXPORT_RECEIPTS,
+                AuxiliaryTable::Messages => &sql::EXPORT_MESSAGES,
+                AuxiliaryTable::Trims => &sql::EXPORT_TRIMS,
+                AuxiliaryTable::Entries => &sql::EXPORT_ENTRIES,
+                AuxiliaryTable::Views => &sql::EXPORT_VIEWS,
+            };
+            let start: Position<'_> = ("", &[], &[], -1);
+            let (kind, key, bytes, number) = after.map_or(start, position_of);
+            let parameters: Parameters<'_> = &[&kind, &key, &bytes, &number];
+            let rows = self.auxiliary.scan(IfDenied::Fail, statement, parameters);
+            rows.await?.iter().map(|it| row_of(table, it)).collect()
+        })
+    }
+
+    fn import(&self, lease: u64, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()> {
+        Box::pin(async move {
+            let mut all = AuxiliaryWrites::default();
+            for row in &*rows {
+                match row {
+                    AuxiliaryRow::Receipt(key, it) => all.receipts.push((1, key, it)),
+                    AuxiliaryRow::Message(to, it) => {
+                        all.put.push((1, &to.key, (to.slot, &it.id, it)));
+                    }
+                    AuxiliaryRow::Trim(key, first) => all.trims.push((1, key, *first)),
+                    AuxiliaryRow::Entry(key, number, data) => {
+                        all.entries.push((1, key, (*number, data)));
+                    }
+                    AuxiliaryRow::View(key, it) => all.views.push((1, key, it)),
+                }
+            }
+            let highest = all.put.iter().map(|(_, _, (_, id, _))| id.number).max();
+            let frame = match highest {
+                Some(1..) => &sql::IMPORT_MESSAGES,
+                Some(0) | None => &sql::IMPORT,
+            };
+            let parameters: Parameters<'_> =
+                &[&lease.cast_signed(), &highest.map(u64::cast_signed)];
+            self.writer(lease).run(frame, parameters, all).await?;
+            Ok(())
+        })
+    }
+
+    fn clear(&self, lease: u64) -> Answer<'_, bool> {
+        Box::pin(async move {
+            let obstacle = self
+                .auxiliary
+                .access
+                .obstacle(&*self.auxiliary.scans)
+                .await?;
+            if obstacle.is_some_and(|it| !it.may_have_rows) {
+                return Ok(false);
+            }
+            let parameters: Parameters<'_> = &[&lease.cast_signed()];
+            let rows = self.auxiliary.scan(IfDenied::Fail, &sql::CLEAR, parameters);
+            Ok(rows.await?.first().ok_or(BackendError::LeaseLost)?.get(0))
+        })
+    }
+}
+
+fn position_of(row: &AuxiliaryRow) -> Position<'_> {
+    let (key, bytes, number): (_, &[u8], _) = match row {
+        AuxiliaryRow::Receipt(key, it) => (key, &it.id, it.part.into()),
+        AuxiliaryRow::Message(to, it) => (&to.key, &it.id.lane, it.id.number),
+        AuxiliaryRow::Entry(key, number, _) => (key, &[], *number),
+        AuxiliaryRow::Trim(key, _) | AuxiliaryRow::View(key, _) => (key, &[], 0),
+    };
+    (&key.kind, &key.key.0, bytes, number.cast_signed())
+}
+
+fn row_of(table: AuxiliaryTable, row: &Row) -> Result<AuxiliaryRow, BackendError> {
+    let key = Key {
+        kind: row.get::<_, &str>("kind").into(),
+        key: row.get::<_, &[u8]>("key").into(),
+    };
+    Ok(match table {
+        AuxiliaryTable::Receipts => {
+            let id = row.get::<_, &[u8]>("id").try_into();
+            let id = id.map_err(|_length| BackendError::BadData("a receipt is damaged".into()))?;
+            AuxiliaryRow::Receipt(key, receipt_of(row, id))
+        }
+        AuxiliaryTable::Messages => {
+            let slot = row.get("slot");
+            AuxiliaryRow::Message(Receiver { key, slot }, message_of(row))
+        }
+        AuxiliaryTable::Trims => AuxiliaryRow::Trim(key, number(row, 0)),
+        AuxiliaryTable::Entries => AuxiliaryRow::Entry(key, number(row, 0), bytes_of(row, 1)),
+        AuxiliaryTable::Views => AuxiliaryRow::View(key, view_of(row)),
+    })
+}

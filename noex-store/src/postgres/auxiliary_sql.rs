@@ -1,0 +1,424 @@
+//! The statements that read, purge and copy the tables of `auxiliary.sql`.
+//!
+//! A plan is kept for as long as the connection, and may be made while a table is empty. So each
+//! lookup is a subquery that the planner can't turn into a join, and is ordered like its index.
+//!
+//! `{replicated}` among the columns, instead of in the condition, makes only a read that finds rows
+//! wait for the standby.
+
+use tokio_postgres::types::Type;
+
+use super::sql::{Frame, Statement};
+
+/// The messages `m` that no failed message of their lane precedes.
+macro_rules! ready {
+    () => {
+        "{schema}.noex_message m WHERE NOT EXISTS (
+            SELECT FROM {schema}.noex_message f
+            WHERE (f.kind, f.key, f.lane) = (m.kind, m.key, m.lane) AND f.number < m.number
+                AND f.failures > 0 OFFSET 0
+        )"
+    };
+}
+
+/// The first of the `$rows`, up to the one with which the column `$value` reaches `$bytes`. The
+/// default is `PAGE_BYTES`.
+macro_rules! page {
+    ($value:literal, $($rows:expr),+) => {
+        page!(1048576; $value, $($rows),+)
+    };
+    ($bytes:literal; $value:literal, $($rows:expr),+) => {
+        concat!(
+            "(SELECT * FROM (
+                SELECT *, coalesce(sum(octet_length(", $value, "))
+                    OVER (ROWS UNBOUNDED PRECEDING), 0) bytes
+                FROM (", $($rows,)+ ") selected
+            ) summed WHERE bytes - coalesce(octet_length(", $value, "), 0) < ", $bytes, ")"
+        )
+    };
+}
+
+/// Returns whether all tables exist, whether this user has all of the rights `$1` on them, and
+/// whether one of them has ever had a row. Then come their quoted names, and that of the user.
+pub(super) static ACCESS: Statement<'_> = Statement {
+    text: "
+    SELECT count(*) = 5,
+        bool_and((SELECT bool_and(has_table_privilege(oid, one)) FROM unnest($1) one)) IS TRUE,
+        bool_or(pg_relation_size(oid) > 0) IS TRUE,
+        string_agg(relnamespace::regnamespace || '.' || relname, ', '), quote_ident(current_user)
+    FROM pg_class
+    WHERE relname IN ('noex_receipt', 'noex_message', 'noex_log', 'noex_trim', 'noex_view')
+        AND relnamespace = (
+            SELECT relnamespace FROM pg_class WHERE oid = (SELECT tableoid FROM {schema}.noex_store)
+        ) AND {guard}",
+    types: &[Type::TEXT_ARRAY],
+};
+
+pub(super) static RECEIPTS: Statement<'_> = Statement {
+    text: "
+    SELECT part, digest, expires, reply, n - 1
+    FROM unnest($1, $2, $3) WITH ORDINALITY wanted (kind, key, id, n), LATERAL (
+        SELECT * FROM {schema}.noex_receipt
+        WHERE (kind, key, id) = (wanted.kind, wanted.key, wanted.id) ORDER BY part LIMIT 2
+    ) found
+    WHERE {guard}",
+    types: &[Type::TEXT_ARRAY, Type::BYTEA_ARRAY, Type::BYTEA_ARRAY],
+};
+
+/// Reads the first page of each receiver. `$4` is the highest `due`.
+pub(super) static MESSAGES: Statement<'_> = Statement {
+    text: concat!(
+        "SELECT lane, number, due, since, failures, error, data, n - 1, {replicated}
+        FROM unnest($1, $2, $3) WITH ORDINALITY wanted (kind, key, slot, n), LATERAL (",
+        page!(
+            "data",
+            "SELECT * FROM ",
+            ready!(),
+            " AND (slot, kind, key) = (wanted.slot, wanted.kind, wanted.key)
+                AND due BETWEEN 1 AND $4 ORDER BY due LIMIT 256"
+        ),
+        " UNION ALL ",
+        page!(
+            "data",
+            "SELECT * FROM ",
+            ready!(),
+            " AND (slot, kind, due, key) = (wanted.slot, wanted.kind, 0, wanted.key)
+                ORDER BY number LIMIT 256"
+        ),
+        ") found WHERE {guard}"
+    ),
+    types: &[
+        Type::TEXT_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::INT2_ARRAY,
+        Type::INT8,
+    ],
+};
+
+/// Returns a row for each ready message of kind `$1` in the slots `$2` that is due by `$3`, after
+/// the slot, `due` and key `$4` to `$6`. A kind without messages needs one lookup, not one per slot.
+pub(super) static SCAN: Statement<'_> = Statement {
+    text: concat!(
+        "SELECT wanted, due, key FROM unnest($2) wanted, LATERAL (SELECT due, key FROM ",
+        ready!(),
+        " AND (slot, kind) = (wanted, $1) AND due <= $3
+            AND (due, key) > (CASE WHEN wanted = $4 THEN $5 ELSE -1 END, $6)
+            ORDER BY due, key LIMIT $7
+        ) found
+        WHERE {guard} AND (
+            SELECT key FROM {schema}.noex_message WHERE kind = $1 ORDER BY key LIMIT 1
+        ) IS NOT NULL
+        LIMIT $7"
+    ),
+    types: &[
+        Type::TEXT,
+        Type::INT2_ARRAY,
+        Type::INT8,
+        Type::INT2,
+        Type::INT8,
+        Type::BYTEA,
+        Type::INT8,
+    ],
+};
+
+pub(super) static LANE_LENGTH: Statement<'_> = Statement {
+    text: "
+    SELECT count(*) FROM (
+        SELECT FROM {schema}.noex_message WHERE (kind, key, lane) = ($1, $2, $3) LIMIT $4
+    ) lane WHERE {guard}",
+    types: &[Type::TEXT, Type::BYTEA, Type::BYTEA, Type::INT8],
+};
+
+/// Lists the messages of kind `$1` after the key, lane and number `$2` to `$4`.
+macro_rules! list {
+    ($condition:literal) => {
+        Statement {
+            text: concat!(
+                "SELECT lane, number, due, since, failures, error, data, slot, key FROM ",
+                page!(
+                    "data",
+                    "SELECT * FROM {schema}.noex_message
+                    WHERE kind = $1 AND (key, lane, number) > ($2, $3, $4) AND ",
+                    $condition,
+                    " ORDER BY key, lane, number LIMIT 256"
+                ),
+                " found WHERE {guard}"
+            ),
+            types: &[Type::TEXT, Type::BYTEA, Type::BYTEA, Type::INT8],
+        }
+    };
+}
+
+pub(super) static LIST: Statement<'_> = list!("true");
+pub(super) static LIST_PARKED: Statement<'_> = list!("failures > 0 AND due = 9223372036854775807");
+
+/// Changes the parked message with the kind, key, lane and number `$1` to `$4`.
+macro_rules! settle {
+    ($change:literal) => {
+        Statement {
+            text: concat!(
+                $change,
+                " WHERE (kind, key, lane, number) = ($1, $2, $3, $4)
+                    AND due = 9223372036854775807 AND {guard} RETURNING 1"
+            ),
+            types: &[Type::TEXT, Type::BYTEA, Type::BYTEA, Type::INT8],
+        }
+    };
+}
+
+pub(super) static RETRY: Statement<'_> =
+    settle!("UPDATE {schema}.noex_message SET due = 1, failures = 1");
+pub(super) static DISCARD: Statement<'_> = settle!("DELETE FROM {schema}.noex_message");
+
+/// Sums up the messages that are due by `$1`, or have failed. It jumps from each slot and kind to
+/// the next, over the timers that are due later.
+pub(super) static BACKLOG: Statement<'_> = Statement {
+    text: "
+    WITH RECURSIVE queues (slot, kind) AS (
+        (SELECT slot, kind FROM {schema}.noex_message WHERE slot IS NOT NULL
+            ORDER BY slot, kind LIMIT 1)
+        UNION ALL
+        SELECT next.* FROM queues, LATERAL (
+            SELECT slot, kind FROM {schema}.noex_message
+            WHERE slot IS NOT NULL AND (slot, kind) > (queues.slot, queues.kind)
+            ORDER BY slot, kind LIMIT 1
+        ) next
+    )
+    SELECT kind, count(*) FILTER (WHERE NOT is_parked), min(since) FILTER (WHERE NOT is_parked),
+        count(*) FILTER (WHERE is_parked)
+    FROM (
+        SELECT kind, since, false is_parked FROM queues, LATERAL (
+            SELECT since FROM {schema}.noex_message
+            WHERE (slot, kind) = (queues.slot, queues.kind) AND due <= $1 AND failures = 0
+            ORDER BY due OFFSET 0
+        ) found
+        UNION ALL
+        SELECT kind, since, due = 9223372036854775807 FROM {schema}.noex_message WHERE failures > 0
+    ) backlog
+    WHERE {guard} GROUP BY kind",
+    types: &[Type::INT8],
+};
+
+/// Reads pages of logs, after or before the numbers `$3`, as `$4` says. Each row has the trim, and
+/// the lowest and the highest number above it. A page without entries has one row too.
+pub(super) static ENTRIES: Statement<'_> = Statement {
+    text: concat!(
+        "SELECT n - 1, trim, lowest, highest, found.number, data
+        FROM unnest($1, $2, $3, $4, $5) WITH ORDINALITY wanted (kind, key, edge, is_after, size, n),
+        LATERAL (
+            SELECT coalesce((
+                SELECT first FROM {schema}.noex_trim WHERE (kind, key) = (wanted.kind, wanted.key)
+            ), 1) AS trim OFFSET 0
+        ) trimmed, LATERAL (
+            SELECT (
+                SELECT number FROM {schema}.noex_log
+                WHERE (kind, key) = (wanted.kind, wanted.key) AND number >= trim
+                ORDER BY number LIMIT 1
+            ) lowest, (
+                SELECT number FROM {schema}.noex_log
+                WHERE (kind, key) = (wanted.kind, wanted.key) AND number >= trim
+                ORDER BY number DESC LIMIT 1
+            ) highest OFFSET 0
+        ) bounds LEFT JOIN LATERAL ",
+        page!(
+            "data",
+            "(SELECT number, data FROM {schema}.noex_log
+                WHERE is_after AND (kind, key) = (wanted.kind, wanted.key)
+                    AND number > greatest(edge, trim - 1)
+                ORDER BY number LIMIT size)
+            UNION ALL
+            (SELECT number, data FROM {schema}.noex_log
+                WHERE NOT is_after AND (kind, key) = (wanted.kind, wanted.key)
+                    AND number >= trim AND number < edge
+                ORDER BY number DESC LIMIT size)"
+        ),
+        " found ON true WHERE {replicated}"
+    ),
+    types: &[
+        Type::TEXT_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::INT8_ARRAY,
+        Type::BOOL_ARRAY,
+        Type::INT8_ARRAY,
+    ],
+};
+
+pub(super) static VIEW_DIGESTS: Statement<'_> = Statement {
+    text: "
+    SELECT n - 1, digest FROM unnest($1, $2) WITH ORDINALITY wanted (kind, key, n), LATERAL (
+        SELECT digest FROM {schema}.noex_view WHERE (kind, key) = (wanted.kind, wanted.key) LIMIT 1
+    ) found
+    WHERE {guard}",
+    types: &[Type::TEXT_ARRAY, Type::BYTEA_ARRAY],
+};
+
+pub(super) static VIEWS: Statement<'_> = Statement {
+    text: concat!(
+        "SELECT digest, json_text, key FROM ",
+        page!(
+            "json_text",
+            "SELECT key, digest, view::text json_text FROM {schema}.noex_view
+            WHERE kind = $1 AND key >= $2 ORDER BY key LIMIT $3"
+        ),
+        " found WHERE {replicated}"
+    ),
+    types: &[Type::TEXT, Type::BYTEA, Type::INT8],
+};
+
+/// Removes up to 5,000 receipts that have expired by `$1`, or 16 MiB of them. Returns whether it has
+/// reached a limit.
+pub(super) static PURGE_RECEIPTS: Statement<'_> = Statement {
+    text: concat!(
+        "WITH expired AS ",
+        page!(
+            16777216; "reply",
+            "SELECT ctid place, reply FROM {schema}.noex_receipt WHERE expires <= $1 AND {guard}
+            ORDER BY expires LIMIT 5000 FOR UPDATE SKIP LOCKED"
+        ),
+        ", removed AS (
+            DELETE FROM {schema}.noex_receipt WHERE ctid = ANY (ARRAY(SELECT place FROM expired))
+        )
+        SELECT (count(*) = 5000 OR max(bytes) >= 16777216) IS TRUE FROM expired"
+    ),
+    types: &[Type::INT8],
+};
+
+/// Removes up to 5,000 trimmed entries, or 16 MiB of them. Returns whether more may be left.
+///
+/// A trim with nothing below it goes too, unless it is all that has the next number of a state's
+/// log. Then it is looked at again a day after `$1`.
+pub(super) static PURGE_ENTRIES: Statement<'_> = Statement {
+    text: concat!(
+        "WITH trims AS (
+            SELECT ctid place, kind, key, first FROM {schema}.noex_trim
+            WHERE purge <= $1 AND {guard} ORDER BY purge LIMIT 500 FOR UPDATE SKIP LOCKED
+        ), trimmed AS ",
+        page!(
+            16777216; "data",
+            "SELECT entry, data FROM trims, LATERAL (
+                SELECT ctid entry, data FROM {schema}.noex_log
+                WHERE (kind, key) = (trims.kind, trims.key) AND number < first
+                ORDER BY number LIMIT 5000
+            ) below LIMIT 5000"
+        ),
+        ", removed AS (
+            DELETE FROM {schema}.noex_log WHERE ctid = ANY (ARRAY(SELECT entry FROM trimmed))
+        ), done AS (
+            SELECT place, (
+                SELECT number FROM {schema}.noex_log
+                WHERE (kind, key) = (trims.kind, trims.key) AND number >= first
+                ORDER BY number LIMIT 1
+            ) IS NULL AND (
+                SELECT version FROM {schema}.noex_state WHERE (kind, key) = (trims.kind, trims.key)
+            ) IS NOT NULL is_needed
+            FROM trims LEFT JOIN LATERAL (
+                SELECT ctid entry FROM {schema}.noex_log
+                WHERE (kind, key) = (trims.kind, trims.key) AND number < first
+                ORDER BY number DESC LIMIT 1
+            ) last ON true
+            WHERE entry IS NULL OR entry IN (SELECT entry FROM trimmed)
+        ), dropped AS (
+            DELETE FROM {schema}.noex_trim
+            WHERE ctid = ANY (ARRAY(SELECT place FROM done WHERE NOT is_needed))
+        ), kept AS (
+            UPDATE {schema}.noex_trim SET purge = least($1, 9223372036768375807) + 86400000
+            WHERE ctid = ANY (ARRAY(SELECT place FROM done WHERE is_needed))
+        )
+        SELECT count(*) = 500 OR count(*) > (SELECT count(*) FROM done) FROM trims"
+    ),
+    types: &[Type::INT8],
+};
+
+/// Reads the page of a table that follows the kind `$1`, the key `$2`, the bytes `$3` and the number
+/// `$4`.
+macro_rules! export {
+    ($value:literal, $rows:literal) => {
+        Statement {
+            text: concat!(
+                "SELECT * FROM ",
+                page!($value, $rows, " LIMIT 256"),
+                " found WHERE {replicated}"
+            ),
+            types: &[Type::TEXT, Type::BYTEA, Type::BYTEA, Type::INT8],
+        }
+    };
+}
+
+pub(super) static EXPORT_RECEIPTS: Statement<'_> = export!(
+    "reply",
+    "SELECT part, digest, expires, reply, kind, key, id FROM {schema}.noex_receipt
+    WHERE (kind, key, id, part) > ($1, $2, $3, $4) ORDER BY kind, key, id, part"
+);
+
+pub(super) static EXPORT_MESSAGES: Statement<'_> = export!(
+    "data",
+    "SELECT lane, number, due, since, failures, error, data, slot, kind, key
+    FROM {schema}.noex_message
+    WHERE (kind, key, lane, number) > ($1, $2, $3, $4) ORDER BY kind, key, lane, number"
+);
+
+pub(super) static EXPORT_TRIMS: Statement<'_> = export!(
+    "''::bytea",
+    "SELECT first, kind, key FROM {schema}.noex_trim
+    WHERE (kind, key) >= ($1, $2) AND (kind, key, 0) > ($1, $2, $4) ORDER BY kind, key"
+);
+
+pub(super) static EXPORT_ENTRIES: Statement<'_> = export!(
+    "data",
+    "SELECT number, data, kind, key FROM {schema}.noex_log e
+    WHERE (kind, key, number) > ($1, $2, $4) AND number >= coalesce((
+        SELECT first FROM {schema}.noex_trim WHERE (kind, key) = (e.kind, e.key)
+    ), 0) ORDER BY kind, key, number"
+);
+
+pub(super) static EXPORT_VIEWS: Statement<'_> = export!(
+    "json_text",
+    "SELECT digest, view::text json_text, kind, key FROM {schema}.noex_view
+    WHERE (kind, key) >= ($1, $2) AND (kind, key, 0) > ($1, $2, $4) ORDER BY kind, key"
+);
+
+/// Stores auxiliary rows without states, under lease `$1`.
+pub(super) static IMPORT: Frame = Frame {
+    head: "
+    WITH gate AS (
+        SELECT '{}'::bigint[] skipped FROM {schema}.noex_lease WHERE id = $1 AND {guard}
+        FOR KEY SHARE
+    )",
+    tail: " SELECT skipped FROM gate",
+    types: &[Type::INT8, Type::INT8],
+};
+
+/// Also makes the numbers of later messages higher than `$2`. Only this needs rights on the sequence.
+pub(super) static IMPORT_MESSAGES: Frame = Frame {
+    head: IMPORT.head,
+    tail: "
+    SELECT skipped, (SELECT setval(tableoid, greatest(last_value, $2)) FROM {schema}.noex_number)
+    FROM gate",
+    types: IMPORT.types,
+};
+
+macro_rules! clear {
+    ($($table:literal),+) => {
+        concat!(
+            "WITH own AS (
+                SELECT FROM {schema}.noex_lease WHERE id = $1 AND {guard} FOR KEY SHARE
+            )",
+            $(
+                ", ", $table, "s AS (
+                    DELETE FROM {schema}.noex_", $table, " WHERE ctid = ANY (ARRAY(
+                        SELECT ctid FROM {schema}.noex_", $table, " WHERE EXISTS (TABLE own)
+                        ORDER BY kind, key LIMIT 1000
+                    )) RETURNING 1
+                )",
+            )+
+            " SELECT false", $(" OR EXISTS (TABLE ", $table, "s)",)+ " FROM own"
+        )
+    };
+}
+
+/// Removes some rows of each table under lease `$1`. Returns whether there were any, or no row if the
+/// lease no longer exists.
+pub(super) static CLEAR: Statement<'_> = Statement {
+    text: clear!("receipt", "message", "log", "trim", "view"),
+    types: &[Type::INT8],
+};

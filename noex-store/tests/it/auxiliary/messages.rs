@@ -1,0 +1,263 @@
+//! How messages and timers are stored, read, scanned, listed and settled.
+
+use noex_gen_server::store::auxiliary::{AuxiliaryRows, Message, NO_SLOT, PARKED, Receiver};
+use noex_gen_server::store::auxiliary_tables::{
+    Backlog, DueMessage, MessageList, PAGE_BYTES, PAGE_ROWS, Verdict,
+};
+
+use super::writer::{
+    FAR, SLOT, Writer, failed, key, message, removal, sent_rows, set, text, timer, to,
+};
+
+pub(super) async fn conform(writer: &Writer<'_>) {
+    numbers_rise_in_the_order_of_sending(writer).await;
+    a_page_has_the_due_rows_and_then_the_new_ones(writer).await;
+    a_failed_message_blocks_only_the_rest_of_its_lane(writer).await;
+    the_limits_hold_for_each_part_of_a_page(writer).await;
+    a_scan_finds_each_server_and_due_once(writer).await;
+    a_list_is_ordered_by_key_and_id(writer).await;
+    only_a_parked_message_is_settled(writer).await;
+    the_backlog_counts_what_is_due_has_failed_or_is_parked(writer).await;
+}
+
+async fn numbers_rise_in_the_order_of_sending(writer: &Writer<'_>) {
+    let [a, b, none] = [&b"a"[..], b"", b"a\0"].map(|it| key("order", it));
+    let sent = [
+        (&a, "z", "1"),
+        (&b, "z", "2"),
+        (&a, "", "3"),
+        (&a, "z", "4"),
+    ];
+    writer.send(&sent).await;
+    let highest = writer.find(&a, "4").await.id.number;
+    writer.take(&a, "4").await;
+    let later = sent_rows([(to(&a), message("\0", "5"))]);
+    writer.commit(&key("earlier kind", b""), later).await;
+    let (tables, receivers) = (writer.store.auxiliary(), [&a, &none, &b, &a].map(to));
+    let pages = tables.messages(writer.lease, &receivers, 0).await.unwrap();
+    let texts = pages.iter().map(|it| it.iter().map(text).collect());
+    assert_eq!(Vec::<String>::from_iter(texts), ["135", "", "2", "135"]);
+    let [n1, n2, n3, n5] = [(0, 0), (2, 0), (0, 1), (0, 2)].map(|it| pages[it.0][it.1].id.number);
+    assert!([0, n1, n2, n3, highest, n5].is_sorted_by(|a, b| a < b));
+    let mut expected = message("\0", "5");
+    expected.id.number = n5;
+    assert_eq!(pages[0][2], expected);
+    assert_eq!(tables.messages(writer.lease, &[], 0).await, Ok(vec![]));
+}
+
+async fn a_page_has_the_due_rows_and_then_the_new_ones(writer: &Writer<'_>) {
+    let (key, reader) = (key("timed", b"a"), writer.reader());
+    writer
+        .send(&[(&key, "a", "new"), (&key, "b", "failed")])
+        .await;
+    let failed = writer.fail(&key, "failed", 20).await;
+    let timers = [timer("a", 300), timer("b", 1), timer("c", PARKED - 1)];
+    writer.commit(&key, set(timers.clone())).await;
+    assert_eq!(reader.ready(&key, 0).await, ["new"]);
+    assert_eq!(reader.ready(&key, 299).await, ["b", "failed", "new"]);
+    let expected = [timers[1].clone(), failed, timers[0].clone()];
+    assert_eq!(reader.messages(&key, 300).await[..3], expected);
+    assert_eq!(reader.ready(&key, PARKED - 1).await.len(), 5);
+
+    let mut rows = set([Message {
+        data: "moved".into(),
+        ..timer("a", 2)
+    }]);
+    rows.append(&removal(&timers[1]));
+    rows.append(&removal(&timer("unknown", 1)));
+    writer.commit(&key, rows).await;
+    assert_eq!(reader.ready(&key, 300).await, ["moved", "failed", "new"]);
+    assert_eq!(reader.messages(&key, 2).await[0].since, 2);
+}
+
+async fn a_failed_message_blocks_only_the_rest_of_its_lane(writer: &Writer<'_>) {
+    let (other, key, reader) = (key("lane", b"b"), key("lane", b"a"), writer.reader());
+    writer
+        .send(&["1", "2", "3", "4", "5"].map(|it| (&key, "a", it)))
+        .await;
+    writer.send(&[(&key, "a\0", "x"), (&other, "a", "y")]).await;
+    writer.fail(&key, "4", 9).await;
+    writer.fail(&key, "2", 10).await;
+    writer.send(&[(&key, "a", "6")]).await;
+    assert_eq!(reader.ready(&key, 9).await, ["1", "x"]);
+    assert_eq!(reader.ready(&key, 10).await, ["2", "1", "x"]);
+    assert_eq!(reader.ready(&other, 0).await, ["y"]);
+    let lane = message("a", "").id.lane;
+    for (lane, limit, length) in [(&*lane, 7, 6), (&*lane, 2, 2), (&b"\x01"[..], 7, 0)] {
+        assert_eq!(
+            reader.tables.lane_length(&key, lane, limit).await,
+            Ok(length)
+        );
+    }
+    writer.take(&key, "2").await;
+    assert_eq!(reader.ready(&key, 10).await, ["4", "1", "3", "x"]);
+    writer.take(&key, "4").await;
+    assert_eq!(reader.ready(&key, 10).await, ["1", "3", "5", "x", "6"]);
+}
+
+async fn the_limits_hold_for_each_part_of_a_page(writer: &Writer<'_>) {
+    let quarter = PAGE_BYTES / 4;
+    for (kind, size, count, expected) in [
+        ("page rows", 1, PAGE_ROWS + 1, PAGE_ROWS),
+        ("page full", quarter, 5, 4),
+        ("page over", quarter - 1, 6, 5),
+    ] {
+        let (key, data) = (key(kind, b"a"), "x".repeat(size));
+        let timers = (1..=count).map(|it| Message {
+            data: data.clone().into(),
+            ..timer(&it.to_string(), it as u64)
+        });
+        let mut rows = set(timers);
+        rows.sent = vec![(to(&key), message("a", &data)); count];
+        writer.commit(&key, rows).await;
+        let page = writer.reader().messages(&key, FAR).await;
+        let dues = (1..=expected as u64).chain(vec![0; expected]);
+        assert!(page.iter().map(|it| it.due).eq(dues), "{kind}");
+        let list = MessageList {
+            kind: kind.into(),
+            is_parked_only: false,
+            after: None,
+        };
+        let listed = writer.store.auxiliary().list_messages(&list).await.unwrap();
+        assert_eq!(listed.len(), expected, "{kind}");
+        assert_eq!(writer.reader().list(kind, false).await.len(), 2 * count);
+    }
+}
+
+async fn a_scan_finds_each_server_and_due_once(writer: &Writer<'_>) {
+    let servers = [
+        (NO_SLOT, &b"n"[..]),
+        (0, b""),
+        (0, b"\0"),
+        (5, b"s"),
+        (1_023, b"l"),
+    ];
+    for (slot, name) in servers {
+        let key = key("scanned", name);
+        let mut rows = set([
+            timer("a", 9),
+            timer("b", 9),
+            timer("c", 300),
+            timer("d", 301),
+        ]);
+        let to = Receiver { slot, ..to(&key) };
+        rows.sent = vec![(to, message("a", "")); 4];
+        writer.commit(&key, AuxiliaryRows { slot, ..rows }).await;
+    }
+    let (blocked, others) = (
+        key("scanned", b"b"),
+        [key("scanne", b""), key("scanned2", b"")],
+    );
+    writer
+        .send(&[(&blocked, "a", "1"), (&blocked, "a", "2")])
+        .await;
+    writer
+        .send(&[(&others[0], "a", ""), (&others[1], "a", "")])
+        .await;
+    writer.fail(&blocked, "1", 301).await;
+
+    let due = |slot, due, key: &[u8]| DueMessage {
+        slot,
+        due,
+        key: key.into(),
+    };
+    let found = servers.iter().filter(|it| it.0 != 5);
+    let mut expected =
+        Vec::from_iter(found.flat_map(|it| [0, 9, 300].map(|at| due(it.0, at, it.1))));
+    expected.sort();
+    let (reader, slots) = (writer.reader(), [NO_SLOT, 0, 4, SLOT, 1_023]);
+    assert_eq!(reader.scan("scanned", &slots, 300).await, expected);
+    assert_eq!(
+        reader.scan("scanned", &[SLOT], 301).await,
+        [due(SLOT, 301, b"b")]
+    );
+    assert_eq!(reader.scan("scanned", &[], FAR).await, []);
+    assert_eq!(reader.scan("no rows", &slots, FAR).await, []);
+}
+
+async fn a_list_is_ordered_by_key_and_id(writer: &Writer<'_>) {
+    let [a, b, c] = [&b""[..], b"\0", b"\xff"].map(|it| key("listed", it));
+    let other = key("listed2", b"");
+    writer
+        .send(&[(&c, "", "6"), (&a, "b", "4"), (&a, "a", "2")])
+        .await;
+    writer
+        .send(&[(&b, "", "5"), (&a, "a", "3"), (&other, "", "")])
+        .await;
+    writer.commit(&a, set([timer("1", FAR)])).await;
+    writer.fail(&a, "4", 5).await;
+    let mut parked = Vec::new();
+    for (key, data) in [(&a, "2"), (&a, "3"), (&c, "6"), (&other, "")] {
+        parked.push((to(key), writer.fail(key, data, PARKED).await));
+    }
+    let all = writer.reader().list("listed", false).await;
+    assert_eq!(
+        String::from_iter(all.iter().map(|it| text(&it.1))),
+        "123456"
+    );
+    assert_eq!(all[0], (to(&a), timer("1", FAR)));
+    assert_eq!(writer.reader().list("listed", true).await, parked[..3]);
+}
+
+async fn only_a_parked_message_is_settled(writer: &Writer<'_>) {
+    let (other, key, reader) = (key("settle", b"b"), key("settle", b"a"), writer.reader());
+    writer.send(&[(&key, "a", "1"), (&key, "a", "2")]).await;
+    let settle = async |key, it: &Message, verdict| {
+        reader.tables.settle(key, &it.id, verdict).await.unwrap()
+    };
+    let waiting = writer.fail(&key, "1", FAR).await;
+    for verdict in [Verdict::Retry, Verdict::Discard] {
+        assert!(!settle(&key, &waiting, verdict).await);
+    }
+    let parked = writer.fail(&key, "1", PARKED).await;
+    assert!(!settle(&other, &parked, Verdict::Discard).await);
+    assert_eq!(reader.messages(&key, PARKED - 1).await, []);
+    assert!(settle(&key, &parked, Verdict::Retry).await);
+    assert!(!settle(&key, &parked, Verdict::Discard).await);
+    let retried = Message {
+        due: 1,
+        failures: 1,
+        ..parked.clone()
+    };
+    assert_eq!(reader.messages(&key, 1).await, [retried]);
+
+    writer.fail(&key, "1", PARKED).await;
+    assert!(settle(&key, &parked, Verdict::Discard).await);
+    assert!(!settle(&key, &parked, Verdict::Retry).await);
+    assert_eq!(reader.ready(&key, FAR).await, ["2"]);
+    let timer = failed(timer("timer", 5), PARKED);
+    writer.commit(&key, set([timer.clone()])).await;
+    assert!(settle(&key, &timer, Verdict::Retry).await);
+    assert_eq!(reader.ready(&key, 1).await, ["timer", "2"]);
+}
+
+async fn the_backlog_counts_what_is_due_has_failed_or_is_parked(writer: &Writer<'_>) {
+    let [mixed, parked, later] = ["backlog a", "backlog B", "backlog c"].map(|it| key(it, b""));
+    writer
+        .send(&["1", "2", "3"].map(|it| (&mixed, "a", it)))
+        .await;
+    writer.send(&[(&mixed, "b", "4"), (&mixed, "c", "5")]).await;
+    writer.fail(&mixed, "1", PARKED).await;
+    writer.fail(&mixed, "4", FAR).await;
+    let timers = [
+        timer("a", 50),
+        timer("b", 51),
+        failed(timer("c", 1), PARKED),
+    ];
+    writer.commit(&mixed, set(timers.clone())).await;
+    writer.commit(&parked, set([timers[2].clone()])).await;
+    writer.commit(&later, set([timer("a", 51)])).await;
+    let backlog = |kind: &str, waiting, oldest, parked| Backlog {
+        kind: kind.into(),
+        waiting,
+        oldest,
+        parked,
+    };
+    for (now, waiting, oldest) in [(49, 4, 1_000), (50, 5, 50)] {
+        let expected = [
+            backlog("backlog B", 0, None, 1),
+            backlog("backlog a", waiting, Some(oldest), 2),
+        ];
+        assert_eq!(writer.reader().backlog("backlog", now).await, expected);
+    }
+}

@@ -1,0 +1,15 @@
+//! Tests of auxiliary rows. `conforms` is a part of the suite that every backend must pass.
+
+mod suite;
+mod commits;
+mod receipts;
+mod messages;
+mod logs;
+mod views;
+mod random;
+mod file;
+mod copy;
+mod writer;
+
+pub(crate) use copy::{contents, write_all_sorts};
+pub(crate) use suite::conforms;

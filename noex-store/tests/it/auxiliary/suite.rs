@@ -1,0 +1,16 @@
+//! The cases that every backend must pass for auxiliary rows.
+
+use noex_gen_server::store::backend::Backend;
+
+use super::writer::Writer;
+use super::{commits, logs, messages, receipts, views};
+
+pub(crate) async fn conforms(store: &dyn Backend) {
+    assert_eq!(store.auxiliary().check().await, Ok(()));
+    let mut writer = Writer::new(store).await;
+    Box::pin(receipts::conform(&writer)).await;
+    Box::pin(messages::conform(&writer)).await;
+    Box::pin(logs::conform(&writer)).await;
+    Box::pin(views::conform(&writer)).await;
+    Box::pin(commits::conform(&mut writer)).await;
+}

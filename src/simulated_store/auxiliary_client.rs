@@ -1,0 +1,97 @@
+//! How a node asks the simulated store for auxiliary rows.
+
+use std::future::ready;
+
+use noex_core::id::EncodedKey;
+use noex_gen_server::store::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
+use noex_gen_server::store::auxiliary_tables::{
+    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Verdict,
+    ViewList,
+};
+use noex_gen_server::store::backend::{Answer, Key, NO_LEASE};
+
+use super::auxiliary_rows::AuxiliaryData;
+use super::database::Client;
+
+impl Client {
+    /// Answers each of the `questions` in one request.
+    fn answer_each<Q: Clone + Send + 'static, A: Send + 'static>(
+        &self,
+        lease: u64,
+        questions: &[Q],
+        answer: impl Fn(&AuxiliaryData, &Q) -> A + Send + 'static,
+    ) -> Answer<'_, Vec<A>> {
+        let questions = questions.to_vec();
+        self.request(move |database| {
+            if lease != NO_LEASE {
+                database.check_lease(lease)?;
+            }
+            Ok(Vec::from_iter(
+                questions.iter().map(|it| answer(&database.auxiliary, it)),
+            ))
+        })
+    }
+}
+
+impl AuxiliaryTables for Client {
+    fn check(&self) -> Answer<'_, ()> {
+        Box::pin(ready(Ok(())))
+    }
+
+    fn receipts<'a>(&'a self, calls: &'a [(Key, RequestHash)]) -> Answer<'a, Vec<Vec<Receipt>>> {
+        self.answer_each(NO_LEASE, calls, AuxiliaryData::receipts)
+    }
+
+    fn messages<'a>(
+        &'a self,
+        lease: u64,
+        receivers: &'a [Receiver],
+        due_by: u64,
+    ) -> Answer<'a, Vec<Vec<Message>>> {
+        self.answer_each(lease, receivers, move |rows, it| rows.messages(it, due_by))
+    }
+
+    fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
+        let scan = scan.clone();
+        self.request(move |database| Ok(database.auxiliary.scan(&scan)))
+    }
+
+    fn lane_length<'a>(&'a self, key: &'a Key, lane: &'a [u8], limit: usize) -> Answer<'a, usize> {
+        let (key, lane) = (key.clone(), lane.to_vec());
+        self.request(move |database| Ok(database.auxiliary.lane_length(&key, &lane).min(limit)))
+    }
+
+    fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>> {
+        let list = list.clone();
+        self.request(move |database| Ok(database.auxiliary.list(&list)))
+    }
+
+    fn settle<'a>(&'a self, key: &'a Key, id: &'a MessageId, verdict: Verdict) -> Answer<'a, bool> {
+        let row = (key.clone(), id.clone());
+        self.request(move |database| Ok(database.auxiliary.settle(row, verdict)))
+    }
+
+    fn backlog(&self, now: u64) -> Answer<'_, Vec<Backlog>> {
+        self.request(move |database| Ok(database.auxiliary.backlog(now)))
+    }
+
+    fn entries<'a>(&'a self, lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
+        self.answer_each(lease, reads, AuxiliaryData::entries)
+    }
+
+    fn view_digests<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<u64>>> {
+        self.answer_each(NO_LEASE, keys, |rows, key| {
+            rows.views.get(key).map(|it| it.digest)
+        })
+    }
+
+    fn views<'a>(&'a self, list: &'a ViewList) -> Answer<'a, Vec<(EncodedKey, View)>> {
+        let list = list.clone();
+        self.request(move |database| Ok(database.auxiliary.views(&list)))
+    }
+
+    fn purge(&self, now: u64) -> Answer<'_, bool> {
+        self.store.database().auxiliary.purge(now);
+        Box::pin(ready(Ok(false)))
+    }
+}
