@@ -45,7 +45,7 @@ pub enum CopiedReply {
     /// The encoded reply or the error that the caller gets.
     Sent(Result<Bytes, CallError>),
     /// The reply can't be encoded, or could not be decoded again.
-    Unstorable(CallError),
+    Unencodable(CallError),
 }
 
 /// A future that sends a cast. It may have to wait, but only for a limited time.
@@ -216,7 +216,7 @@ impl Effects {
 
     /// Records that `version` of the state is stored, and sends the effects that were waiting for
     /// it.
-    pub fn stored(self: &Arc<Self>, version: u64) {
+    pub fn release(self: &Arc<Self>, version: u64) {
         self.change(|state| state.stored = version);
     }
 
@@ -250,12 +250,12 @@ impl Effects {
 
     /// Waits until all versions passed to `seal` are stored, and their effects are sent.
     pub fn poll_sent(&self, cx: &Context<'_>) -> Poll<()> {
-        ready!(self.poll_stored(cx));
+        ready!(self.poll_released(cx));
         self.poll_until(cx, |it| it.delayed.is_none())
     }
 
     /// Like [`poll_sent`](Self::poll_sent), but does not wait for delayed casts.
-    pub fn poll_stored(&self, cx: &Context<'_>) -> Poll<()> {
+    pub fn poll_released(&self, cx: &Context<'_>) -> Poll<()> {
         self.poll_until(cx, |it| it.stored >= it.sealed && !it.is_sending)
     }
 

@@ -130,7 +130,7 @@ pub struct Waiting(Arc<Mutex<State>>);
 /// The router's side of a message that waits for credit. Dropping it tells the sender that the
 /// message is not sent.
 #[derive(Debug)]
-pub struct Parked {
+pub struct Deferred {
     state: Arc<Mutex<State>>,
     since: Instant,
 }
@@ -140,33 +140,33 @@ struct State {
     /// The waiting message. Its `can_wait` is `false` after `Waiting::detach`.
     message: Option<Encoded>,
     is_sent: bool,
-    /// Whether the router still holds the `Parked`.
-    is_parked: bool,
+    /// Whether the router still holds the `Deferred`.
+    is_deferred: bool,
     sender: Option<Waker>,
 }
 
-/// Parks a message that has to wait for credit. Returns the sender's side and the router's side.
+/// Defers a message that has to wait for credit. Returns the sender's side and the router's side.
 #[must_use]
-pub fn park(message: Encoded) -> (Waiting, Parked) {
+pub fn defer(message: Encoded) -> (Waiting, Deferred) {
     sides(Some(message))
 }
 
-/// Like [`park`], for a message that is already queued. Its sender waits until the router drops the
-/// [`Parked`].
+/// Like [`defer`], for a message that is already queued. Its sender waits until the router drops the
+/// [`Deferred`].
 #[must_use]
-pub fn pause() -> (Waiting, Parked) {
+pub fn pause() -> (Waiting, Deferred) {
     sides(None)
 }
 
-fn sides(message: Option<Encoded>) -> (Waiting, Parked) {
+fn sides(message: Option<Encoded>) -> (Waiting, Deferred) {
     let state = Arc::new(Mutex::new(State {
         is_sent: message.is_none(),
         message,
-        is_parked: true,
+        is_deferred: true,
         sender: None,
     }));
     let since = Instant::now();
-    (Waiting(Arc::clone(&state)), Parked { state, since })
+    (Waiting(Arc::clone(&state)), Deferred { state, since })
 }
 
 impl Waiting {
@@ -174,7 +174,7 @@ impl Waiting {
     pub fn poll_sent(&self, cx: &Context<'_>) -> Poll<bool> {
         let mut state = self.0.lock();
         state.sender = Some(cx.waker().clone());
-        if state.is_parked {
+        if state.is_deferred {
             return Poll::Pending;
         }
         Poll::Ready(state.is_sent)
@@ -220,7 +220,7 @@ impl Drop for Waiting {
     }
 }
 
-impl Parked {
+impl Deferred {
     /// Returns the message, which then counts as sent, or `None` if it was withdrawn.
     #[must_use]
     pub fn take(self) -> Option<Encoded> {
@@ -239,10 +239,10 @@ impl Parked {
     }
 }
 
-impl Drop for Parked {
+impl Drop for Deferred {
     fn drop(&mut self) {
         let mut state = self.state.lock();
-        state.is_parked = false;
+        state.is_deferred = false;
         let sender = state.sender.take();
         drop(state);
         sender.into_iter().for_each(Waker::wake);

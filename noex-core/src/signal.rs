@@ -10,7 +10,7 @@ use crate::call::{CallError, ReplyAddress};
 use crate::codec::Payload;
 use crate::exit::ExitReason;
 use crate::flow::MessageFlow;
-use crate::id::{CallRef, Creation, EntityId, MonitorRef, Pid};
+use crate::id::{CallRef, Creation, KeyedId, MonitorRef, Pid};
 use crate::process::current_pid;
 
 /// The target of a signal.
@@ -30,11 +30,11 @@ pub enum Target {
     Node(Creation),
     /// An entity. A message starts the entity if it is not running. Other kinds of signals are not
     /// delivered to entities.
-    Entity {
+    Keyed {
         /// The node that looks the entity up.
         node: Creation,
         /// The entity.
-        id: Arc<EntityId>,
+        id: Arc<KeyedId>,
     },
 }
 
@@ -44,7 +44,7 @@ impl Target {
     pub const fn creation(&self) -> Creation {
         match self {
             Self::Process(pid) => pid.creation(),
-            Self::Named { node, .. } | Self::Node(node) | Self::Entity { node, .. } => *node,
+            Self::Named { node, .. } | Self::Node(node) | Self::Keyed { node, .. } => *node,
         }
     }
 }

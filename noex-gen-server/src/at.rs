@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::{fmt, marker::PhantomData};
 
 use noex_core::flow::Order;
-use noex_core::id::EntityId;
+use noex_core::id::KeyedId;
 use noex_core::process::Process;
 use noex_core::{CallError, Pid, ReplyTo};
 
@@ -105,7 +105,7 @@ impl<S: GenServer, D: Dest<S>> Dest<S> for At<S, D> {
         self.to.as_local()
     }
 
-    fn as_entity(&self) -> Option<&EntityId> {
+    fn as_entity(&self) -> Option<&KeyedId> {
         self.to.as_entity()
     }
 

@@ -363,7 +363,7 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
         // A message that contains reply handles can't be retried, because the handles fail when the
         // first attempt fails.
         let can_retry = encoded.replies.is_empty();
-        if self.mode != Mode::Direct && matches!(target, Target::Entity { .. }) {
+        if self.mode != Mode::Direct && matches!(target, Target::Keyed { .. }) {
             self.is_for_table = true;
             encoded.flow.is_accepted = self.mode == Mode::HeldCast || !can_retry;
         }

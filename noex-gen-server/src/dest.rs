@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use noex_core::flow::Order;
-use noex_core::id::EntityId;
+use noex_core::id::KeyedId;
 use noex_core::process::{FindError, Process};
 use noex_core::{CallError, LocalNode, NodeId, Pid, Target};
 
@@ -57,7 +57,7 @@ pub trait Dest<S: GenServer> {
 
     /// Returns the entity, if the address is that of an entity.
     #[doc(hidden)]
-    fn as_entity(&self) -> Option<&EntityId> {
+    fn as_entity(&self) -> Option<&KeyedId> {
         None
     }
 
@@ -196,7 +196,7 @@ impl<S: GenServer, D: Dest<S> + ?Sized> Dest<S> for &D {
         (**self).as_local()
     }
 
-    fn as_entity(&self) -> Option<&EntityId> {
+    fn as_entity(&self) -> Option<&KeyedId> {
         (**self).as_entity()
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::call::Inbound;
-use noex_core::id::{EncodedKey, EntityId};
+use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::process::{SpawnOptions, Unstarted};
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Target};
 use serde::{Deserialize, Serialize};
@@ -37,7 +37,7 @@ impl<D: EntityDest + ?Sized> EntityDest for &D {}
 pub fn create<S: GenServer>(node: &LocalNode, host: Pid, key: EncodedKey) -> Unstarted<Request<S>> {
     let mut options = SpawnOptions::default().link(host);
     options.process_type = process_type::<S>();
-    node.create_entity(options, Some(key))
+    node.create_keyed(options, Some(key))
 }
 
 /// Runs a server in `process`. Messages wait in the mailbox until the server has its state. Without
@@ -95,8 +95,8 @@ pub fn start_durable<S: GenServer, O: ExitHook<S>>(
 /// Returns an address that sends encoded messages for the entity `id` to the entity table of
 /// `node`, which routes them.
 #[must_use]
-pub fn table_address<S: GenServer>(node: LocalNode, id: &EntityId) -> Address<S> {
-    let target = Target::Entity {
+pub fn table_address<S: GenServer>(node: LocalNode, id: &KeyedId) -> Address<S> {
+    let target = Target::Keyed {
         node: node.creation(),
         id: Arc::new(id.clone()),
     };
@@ -120,7 +120,7 @@ pub fn retry(refused_by: Option<Pid>) -> HolderChange {
 /// # Errors
 /// See [`Call`](crate::Call).
 pub async fn locate(
-    id: &EntityId,
+    id: &KeyedId,
     stop: Option<ExitReason>,
     timeout: Duration,
 ) -> Result<Pid, CallError> {
@@ -166,7 +166,7 @@ impl GenServer for AnyEntity {
     }
 }
 
-impl Dest<AnyEntity> for EntityId {
+impl Dest<AnyEntity> for KeyedId {
     fn resolve(&self) -> Result<Address<AnyEntity>, CallError> {
         let node = LocalNode::current().ok_or(CallError::NoNode)?;
         Ok(table_address(node, self))

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use noex_core::call::ReplyFuture;
-use noex_core::id::EntityId;
+use noex_core::id::KeyedId;
 use noex_core::process::Process;
 use noex_core::{CallError, ExitReason, LocalNode, RouteError, Signal, Target, effects};
 use tokio::time::{Sleep, sleep};
@@ -133,7 +133,7 @@ fn outcome(asked: &ExitReason, ended: ExitReason) -> Result<(), CallError> {
 }
 
 /// Stops an entity with a call, which follows the entity if it moves.
-async fn stop_entity(id: EntityId, reason: ExitReason, timeout: Duration) -> Result<(), CallError> {
+async fn stop_entity(id: KeyedId, reason: ExitReason, timeout: Duration) -> Result<(), CallError> {
     let node = LocalNode::current().ok_or(CallError::NoNode)?;
     let began = tokio::time::Instant::now();
     let pid = locate(&id, Some(reason.clone()), timeout).await?;

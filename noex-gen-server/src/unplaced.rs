@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::id::EntityId;
+use noex_core::id::KeyedId;
 use noex_core::{CallError, LocalNode, Target, TraceContext, codec};
 
 use crate::cast::into_cast;
@@ -22,7 +22,7 @@ pub trait HoldMail: Send + Sync {
     fn hold(
         &self,
         node: &LocalNode,
-        to: &Arc<EntityId>,
+        to: &Arc<KeyedId>,
         mail: Mail,
     ) -> Result<(), (Mail, CallError)>;
 }
@@ -31,7 +31,7 @@ pub trait HoldMail: Send + Sync {
 #[derive(Clone)]
 pub struct Unplaced {
     pub(crate) node: LocalNode,
-    pub(crate) id: Arc<EntityId>,
+    pub(crate) id: Arc<KeyedId>,
     table: Arc<dyn HoldMail>,
     /// Whether this node hosts such servers, or has done so.
     pub(crate) is_host: bool,
@@ -39,7 +39,7 @@ pub struct Unplaced {
 
 impl Unplaced {
     /// Creates the address.
-    pub fn new(node: LocalNode, id: &EntityId, table: Arc<dyn HoldMail>, is_host: bool) -> Self {
+    pub fn new(node: LocalNode, id: &KeyedId, table: Arc<dyn HoldMail>, is_host: bool) -> Self {
         let id = Arc::new(id.clone());
         Self {
             node,
@@ -51,7 +51,7 @@ impl Unplaced {
 
     /// Returns the target for messages that are already encoded.
     pub(crate) fn target(&self) -> Target {
-        Target::Entity {
+        Target::Keyed {
             node: self.node.creation(),
             id: Arc::clone(&self.id),
         }

@@ -115,7 +115,7 @@ impl<R: Wire> ReplyTo<R> {
             && let Some(remote) = self.take_remote()
         {
             if remote.address() == copied {
-                return hold_and_copy(remote, reply.map(|it| encode_for_store(&it)));
+                return hold_and_copy(remote, reply.map(|it| encode_checked(&it)));
             }
             self.0 = Handle::remote(remote);
         }
@@ -126,7 +126,7 @@ impl<R: Wire> ReplyTo<R> {
     }
 }
 
-fn encode_for_store<R: Wire>(reply: &R) -> Result<Bytes, CallError> {
+fn encode_checked<R: Wire>(reply: &R) -> Result<Bytes, CallError> {
     let bytes = codec::encode_state(reply)?;
     codec::check_state::<R>(&bytes).map(|()| bytes)
 }
@@ -137,7 +137,7 @@ fn hold_and_copy(remote: RemoteReplier, reply: Result<Result<Bytes, CallError>, 
         Ok(Ok(bytes)) => Ok(bytes),
         Ok(Err(error)) => {
             // The commit fails, and the call with it.
-            effects::set_copied_reply(CopiedReply::Unstorable(error.clone()));
+            effects::set_copied_reply(CopiedReply::Unencodable(error.clone()));
             return answer_encoded(remote, Err(error));
         }
         Err(error @ CallError::Forwarded(_)) => Err(error),

@@ -2,9 +2,9 @@
 
 mod node_id;
 mod pid;
-mod entity_id;
+mod keyed_id;
 
-pub use entity_id::{EncodedKey, EntityId};
+pub use keyed_id::{EncodedKey, KeyedId};
 pub use node_id::{NodeId, NodeIdError};
 pub use pid::Creation;
 pub use pid::Pid;

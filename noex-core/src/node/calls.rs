@@ -39,7 +39,7 @@ impl LocalNode {
             message.trace = TraceContext::current();
         }
         let calls = message.calls();
-        let sent = match self.entity_table_of(target) {
+        let sent = match self.keyed_table_of(target) {
             Some((table, id)) => table.send(self, id, message),
             None => match self.route_message(target, message) {
                 Err(_) if self.is_superseded(target.creation()) => Err(CallError::NoProcess),

@@ -11,7 +11,7 @@ use super::peer_quotas::Admission;
 use super::{LocalNode, WeakNode};
 use crate::call::{CallError, Inbound};
 use crate::exit::ExitReason;
-use crate::id::{Creation, EntityId, MonitorRef, Pid};
+use crate::id::{Creation, KeyedId, MonitorRef, Pid};
 use crate::mailbox::{Down, Exit, Info, LEASED, PushError};
 use crate::process::{AnyProcess, ExitEffect};
 use crate::signal::{Encoded, Signal, Target};
@@ -124,7 +124,7 @@ impl LocalNode {
             }
             // A name with another creation was meant for an earlier run of this node. The other
             // targets are not processes.
-            Target::Named { .. } | Target::Node(_) | Target::Entity { .. } => None,
+            Target::Named { .. } | Target::Node(_) | Target::Keyed { .. } => None,
         }
     }
 
@@ -135,10 +135,10 @@ impl LocalNode {
         process: Option<&dyn AnyProcess>,
         message: Encoded,
     ) {
-        if let Some((table, id)) = self.entity_table_of(to) {
+        if let Some((table, id)) = self.keyed_table_of(to) {
             return table.deliver(self, from, id, message);
         }
-        if matches!(to, Target::Entity { id, .. } if id.slot == EntityId::TABLE_SLOT) {
+        if matches!(to, Target::Keyed { id, .. } if id.slot == KeyedId::TABLE_SLOT) {
             // The error tells the sender that this node is not of a release without such messages.
             return self.fail_calls(message.calls(), &CallError::NoHost);
         }
@@ -325,10 +325,10 @@ async fn report_dropped_casts(node: WeakNode) {
             let (pid, name) = match &to {
                 Target::Process(pid) => (Some(pid), None),
                 Target::Named { name, .. } => (None, Some(&**name)),
-                Target::Node(_) | Target::Entity { .. } => (None, None),
+                Target::Node(_) | Target::Keyed { .. } => (None, None),
             };
             let key = match &to {
-                Target::Entity { id, .. } => Some(id.key.clone()),
+                Target::Keyed { id, .. } => Some(id.key.clone()),
                 _ => pid.and_then(|pid| own.key_of(*pid)),
             };
             let (key, node) = (key.map(|key| format!("{key:?}")), own.node_of(from));

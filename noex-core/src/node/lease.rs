@@ -82,7 +82,7 @@ impl LocalNode {
 
     /// Like [`renew_lease`](Self::renew_lease), for the lease in the store.
     #[doc(hidden)]
-    pub fn renew_store_lease(&self, end: Duration) {
+    pub fn renew_fence(&self, end: Duration) {
         let lease = &self.inner().lease;
         lease.store_end.store(micros(end), Ordering::Release);
         lease.wake_all();

@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::dropped_casts::DroppedCasts;
-use super::entities::EntityTables;
+use super::keyed_table::KeyedTables;
 use super::lease::Lease;
 use super::observe::Observers;
 use super::peer_quotas::PeerQuotas;
@@ -75,7 +75,7 @@ pub(super) struct Inner {
     serial: AtomicU64,
     pub(super) processes: DashMap<u64, Arc<dyn AnyProcess>, RandomState>,
     pub(super) names: DashMap<Arc<str>, Pid, foldhash::quality::RandomState>,
-    pub(super) entity_tables: EntityTables,
+    pub(super) keyed_tables: KeyedTables,
     pub(super) observers: Observers,
     pub(super) peers: Mutex<PeerTable>,
     pub(super) peer_quotas: Mutex<PeerQuotas>,
@@ -138,7 +138,7 @@ impl LocalNode {
             serial: AtomicU64::new(NODE_SERIAL),
             processes: DashMap::default(),
             names: DashMap::default(),
-            entity_tables: EntityTables::default(),
+            keyed_tables: KeyedTables::default(),
             observers: Observers::default(),
             peers: Mutex::default(),
             peer_quotas: Mutex::default(),

@@ -4,7 +4,7 @@ mod peer_quotas;
 mod calls;
 mod deliver;
 mod dropped_casts;
-mod entities;
+mod keyed_table;
 mod lease;
 mod local_node;
 mod names;
@@ -17,7 +17,7 @@ mod shutdown;
 mod timers;
 
 pub use deliver::Delivery;
-pub use entities::{EntityCall, EntityTable};
+pub use keyed_table::{KeyedCall, KeyedTable};
 pub use local_node::{LocalNode, WeakNode};
 pub use names::NameError;
 pub use observe::Ended;

@@ -154,12 +154,12 @@ impl LocalNode {
     /// The process [requires a lease](Self::require_lease). [`SpawnOptions::link`] only sets its
     /// parent, which is responsible for stopping it. There is no link, which saves memory.
     pub fn create_leased<M: Send + 'static>(&self, options: SpawnOptions) -> Unstarted<M> {
-        self.create_entity(options, None)
+        self.create_keyed(options, None)
     }
 
     /// Like [`create_leased`](Self::create_leased), with the key that its log lines show.
     #[doc(hidden)]
-    pub fn create_entity<M: Send + 'static>(
+    pub fn create_keyed<M: Send + 'static>(
         &self,
         options: SpawnOptions,
         key: Option<EncodedKey>,

@@ -16,7 +16,7 @@ pub enum Step {
     /// A cast.
     Cast,
     /// A durable message.
-    Durable,
+    Delivery,
     /// A timer, in memory or durable.
     Timer,
     /// Work that a server has put off, as with `continue_with`.
@@ -30,7 +30,7 @@ impl Step {
     pub(super) fn added_to(self, steps: u8) -> Option<u8> {
         let count = match self {
             Self::Call => return Some(steps),
-            Self::Cast | Self::Durable | Self::Continue | Self::Task => 1,
+            Self::Cast | Self::Delivery | Self::Continue | Self::Task => 1,
             Self::Timer => TIMER_STEPS,
         };
         steps.checked_add(count).filter(|it| *it <= STEPS_MAX)
@@ -41,7 +41,7 @@ impl Step {
         match self {
             Self::Call => "call",
             Self::Cast => "cast",
-            Self::Durable => "durable",
+            Self::Delivery => "durable",
             Self::Timer => "timer",
             Self::Continue => "continue",
             Self::Task => "task",

@@ -56,7 +56,7 @@ fn check_room<M>(mailbox: &Mailbox<M>) -> Result<(), CallError> {
 
 /// Like [`check_room`], if `target` leads to the table of an entity or a distributed child.
 fn check_table(node: &LocalNode, target: &Target) -> Result<(), CallError> {
-    match node.entity_table_of(target) {
+    match node.keyed_table_of(target) {
         Some((table, to)) if table.is_full(to) => Err(CallError::Full),
         Some(_) | None => Ok(()),
     }

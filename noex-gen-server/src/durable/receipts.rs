@@ -194,7 +194,7 @@ impl Record {
     ) -> Poll<Option<Box<Inbound>>> {
         let mut poll = |stage: &mut Stage| {
             if matches!(stage, Stage::Alone | Stage::Waiting { is_alone: true, .. }) {
-                ready!(self.effects.poll_stored(cx));
+                ready!(self.effects.poll_released(cx));
             }
             match stage {
                 Stage::Waiting { lookup, .. } => lookup.as_mut().poll(cx),
@@ -225,7 +225,7 @@ impl Record {
         let answer: Option<Answer> = match self.effects.take_copied_reply() {
             None => None,
             Some(CopiedReply::Sent(answer)) => Some(answer),
-            Some(CopiedReply::Unstorable(error)) => {
+            Some(CopiedReply::Unencodable(error)) => {
                 let cause = format!("the reply to a call with an id can't be stored: {error}");
                 return self.auxiliary(|it| it.refuse(cause));
             }

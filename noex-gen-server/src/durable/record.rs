@@ -108,7 +108,7 @@ impl Record {
         let mut state = State::default();
         if let Some(row) = row {
             (state.version, state.stored) = (row.version, row.version);
-            effects.stored(row.version);
+            effects.release(row.version);
         }
         Arc::new_cyclic(|this| Self {
             effects,
@@ -271,7 +271,7 @@ impl Record {
             this.queue(&mut state, row)?;
         }
         self.seal();
-        poll_fn(|cx| self.effects.poll_stored(cx)).await;
+        poll_fn(|cx| self.effects.poll_released(cx)).await;
         Ok(())
     }
 
@@ -310,7 +310,7 @@ impl Record {
             self.queue_turn();
         }
         if is_retrying || !has_room {
-            ready!(self.effects.poll_stored(cx));
+            ready!(self.effects.poll_released(cx));
         }
         self.effects.poll_room(cx)
     }
@@ -418,7 +418,7 @@ impl Writer for Record {
         if has_post {
             self.post_stored(version);
         }
-        self.effects.stored(version);
+        self.effects.release(version);
     }
 
     fn refused(&self, reason: &str) {

@@ -378,7 +378,7 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
         // Like a reply, the end of the process must wait until the state is stored. Keep the
         // unanswered calls until then, so that they fail with the exit reason.
         let _unanswered = DroppedReplies::take();
-        poll_fn(|cx| effects.poll_stored(cx)).await;
+        poll_fn(|cx| effects.poll_released(cx)).await;
         let _sent_later = Box::pin(timeout(
             LAST_CASTS_TIMEOUT,
             poll_fn(|cx| effects.poll_sent(cx)),

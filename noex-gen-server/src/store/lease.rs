@@ -361,7 +361,7 @@ impl Lease {
         // Under the lock, because a lease that has ended must not extend the next one.
         self.with(|state| {
             state.valid_until = Some(end);
-            self.node.renew_store_lease(end - self.node.started());
+            self.node.renew_fence(end - self.node.started());
         });
     }
 

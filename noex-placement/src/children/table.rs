@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
-use noex_core::id::{EncodedKey, EntityId};
+use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{CallError, Creation, LocalNode, Pid, Target, task};
 use noex_gen_server::Store;
 use noex_registry::{Detour, ItemRouter, Registry};
@@ -38,14 +38,14 @@ pub(super) fn kept_on(node: &LocalNode) -> &Kept {
 }
 
 fn table_of(node: &LocalNode) -> &Courier<Names> {
-    let table: &dyn Any = node.entity_table(EntityId::CHILDREN, || {
+    let table: &dyn Any = node.entity_table(KeyedId::UNLISTED_PROTOCOL, || {
         let registry = Registry::of(node);
         let names = Names {
             registry: registry.as_ref().map(Arc::downgrade).unwrap_or_default(),
             awaited: Arc::default(),
             kept: Kept::default(),
         };
-        let courier = Courier::new(EntityId::CHILDREN, "distributed children", names);
+        let courier = Courier::new(KeyedId::UNLISTED_PROTOCOL, "distributed children", names);
         if let Some(registry) = registry {
             registry.route_items(Arc::clone(&courier) as _);
         }
@@ -57,10 +57,10 @@ fn table_of(node: &LocalNode) -> &Courier<Names> {
 }
 
 /// Returns the address of a name. Returns `None` if the name is too long for one.
-pub(super) fn id_of(name: &str) -> Option<EntityId> {
+pub(super) fn id_of(name: &str) -> Option<KeyedId> {
     let mix = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    (name.len() <= EncodedKey::SIZE_MAX).then(|| EntityId {
-        protocol: EntityId::CHILDREN,
+    (name.len() <= EncodedKey::SIZE_MAX).then(|| KeyedId {
+        protocol: KeyedId::UNLISTED_PROTOCOL,
         slot: (name.bytes().fold(0x811c_9dc5, mix) >> 16) as u16 % SLOTS,
         key: name.as_bytes().into(),
     })
@@ -80,7 +80,7 @@ impl ItemRouter for Courier<Names> {
             Some(holder) if holder.creation() == me && route.is_none() => None,
             Some(holder) if holder.creation() != me && route != Some(true) => {
                 let id = Arc::new(id);
-                Some(Detour::Encoded(Target::Entity { node: me, id }))
+                Some(Detour::Encoded(Target::Keyed { node: me, id }))
             }
             _ => {
                 let may_stay = holder.is_none_or(|it| it.creation() == me);
@@ -109,7 +109,7 @@ impl Seats for Names {
     fn target(
         &self,
         node: &LocalNode,
-        to: &Arc<EntityId>,
+        to: &Arc<KeyedId>,
         holder: Creation,
         is_old: bool,
     ) -> Result<Target, CallError> {
@@ -126,7 +126,7 @@ impl Seats for Names {
             }
         }
         let id = Arc::clone(to);
-        Ok(Target::Entity { node: holder, id })
+        Ok(Target::Keyed { node: holder, id })
     }
 
     fn handle(&self, _: &Courier, node: &LocalNode, _from: Creation, message: KeyMessage) {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use noex_core::call::ReplyFuture;
 use noex_core::codec::{encode, encode_value};
 use noex_core::flow::Order;
-use noex_core::id::{EncodedKey, EntityId};
+use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{CallError, Creation, Encoded, LocalNode, RouteError, Signal, Target, task};
 use tokio::time::sleep;
 
@@ -199,8 +199,8 @@ impl Courier {
     }
 
     fn table_on(&self, peer: Creation) -> Target {
-        let id: Arc<EntityId> = self.id(EntityId::TABLE_SLOT, EncodedKey::default());
-        Target::Entity { node: peer, id }
+        let id: Arc<KeyedId> = self.id(KeyedId::TABLE_SLOT, EncodedKey::default());
+        Target::Keyed { node: peer, id }
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::flow::Order;
-use noex_core::id::{EncodedKey, EntityId};
+use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{Creation, Encoded, Pid, ReplyAddress, TraceContext};
 use serde::{Deserialize, Serialize};
 
@@ -116,7 +116,7 @@ impl Key {
         Self::new(slot, &[])
     }
 
-    pub(crate) fn of(id: &EntityId) -> Self {
+    pub(crate) fn of(id: &KeyedId) -> Self {
         Self::new(id.slot, &id.key.0)
     }
 }

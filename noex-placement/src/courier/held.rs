@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use noex_core::id::EntityId;
+use noex_core::id::KeyedId;
 use noex_core::{CallError, LocalNode, Pid};
 use noex_gen_server::mail::Mail;
 
@@ -23,7 +23,7 @@ const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
 
 /// A message that waits.
 pub(crate) struct Held {
-    pub(crate) to: Arc<EntityId>,
+    pub(crate) to: Arc<KeyedId>,
     pub(crate) mail: Mail,
     /// Whether it counts as a message of this node. Flow control and mailboxes limit the others.
     pub(super) is_own: bool,
@@ -40,7 +40,7 @@ struct Charge(Arc<AtomicUsize>, usize);
 
 impl Held {
     /// Wraps a message from another node or from a mailbox.
-    pub(crate) fn new(to: Arc<EntityId>, mut mail: Mail) -> Self {
+    pub(crate) fn new(to: Arc<KeyedId>, mut mail: Mail) -> Self {
         mail.accept();
         Self {
             is_own: false,
@@ -49,7 +49,7 @@ impl Held {
     }
 
     /// Wraps a message from this node.
-    pub(super) const fn own(to: Arc<EntityId>, mail: Mail) -> Self {
+    pub(super) const fn own(to: Arc<KeyedId>, mail: Mail) -> Self {
         Self {
             to,
             mail,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use noex_core::id::{EncodedKey, EntityId};
+use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{CallError, Creation, LocalNode, Pid, Target};
 
 use super::{Courier, Held, Key, KeyMessage};
@@ -25,7 +25,7 @@ pub(crate) trait Seats: Send + Sync + 'static {
     fn target(
         &self,
         node: &LocalNode,
-        to: &Arc<EntityId>,
+        to: &Arc<KeyedId>,
         holder: Creation,
         is_old: bool,
     ) -> Result<Target, CallError>;

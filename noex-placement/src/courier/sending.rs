@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use noex_core::flow::Waiting;
-use noex_core::id::EntityId;
-use noex_core::node::EntityCall;
+use noex_core::id::KeyedId;
+use noex_core::node::KeyedCall;
 use noex_core::{CallError, Creation, Encoded, LocalNode};
 use noex_gen_server::mail::Mail;
 use tokio::time::Instant;
@@ -21,7 +21,7 @@ impl Courier {
     pub(super) fn send(
         &self,
         node: &LocalNode,
-        to: &Arc<EntityId>,
+        to: &Arc<KeyedId>,
         mut message: Encoded,
     ) -> Result<Option<Waiting>, CallError> {
         if to.slot >= SLOTS {
@@ -53,7 +53,7 @@ impl Courier {
     pub(super) fn hold(
         &self,
         node: &LocalNode,
-        to: &Arc<EntityId>,
+        to: &Arc<KeyedId>,
         mail: Mail,
     ) -> Result<(), (Mail, CallError)> {
         let held = Held::own(Arc::clone(to), mail);
@@ -86,7 +86,7 @@ impl Courier {
         self.visit_soon(node, item);
     }
 
-    pub(super) fn take_back(&self, node: &LocalNode, call: EntityCall) {
+    pub(super) fn take_back(&self, node: &LocalNode, call: KeyedCall) {
         let to = self.id(call.to.slot & !FORWARDED, call.to.key.clone());
         if to.slot >= SLOTS {
             return node.fail_calls(
@@ -104,10 +104,10 @@ impl Courier {
         &self,
         node: &LocalNode,
         from: Creation,
-        to: &Arc<EntityId>,
+        to: &Arc<KeyedId>,
         message: Encoded,
     ) {
-        if to.slot == EntityId::TABLE_SLOT {
+        if to.slot == KeyedId::TABLE_SLOT {
             return self.receive_control(node, from, message);
         }
         if to.slot & !FORWARDED >= SLOTS {
@@ -151,7 +151,7 @@ impl Courier {
     pub(super) fn pass_on(
         &self,
         node: &LocalNode,
-        to: &Arc<EntityId>,
+        to: &Arc<KeyedId>,
         (holder, is_old): (Creation, bool),
         mut message: Encoded,
     ) -> Result<Option<Waiting>, CallError> {
@@ -161,7 +161,7 @@ impl Courier {
         Ok(node.redirect_message(&target, message)?)
     }
 
-    pub(super) fn item_of(&self, to: &EntityId) -> Key {
+    pub(super) fn item_of(&self, to: &KeyedId) -> Key {
         Key::new(to.slot, self.name_of(to))
     }
 
@@ -200,7 +200,7 @@ impl Courier {
         held: Held,
     ) -> Result<(), Box<Refused>> {
         let is_current = || self.channels.lock().is_current(from);
-        let is_open = |to: &EntityId| self.seats.is_open(node, to.slot, self.name_of(to));
+        let is_open = |to: &KeyedId| self.seats.is_open(node, to.slot, self.name_of(to));
         let held = if route.is_returning(from) {
             held
         } else if held.mail.is_call() && node.is_draining() && is_open(&held.to) {
@@ -228,7 +228,7 @@ impl Courier {
         Ok(())
     }
 
-    fn is_held_by(&self, node: Creation, to: &EntityId) -> bool {
+    fn is_held_by(&self, node: Creation, to: &KeyedId) -> bool {
         self.seats.holder(to.slot, self.name_of(to)) == Some(node)
     }
 }

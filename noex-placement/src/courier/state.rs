@@ -6,8 +6,8 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use noex_core::flow::Waiting;
-use noex_core::id::{EncodedKey, EntityId};
-use noex_core::node::{EntityCall, EntityTable};
+use noex_core::id::{EncodedKey, KeyedId};
+use noex_core::node::{KeyedCall, KeyedTable};
 use noex_core::process::current_pid;
 use noex_core::trace::BaggageBudget;
 use noex_core::{CallError, Creation, Encoded, LocalNode, Pid};
@@ -95,7 +95,7 @@ impl Courier {
 
     /// Returns an address that queues messages for `id` in this courier.
     #[cold]
-    pub(crate) fn unplaced(&self, node: &LocalNode, id: &EntityId, is_host: bool) -> Unplaced {
+    pub(crate) fn unplaced(&self, node: &LocalNode, id: &KeyedId, is_host: bool) -> Unplaced {
         let this = self
             .holder_of_mail
             .upgrade()
@@ -105,7 +105,7 @@ impl Courier {
 
     /// Returns `true` if this node's messages for a child could overtake earlier ones, and whether
     /// some of these wait here.
-    pub(crate) fn route_in_use(&self, id: &EntityId) -> Option<bool> {
+    pub(crate) fn route_in_use(&self, id: &KeyedId) -> Option<bool> {
         if self.is_clear(id.slot) {
             return None;
         }
@@ -133,9 +133,9 @@ impl Courier {
         }
     }
 
-    pub(crate) fn id(&self, slot: u16, key: EncodedKey) -> Arc<EntityId> {
+    pub(crate) fn id(&self, slot: u16, key: EncodedKey) -> Arc<KeyedId> {
         let protocol = self.protocol;
-        Arc::new(EntityId {
+        Arc::new(KeyedId {
             protocol,
             slot,
             key,
@@ -156,9 +156,9 @@ impl Courier {
     }
 
     /// Returns the name of the item to which a message belongs.
-    pub(super) fn name_of<'a>(&self, to: &'a EntityId) -> &'a [u8] {
+    pub(super) fn name_of<'a>(&self, to: &'a KeyedId) -> &'a [u8] {
         match self.protocol {
-            EntityId::CHILDREN => &to.key.0,
+            KeyedId::UNLISTED_PROTOCOL => &to.key.0,
             _ => &[],
         }
     }
@@ -166,7 +166,7 @@ impl Courier {
     /// Returns the error of a call that has waited for its server until its deadline.
     pub(crate) const fn expiry_error(&self) -> CallError {
         match self.protocol {
-            EntityId::CHILDREN => CallError::Draining,
+            KeyedId::UNLISTED_PROTOCOL => CallError::Draining,
             _ => CallError::NoHost,
         }
     }
@@ -240,28 +240,28 @@ impl<S: Seats> HoldMail for Courier<S> {
     fn hold(
         &self,
         node: &LocalNode,
-        to: &Arc<EntityId>,
+        to: &Arc<KeyedId>,
         mail: Mail,
     ) -> Result<(), (Mail, CallError)> {
         self.erased().hold(node, to, mail)
     }
 }
 
-impl<S: Seats> EntityTable for Courier<S> {
+impl<S: Seats> KeyedTable for Courier<S> {
     fn send(
         &self,
         node: &LocalNode,
-        to: &Arc<EntityId>,
+        to: &Arc<KeyedId>,
         message: Encoded,
     ) -> Result<Option<Waiting>, CallError> {
         self.erased().send(node, to, message)
     }
 
-    fn deliver(&self, node: &LocalNode, from: Creation, to: &Arc<EntityId>, message: Encoded) {
+    fn deliver(&self, node: &LocalNode, from: Creation, to: &Arc<KeyedId>, message: Encoded) {
         self.erased().receive(node, from, to, message);
     }
 
-    fn take_back(&self, node: &LocalNode, call: Box<EntityCall>) {
+    fn take_back(&self, node: &LocalNode, call: Box<KeyedCall>) {
         self.erased().take_back(node, *call);
     }
 
@@ -281,7 +281,7 @@ impl<S: Seats> EntityTable for Courier<S> {
         self.erased().abandon(node);
     }
 
-    fn is_full(&self, to: &EntityId) -> bool {
+    fn is_full(&self, to: &KeyedId) -> bool {
         let (this, is_large) = (self.erased(), self.held_bytes() >= HELD_BYTES_MAX);
         let is_full = |route: &mut Route| this.is_full(route.queues.get(&to.key));
         is_large && to.slot < SLOTS && this.with_route(to.slot, this.name_of(to), is_full)

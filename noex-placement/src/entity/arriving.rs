@@ -254,7 +254,7 @@ impl<'a> Entities<'a> {
             .id(held.to.slot | FORWARDED, held.to.key.clone());
         let sent = self
             .node
-            .redirect_message(&Target::Entity { node: to, id }, message);
+            .redirect_message(&Target::Keyed { node: to, id }, message);
         Ok(sent.map(drop)?)
     }
 }

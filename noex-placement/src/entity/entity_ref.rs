@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use noex_core::id::EntityId;
+use noex_core::id::KeyedId;
 use noex_core::{CallError, LocalNode, Pid, ReplyTo};
 use noex_gen_server::detailed::Addressee;
 use noex_gen_server::durable::{Durable, Recipient, Route};
@@ -59,7 +59,7 @@ const LOCATE_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct EntityRef<E> {
     /// The id of the entity. If the key can't be encoded or is too large, this is the error with
     /// which every message fails.
-    id: Result<EntityId, CallError>,
+    id: Result<KeyedId, CallError>,
     entity: PhantomData<fn() -> E>,
 }
 
@@ -115,7 +115,7 @@ impl<E: Entity> EntityRef<E> {
         Ok(ServerRef::from_pid(pid))
     }
 
-    fn id(&self) -> Result<&EntityId, CallError> {
+    fn id(&self) -> Result<&KeyedId, CallError> {
         self.id.as_ref().map_err(Clone::clone)
     }
 }
@@ -146,7 +146,7 @@ impl<E: Entity> Dest<E> for EntityRef<E> {
         Ok(process.map_or_else(|| table_address(node, id), Address::Local))
     }
 
-    fn as_entity(&self) -> Option<&EntityId> {
+    fn as_entity(&self) -> Option<&KeyedId> {
         self.id.as_ref().ok()
     }
 
@@ -180,7 +180,7 @@ impl<E: Entity + Durable> Recipient for EntityRef<E> {
     type Server = E;
 
     fn to_route(&self) -> Result<Route, CallError> {
-        let EntityId { slot, key, .. } = self.id()?.clone();
+        let KeyedId { slot, key, .. } = self.id()?.clone();
         let (kind, slot) = (E::protocol().into(), slot.cast_signed());
         let key = Key { kind, key };
         Ok(Route {

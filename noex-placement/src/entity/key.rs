@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::hash::BuildHasher;
 
 use foldhash::fast::FixedState;
-use noex_core::id::{EncodedKey, EntityId};
+use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::key::{Compact, KeyCodec};
 use noex_core::process::Contained;
 use noex_core::{CallError, Wire};
@@ -43,7 +43,7 @@ impl AsKey<String> for &str {}
 
 /// Returns the id of the entity with this key.
 #[inline]
-pub(crate) fn id_of<K, A>(protocol: u64, value: &A) -> Result<EntityId, CallError>
+pub(crate) fn id_of<K, A>(protocol: u64, value: &A) -> Result<KeyedId, CallError>
 where
     K: Wire + Eq,
     A: AsKey<K>,
@@ -57,7 +57,7 @@ where
         None if compact.is_plain => return Ok(id_of_encoded(protocol, compact.bytes)),
         None => return Ok(id_of_encoded(protocol, KeyCodec::of::<K>().encode(value)?)),
     };
-    Ok(EntityId {
+    Ok(KeyedId {
         protocol,
         slot,
         key,
@@ -66,9 +66,9 @@ where
 
 /// Returns the id of the entity whose key has these bytes.
 #[inline]
-pub(crate) fn id_of_encoded(protocol: u64, key: EncodedKey) -> EntityId {
+pub(crate) fn id_of_encoded(protocol: u64, key: EncodedKey) -> KeyedId {
     let slot = cached_slot_of(&key.0);
-    EntityId {
+    KeyedId {
         protocol,
         slot,
         key,

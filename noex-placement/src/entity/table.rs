@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
-use noex_core::id::{EncodedKey, EntityId};
+use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::process::{Contained, Process, current_pid};
 use noex_core::{CallError, Creation, LocalNode, Pid, Target};
 use noex_gen_server::Request;
@@ -94,7 +94,7 @@ impl<E: Entity> Table<E> {
     pub(super) fn local_process(
         &self,
         node: &LocalNode,
-        id: &EntityId,
+        id: &KeyedId,
     ) -> Result<EntityProcess<E>, Found> {
         let is_here = self.seats.common.holder(id.slot) == Some(node.creation());
         if !is_here || !self.erased().is_clear(id.slot) {
@@ -122,7 +122,7 @@ impl<E: Entity> Table<E> {
     pub(super) fn running_process(
         &self,
         node: &LocalNode,
-        id: &EntityId,
+        id: &KeyedId,
     ) -> Option<EntityProcess<E>> {
         let is_here = self.seats.common.holder(id.slot) == Some(node.creation());
         if !is_here || !self.erased().is_clear(id.slot) {
@@ -136,7 +136,7 @@ impl<E: Entity> Table<E> {
     }
 
     /// Returns the process of an entity that addresses itself. It may be a resident.
-    fn own_process(&self, id: &EntityId) -> Option<EntityProcess<E>> {
+    fn own_process(&self, id: &KeyedId) -> Option<EntityProcess<E>> {
         let pid = current_pid()?;
         let slot = self.seats.slots[usize::from(id.slot)].lock();
         slot.processes
@@ -233,13 +233,13 @@ impl<E: Entity> Seats for Keys<E> {
     fn target(
         &self,
         node: &LocalNode,
-        to: &Arc<EntityId>,
+        to: &Arc<KeyedId>,
         holder: Creation,
         _is_old: bool,
     ) -> Result<Target, CallError> {
         self.common.check_store(node, holder)?;
         let id = Arc::clone(to);
-        Ok(Target::Entity { node: holder, id })
+        Ok(Target::Keyed { node: holder, id })
     }
 
     fn accept_forwarded(&self, courier: &Courier, node: &LocalNode, held: Held) {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::id::{EncodedKey, EntityId};
+use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{LocalNode, Target};
 use noex_gen_server::Store;
 use noex_gen_server::durable::{has_casts, wake_up};
@@ -29,7 +29,7 @@ pub(super) fn wake<E: Entity>(node: &LocalNode, to: &Receiver) {
     let Ok(table) = Table::<E>::of(node) else {
         return;
     };
-    let id = EntityId {
+    let id = KeyedId {
         protocol: protocol_of::<E>(),
         slot: to.slot.cast_unsigned(),
         key: to.key.key.clone(),
@@ -104,8 +104,8 @@ fn start<E: Entity>(
 }
 
 /// Sends a wake-up through the table, which queues it before a new process begins to load.
-fn send(node: &LocalNode, id: EntityId) {
-    let target = Target::Entity {
+fn send(node: &LocalNode, id: KeyedId) {
+    let target = Target::Keyed {
         node: node.creation(),
         id: Arc::new(id),
     };

@@ -52,7 +52,7 @@ async fn attempt(key: Key, call: Id, flags: u8, deadline: u64) -> Result<Reply, 
     bytes.extend(message.payload.clone().into_bytes());
     message.payload = Payload::copy_from_slice(&bytes);
     let creation = node.creation();
-    node.send_message(&Target::Entity { node: creation, id }, message)?;
+    node.send_message(&Target::Keyed { node: creation, id }, message)?;
     answer.await
 }
 

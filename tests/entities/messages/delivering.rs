@@ -89,7 +89,7 @@ async fn contract_c68_a_late_wake_up_does_not_bring_back_a_deleted_state() {
     received(&net, 2).await;
     let (node, desk) = (net.node("a").local().clone(), Desk::of(2));
     let id = Arc::new(desk.as_entity().unwrap().clone());
-    let target = Target::Entity {
+    let target = Target::Keyed {
         node: node.creation(),
         id,
     };

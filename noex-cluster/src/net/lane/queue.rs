@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use noex_core::flow::{Order, Parked, Waiting, park, pause};
+use noex_core::flow::{Deferred, Order, Waiting, defer, pause};
 use noex_core::{Encoded, NodeId, RouteError, Signal, Target, current_pid};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -67,7 +67,7 @@ struct State {
     scheduler: Scheduler,
     /// The flow control windows for small and for large messages. `None` once the messages that
     /// wait in them were dropped or moved.
-    windows: Option<[Window<(Stream, Parked)>; 2]>,
+    windows: Option<[Window<(Stream, Deferred)>; 2]>,
     /// Counts down with each message that starts to wait for credit. At 0, the messages that their
     /// senders have withdrawn are removed.
     until_sweep: usize,
@@ -176,12 +176,12 @@ impl LaneQueue {
                     return self.push(to, signal);
                 }
                 None if message.flow.can_wait => {
-                    // Check now that the message can be encoded. Once it is parked, an error can no
+                    // Check now that the message can be encoded. Once it is deferred, an error can no
                     // longer be returned to the sender.
                     encode_head(to, signal, self.ends, &mut BytesMut::new())
                         .map_err(route_error)?;
-                    let (waiting, parked) = park(message.clone());
-                    window.wait(to, cost, (stream_of(to, signal), parked));
+                    let (waiting, deferred) = defer(message.clone());
+                    window.wait(to, cost, (stream_of(to, signal), deferred));
                     state.count_waiting();
                     self.ran_short.notify_one();
                     return Ok(Some(waiting));
@@ -203,8 +203,8 @@ impl LaneQueue {
                 && message.remaining.is_none()
                 && let Some(place) = state.scheduler.place_to_pause(|| stream_of(to, signal))
             {
-                let (waiting, parked) = pause();
-                *place = Some(parked);
+                let (waiting, deferred) = pause();
+                *place = Some(deferred);
                 state.since_write.has_paused = true;
                 self.pushed(guard);
                 return Ok(Some(waiting));
@@ -400,7 +400,7 @@ impl LaneQueue {
         } = &mut *guard;
         let before = scheduler.load();
         for window in windows.iter_mut().flatten() {
-            window.admit_waiting(|to, parked| push_parked(scheduler, to, parked));
+            window.admit_waiting(|to, deferred| push_deferred(scheduler, to, deferred));
         }
         if scheduler.load() != before {
             self.pushed(guard);
@@ -492,7 +492,7 @@ impl State {
     /// Removes the waiting messages that were withdrawn, or for which `keep` returns `false`.
     fn retain_waiting(&mut self, keep: impl Fn(&Encoded) -> bool) {
         let windows = self.windows.iter_mut().flatten();
-        let left = windows.map(|it| it.retain_waiting(|(_, parked)| parked.waits_and(&keep)));
+        let left = windows.map(|it| it.retain_waiting(|(_, deferred)| deferred.waits_and(&keep)));
         self.until_sweep = SWEEP_MIN.max(left.sum());
     }
 
@@ -501,10 +501,10 @@ impl State {
     fn remove_windows(&mut self) {
         let windows = self.windows.take().into_iter().flatten();
         for (to, waiting) in windows.flat_map(Window::into_waiting) {
-            let is_entity = matches!(to, Target::Entity { .. });
-            for (_, (stream, parked)) in waiting {
-                if is_entity && parked.waits_and(|message| message.own_call().is_some()) {
-                    push_parked(&mut self.scheduler, &to, (stream, parked));
+            let is_entity = matches!(to, Target::Keyed { .. });
+            for (_, (stream, deferred)) in waiting {
+                if is_entity && deferred.waits_and(|message| message.own_call().is_some()) {
+                    push_deferred(&mut self.scheduler, &to, (stream, deferred));
                 }
             }
         }
@@ -516,8 +516,12 @@ impl State {
 }
 
 /// Queues a message that was waiting for credit. Returns `false` if its sender has withdrawn it.
-fn push_parked(scheduler: &mut Scheduler, to: &Target, (stream, parked): (Stream, Parked)) -> bool {
-    let Some(message) = parked.take() else {
+fn push_deferred(
+    scheduler: &mut Scheduler,
+    to: &Target,
+    (stream, deferred): (Stream, Deferred),
+) -> bool {
+    let Some(message) = deferred.take() else {
         return false;
     };
     let pushed = scheduler.push(to, &Signal::Message(message), || stream, now);
@@ -530,7 +534,7 @@ fn push_parked(scheduler: &mut Scheduler, to: &Target, (stream, parked): (Stream
 fn stream_of(to: &Target, signal: &Signal) -> Stream {
     let sender = match (to, signal) {
         _ if is_registry(to) => return Stream::Registry,
-        (Target::Entity { id, .. }, Signal::Message(Encoded { from: None, .. })) => {
+        (Target::Keyed { id, .. }, Signal::Message(Encoded { from: None, .. })) => {
             return Stream::Slot(id.slot);
         }
         (_, Signal::Message(message)) => message.from,

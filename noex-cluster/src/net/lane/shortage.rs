@@ -67,7 +67,7 @@ impl Shortage {
         let (pid, name, key) = match receiver {
             Some(Target::Process(pid)) => (Some(pid), None, None),
             Some(Target::Named { name, .. }) => (None, Some(name), None),
-            Some(Target::Entity { id, .. }) => (None, None, Some(format!("{:?}", id.key))),
+            Some(Target::Keyed { id, .. }) => (None, None, Some(format!("{:?}", id.key))),
             Some(_) | None => (None, None, None),
         };
         let node = own.node_of(queue.ends.remote);

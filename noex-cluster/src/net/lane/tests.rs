@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use noex_core::flow::{Order, Waiting};
-use noex_core::id::{EncodedKey, EntityId};
+use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::trace::BAGGAGE_QUEUED_MAX;
 use noex_core::{
     CallError, CallRef, Creation, Encoded, Pid, ReplyAddress, RouteError, Signal, Target,
@@ -370,12 +370,12 @@ fn control_targets(end: &End) -> [Target; 3] {
     let (node, name) = (end.queue.ends.remote, "noex.registry".into());
     let table = |protocol| {
         let (slot, key) = (u16::MAX, EncodedKey::default());
-        let id = Arc::new(EntityId {
+        let id = Arc::new(KeyedId {
             protocol,
             slot,
             key,
         });
-        Target::Entity { node, id }
+        Target::Keyed { node, id }
     };
     [Target::Named { node, name }, table(1), table(2)]
 }
@@ -543,13 +543,13 @@ fn only_calls_that_were_not_written_completely_count_as_unsent() {
 #[test]
 fn calls_to_an_entity_come_back_in_their_order_even_if_they_were_waiting_for_credit() {
     let [a, _b] = pair();
-    let id = Arc::new(EntityId {
+    let id = Arc::new(KeyedId {
         protocol: 0,
         slot: 0,
         key: EncodedKey::from(&b"key"[..]),
     });
     let node = a.queue.ends.remote;
-    let to = Target::Entity { node, id };
+    let to = Target::Keyed { node, id };
     let waiting = [1, 2, 3].map(|number| {
         let mut call = a.message(1, number, 3 * MIB);
         let address = ReplyAddress::new(a.queue.ends.local, CallRef::from_bits(number));

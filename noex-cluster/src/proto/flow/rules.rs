@@ -52,7 +52,7 @@ impl Control {
     #[inline]
     pub(super) fn of(to: &Target) -> Option<Self> {
         match to {
-            Target::Entity { id, .. } if id.slot == u16::MAX => Some(Self::EntityTables),
+            Target::Keyed { id, .. } if id.slot == u16::MAX => Some(Self::EntityTables),
             _ => is_registry(to).then_some(Self::Registry),
         }
     }
@@ -64,7 +64,7 @@ impl Control {
 pub(crate) fn cost_of(to: &Target, message: &Encoded, payload: usize) -> (Size, usize) {
     let address = match to {
         Target::Named { name, .. } => name.len(),
-        Target::Entity { id, .. } => id.key.0.len(),
+        Target::Keyed { id, .. } => id.key.0.len(),
         _ => 0,
     };
     let size = if payload > SMALL_SIZE_MAX {

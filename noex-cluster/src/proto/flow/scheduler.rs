@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
-use noex_core::flow::{Order, Parked};
-use noex_core::node::EntityCall;
+use noex_core::flow::{Deferred, Order};
+use noex_core::node::KeyedCall;
 use noex_core::trace::BAGGAGE_QUEUED_MAX;
 use noex_core::{Encoded, ReplyAddress, Signal, Target, TraceContext};
 
@@ -89,7 +89,7 @@ impl Load {
 #[derive(Debug)]
 pub(crate) struct UnsentCall {
     pub(crate) address: ReplyAddress,
-    pub(crate) to_entity: Option<Box<EntityCall>>,
+    pub(crate) to_entity: Option<Box<KeyedCall>>,
 }
 
 /// An entry in the queue of a stream: either several small signals, or one large signal.
@@ -102,7 +102,7 @@ struct Segment {
     transfer: Option<u64>,
     load: Load,
     /// A sender that is paused until the scheduler starts to write this segment.
-    sender: Option<Parked>,
+    sender: Option<Deferred>,
     calls: Vec<UnsentCall>,
     /// A clone of [`Scheduler::epoch`], if the segment has a message.
     epoch: Option<Arc<()>>,
@@ -239,7 +239,7 @@ impl Scheduler {
     pub(crate) fn place_to_pause(
         &mut self,
         stream: impl Fn() -> Stream,
-    ) -> Option<&mut Option<Parked>> {
+    ) -> Option<&mut Option<Deferred>> {
         if self.streams.is_empty() {
             return None;
         }
@@ -379,7 +379,7 @@ fn append(
     if let Signal::Message(message) = signal
         && let Some(address) = message.own_call()
     {
-        let to_entity = EntityCall::copy(to, message, now);
+        let to_entity = KeyedCall::copy(to, message, now);
         segment.calls.push(UnsentCall { address, to_entity });
     }
     Ok(())

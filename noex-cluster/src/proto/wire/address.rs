@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::BufMut;
-use noex_core::id::{EncodedKey, EntityId};
+use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{Creation, Pid, Target};
 
 use super::body::Body;
@@ -94,7 +94,7 @@ pub(super) fn put_target(
             out.put_slice(name.as_bytes());
         }
         Target::Node(node) => put_creation_with(out, NODE, *node, ends),
-        Target::Entity { node, id } => {
+        Target::Keyed { node, id } => {
             let (size, limit) = (id.key.0.len(), EncodedKey::SIZE_MAX);
             if size > limit {
                 return Err(EncodeError::NameTooLong { size, limit });
@@ -136,12 +136,12 @@ pub(super) fn take_target(body: &mut Body<'_>, ends: SessionEnds) -> Result<Targ
             let slot = slot.map_err(|_too_large| WireError::Field("slot"))?;
             let size = body.take_count(EncodedKey::SIZE_MAX, "key")?;
             let key = EncodedKey::from(body.take_bytes(size)?);
-            let id = Arc::new(EntityId {
+            let id = Arc::new(KeyedId {
                 protocol,
                 slot,
                 key,
             });
-            Ok(Target::Entity { node, id })
+            Ok(Target::Keyed { node, id })
         }
         _ => Ok(Target::Node(node)),
     }

@@ -409,13 +409,13 @@ fn target() -> impl Strategy<Value = Target> {
         creation().prop_map(Target::Node),
         (creation(), any::<(u64, u16, Vec<u8>)>()).prop_map(|(node, (protocol, slot, key))| {
             let key = key.as_slice().into();
-            let id = noex_core::id::EntityId {
+            let id = noex_core::id::KeyedId {
                 protocol,
                 slot,
                 key,
             }
             .into();
-            Target::Entity { node, id }
+            Target::Keyed { node, id }
         }),
     ]
 }

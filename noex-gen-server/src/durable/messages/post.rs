@@ -113,7 +113,7 @@ pub(crate) fn next_cast<S: GenServer>(
         let step = if id.is_timer() {
             Step::Timer
         } else {
-            Step::Durable
+            Step::Delivery
         };
         match &decoded {
             // The first commit of the handler deletes the row.

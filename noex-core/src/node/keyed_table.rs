@@ -1,4 +1,4 @@
-//! `EntityTable`: finds the entities of one type. Implemented by noex-placement.
+//! `KeyedTable`: finds the entities of one type. Implemented by noex-placement.
 
 use std::any::Any;
 use std::iter::successors;
@@ -9,12 +9,12 @@ use std::time::Instant;
 use super::LocalNode;
 use crate::call::CallError;
 use crate::flow::Waiting;
-use crate::id::{Creation, EncodedKey, EntityId, Pid};
+use crate::id::{Creation, EncodedKey, KeyedId, Pid};
 use crate::signal::{Encoded, Target};
 
-/// Tracks where the entities of one type run. If a message is addressed to a [`Target::Entity`] on
+/// Tracks where the entities of one type run. If a message is addressed to a [`Target::Keyed`] on
 /// this node, the node passes it to the table for that entity type. No method may block.
-pub trait EntityTable: Any + Send + Sync {
+pub trait KeyedTable: Any + Send + Sync {
     /// Sends a message from this node to the entity, either now or as soon as the entity's node is
     /// known.
     ///
@@ -23,16 +23,16 @@ pub trait EntityTable: Any + Send + Sync {
     fn send(
         &self,
         node: &LocalNode,
-        to: &Arc<EntityId>,
+        to: &Arc<KeyedId>,
         message: Encoded,
     ) -> Result<Option<Waiting>, CallError>;
 
     /// Delivers a message from the node `from` to an entity of this node, or fails its calls.
-    fn deliver(&self, node: &LocalNode, from: Creation, to: &Arc<EntityId>, message: Encoded);
+    fn deliver(&self, node: &LocalNode, from: Creation, to: &Arc<KeyedId>, message: Encoded);
 
     /// Takes back a call of this node that was queued for another node, but never sent. It is sent
     /// again before all messages that the table holds.
-    fn take_back(&self, node: &LocalNode, call: Box<EntityCall>);
+    fn take_back(&self, node: &LocalNode, call: Box<KeyedCall>);
 
     /// Called when the session with `peer` is lost, before any signal of the next one is delivered.
     #[doc(hidden)]
@@ -51,7 +51,7 @@ pub trait EntityTable: Any + Send + Sync {
 
     /// Returns `true` if the table refuses further messages for `to` that would have to wait.
     #[doc(hidden)]
-    fn is_full(&self, to: &EntityId) -> bool;
+    fn is_full(&self, to: &KeyedId) -> bool;
 
     /// Returns the protocol name of the entities.
     fn name(&self) -> &'static str;
@@ -71,21 +71,21 @@ pub trait EntityTable: Any + Send + Sync {
 /// breaks before the call is sent.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct EntityCall {
+pub struct KeyedCall {
     /// The entity.
-    pub to: Arc<EntityId>,
+    pub to: Arc<KeyedId>,
     /// The call.
     pub message: Encoded,
     /// When the call was queued. Its time-out counts from then.
     pub since: Instant,
 }
 
-impl EntityCall {
+impl KeyedCall {
     /// Copies a call that is being queued. Returns `None` if `to` is not an entity.
     #[must_use]
     #[inline]
     pub fn copy(to: &Target, message: &Encoded, now: fn() -> Instant) -> Option<Box<Self>> {
-        let Target::Entity { id, .. } = to else {
+        let Target::Keyed { id, .. } = to else {
             return None;
         };
         Some(Box::new(Self {
@@ -100,15 +100,15 @@ impl EntityCall {
 /// entity can read it without a lock. A linear search is fast enough, because a program has few
 /// entity types.
 #[derive(Default)]
-pub(super) struct EntityTables(OnceLock<Box<Entry>>);
+pub(super) struct KeyedTables(OnceLock<Box<Entry>>);
 
 struct Entry {
     protocol: u64,
-    table: Arc<dyn EntityTable>,
-    next: EntityTables,
+    table: Arc<dyn KeyedTable>,
+    next: KeyedTables,
 }
 
-impl EntityTables {
+impl KeyedTables {
     fn entries(&self) -> impl Iterator<Item = &Entry> {
         successors(self.0.get(), |entry| entry.next.0.get()).map(Box::as_ref)
     }
@@ -120,15 +120,15 @@ impl LocalNode {
     pub fn entity_table(
         &self,
         protocol: u64,
-        make: impl Fn() -> Arc<dyn EntityTable>,
-    ) -> &dyn EntityTable {
-        let mut tables = &self.inner().entity_tables;
+        make: impl Fn() -> Arc<dyn KeyedTable>,
+    ) -> &dyn KeyedTable {
+        let mut tables = &self.inner().keyed_tables;
         loop {
             let entry = tables.0.get_or_init(|| {
                 Box::new(Entry {
                     protocol,
                     table: make(),
-                    next: EntityTables::default(),
+                    next: KeyedTables::default(),
                 })
             });
             if entry.protocol == protocol {
@@ -139,24 +139,24 @@ impl LocalNode {
     }
 
     /// Returns the tables of all entity types that this node hosts or has called.
-    pub fn entity_tables(&self) -> impl Iterator<Item = &dyn EntityTable> {
-        let entries = self.inner().entity_tables.entries();
-        let entries = entries.filter(|it| it.protocol != EntityId::CHILDREN);
+    pub fn entity_tables(&self) -> impl Iterator<Item = &dyn KeyedTable> {
+        let entries = self.inner().keyed_tables.entries();
+        let entries = entries.filter(|it| it.protocol != KeyedId::UNLISTED_PROTOCOL);
         entries.map(|it| &*it.table)
     }
 
     /// Like [`entity_tables`](Self::entity_tables), with the table of the distributed children.
     #[doc(hidden)]
-    pub fn all_tables(&self) -> impl Iterator<Item = &dyn EntityTable> {
-        self.inner().entity_tables.entries().map(|it| &*it.table)
+    pub fn all_tables(&self) -> impl Iterator<Item = &dyn KeyedTable> {
+        self.inner().keyed_tables.entries().map(|it| &*it.table)
     }
 
     /// Gives a call that was queued for the node `lost`, but never sent, back to its entity table.
     /// If its caller sent it again instead, later messages could overtake it. Several calls must be
     /// given back in reverse order. Returns `false` if the call was not taken.
-    pub fn take_back_entity_call(&self, lost: Creation, call: Box<EntityCall>) -> bool {
+    pub fn take_back_entity_call(&self, lost: Creation, call: Box<KeyedCall>) -> bool {
         let (me, pending) = (self.creation(), &self.inner().pending);
-        let mut entries = self.inner().entity_tables.entries();
+        let mut entries = self.inner().keyed_tables.entries();
         if let Some(entry) = entries.find(|entry| entry.protocol == call.to.protocol)
             && let Some(own) = call.message.own_call()
             && own.node == me
@@ -170,14 +170,14 @@ impl LocalNode {
 
     /// If `target` is an entity that this node has to look up, returns its table and its id.
     #[doc(hidden)]
-    pub fn entity_table_of<'a>(
+    pub fn keyed_table_of<'a>(
         &self,
         target: &'a Target,
-    ) -> Option<(&dyn EntityTable, &'a Arc<EntityId>)> {
-        let Target::Entity { node, id } = target else {
+    ) -> Option<(&dyn KeyedTable, &'a Arc<KeyedId>)> {
+        let Target::Keyed { node, id } = target else {
             return None;
         };
-        let mut entries = self.inner().entity_tables.entries();
+        let mut entries = self.inner().keyed_tables.entries();
         let entry = entries.find(|entry| entry.protocol == id.protocol)?;
         (*node == self.creation()).then_some((&*entry.table, id))
     }

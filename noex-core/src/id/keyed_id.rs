@@ -1,4 +1,4 @@
-//! `EntityId`: the type and the key of an entity.
+//! `KeyedId`: the type and the key of an entity.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ use crate::key::{self, Tree};
     clippy::exhaustive_structs,
     reason = "the wire format fixes the fields"
 )]
-pub struct EntityId {
+pub struct KeyedId {
     /// The hash of the protocol name of the server type.
     pub protocol: u64,
     /// The slot (shard) to which the key belongs. All entities of a slot run on the same node.
@@ -25,14 +25,14 @@ pub struct EntityId {
     pub key: EncodedKey,
 }
 
-impl EntityId {
+impl KeyedId {
     /// The slot of the messages that are for the table of an entity type, instead of an entity.
     #[doc(hidden)]
     pub const TABLE_SLOT: u16 = u16::MAX;
 
     /// The protocol of the table that routes messages to distributed children, by their names.
     #[doc(hidden)]
-    pub const CHILDREN: u64 = 0;
+    pub const UNLISTED_PROTOCOL: u64 = 0;
 }
 
 /// The key of an entity in MessagePack. Short keys need no allocation.
