@@ -13,5 +13,4 @@ pub(crate) const COURIER: &str = "noex_entity::routing";
 pub(crate) mod entity {
     pub(crate) const SLOTS: &str = "noex_entity::slots";
     pub(crate) const LIFE: &str = "noex_entity::life";
-    pub(crate) const LATE_STATE: &str = "noex_entity::late_state";
 }

@@ -72,15 +72,11 @@ impl GenServer for RegistryServer {
         let Envelope {
             from,
             message,
-            is_current,
+            is_current: _,
             clocks,
         } = envelope;
         if let Some(clocks) = clocks {
             self.registry.handle_clocks(cx.node(), from, clocks);
-        }
-        if is_current {
-            self.registry
-                .handle(cx.node(), Input::IsCurrent { node: from });
         }
         self.registry
             .handle(cx.node(), Input::Message { from, message });

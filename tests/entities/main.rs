@@ -49,7 +49,6 @@ mod traces;
 mod clock;
 mod clock_skew;
 mod full_window;
-mod old_host;
 
 mod values;
 mod migrations;

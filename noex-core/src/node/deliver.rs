@@ -139,7 +139,7 @@ impl LocalNode {
             return table.deliver(self, from, id, message);
         }
         if matches!(to, Target::Keyed { id, .. } if id.slot == KeyedId::TABLE_SLOT) {
-            // The error tells the sender that this node is not of a release without such messages.
+            // This node has no such table. Release 0.1.1 takes other errors for a node of 0.1.0.
             return self.fail_calls(message.calls(), &CallError::NoHost);
         }
         let inbound = Inbound::new(self, from, message, None, Instant::now);

@@ -313,7 +313,7 @@ impl Servers for Children {
     fn stop(&mut self, item: ItemId, end: End) {
         match (self.servers.get_mut(&item), end) {
             (Some(Server::Arriving(arrival)), _) => {
-                if matches!(end, End::InOrder { .. }) {
+                if matches!(end, End::InOrder) {
                     let place = self.places.entry(Arc::clone(&item)).or_default();
                     std::mem::take(arrival).take_seat(&self.node, &place.seat);
                 }
@@ -324,13 +324,8 @@ impl Servers for Children {
                 *requested = Some(end);
                 self.claiming.remove(&item);
             }
-            (Some(&mut Server::Running(pid)), End::InOrder { is_for_old_host }) => {
-                let next = if is_for_old_host {
-                    Next::OldHost
-                } else {
-                    Next::Host
-                };
-                let stopping = Stopping::new(&self.specs[&item], next);
+            (Some(&mut Server::Running(pid)), End::InOrder) => {
+                let stopping = Stopping::new(&self.specs[&item], Next::Host);
                 self.tasks
                     .spawn(stopping.run(self.node.clone(), self.host, pid));
                 self.moving.insert(item);
@@ -347,7 +342,7 @@ impl Servers for Children {
         }
     }
 
-    fn pack(&mut self, item: &ItemId, is_for_old_host: bool) -> Packed {
+    fn pack(&mut self, item: &ItemId) -> Packed {
         let place = self.places.entry(Arc::clone(item)).or_default();
         let state = match place.encode_state() {
             Ok(state) => state,
@@ -366,7 +361,7 @@ impl Servers for Children {
                 return Box::pin(ready(None));
             }
         };
-        Box::pin(ready(place.pack(&self.node, state, is_for_old_host)))
+        Box::pin(ready(place.pack(&self.node, state)))
     }
 
     fn left(&mut self, item: &ItemId, fate: Fate) {
@@ -443,9 +438,9 @@ impl Servers for Children {
         Box::pin(async move { stop_children(&node, host, running).await })
     }
 
-    fn decode(&self, item: &str, state: &[u8], is_from_old_host: bool) -> Decoded {
+    fn decode(&self, item: &str, state: &[u8]) -> Decoded {
         let movable = self.specs[item].movable();
-        let (arrival, errors) = Arrival::decode(&self.node, movable, state, is_from_old_host);
+        let (arrival, errors) = Arrival::decode(&self.node, movable, state);
         let state = Box::new(arrival);
         Decoded { state, errors }
     }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use noex_core::{Creation, EventKind, LocalNode, Pid, report, task};
+use noex_core::{Creation, EventKind, LocalNode, report, task};
 use noex_registry::Registry;
 use parking_lot::Mutex;
 
 use super::table::{courier_of, kept_on};
-use crate::courier::{Answer, Contact, Control, Courier, Key, KeyMessage, Request, SLOTS, ask};
+use crate::courier::{Answer, Control, Courier, Key, KeyMessage, Request, SLOTS, ask};
 use crate::log_target::CHILDREN as LOG;
 
 /// The encoded parcels that this node keeps for the next hosts of their children.
@@ -96,8 +96,8 @@ pub(super) fn report_dropped(node: &LocalNode, children: usize) {
     }
 }
 
-/// Watches the holders of a child for as long as its parcel is here. A host of an old release starts
-/// the child without asking, so that the parcel is outdated.
+/// Watches the holders of a child for as long as its parcel is here. Drops the parcel if the child
+/// ends for good.
 async fn drop_if_outdated(node: &LocalNode, child: Key) -> Option<()> {
     let (registry, kept, mut last) = (Registry::of(node)?, kept_on(node), None);
     let name = str::from_utf8(&child.key.0).ok()?;
@@ -107,12 +107,6 @@ async fn drop_if_outdated(node: &LocalNode, child: Key) -> Option<()> {
             break;
         }
         last = registry.whereis(name);
-        let other = last.map(Pid::creation).filter(|it| *it != node.creation());
-        if let Some(other) = other
-            && courier_of(node).contact(node, other).await == Contact::Old
-        {
-            break;
-        }
     }
     kept.take(&child)?;
     report!(

@@ -33,7 +33,7 @@ pub(super) struct Place {
     pub(super) failed_starts: u32,
 }
 
-/// What moves with a child. An old host only sends and takes the state.
+/// What moves with a child.
 #[derive(Serialize, Deserialize)]
 struct Parcel {
     from: Creation,
@@ -54,7 +54,6 @@ impl Arrival {
         node: &LocalNode,
         movable: Option<&Movable>,
         bytes: &[u8],
-        is_from_old_host: bool,
     ) -> (Self, Vec<CallError>) {
         let (mut arrival, mut errors) = (Self::default(), Vec::new());
         let mut decode = |state: &[u8]| {
@@ -62,15 +61,14 @@ impl Arrival {
             let state = movable.map_or_else(not_movable, |it| (it.decode)(state));
             state.map_err(|error| errors.push(error)).ok()
         };
-        match (!is_from_old_host).then(|| decode_value::<Parcel>(bytes)) {
-            None => arrival.state = decode(bytes),
-            Some(Ok(Parcel { from, state, mail })) => {
+        match decode_value::<Parcel>(bytes) {
+            Ok(Parcel { from, state, mail }) => {
                 let open =
                     |it: Carried| Mail::new(it.into_message(node.creation()), Instant::now());
                 arrival.state = state.and_then(|it| decode(&it));
                 (arrival.from, arrival.mail) = (Some(from), mail.into_iter().map(open).collect());
             }
-            Some(Err(error)) => errors.push(error),
+            Err(error) => errors.push(error),
         }
         (arrival, errors)
     }
@@ -102,15 +100,10 @@ impl Place {
         bytes
     }
 
-    pub(super) fn pack(
-        &mut self,
-        node: &LocalNode,
-        state: Option<Bytes>,
-        is_for_old_host: bool,
-    ) -> Option<Bytes> {
-        self.is_packed = !is_for_old_host;
-        if is_for_old_host || (state.is_none() && self.seat.lock().mail.is_empty()) {
-            return Some(state.unwrap_or_default());
+    pub(super) fn pack(&mut self, node: &LocalNode, state: Option<Bytes>) -> Option<Bytes> {
+        self.is_packed = true;
+        if state.is_none() && self.seat.lock().mail.is_empty() {
+            return Some(Bytes::new());
         }
         let encode = |mail: Mail| {
             let (is_cast, encoded) = (!mail.is_call(), mail.encode(node));
@@ -170,7 +163,7 @@ impl Place {
             return self.leave(node, item, Fate::Lost);
         };
         self.fail(node, &CallError::Draining, Mail::is_call);
-        if let Some(parcel) = self.pack(node, state, false).filter(|it| !it.is_empty()) {
+        if let Some(parcel) = self.pack(node, state).filter(|it| !it.is_empty()) {
             kept_on(node).keep(node, Key::of(&id), parcel);
         }
     }

@@ -36,7 +36,7 @@ impl Starting {
         let Some(parcel) = fetch(node, Key::of(&id)).await else {
             return;
         };
-        let (arrival, errors) = Arrival::decode(node, self.spec.movable(), &parcel, false);
+        let (arrival, errors) = Arrival::decode(node, self.spec.movable(), &parcel);
         for error in errors {
             report!(
                 target: LOG, error, node, EventKind::StateLost, %item, %error,

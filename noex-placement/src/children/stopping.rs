@@ -20,7 +20,6 @@ const BACKLOG_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Next {
     Host,
-    OldHost,
     /// There is no other host. If the whole cluster stops, there is no caretaker either.
     Caretaker,
 }
@@ -39,13 +38,12 @@ impl Stopping {
         let (shutdown, is_movable) = (spec.shutdown(), spec.movable().is_some());
         let (shutdown, backlog) = match (next, shutdown) {
             (Next::Host, _) if is_movable => (Shutdown::Unlimited, BACKLOG_MOVABLE),
-            (Next::OldHost, _) if is_movable => (Shutdown::Unlimited, BACKLOG_MAX),
             (Next::Caretaker, Shutdown::After(limit)) => (shutdown, limit / 5 * 4),
             (_, Shutdown::After(limit)) => (shutdown, limit / 2),
             _ => (shutdown, BACKLOG_MAX),
         };
         let reason = match next {
-            Next::Host | Next::OldHost => ExitReason::Moved,
+            Next::Host => ExitReason::Moved,
             Next::Caretaker => ExitReason::Shutdown,
         };
         Self {

@@ -111,15 +111,12 @@ impl Seats for Names {
         node: &LocalNode,
         to: &Arc<KeyedId>,
         holder: Creation,
-        is_old: bool,
     ) -> Result<Target, CallError> {
         const LATER: CallError = CallError::NoConnection { sent: false };
-        let store = node.extension::<Store>();
-        if is_old || store.is_some() {
+        if let Some(store) = node.extension::<Store>() {
             let pid = self.whereis(&to.key.0).filter(|it| it.creation() == holder);
             let (pid, name) = pid.zip(str::from_utf8(&to.key.0).ok()).ok_or(LATER)?;
-            match store.map_or(Ok(()), |it| it.check_holder(node, name, Some(pid))) {
-                Ok(()) if is_old => return Ok(Target::Process(pid)),
+            match store.check_holder(node, name, Some(pid)) {
                 Ok(()) => {}
                 Err(CallError::Draining) => return Err(LATER),
                 Err(error) => return Err(error),

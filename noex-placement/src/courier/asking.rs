@@ -52,6 +52,6 @@ async fn ask_peer(
             let answer = courier.request(&node, peer, Request::Residents(slots));
             answer.await.or(Some(Answer::No))
         }
-        Contact::Unknown | Contact::Greeting | Contact::Old => None,
+        Contact::Unknown | Contact::Greeting => None,
     }
 }

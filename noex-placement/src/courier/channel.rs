@@ -34,8 +34,6 @@ pub(crate) enum Contact {
     Open,
     /// The node stops.
     Closed,
-    /// The node is of a release without couriers.
-    Old,
 }
 
 #[derive(Default)]

@@ -54,9 +54,6 @@ impl Courier {
                 Ok(true) => break Contact::Open,
                 Ok(false) => break Contact::Closed,
                 Err(CallError::Full) => sleep(CREDIT_DELAY).await,
-                Err(CallError::NoProcess | CallError::Draining) if node.node_of(peer).is_some() => {
-                    break Contact::Old;
-                }
                 Err(_) => break Contact::Unknown,
             }
         };

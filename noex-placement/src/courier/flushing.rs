@@ -83,8 +83,7 @@ impl Courier {
     fn flush(&self, node: &LocalNode, item: &Key, route: &mut Route, flush: &mut Flush) {
         let (now, me) = (now(), node.creation());
         let holder = self.seats.holder(item.slot, &item.key.0);
-        let is_old = |peer| self.channels.lock().contact(peer) == Contact::Old;
-        let passes = self.is_closing.load(Ordering::SeqCst) && !holder.is_some_and(is_old);
+        let passes = self.is_closing.load(Ordering::SeqCst);
         for peer in route.poll_syncs(holder.filter(|_| !passes), now) {
             if self.channels.lock().is_current(peer) {
                 self.send_control(node, peer, &Control::Sync(item.clone()));
@@ -172,7 +171,6 @@ impl Courier {
         holder: Creation,
         flush: &mut Flush,
     ) {
-        let holder = (holder, route.is_old);
         for (key, queue) in &mut route.queues {
             let send =
                 |held: &Held, message| self.pass_on(node, &held.to, holder, message).map(drop);
@@ -197,9 +195,8 @@ impl Courier {
         let first_heir = || self.caretaker(node).or(holder).filter(is_open);
         route.heir = route.heir.filter(is_open).or_else(first_heir);
         for (key, queue) in &mut route.queues {
-            let has_same_store = |held: &Held| {
-                holder.is_none_or(|it| self.seats.target(node, &held.to, it, false).is_ok())
-            };
+            let has_same_store =
+                |held: &Held| holder.is_none_or(|it| self.seats.target(node, &held.to, it).is_ok());
             match route
                 .heir
                 .filter(|_| queue.first().is_some_and(has_same_store))

@@ -20,8 +20,6 @@ use super::{Held, Queue, RETRY_DELAY};
 pub(super) struct Route {
     /// The node to which messages were sent since the last `Sync`.
     used: Option<Creation>,
-    /// Whether that node is of a release without couriers.
-    pub(super) is_old: bool,
     /// The node to which this stopping node has passed messages.
     pub(super) heir: Option<Creation>,
     /// The nodes that may still send a message back.
@@ -45,8 +43,8 @@ enum Sync {
 
 impl Route {
     /// Records that messages are sent to `holder`. The route must be [ready](Self::is_ready).
-    pub(super) const fn use_node(&mut self, holder: Creation, is_old: bool) {
-        (self.used, self.is_old) = (Some(holder), is_old);
+    pub(super) const fn use_node(&mut self, holder: Creation) {
+        self.used = Some(holder);
     }
 
     /// Stops sending to `peer`, if this route uses it.
@@ -202,7 +200,7 @@ mod tests {
     fn a_new_holder_is_only_used_after_the_old_one_has_answered_or_is_lost() {
         for is_lost in [false, true] {
             let mut route = Route::default();
-            route.use_node(A, false);
+            route.use_node(A);
             assert_eq!(route.poll_syncs(Some(A), now()), []);
             assert!(route.is_ready(A) && !route.is_ready(B));
             assert_eq!(route.poll_syncs(Some(B), now()), [A]);
@@ -221,7 +219,7 @@ mod tests {
     #[test]
     fn a_holder_that_is_not_open_is_asked_again_while_messages_wait() {
         let (mut route, now) = (Route::default(), now());
-        route.use_node(A, false);
+        route.use_node(A);
         route.stop_using(A);
         route.queues.insert(EncodedKey::default(), Queue::default());
         assert_eq!(route.poll_syncs(Some(A), now), [A]);

@@ -27,7 +27,6 @@ pub(crate) trait Seats: Send + Sync + 'static {
         node: &LocalNode,
         to: &Arc<KeyedId>,
         holder: Creation,
-        is_old: bool,
     ) -> Result<Target, CallError>;
 
     /// Makes sure that the item is [visited](Courier::visit_soon) when it gets a holder. Fails if it

@@ -35,7 +35,7 @@ impl Courier {
                 && !route.queues.contains_key(&to.key)
                 && self.can_send(node, route, holder)
             {
-                match self.pass_on(node, to, (holder, route.is_old), message.clone()) {
+                match self.pass_on(node, to, holder, message.clone()) {
                     // If the caller had to retry, later messages could overtake this one.
                     Err(CallError::NoConnection { .. }) => {}
                     Err(CallError::Full | CallError::NoHost) if is_accepted => {}
@@ -136,14 +136,12 @@ impl Courier {
 
     /// Returns `true` if the messages of a route can go to `holder`, another node.
     pub(super) fn can_send(&self, node: &LocalNode, route: &mut Route, holder: Creation) -> bool {
-        if route.is_ready(holder) && !route.is_using(holder) {
-            match self.contact_or_greet(node, holder) {
-                Contact::Old => route.use_node(holder, true),
-                Contact::Open if !self.is_closing.load(Ordering::SeqCst) => {
-                    route.use_node(holder, false);
-                }
-                Contact::Open | Contact::Unknown | Contact::Greeting | Contact::Closed => {}
-            }
+        if route.is_ready(holder)
+            && !route.is_using(holder)
+            && self.contact_or_greet(node, holder) == Contact::Open
+            && !self.is_closing.load(Ordering::SeqCst)
+        {
+            route.use_node(holder);
         }
         route.is_ready(holder) && route.is_using(holder)
     }
@@ -152,12 +150,12 @@ impl Courier {
         &self,
         node: &LocalNode,
         to: &Arc<KeyedId>,
-        (holder, is_old): (Creation, bool),
+        holder: Creation,
         mut message: Encoded,
     ) -> Result<Option<Waiting>, CallError> {
         // A session only sends messages of its own processes.
         message.from.take_if(|it| it.creation() != node.creation());
-        let target = self.seats.target(node, to, holder, is_old)?;
+        let target = self.seats.target(node, to, holder)?;
         Ok(node.redirect_message(&target, message)?)
     }
 
@@ -199,32 +197,19 @@ impl Courier {
         from: Creation,
         held: Held,
     ) -> Result<(), Box<Refused>> {
-        let is_current = || self.channels.lock().is_current(from);
         let is_open = |to: &KeyedId| self.seats.is_open(node, to.slot, self.name_of(to));
         let held = if route.is_returning(from) {
             held
         } else if held.mail.is_call() && node.is_draining() && is_open(&held.to) {
             return Err(Box::new(Refused(held, Some(CallError::Draining))));
-        } else if route.queues.contains_key(&held.to.key) && !is_current() {
-            // It must not overtake the earlier messages of this old node.
-            held
         } else {
             match self.seats.accept(self, node, held) {
                 Err(refused) if refused.1.is_none() => refused.0,
                 accepted => return accepted,
             }
         };
-        if is_current() {
-            route.begin_returning(from);
-            self.send_mail(node, from, held, Way::Return);
-        } else if held.mail.is_call() && !self.is_held_by(node.creation(), &held.to) {
-            // The caller of an old node sends its call again.
-            return Err(Box::new(Refused(held, None)));
-        } else {
-            // An old node takes no message back, so this node sends it on.
-            self.visit_soon(node, self.item_of(&held.to));
-            route.queue(&held).push(held);
-        }
+        route.begin_returning(from);
+        self.send_mail(node, from, held, Way::Return);
         Ok(())
     }
 

@@ -235,7 +235,7 @@ impl<'a> Entities<'a> {
         let hosts = hosts.into_iter().map(|it| it.creation());
         let hosts = hosts.filter(|it| !except.contains(it));
         let mut hosts = hosts.map(|it| (it, self.courier.contact_or_greet(self.node, it)));
-        match hosts.find(|(_, contact)| !matches!(contact, Contact::Old | Contact::Closed)) {
+        match hosts.find(|(_, contact)| *contact != Contact::Closed) {
             Some((to, Contact::Open)) => {
                 let item = slot_name(&self.common.host_name, slot);
                 PassOn { item, to }.post(self.node, host);

@@ -15,7 +15,6 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use super::slot::Slot;
 use crate::clock::now;
 use crate::courier::{Control, Courier, Failed, Key, KeyMessage, Problem, SLOTS};
-use crate::host::OldHosts;
 
 /// A table, independent of the type of its entities.
 pub(super) trait AnyTable: Send + Sync {
@@ -48,7 +47,6 @@ pub(super) struct Common {
     /// The next slot in which an idle entity is looked for.
     pub(super) next_to_free: AtomicU16,
     pub(super) next_search: Mutex<Option<Instant>>,
-    old_hosts: Arc<OldHosts>,
 }
 
 impl Common {
@@ -68,7 +66,6 @@ impl Common {
             limited_bytes: Arc::default(),
             next_to_free: AtomicU16::new(0),
             next_search: Mutex::new(None),
-            old_hosts: OldHosts::new(&host_name),
             host_name,
         }
     }
@@ -98,8 +95,8 @@ impl Common {
     }
 
     /// Fails if this node has a store for these entities, and `holder` is not known to have the
-    /// same one. After [`CallError::NoConnection`], the message is held until that is known, or
-    /// until the slot has another holder.
+    /// same one or none. After [`CallError::NoConnection`], the message is held until that is
+    /// known, or until the slot has another holder.
     pub(super) fn check_store(&self, node: &LocalNode, holder: Creation) -> Result<(), CallError> {
         let Some(store) = self.is_durable.then(|| node.extension::<Store>()).flatten() else {
             return Ok(());
@@ -108,9 +105,7 @@ impl Common {
             return Err(CallError::NoHost);
         }
         let is_for_entities = self.host().is_some() || store.had_states_of(self.name);
-        let has_none =
-            || store.is_silent(holder) && self.old_hosts.has_no_store(node, &store, holder);
-        if is_for_entities && !store.is_used_by(node, holder) && !has_none() {
+        if is_for_entities && !store.is_used_by(node, holder) && !store.is_silent(holder) {
             return Err(CallError::NoConnection { sent: false });
         }
         Ok(())

@@ -58,7 +58,6 @@ impl<'a> Entities<'a> {
         };
         slot.departure.update(heir, self.common.must_go());
         match self.courier.contact_or_greet(self.node, heir) {
-            Contact::Old => return self.give_way_to_old_host(slot, later, heir),
             Contact::Open if self.common.check_store(self.node, heir).is_ok() => {}
             _ => return later.retry_at(Some(now + RETRY_DELAY)),
         }
@@ -73,7 +72,7 @@ impl<'a> Entities<'a> {
                     let refused_by = parked.refused_by.clone();
                     later.then(move || self.send_leave(heir, key, state, refused_by));
                 }
-                Step::Asked(_) | Step::Arriving { .. } | Step::Fetching => {}
+                Step::Asked(_) | Step::Arriving { .. } => {}
             }
         }
     }
@@ -152,8 +151,8 @@ impl<'a> Entities<'a> {
     }
 
     /// Drops the state of a key that has another copy, and sends its messages there.
-    pub(super) fn give_up(self, mut parked: Parked, later: &mut Later<'a>) {
-        if parked.state.is_some() && !parked.is_packed {
+    fn give_up(self, mut parked: Parked, later: &mut Later<'a>) {
+        if parked.state.is_some() {
             self.courier.count(self.node, Problem::Conflict);
         }
         later.then(move || {
@@ -287,7 +286,7 @@ impl<'a> Entities<'a> {
         }
     }
 
-    pub(super) fn report_unencodable(self, key: &EncodedKey, error: &CallError, is_lost: bool) {
+    fn report_unencodable(self, key: &EncodedKey, error: &CallError, is_lost: bool) {
         let entity = self.common.name;
         if is_lost {
             report!(
@@ -324,7 +323,7 @@ impl<'a> Entities<'a> {
     }
 }
 
-pub(super) fn encode(state: &State) -> Result<Bytes, CallError> {
+fn encode(state: &State) -> Result<Bytes, CallError> {
     let bytes = state.encode()?;
     // The rest of the message is much smaller than this margin.
     let (size, limit) = (bytes.len(), CONTROL_SIZE_MAX - (1 << 20));

@@ -29,7 +29,6 @@ mod moving;
 mod departure;
 mod leaving;
 mod arriving;
-mod old_slots;
 mod alarms;
 mod alarm_pacer;
 mod wake_ups;

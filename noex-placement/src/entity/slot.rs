@@ -99,8 +99,6 @@ pub(super) struct Parked {
     pub(super) refused_by: Vec<Creation>,
     /// How often the holder has answered `Later`.
     pub(super) postponed: u8,
-    /// Whether the state was sent to an old host together with the slot.
-    pub(super) is_packed: bool,
 }
 
 /// What a parked key waits for.
@@ -114,8 +112,6 @@ pub(super) enum Step {
     Asked(Creation),
     /// Its state was accepted from this node, and its mailbox follows.
     Arriving { from: Creation, is_told: bool },
-    /// Its state is being fetched from an old node.
-    Fetching,
 }
 
 impl Parked {
@@ -127,7 +123,6 @@ impl Parked {
             earlier: Vec::new(),
             refused_by: Vec::new(),
             postponed: 0,
-            is_packed: false,
         }
     }
 

@@ -22,7 +22,6 @@ use tokio::time::{sleep, timeout};
 use super::entities::Entities;
 use super::moving::{REST_INTERVAL, Residents};
 use super::names::{slot_name, slot_of};
-use super::old_slots::OldSlot;
 use crate::clock::now;
 use crate::courier::{SLOTS, ask};
 use crate::host::{AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Servers};
@@ -66,8 +65,6 @@ pub(super) struct Slots {
     started: BTreeSet<u16>,
     /// The slots for the next round of asking for residents. `None` if no task asks.
     to_ask: Arc<Mutex<Option<BTreeSet<u16>>>>,
-    /// The slots that wait for their entities to end, because they go to an old host.
-    for_old_hosts: BTreeSet<u16>,
     /// The slots that were stopped since the last batch began.
     last_batch: Vec<u16>,
     /// How many entities were running in the slots that this host has given away.
@@ -104,7 +101,6 @@ impl Slots {
             host,
             started: BTreeSet::new(),
             to_ask: Arc::default(),
-            for_old_hosts: BTreeSet::new(),
             last_batch: Vec::new(),
             handed_over: 0,
             is_reported: false,
@@ -194,21 +190,10 @@ impl Servers for Slots {
     fn start(&mut self, item: ItemId, state: Option<AnyState>) {
         let (number, entities) = (slot_of(&item), self.table.entities());
         self.started.insert(number);
-        self.for_old_hosts.remove(&number);
         let residents = match state.map(|state| state.downcast::<Residents>()) {
             None if !entities.node.peers().is_empty() => return self.open_after_asking(number),
-            None => Residents::new(),
             Some(Ok(residents)) => *residents,
-            Some(Err(other)) => {
-                let old = other.downcast::<OldSlot>().into_iter();
-                for (key, keeper) in old.flat_map(|it| entities.park_old(number, *it)) {
-                    let table = self.table.clone();
-                    let fetch =
-                        async move { table.entities().fetch_old(number, key, keeper).await };
-                    drop(task::spawn(entities.node, fetch));
-                }
-                Residents::new()
-            }
+            None | Some(Err(_)) => Residents::new(),
         };
         let residents = residents.iter().flat_map(|(node, keys)| {
             keys.iter()
@@ -232,29 +217,22 @@ impl Servers for Slots {
         }
     }
 
-    fn pack(&mut self, item: &ItemId, is_for_old_host: bool) -> Packed {
+    fn pack(&mut self, item: &ItemId) -> Packed {
         let (slot, table) = (slot_of(item), self.table.clone());
-        if is_for_old_host {
-            self.for_old_hosts.insert(slot);
-            return Box::pin(async move { table.entities().pack_old(slot).await });
-        }
-        self.for_old_hosts.remove(&slot);
         Box::pin(async move { Some(table.entities().pack(slot).await) })
     }
 
-    fn decode(&self, _item: &str, state: &[u8], is_from_old_host: bool) -> Decoded {
-        let mut errors = Vec::new();
-        let state: AnyState = if is_from_old_host {
-            Box::new(self.table.entities().decode_old(state, &mut errors))
-        } else {
-            let residents = decode_value::<Residents>(state);
-            Box::new(
-                residents
-                    .map_err(|error| errors.push(error))
-                    .unwrap_or_default(),
-            )
-        };
-        Decoded { state, errors }
+    fn decode(&self, _item: &str, state: &[u8]) -> Decoded {
+        match decode_value::<Residents>(state) {
+            Ok(residents) => Decoded {
+                state: Box::new(residents),
+                errors: Vec::new(),
+            },
+            Err(error) => Decoded {
+                state: Box::new(Residents::new()),
+                errors: vec![error],
+            },
+        }
     }
 
     fn ready_for_more(&mut self) -> Done {
@@ -276,20 +254,6 @@ impl Servers for Slots {
         entities.common.stopping.lock().get_or_insert_with(now);
         entities.common.must_go.store(true, Ordering::SeqCst);
         (0..SLOTS).for_each(|slot| entities.visit_if_needed(&entities.table.slot(slot).lock()));
-    }
-
-    fn hurry(&mut self) {
-        let entities = self.table.entities();
-        for &slot in &self.for_old_hosts {
-            for (key, pid) in entities.locked(slot, |slot, _| slot.running()) {
-                let entity = entities.common.name;
-                report!(
-                    target: LOG, warn, entities.node, EventKind::EntityFailed, entity, ?key,
-                    "entity did not stop in time: killing it, so that its slot can move"
-                );
-                entities.node.end_process(pid, ExitReason::Killed);
-            }
-        }
     }
 
     fn stop_all(&mut self) -> Done {

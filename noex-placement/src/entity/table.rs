@@ -235,7 +235,6 @@ impl<E: Entity> Seats for Keys<E> {
         node: &LocalNode,
         to: &Arc<KeyedId>,
         holder: Creation,
-        _is_old: bool,
     ) -> Result<Target, CallError> {
         self.common.check_store(node, holder)?;
         let id = Arc::clone(to);

@@ -24,8 +24,8 @@ impl DistributedSupervisor {
         let seed = Seed::of_node(&id);
         self.handle(Input::HostUp { node, seed }, cx);
         self.update_host(node, cx);
-        if let Some(is_old) = self.hosts.is_old(node) {
-            self.handle(Input::Heard { node, is_old }, cx);
+        if self.hosts.is_heard(node) {
+            self.handle(Input::Heard { node }, cx);
         }
         self.introduce(node, cx);
     }
@@ -50,7 +50,7 @@ impl DistributedSupervisor {
         if let Some(host) = host {
             self.hosts.heard_from(from, host);
         }
-        self.hosts.set_old(from, !is_current);
+        self.hosts.set_heard(from);
         if let Some(lease) = stalled_lease {
             self.probe_for(from, lease, cx);
         }
@@ -60,30 +60,21 @@ impl DistributedSupervisor {
             }
             self.hosts.set_all_items(from);
             self.update_host(from, cx);
+        } else if !is_current && matches!(content, Content::Introduce) {
+            // A caller of release 0.1.1 asks for the store of this host, and only reads the lists.
+            self.send_lists(from, cx);
         } else {
-            self.handle_content(from, content, is_current, cx);
+            self.handle_content(from, content, cx);
         }
-        let (node, is_old) = (from, !is_current);
-        self.handle(Input::Heard { node, is_old }, cx);
+        self.handle(Input::Heard { node: from }, cx);
     }
 
-    fn handle_content(
-        &mut self,
-        from: Creation,
-        content: Content,
-        is_current: bool,
-        cx: &Context<Self>,
-    ) {
+    fn handle_content(&mut self, from: Creation, content: Content, cx: &Context<Self>) {
         let input = match content {
             Content::Items(items) => {
-                if self.has_slots() && !is_current {
-                    // An old host has ignored the introduction without lists.
-                    self.send_lists(from, cx);
-                }
                 self.hosts.set_items(from, items);
                 return self.update_host(from, cx);
             }
-            Content::Introduce if !is_current => return self.send_lists(from, cx),
             Content::Store(store) => return self.store_announced(from, store, cx),
             Content::Introduce => return self.introduce(from, cx),
             Content::LeaseOverdue(lease) => {
@@ -116,8 +107,6 @@ impl DistributedSupervisor {
             }
             Content::Refused { item, attempt } => return self.offer_refused(item, attempt, cx),
             Content::StateRefused(item) => Input::StateRefused { item, by: from },
-            // An old host can't take mailboxes.
-            Content::Pull(_) if !is_current => return,
             Content::Pull(items) => Input::Pulled {
                 items,
                 by: from,

@@ -45,12 +45,12 @@ impl DistributedSupervisor {
 
     pub(super) fn send_state(&mut self, offer: OwnOffer, cx: &Context<Self>) {
         let (node, host, item) = (cx.node().clone(), cx.pid(), Arc::clone(&offer.item));
-        let to = self.hosts.pid(offer.to).zip(self.hosts.is_old(offer.to));
+        let to = self.hosts.pid_if_heard(offer.to);
         let report = move |progress| Posted::Offer(offer.clone(), progress).post(&node, host);
-        let Some((to, is_old)) = to else {
+        let Some(to) = to else {
             return report(Progress::NotSent);
         };
-        let packed = self.servers.pack(&item, is_old);
+        let packed = self.servers.pack(&item);
         self.transfers.send(cx.node(), (item, packed), to, report);
     }
 
@@ -103,8 +103,7 @@ impl DistributedSupervisor {
         let decoded = if state.is_empty() {
             Decoded::nothing()
         } else {
-            let is_old = self.hosts.is_old(offer.from) == Some(true);
-            self.servers.decode(&item, &state, is_old)
+            self.servers.decode(&item, &state)
         };
         if let Some(error) = decoded.errors.first().filter(|_| !offer.is_forced) {
             let from = cx.node().node_of(offer.from);

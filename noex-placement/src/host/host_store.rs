@@ -11,18 +11,16 @@ use crate::plan::ItemId;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct HostStore {
     pub(super) id: u64,
-    /// Only hosts of the release `afe9743` read this field and `since`. They stop if they are told
-    /// of a store that is shared while their own is not, or else has an earlier `since`. A current
-    /// host can't know that its store is the right one, so it sends values that never stop them.
+    /// This field and `since` have no meaning, but release 0.1.1 can't decode a store without them.
     is_shared: bool,
     since: Duration,
     formats: BTreeMap<ItemId, u32>,
     /// The format number of all items, instead of `formats`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     format_of_all: Option<u32>,
-    /// Whether the host's node answers `Store::compare_hosts`.
+    /// Always `true`. Otherwise a host of release 0.1.1 would not compare its store with this one.
     #[serde(default)]
-    pub(super) can_compare: bool,
+    can_compare: bool,
 }
 
 impl HostStore {

@@ -26,8 +26,8 @@ pub(super) struct Hosts {
     items: BTreeMap<Creation, Option<BTreeSet<ItemId>>>,
     /// The stores of the hosts that have durable servers.
     stores: BTreeMap<Creation, HostStore>,
-    /// For each host that has sent a message, whether it is of the release `afe9743`.
-    heard: BTreeMap<Creation, bool>,
+    /// The hosts that have sent a message.
+    heard: BTreeSet<Creation>,
     /// The items of this host with a state that no host could load, with its format number.
     pub(super) unloadable: BTreeMap<ItemId, u32>,
 }
@@ -40,7 +40,7 @@ impl Hosts {
             pids: BTreeMap::new(),
             items: BTreeMap::new(),
             stores: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            heard: BTreeSet::new(),
             unloadable: BTreeMap::new(),
         }
     }
@@ -50,7 +50,7 @@ impl Hosts {
         self.pids.retain(|node, _| is_up(*node));
         self.items.retain(|node, _| is_up(*node));
         self.stores.retain(|node, _| is_up(*node));
-        self.heard.retain(|node, _| is_up(*node));
+        self.heard.retain(|node| is_up(*node));
         self.pids.insert(host.creation(), host);
     }
 
@@ -59,12 +59,8 @@ impl Hosts {
         self.pids.entry(node).or_insert(host);
     }
 
-    pub(super) fn set_old(&mut self, node: Creation, is_old: bool) {
-        self.heard.insert(node, is_old);
-    }
-
-    pub(super) fn is_old(&self, node: Creation) -> Option<bool> {
-        self.heard.get(&node).copied()
+    pub(super) fn set_heard(&mut self, node: Creation) {
+        self.heard.insert(node);
     }
 
     pub(super) fn set_items(&mut self, node: Creation, items: Vec<ItemId>) {
@@ -81,6 +77,19 @@ impl Hosts {
 
     pub(super) fn pid(&self, node: Creation) -> Option<Pid> {
         self.pids.get(&node).copied()
+    }
+
+    /// Returns the pid of the host on `node`, if that host has sent a message.
+    pub(super) fn pid_if_heard(&self, node: Creation) -> Option<Pid> {
+        if self.is_heard(node) {
+            self.pid(node)
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn is_heard(&self, node: Creation) -> bool {
+        self.heard.contains(&node)
     }
 
     pub(super) fn nodes(&self) -> impl Iterator<Item = Creation> + Clone {

@@ -26,8 +26,6 @@ mod transfers;
 mod stopping;
 mod store_checks;
 mod host_store;
-#[cfg(feature = "entities")]
-mod old_hosts;
 
 pub use client::{DistributedChildInfo, DistributedSupervisorCall, DistributedSupervisorClient};
 pub use message::HostMessage;
@@ -35,8 +33,6 @@ pub use server::{DistributedSupervisor, DistributedSupervisorArgs};
 pub use stopping::{hand_over_by, hand_over_children};
 pub use transfers::StateChunk;
 
-#[cfg(feature = "entities")]
-pub(crate) use old_hosts::OldHosts;
 pub(crate) use server::start_host;
 pub(crate) use servers::{
     AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Packed, Servers,

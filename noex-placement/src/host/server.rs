@@ -196,10 +196,7 @@ impl DistributedSupervisor {
                     self.servers.start(item, state);
                 }
                 Output::Finish(item) => self.finish(item),
-                Output::StopInOrder { item, to } => {
-                    let is_for_old_host = self.hosts.is_old(to) == Some(true);
-                    self.servers.stop(item, End::InOrder { is_for_old_host });
-                }
+                Output::StopInOrder(item) => self.servers.stop(item, End::InOrder),
                 Output::Probe(node) => self.send(node, Content::Introduce, cx),
                 Output::Evict { item, winner } => self.servers.stop(item, End::Evicted(winner)),
                 Output::AnnounceHandover(items) => self.announce_handover(items, cx),

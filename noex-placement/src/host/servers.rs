@@ -42,10 +42,10 @@ pub(crate) trait Servers: Debug + Send {
 
     /// Encodes what moves with an item that has stopped. The original stays until the item has
     /// [left](Self::left), or is started again.
-    fn pack(&mut self, item: &ItemId, is_for_old_host: bool) -> Packed;
+    fn pack(&mut self, item: &ItemId) -> Packed;
 
     /// Decodes as many parts of a packed item as possible.
-    fn decode(&self, item: &str, state: &[u8], is_from_old_host: bool) -> Decoded;
+    fn decode(&self, item: &str, state: &[u8]) -> Decoded;
 
     /// Called when the previous holder has let go of an item that this host has taken over.
     fn arrived(&mut self, _item: &ItemId) {}
@@ -64,7 +64,7 @@ pub(crate) trait Servers: Debug + Send {
     fn begin_to_stop(&mut self);
 
     /// Kills what keeps items from moving, because the node must stop soon.
-    fn hurry(&mut self);
+    fn hurry(&mut self) {}
 
     /// Returns the items that would lose state in a move. They are only moved when the host stops.
     fn pinned(&self) -> BTreeSet<ItemId> {
@@ -113,7 +113,7 @@ pub(crate) trait Servers: Debug + Send {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum End {
     /// Stop gracefully, for a handover.
-    InOrder { is_for_old_host: bool },
+    InOrder,
     /// Stop at once, because the given process on another node now has the item's name.
     Evicted(Pid),
 }

@@ -26,21 +26,14 @@ pub(super) struct CheckStore;
 impl DistributedSupervisor {
     /// Acts on the store of another host.
     pub(super) fn store_announced(&mut self, from: Creation, other: HostStore, cx: &Context<Self>) {
-        let (id, can_compare) = (other.id, other.can_compare);
+        let id = other.id;
         self.hosts.set_store(from, other);
         let Some(store) = self.durable_store().cloned() else {
             return;
         };
         store.note_other(cx.node(), from, id);
-        if !self.hosts.has_other_store(from) {
-            return;
-        }
-        if can_compare {
+        if self.hosts.has_other_store(from) {
             drop(self.compare_stores(&store, from, cx));
-        } else {
-            let (node, name) = (cx.node().clone(), Arc::clone(&self.name));
-            self.tasks
-                .spawn(async move { store.yield_host(&node, from, name, id).await });
         }
     }
 

@@ -57,8 +57,8 @@ pub(crate) enum Input {
         node: Creation,
         items: BTreeSet<ItemId>,
     },
-    /// Another host has sent a message. An old one can't take mailboxes.
-    Heard { node: Creation, is_old: bool },
+    /// Another host has sent a message.
+    Heard { node: Creation },
     /// Another host is gone or stopping. `was_lost` is `true` if its node went down.
     HostGone { node: Creation, was_lost: bool },
     /// An item has a new holder, or no longer has one. `was_lost` is `true` if the previous
@@ -116,8 +116,8 @@ pub(crate) enum Output {
     Start(ItemId),
     /// Tell all nodes that the server of this item has ended and will not be restarted.
     Finish(ItemId),
-    /// Stop a server gracefully, because it moves to the host `to`.
-    StopInOrder { item: ItemId, to: Creation },
+    /// Stop a server gracefully, because it moves to another host.
+    StopInOrder(ItemId),
     /// Ask a host for a message, and report it with [`Input::Heard`].
     Probe(Creation),
     /// Stop a server at once, because another node owns the item. The process `winner` now has the

@@ -41,11 +41,10 @@ impl Placement {
         self.check_handed_over(now);
     }
 
-    pub(super) fn heard(&mut self, node: Creation, is_old: bool, now: Instant) {
+    pub(super) fn heard(&mut self, node: Creation, now: Instant) {
         let Some(host) = self.hosts.get_mut(&node) else {
             return;
         };
-        host.is_old = is_old;
         if !std::mem::replace(&mut host.has_answered, true) {
             self.check_handed_over(now);
         }
@@ -107,7 +106,7 @@ impl Placement {
             self.offer(item, to, 1, now);
         } else {
             self.set_state(&item, State::Stopping { to });
-            self.outputs.push_back(Output::StopInOrder { item, to });
+            self.outputs.push_back(Output::StopInOrder(item));
         }
     }
 
@@ -125,8 +124,8 @@ impl Placement {
 
     /// Chooses a new host for an item: the other host with the fewest items, which may be a host
     /// that has just restarted. The host `failed`, which did not take the previous offer, is only
-    /// chosen if there is no better one. Hosts that have not answered, old ones, and those that
-    /// can't decode the item's state are the last choices.
+    /// chosen if there is no better one. Hosts that have not answered, and those that can't
+    /// decode the item's state are the last choices.
     fn emptiest_host(
         &self,
         item: &ItemId,
@@ -142,7 +141,6 @@ impl Placement {
             let drawbacks = (
                 host.refused.contains(item),
                 !host.has_answered,
-                host.is_old,
                 Some(**node) == failed,
             );
             (

@@ -61,7 +61,6 @@ pub(super) struct Host {
     pub(super) items: Option<BTreeSet<ItemId>>,
     /// The items for which this host has already reported a state that it can't decode.
     pub(super) refused: BTreeSet<ItemId>,
-    pub(super) is_old: bool,
     /// Whether it has sent a message since this host began to stop. A frozen host has not.
     pub(super) has_answered: bool,
     /// If its last life has crashed, the time before which its pulls are ignored.
@@ -74,7 +73,6 @@ impl Host {
             seed,
             items,
             refused: BTreeSet::new(),
-            is_old: false,
             has_answered: false,
             trusted_at: None,
         }
@@ -121,7 +119,7 @@ impl Placement {
     pub(crate) fn handle_input(&mut self, input: Input, now: Instant) {
         match input {
             Input::HostUp { node, seed } => self.host_up(node, seed, now),
-            Input::Heard { node, is_old } => self.heard(node, is_old, now),
+            Input::Heard { node } => self.heard(node, now),
             Input::HostItems { node, items } => {
                 if let Some(host) = self.hosts.get_mut(&node) {
                     host.items = Some(items);

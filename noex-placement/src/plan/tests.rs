@@ -121,8 +121,7 @@ impl Rig {
     }
 
     fn heard(&mut self, host: u64) -> String {
-        let (node, is_old) = (node(host), false);
-        self.put(Input::Heard { node, is_old })
+        self.put(Input::Heard { node: node(host) })
     }
 
     fn pulled(&mut self, items: &[ItemId], busy: &[ItemId]) -> String {
@@ -186,7 +185,7 @@ fn text(output: Output) -> String {
         Output::Refuse { item, .. } => format!("refuse {item}"),
         Output::Start(item) => format!("start {item}"),
         Output::Finish(item) => format!("finish {item}"),
-        Output::StopInOrder { item, .. } => format!("stop {item}"),
+        Output::StopInOrder(item) => format!("stop {item}"),
         Output::Probe(host) => format!("probe {}", host.bits()),
         Output::Evict { item, .. } => format!("evict {item}"),
         Output::AnnounceHandover(items) => format!("announce {}", items.join(" ")),

@@ -71,8 +71,7 @@ impl Machine {
             }
             self.asking.rounds += 1;
             let claims = std::mem::take(&mut self.asking.next);
-            let (number, version) = (self.asking.rounds, self.local.version());
-            self.asking.round = Some(Round::new(number, version, claims));
+            self.asking.round = Some(Round::new(self.asking.rounds, claims));
             for member in self.nodes().collect::<Vec<_>>() {
                 self.add_to_round(member, now);
             }
@@ -124,7 +123,6 @@ impl Machine {
     }
 
     fn ask(&mut self, to: Creation, round: u64) {
-        // An old node keeps only the last request, so its version must never go back.
         let (version, round) = (self.local.version(), Some(round));
         let message = Message::Confirm(Confirm { version, round });
         self.outputs.push_back(Output::Send { to, message });

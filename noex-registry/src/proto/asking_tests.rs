@@ -53,7 +53,6 @@ impl Net {
         for &other in all.iter().filter(|it| **it != new) {
             for (here, there) in [(new, other), (other, new)] {
                 self.input(here, Input::NodeUp { node: node(there) });
-                self.input(here, Input::IsCurrent { node: node(there) });
             }
         }
         for &here in &all {
@@ -228,17 +227,14 @@ fn a_round_is_repeated_if_a_member_goes_without_an_answer() {
 }
 
 #[test]
-fn a_plain_confirmation_is_an_answer_only_from_an_old_node() {
+fn a_plain_confirmation_is_no_answer() {
     let mut net = Net::new(2);
     let confirmed = |from| Input::Message {
         from: node(from),
         message: Message::Confirmed(Confirm::new(1)),
     };
-    net.input(1, Input::NodeUp { node: node(3) });
-    net.now.at += Duration::from_secs(1);
     net.ask(1);
     net.input(1, confirmed(2));
-    net.input(1, confirmed(3));
     assert_eq!(net.events, [""; 0]);
     net.deliver(|_, _| true);
     assert_eq!(net.events, ["granted 1"]);

@@ -145,7 +145,7 @@ impl Claim {
     }
 
     /// Returns the claim of a child that stands by on `node`. It is marked as draining, so that it
-    /// has no holder and loses against all other claims on old nodes too.
+    /// has no holder and loses against all other claims.
     pub(crate) const fn reservation(node: Creation, since: Stamp) -> Self {
         let claim = Self::new(Pid::new(node, 0), since);
         claim.draining(true).tentative(true)

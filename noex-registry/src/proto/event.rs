@@ -59,8 +59,6 @@ pub(crate) enum Input {
     },
     /// A node that was asked in this round is up, but can't be reached.
     Unreachable { node: Creation, round: u64 },
-    /// A node is known to run a release after `afe9743`.
-    IsCurrent { node: Creation },
     /// A process of this node is now the server of an item that this node owns.
     RunItem { item: Arc<str>, pid: Pid },
     /// The server of an item that this node owns has ended and will not be restarted.

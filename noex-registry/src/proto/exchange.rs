@@ -11,6 +11,7 @@ use super::message::{
     Answer, Change, Confirm, Delta, Fetch, Message, State, Summary, Unregister, Versions,
 };
 use super::origins::Part;
+use super::sharing::Sharing;
 use super::versions::sum_of;
 
 impl Machine {
@@ -57,10 +58,7 @@ impl Machine {
                 self.origins.request_confirmation(from, version);
                 self.confirm(from);
             }
-            Message::Confirmed(Confirm { version, .. }) => {
-                self.confirmed(from, version);
-                self.count_as_answer_if_old(from, version);
-            }
+            Message::Confirmed(Confirm { version, .. }) => self.confirmed(from, version),
             Message::Answer(Answer { round, version }) => self.answered(from, round, version),
         }
     }
@@ -72,6 +70,19 @@ impl Machine {
             .is_multiple_of(2)
             .then(|| self.neighbours.next_in_turn());
         self.send_fetch(neighbour.flatten().unwrap_or(origin), origin, None);
+    }
+
+    /// Sends a delta to these nodes, with its slots in records.
+    pub(super) fn send_delta(&mut self, to: Vec<Creation>, delta: &Delta) {
+        let is_withheld = delta.origin == self.me && self.sharing == Sharing::Withheld;
+        if is_withheld || to.is_empty() {
+            return;
+        }
+        let message = match delta.with_records() {
+            Some(message) => message,
+            None => Message::Delta(delta.clone()),
+        };
+        self.outputs.push_back(Output::Flood { to, message });
     }
 
     pub(super) fn send_summary(&mut self, to: Creation) {
@@ -229,7 +240,7 @@ impl Machine {
             entries,
             has_more,
         };
-        let message = self.state_message(to, state);
+        let message = state.with_records().unwrap_or(Message::State(state));
         self.outputs.push_back(Output::Send { to, message });
     }
 }

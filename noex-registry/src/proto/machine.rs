@@ -18,7 +18,6 @@ use super::message::{Message, Unregister};
 use super::message_budget::MessageBudget;
 use super::name_handoff::NameHandoff;
 use super::neighbours::Neighbours;
-use super::old_nodes::OldNodes;
 use super::origins::Origins;
 use super::rank::RANK_MAX;
 use super::sharing::Sharing;
@@ -52,7 +51,6 @@ pub(crate) struct Machine {
     pub(super) confirmations: Confirmations,
     pub(super) asking: Asking,
     pub(super) neighbours: Neighbours,
-    pub(super) old_nodes: OldNodes,
     /// The progress of the synchronisation with the cluster after a start or a pause. `None` if no
     /// synchronisation is in progress.
     pub(super) initial_sync: Option<SyncProgress>,
@@ -81,7 +79,6 @@ impl Machine {
             confirmations: Confirmations::default(),
             asking: Asking::default(),
             neighbours: Neighbours::default(),
-            old_nodes: OldNodes::default(),
             initial_sync: None,
             pauses: 0,
             budget: MessageBudget::default(),
@@ -131,7 +128,6 @@ impl Machine {
             Input::Reserve { name } => self.reserve(name, now),
             Input::CancelReservation { name, history } => self.cancel_reservation(name, history),
             Input::Unreachable { node, round } => self.answered(node, round, 0),
-            Input::IsCurrent { node } => self.old_nodes.set_current(node),
             Input::RunItem { item, pid } => self.run_item(item, pid),
             Input::FinishItem { item } => self.finish_item(&item),
             Input::ReleaseItem { item } => self.release_item(item),
@@ -389,7 +385,6 @@ impl Machine {
             return;
         }
         self.asked_node_down(node);
-        self.old_nodes.forget(node);
         self.origins.down(node, now.at);
         self.stop_waiting_for(node);
         for key in self.table.keys_of(node) {

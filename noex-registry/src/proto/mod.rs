@@ -38,7 +38,6 @@ mod items;
 mod asking;
 mod reservation;
 mod sharing;
-mod old_nodes;
 mod replica;
 
 #[cfg(test)]

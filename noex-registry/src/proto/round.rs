@@ -17,8 +17,6 @@ const RETRY_MAX: Duration = Duration::from_secs(4);
 #[derive(Debug)]
 pub(crate) struct Round {
     pub(super) number: u64,
-    /// A version of this node's entries that contains `claims`.
-    pub(super) version: u64,
     pub(super) claims: BTreeMap<Arc<str>, ClaimHistory>,
     /// The members that the round still waits for. If one has answered, the value is the version of its
     /// entries that this node has to know.
@@ -28,14 +26,9 @@ pub(crate) struct Round {
 }
 
 impl Round {
-    pub(super) const fn new(
-        number: u64,
-        version: u64,
-        claims: BTreeMap<Arc<str>, ClaimHistory>,
-    ) -> Self {
+    pub(super) const fn new(number: u64, claims: BTreeMap<Arc<str>, ClaimHistory>) -> Self {
         Self {
             number,
-            version,
             claims,
             missing: BTreeMap::new(),
             retry_at: None,
