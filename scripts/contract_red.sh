@@ -4,50 +4,88 @@
 #   scripts/contract_red.sh [ROW…]        # example: C07 C14; default: all rows
 #
 # For each row of docs/contract.md, the script makes the row's change in a copy of the tree. There
-# the row's first test must still compile, and must fail. Before that, the test must pass in the
-# unchanged copy. One line is printed for each row. The exit code is 1 if a test passes in spite of
-# the change, or fails without it, or if a change can't be made.
+# the row's first test must still compile, and must fail. Before that, the test must pass without
+# the change. One line is printed for each row. The exit code is 1 if a test passes in spite of the
+# change, or fails without it, or if a change can't be made.
+#
+# One build serves most rows: a function that a row changes gets a *switch*, which runs the changed
+# body if the program is in a folder with the row's id, and the original body otherwise. A variable
+# would not do, because some tests start programs with an empty environment. The other rows, such as
+# those that change a constant, are built one by one.
 #
 # The copy and its build stay in target/contract-red, so that the next run builds only what has
 # changed. The output of the tests is in target/contract-red/log.
+#
+#   CONTRACT_RED_SEED=target    the first run copies the built dependencies from this folder
+#   CONTRACT_RED_JOBS=4         the number of tests that run at the same time
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 place=$PWD/target/contract-red
 tree=$place/tree
+originals=$place/originals
+programs=$place/programs
 log=$place/log
 export CARGO_TARGET_DIR=$place/built
-# Faster to build, and smaller.
-export CARGO_PROFILE_DEV_DEBUG=0
-# The time-out for one test, in seconds. Intact tests are much faster.
+export CARGO_INCREMENTAL=1
+# The time-out for a test without a change, in seconds. Intact tests are much faster.
 patience=300
 
 main() {
-    copy_tree
-    mkdir -p "$log"
-    local rows=() broken=() row
-    while IFS= read -r row; do
-        rows+=("$row")
-    done < <(rows_of docs/contract.md "$@")
-    if [[ ${#rows[@]} -eq 0 ]]; then
+    local all=() rows=() row id package file
+    mapfile -t all < <(rows_of docs/contract.md "$@")
+    if [[ ${#all[@]} -eq 0 ]]; then
         echo "docs/contract.md has no such row: $*" >&2
         exit 1
     fi
-    local green=()
-    for row in "${rows[@]}"; do
-        check_green "$row" || { broken+=("${row%%$'\t'*}"); continue; }
-        green+=("$row")
+    seed_build
+    copy_tree
+    rm -rf "$log" "$originals" "$programs"
+    mkdir -p "$log" "$originals" "$programs"
+
+    for row in "${all[@]}"; do
+        IFS=$'\t' read -r id package _ _ file _ <<<"$row"
+        if [[ $package == 'not yet' ]]; then
+            say "$id" 'not yet'
+        elif changed_file "$row" >/dev/null; then
+            rows+=("$row")
+            (cd "$tree" && cp --parents "$file" "$originals")
+        else
+            reject "$id" "broken: the old text is not in $file exactly once"
+        fi
     done
-    for row in ${green[@]+"${green[@]}"}; do
-        check_red "$row" || broken+=("${row%%$'\t'*}")
-    done
-    if [[ ${#broken[@]} -gt 0 ]]; then
-        echo "failed rows: ${broken[*]}" >&2
+    [[ ${#rows[@]} -eq 0 ]] || check "${rows[@]}"
+
+    if [[ -e $log/failed ]]; then
+        echo "failed rows: $(sort -u "$log/failed" | xargs)" >&2
         exit 1
     fi
 }
 
-# Prints the requested rows, each as: name, package, target, test, file, old, new.
+check() {
+    local row
+    build_with_switches "$@"
+    echo "built after $SECONDS s; $(wc -l <"$log/switched") of $# rows have a switch"
+
+    # Most tests wait for most of their time, above all those that fail.
+    for row in "$@"; do
+        while (($(jobs -pr | wc -l) >= ${CONTRACT_RED_JOBS-4})); do sleep 0.1; done
+        check_without_build "$row" &
+    done
+    wait
+
+    # The rows that change no Rust file come first: after them, nothing has to be built again.
+    while IFS= read -r -u 3 row; do
+        has_switch "$row" || check_with_build "$row"
+    done 3< <(printf '%s\n' "$@" | awk -F '\t' '{ print ($5 ~ /\.rs$/) "\t" $0 }' | sort -s -k1,1 | cut -f2-)
+
+    for row in "$@"; do
+        grep -qs "^${row%%$'\t'*} " "$log/results" || reject "${row%%$'\t'*}" 'broken: no result'
+    done
+    echo "done after $SECONDS s"
+}
+
+# Prints the requested rows, each as: id, package, target, test, file, old, new.
 rows_of() {
     local table=$1
     shift
@@ -61,10 +99,21 @@ rows_of() {
         /^\| C[0-9][0-9] \| / {
             name = substr($1, 3)
             if (wanted != "  " && index(wanted, " " name " ") == 0) next
-            if ($3 == "not yet") { print name, "not yet"; next }
+            # Several rows can have the same name.
+            id = name "-" NR
+            if ($3 == "not yet") { print id, "not yet"; next }
             split(quoted($3, 1), test, "[/ ]")
-            print name, test[1], test[2], test[3], quoted($4, 1), quoted($4, 2), quoted($4, 3)
+            print id, test[1], test[2], test[3], quoted($4, 1), quoted($4, 2), quoted($4, 3)
         }' "$table"
+}
+
+# The seed is copied and not shared, so that no changed program ends up in it.
+seed_build() {
+    [[ -n ${CONTRACT_RED_SEED-} && ! -d $CARGO_TARGET_DIR ]] || return 0
+    mkdir -p "$CARGO_TARGET_DIR/debug"
+    cp -a "$CONTRACT_RED_SEED"/debug/{.fingerprint,build,deps} "$CARGO_TARGET_DIR/debug"
+    # A new copy of the tree is newer than the seed, so its crates are built again.
+    rm -rf "$tree"
 }
 
 # Updates the copy. Unchanged files keep their modification time, so that they are not built again.
@@ -84,88 +133,165 @@ copy_tree() {
     done < <(cd "$tree" && find . -type f -print0)
 }
 
-# Checks that the row's test passes in the unchanged copy.
-check_green() {
-    local name package target test _rest
-    IFS=$'\t' read -r name package target test _rest <<<"$1"
-    if [[ $package == 'not yet' ]]; then
-        return 0
+# Builds the tests of the rows, and lists the rows that have a switch in $log/switched. If the
+# compiler rejects a file, its switches are left out.
+build_with_switches() {
+    local candidates=("$@") remaining row file
+    while true; do
+        printf '%s\n' ${candidates[@]+"${candidates[@]}"} | add_switches >"$log/switched"
+        if build "$@" 2>"$log/build"; then
+            return
+        fi
+        if [[ ${#candidates[@]} -eq 0 ]]; then
+            cat "$log/build" >&2
+            echo "the tests can't be built without a change" >&2
+            exit 1
+        fi
+        remaining=()
+        for row in "${candidates[@]}"; do
+            IFS=$'\t' read -r _ _ _ _ file _ <<<"$row"
+            grep -q "^$file:[0-9:]* error" "$log/build" || remaining+=("$row")
+        done
+        [[ ${#remaining[@]} -lt ${#candidates[@]} ]] || remaining=()
+        grep -E '(^| )error' "$log/build" >&2 || true
+        echo "building again, with switches for at most ${#remaining[@]} rows" >&2
+        candidates=(${remaining[@]+"${remaining[@]}"})
+    done
+}
+
+# Reads rows, and gives a switch to each function that one of them changes. Earlier switches are
+# removed. Prints the ids of the rows that got one. Functions are found by rustfmt's indentation.
+add_switches() {
+    (cd "$originals" && find . -type f -printf '%P\n') >"$log/files"
+    # shellcheck disable=SC2016 # The variables are those of Perl.
+    perl -e '
+        my ($originals, $tree, $files) = @ARGV;
+        sub text { open my $in, "<", $_[0] or die "$_[0]: $!"; local $/; <$in> }
+        my %changes;
+        while (<STDIN>) {
+            chomp;
+            my ($id, undef, undef, undef, $file, $old, $new) = split /\t/;
+            push @{$changes{$file}}, [$id, $old, $new] if $file =~ /\.rs$/;
+        }
+        sub with_switches {
+            my ($file, $head, $body) = @_;
+            # The two bodies could have different types.
+            return "$head$body" if $head =~ /->.*\bimpl\b/s;
+            my $branches = "";
+            for (@{$changes{$file}}) {
+                my ($id, $old, $new) = @$_;
+                (my $changed = $body) =~ s/\Q$old\E/$new/ or next;
+                $branches .= qq[if {
+                    static IS_ON: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| {
+                        std::env::current_exe().unwrap().iter().any(|folder| folder == "$id")
+                    });
+                    *IS_ON
+                } {\n$changed} else ];
+                print "$id\n";
+            }
+            return "$head$body" unless $branches;
+            $head =~ s/\bconst fn\b/fn/;
+            return "$head$branches\{\n$body}\n";
+        }
+        for my $file (split /\n/, text($files)) {
+            my $text = text("$originals/$file");
+            $text =~ s/^(( *)(?:pub\b[^\n]*? )?(?:const |async )*fn (?:(?![;}]\n).)*?\{\n)(.*?)(?=^\2\})/
+                with_switches($file, "$1", "$3")/gmse;
+            next if $text eq text("$tree/$file");
+            open my $out, ">", "$tree/$file" or die "$file: $!";
+            print $out $text;
+        }' "$originals" "$tree" "$log/files"
+}
+
+has_switch() {
+    grep -qx "${1%%$'\t'*}" "$log/switched"
+}
+
+# Checks that the row's test passes without the change, and that it fails with its switch on.
+check_without_build() {
+    local id test start=$SECONDS
+    IFS=$'\t' read -r id _ _ test _ <<<"$1"
+    run "$1" "green-$id" "$patience" "$log/$id.green" || true
+    if ! said "$test" ok "$log/$id.green"; then
+        reject "$id" "broken: $test fails without a change, see $log/$id.green"
+        return
     fi
-    if ! build "$package" "$target" >"$log/$name.green" 2>&1; then
-        say "$name" "broken: $package/$target can't be built, see $log/$name.green"
-        return 1
-    fi
-    run "$package" "$target" "$test" "$log/$name.green" || true
-    if ! said "$test" ok "$log/$name.green"; then
-        say "$name" "broken: $test fails without a change, see $log/$name.green"
-        return 1
+    # With the change, a test that takes so much longer than now counts as one that does not end.
+    echo $((60 + 3 * (SECONDS - start))) >"$log/$id.patience"
+    if has_switch "$1"; then
+        check_red "$1"
     fi
 }
 
-# Checks that the row's test fails when its promise is broken.
-check_red() {
-    local name package target test file old new
-    IFS=$'\t' read -r name package target test file old new <<<"$1"
-    if [[ $package == 'not yet' ]]; then
-        say "$name" 'not yet'
-        return 0
+# Makes the row's change in its file, and checks that the test fails.
+check_with_build() {
+    local id file
+    IFS=$'\t' read -r id _ _ _ file _ <<<"$1"
+    # Otherwise the test has failed without the change.
+    [[ -e $log/$id.patience ]] || return 0
+    cp "$tree/$file" "$place/before"
+    changed_file "$1" "$originals" >"$tree/$file"
+    if build "$1" 2>"$log/$id.red"; then
+        check_red "$1"
+    else
+        reject "$id" "broken: can't be built with the change, see $log/$id.red"
     fi
-    local original="$log/$name.original"
-    cp "$tree/$file" "$original"
-    if ! replace_once "$tree/$file" "$old" "$new"; then
-        say "$name" "broken: the old text is not in $file exactly once"
-        return 1
-    fi
-    local outcome=0
-    judge_changed "$name" "$package" "$target" "$test" || outcome=1
     # Written again, so that its modification time changes and it is built again.
-    cp "$original" "$tree/$file"
-    return "$outcome"
+    cp "$place/before" "$tree/$file"
 }
 
-judge_changed() {
-    local name=$1 package=$2 target=$3 test=$4
-    if ! build "$package" "$target" >"$log/$name.red" 2>&1; then
-        say "$name" "broken: can't be built with the change, see $log/$name.red"
-        return 1
-    fi
-    local code=0
-    run "$package" "$target" "$test" "$log/$name.red" || code=$?
-    if [[ $code -ne 0 ]] && said "$test" FAILED "$log/$name.red"; then
-        say "$name" "red: $test"
+check_red() {
+    local id test code=0
+    IFS=$'\t' read -r id _ _ test _ <<<"$1"
+    run "$1" "$id" "$(<"$log/$id.patience")" "$log/$id.red" || code=$?
+    if [[ $code -ne 0 ]] && said "$test" FAILED "$log/$id.red"; then
+        say "$id" "red: $test"
     elif [[ $code -eq 124 || $code -eq 137 ]]; then
         # The test waits for what was promised.
-        say "$name" "red: $test does not end"
-    elif [[ $code -eq 0 ]] && said "$test" ok "$log/$name.red"; then
-        say "$name" "GREEN: $test passes in spite of the change"
-        return 1
+        say "$id" "red: $test does not end"
+    elif [[ $code -eq 0 ]] && said "$test" ok "$log/$id.red"; then
+        reject "$id" "GREEN: $test passes in spite of the change"
     else
-        say "$name" "broken: $test did not run, see $log/$name.red"
-        return 1
+        reject "$id" "broken: $test did not run, see $log/$id.red"
     fi
 }
 
-# Builds a test target, and the programs that its tests start.
-build() {
-    local package=$1 target=$2
-    (
-        cd "$tree"
-        if [[ $package == noex || $package == noex-store ]]; then
-            cargo build --quiet --package "$package" --examples || exit 1
-        fi
-        cargo test --quiet --package "$package" "$(selected "$target")" --no-run
+# Builds the test targets of the rows, and the examples that their tests start. Links each target
+# as $programs/PACKAGE.TARGET. With `--workspace`, all targets share one set of features.
+build() (
+    cd "$tree"
+    local cargo=(--workspace --quiet '--message-format=json-render-diagnostics,json-diagnostic-short')
+    local selected folder kind name program
+    mapfile -t selected < <(
+        printf '%s\n' "$@" | cut -f3 | sort -u | sed 's/^/--test=/; s/^--test=lib$/--lib/'
     )
-}
+    cargo test "${cargo[@]}" --no-run "${selected[@]}" >"$log/artifacts" || exit 1
+    if grep -Eqx 'noex|noex-store' < <(printf '%s\n' "$@" | cut -f2); then
+        cargo build "${cargo[@]}" --examples >/dev/null || exit 1
+    fi
+    local artifact='.*"manifest_path":"([^"]*)/Cargo.toml","target":\{"kind":\["(lib|test)"\]'
+    artifact+='[^}]*"name":"([^"]*)".*"executable":"([^"]*)".*'
+    while IFS=$'\t' read -r folder kind name program; do
+        [[ $folder -ef $tree ]] && folder=noex
+        [[ $kind == lib ]] && name=lib
+        ln -sf "$program" "$programs/${folder##*/}.$name"
+    done < <(sed -En "s#$artifact#\1\t\2\t\3\t\4#p" "$log/artifacts")
+)
 
-# Runs a test. Its output goes to one file, the output of cargo to another.
-run() {
-    local package=$1 target=$2 test=$3 output=$4
-    (
-        cd "$tree"
-        timeout --kill-after=10 "$patience" \
-            cargo test --package "$package" "$(selected "$target")" -- --include-ignored "$test"
-    ) >"$output" 2>"$output.cargo"
-}
+# Runs the row's test as cargo does, but from links in a folder with the given name. The test finds
+# the examples next to itself.
+run() (
+    local folder=$programs/$2 limit=$3 output=$4 package target test
+    IFS=$'\t' read -r _ package target test _ <<<"$1"
+    trap 'rm -rf "$folder"' EXIT
+    mkdir -p "$folder/deps"
+    ln -L "$programs/$package.$target" "$folder/deps/$target"
+    cp -al "$CARGO_TARGET_DIR/debug/examples" "$folder"
+    cd "$tree"
+    [[ $package == noex ]] || cd "$package" || exit 1
+    CARGO_MANIFEST_DIR=$PWD timeout --kill-after=10 "$limit" \
+        "$folder/deps/$target" --include-ignored "$test" </dev/null >"$output" 2>"$output.stderr"
+)
 
 # Whether the test had this outcome.
 said() {
@@ -173,30 +299,23 @@ said() {
     grep -Eq "^test ([a-z0-9_]+::)*$test \.\.\. $outcome\$" "$output"
 }
 
-# Prints the argument that selects a target for cargo.
-selected() {
-    if [[ $1 == lib ]]; then
-        echo --lib
-    else
-        echo "--test=$1"
-    fi
-}
-
-# Replaces `old` with `new`. `old` must be in the file exactly once.
-replace_once() {
-    local file=$1 old=$2 new=$3 text
-    # The extra `x` protects line ends at the end of the file, which `$(…)` would remove.
-    text=$(cat "$file" && echo x)
-    text=${text%x}
-    local before=${text%%"$old"*} behind=${text#*"$old"}
-    if [[ -z $old || $before == "$text" || $behind == *"$old"* ]]; then
-        return 1
-    fi
-    printf '%s' "$before$new$behind" >"$file"
+# Prints the row's file with the change. The old text must be in the file exactly once.
+changed_file() {
+    local folder=${2-$tree} file old new
+    IFS=$'\t' read -r _ _ _ _ file old new <<<"$1"
+    OLD=$old NEW=$new perl -0777 -ne '
+        exit 1 unless length $ENV{OLD} && s/\Q$ENV{OLD}\E/$ENV{NEW}/g == 1;
+        print' <"$folder/$file"
 }
 
 say() {
-    printf '%s  %s\n' "$1" "$2"
+    echo "$1 $2" >>"$log/results"
+    printf '%s  %s\n' "${1%-*}" "$2"
+}
+
+reject() {
+    echo "${1%-*}" >>"$log/failed"
+    say "$1" "$2"
 }
 
 main "$@"
