@@ -2,7 +2,12 @@
 # Follows README.md as a new user does: runs its first command, checks the pages of the cluster, and
 # builds its smallest program. The commands are read from README.md. They run in a copy of the
 # repository, with an empty build folder, and with only Rust and a C compiler in PATH.
+#
+# usage: scripts/first_run.sh [FOLDER]
+#
+# At the end, the build folder replaces FOLDER, so that other builds can use its dependencies.
 set -euo pipefail
+keep=${1:+$(realpath -m "$1")}
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 work=$(mktemp -d)
@@ -86,6 +91,13 @@ cd "$work"
 cd hello
 block toml | grep -v '^\[dependencies\]' >>Cargo.toml
 block rust >src/main.rs
-output=$("${as_user[@]}" cargo run --quiet)
+# It shares many dependencies with the first command, which has built them without debug information.
+output=$("${as_user[@]}" "CARGO_TARGET_DIR=$work/noex/target" CARGO_PROFILE_DEV_DEBUG=false \
+    cargo run --quiet)
 printf '%4ss  %s\n' "$SECONDS" "$output"
 [[ $output == 42 ]] || fail 'the smallest program must print 42'
+
+if [[ -n $keep ]]; then
+    [[ ! -e $keep/CACHEDIR.TAG ]] || rm -r "$keep"
+    mv --no-target-directory "$work/noex/target" "$keep"
+fi
