@@ -84,17 +84,22 @@ fn split_port(authority: &str) -> Option<(&str, Option<u16>)> {
         "" => None,
         _ => Some(port.strip_prefix(':')?.parse().ok()?),
     };
-    let is_allowed = |it: char| it.is_ascii_alphanumeric() || ".-_:%".contains(it);
-    (!host.is_empty() && host.chars().all(is_allowed)).then_some((host, port))
+    let is_allowed = |symbol: char| symbol.is_ascii_alphanumeric() || ".-_:%".contains(symbol);
+    if host.is_empty() || !host.chars().all(is_allowed) {
+        return None;
+    }
+    Some((host, port))
 }
 
 /// Returns the path in `rest`. The URL of a page can be pasted, so its fragment is ignored.
 fn prefix(rest: &str) -> Option<String> {
     let (path, fragment) = rest.split_once('#').unwrap_or((rest, ""));
-    let view = fragment.split_once('?').map_or(fragment, |it| it.0);
-    // Such an `@` ends a password, a part of which has been taken for the host.
-    let is_valid = !path.contains(['@', '?']) && !view.contains('@');
-    is_valid.then(|| utf8_percent_encode(path.trim_end_matches('/'), NOT_IN_PATH).to_string())
+    let (view, _query) = fragment.split_once('?').unwrap_or((fragment, ""));
+    // An `@` here ends a password that contains `/` or `#`, so the parsed host is part of it.
+    if path.contains(['@', '?']) || view.contains('@') {
+        return None;
+    }
+    Some(utf8_percent_encode(path.trim_end_matches('/'), NOT_IN_PATH).to_string())
 }
 
 fn credentials(user: &str) -> String {

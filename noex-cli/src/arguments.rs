@@ -83,7 +83,9 @@ pub(crate) fn parse(arguments: &[OsString]) -> Result<Task, String> {
         Ok(matches) => return task(&matches),
         Err(error) => error,
     };
-    let wants_help = arguments.iter().any(|it| it == "-h" || it == "--help");
+    let wants_help = arguments
+        .iter()
+        .any(|argument| argument == "-h" || argument == "--help");
     match (error.kind(), error.get(ContextKind::Usage)) {
         _ if !error.use_stderr() => Ok(Task::Print(error.to_string())),
         _ if wants_help => Ok(Task::Print(command().render_help().to_string())),

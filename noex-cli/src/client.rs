@@ -67,7 +67,8 @@ impl Client {
         route: &str,
         token: Option<&str>,
     ) -> Result<T, FetchError> {
-        let (request, shown) = (self.request(route, token), self.address.to_string());
+        let request = self.request(route, token);
+        let shown = self.address.to_string();
         let response = match http::exchange(&self.address, self.tls.as_ref(), &request) {
             Ok(response) => response,
             Err(error) if error.get_ref().is_some_and(|it| it.is::<rustls::Error>()) => {

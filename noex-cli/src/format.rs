@@ -3,12 +3,16 @@
 use crate::moment::{Format, Level, Moment, Problem};
 
 pub(crate) fn summary(moment: &Moment) -> String {
-    let count = |state| moment.nodes.iter().filter(|it| it.state == state).count();
-    let (up, all, figures) = (
-        count("up"),
-        moment.nodes.len() - count("left"),
-        &moment.figures,
-    );
+    let count = |state| {
+        moment
+            .nodes
+            .iter()
+            .filter(|node| node.state == state)
+            .count()
+    };
+    let up = count("up");
+    let all = moment.nodes.len() - count("left");
+    let figures = &moment.figures;
     format!(
         "{up} of {all} nodes up · {} processes · {:.0} messages/s · {:.1} failed calls/s",
         figures.processes, figures.message_rate, figures.failure_rate
@@ -22,20 +26,28 @@ pub(crate) fn problem(problem: &Problem) -> String {
         Level::Warning => '▲',
         Level::Failure => '■',
     };
-    let node = problem
-        .node
-        .as_ref()
-        .map(|it| format!(" ({it})"))
-        .unwrap_or_default();
+    let node = match &problem.node {
+        Some(node) => format!(" ({node})"),
+        None => String::new(),
+    };
     format!("{mark} {}{node}: {}", problem.title, problem.text).replace('\n', " ")
 }
 
 pub(crate) fn formats(formats: &[Format]) -> String {
-    let texts = formats.iter().map(|it| match it.writes == it.format {
-        true => format!("{} {}", it.kind, it.format),
-        false => format!("{} {} (writes {})", it.kind, it.format, it.writes),
-    });
-    Vec::from_iter(texts).join(", ")
+    let mut texts = Vec::new();
+    for Format {
+        kind,
+        format,
+        writes,
+    } in formats
+    {
+        if writes == format {
+            texts.push(format!("{kind} {format}"));
+        } else {
+            texts.push(format!("{kind} {format} (writes {writes})"));
+        }
+    }
+    texts.join(", ")
 }
 
 pub(crate) fn bytes(bytes: u64) -> String {

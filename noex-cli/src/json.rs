@@ -15,11 +15,14 @@ use crate::text::is_harmful;
 
 /// Converts the bytes of a key or a state.
 pub(crate) fn of(bytes: &[u8]) -> Value {
-    // The decoder ignores what follows a value. Nothing does if the value needs the last byte.
-    let is_cut = |(_, rest): (_, &[u8])| decode_value::<IgnoredAny>(rest).is_err();
-    match decode_value(bytes) {
-        Ok(Json(value)) if bytes.split_last().is_some_and(is_cut) => value,
-        Ok(_) | Err(_) => tagged("$invalid", hex(bytes)),
+    let invalid = || tagged("$invalid", hex(bytes));
+    let Ok(Json(value)) = decode_value(bytes) else {
+        return invalid();
+    };
+    // The decoder ignores bytes after a value. There are none if it fails without the last byte.
+    match bytes.split_last() {
+        Some((_last, rest)) if decode_value::<IgnoredAny>(rest).is_err() => value,
+        Some(_) | None => invalid(),
     }
 }
 
@@ -76,8 +79,11 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Value, A::Error> {
-        let elements = std::iter::from_fn(|| list.next_element().transpose());
-        elements.map(|it| it.map(|Json(it)| it)).collect()
+        let mut elements = Vec::new();
+        while let Some(Json(element)) = list.next_element()? {
+            elements.push(element);
+        }
+        Ok(Value::Array(elements))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
@@ -91,7 +97,7 @@ impl<'de> Visitor<'de> for AnyValue {
 
 /// Returns an object, unless that would lose an entry or the type of a key, or look like a tag.
 fn object(entries: Vec<(Value, Value)>) -> Value {
-    let names: BTreeSet<&str> = entries.iter().filter_map(|it| it.0.as_str()).collect();
+    let names: BTreeSet<&str> = entries.iter().filter_map(|(key, _)| key.as_str()).collect();
     let is_like_tag = names.len() == 1 && names.iter().all(|name| name.starts_with('$'));
     if names.len() < entries.len() || is_like_tag {
         let pair = |(key, value)| Value::Array(vec![key, value]);
@@ -102,8 +108,10 @@ fn object(entries: Vec<(Value, Value)>) -> Value {
 }
 
 fn float(value: f64) -> Value {
-    let other = || tagged("$float", value.to_string().into());
-    Number::from_f64(value).map_or_else(other, Value::Number)
+    match Number::from_f64(value) {
+        Some(number) => Value::Number(number),
+        None => tagged("$float", value.to_string().into()),
+    }
 }
 
 fn hex(bytes: &[u8]) -> Value {
@@ -124,7 +132,7 @@ impl Formatter for Harmless {
     where
         W: ?Sized + Write,
     {
-        while let Some((at, found)) = text.char_indices().find(|it| is_harmful(it.1)) {
+        while let Some((at, found)) = text.char_indices().find(|&(_, symbol)| is_harmful(symbol)) {
             write!(out, "{}\\u{:04x}", &text[..at], u32::from(found))?;
             text = &text[at + found.len_utf8()..];
         }

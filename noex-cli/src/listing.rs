@@ -42,31 +42,45 @@ pub(crate) enum Link {
     Process(String),
 }
 
-/// A sort order for processes: its name, and a function that returns the sort key.
-pub(crate) type Order = (&'static str, fn(&Process) -> f64);
+/// A sort order for processes. The process with the greatest key comes first.
+#[derive(Clone, Copy)]
+pub(crate) struct Order {
+    pub(crate) name: &'static str,
+    key: fn(&Process) -> f64,
+}
 
 pub(crate) const ORDERS: [Order; 4] = [
-    ("mailbox", |it| it.mailbox as f64),
-    ("rate", |it| it.rate),
-    ("memory", |it| it.memory as f64),
-    ("age", |it| it.age as f64),
+    Order {
+        name: "mailbox",
+        key: |process| process.mailbox as f64,
+    },
+    Order {
+        name: "rate",
+        key: |process| process.rate,
+    },
+    Order {
+        name: "memory",
+        key: |process| process.memory as f64,
+    },
+    Order {
+        name: "age",
+        key: |process| process.age as f64,
+    },
 ];
 
 impl Listing {
     pub(crate) fn nodes(moment: &Moment) -> Self {
         let rows = moment.nodes.iter().map(|node| {
-            let figures = node.figures.as_ref().map(|it| {
+            let figures = node.figures.as_ref().map(|figures| {
                 [
-                    format!("{:.0}", it.message_rate),
-                    format!("{:.0} %", it.cpu_percent),
-                    bytes(it.memory_bytes),
+                    format!("{:.0}", figures.message_rate),
+                    format!("{:.0} %", figures.cpu_percent),
+                    bytes(figures.memory_bytes),
                 ]
             });
             let [rate, cpu, memory] = figures.unwrap_or_default();
-            let (since, reason) = (
-                span(moment.time.saturating_sub(node.since)),
-                node.reason.clone().unwrap_or_default(),
-            );
+            let since = span(moment.time.saturating_sub(node.since));
+            let reason = node.reason.clone().unwrap_or_default();
             Row {
                 cells: vec![
                     node.id.clone(),
@@ -103,17 +117,18 @@ impl Listing {
 
     /// Lists the versions of the nodes that are up.
     pub(crate) fn versions(moment: &Moment) -> Self {
-        let up = moment.nodes.iter().filter(|it| it.state == "up");
+        let up = moment.nodes.iter().filter(|node| node.state == "up");
         let rows = up.map(|node| {
-            let versions = node.versions.as_ref();
-            let cells = [
-                Some(node.name.clone()),
-                versions.map(|it| it.noex.clone()),
-                versions.and_then(|it| it.program.clone()),
-                versions.map(|it| formats(&it.formats)),
-            ];
-            let cells = cells.map(|it| it.unwrap_or_else(|| "unknown".to_owned()));
-            Row::of(None, cells.into())
+            let unknown = || "unknown".to_owned();
+            let [noex, program, formats] = match &node.versions {
+                Some(versions) => [
+                    versions.noex.clone(),
+                    versions.program.clone().unwrap_or_else(unknown),
+                    formats(&versions.formats),
+                ],
+                None => [unknown(), unknown(), unknown()],
+            };
+            Row::of(None, vec![node.name.clone(), noex, program, formats])
         });
         Self {
             titles: &["NODE", "NOEX", "PROGRAM", "FORMATS"],
@@ -121,26 +136,28 @@ impl Listing {
         }
     }
 
-    pub(crate) fn processes(moment: &Moment, only: Option<&str>, (_, value): Order) -> Self {
-        let all = lists(moment, only)
-            .flat_map(|(node, it)| it.processes.iter().map(move |it| (node, it)));
-        let mut all: Vec<_> = all.collect();
+    pub(crate) fn processes(moment: &Moment, only: Option<&str>, order: Order) -> Self {
+        let mut all = Vec::new();
+        for (node, lists) in lists(moment, only) {
+            for process in &lists.processes {
+                all.push((node, process));
+            }
+        }
         all.sort_by(|(_, a), (_, b)| {
-            value(b)
-                .total_cmp(&value(a))
-                .then(b.rate.total_cmp(&a.rate))
+            let by_key = (order.key)(b).total_cmp(&(order.key)(a));
+            by_key.then(b.rate.total_cmp(&a.rate))
         });
-        let rows = all.into_iter().take(PROCESSES_MAX).map(|(node, it)| {
+        let rows = all.into_iter().take(PROCESSES_MAX).map(|(node, process)| {
             let cells = vec![
-                it.label().to_owned(),
+                process.label().to_owned(),
                 node.name.clone(),
-                it.mailbox.to_string(),
-                format!("{:.0}", it.rate),
-                bytes(it.memory),
-                span(it.age),
-                it.server.clone().unwrap_or_default(),
+                process.mailbox.to_string(),
+                format!("{:.0}", process.rate),
+                bytes(process.memory),
+                span(process.age),
+                process.server.clone().unwrap_or_default(),
             ];
-            Row::of(Some(it), cells)
+            Row::of(Some(process), cells)
         });
         Self {
             titles: &[
@@ -157,16 +174,19 @@ impl Listing {
             rows.extend(lists.tree.iter().map(|branch| {
                 let process = branch.process.as_ref();
                 let name = branch.id.as_deref().or_else(|| process.map(Process::label));
-                let children = branch
-                    .children
-                    .map(|it| format!(" ({it})"))
-                    .unwrap_or_default();
+                let children = match branch.children {
+                    Some(count) => format!(" ({count})"),
+                    None => String::new(),
+                };
                 let indent = "│ ".repeat(usize::from(branch.depth) + 1);
-                let kind = process.map_or(&branch.state, |it| &it.server);
+                let (kind, mailbox) = match process {
+                    Some(process) => (&process.server, process.mailbox.to_string()),
+                    None => (&branch.state, String::new()),
+                };
                 let cells = vec![
                     [&indent, name.unwrap_or_default(), &children].concat(),
                     kind.clone().unwrap_or_default(),
-                    process.map(|it| it.mailbox.to_string()).unwrap_or_default(),
+                    mailbox,
                     branch.restarts.count.to_string(),
                     branch.restarts.reason.clone(),
                 ];
@@ -200,7 +220,7 @@ impl Listing {
         let lines: Vec<Vec<&str>> = [self.titles.to_vec()].into_iter().chain(rows).collect();
         let widths = (0..self.titles.len()).map(|column| {
             let cells = lines.iter().filter_map(|cells| cells.get(column));
-            let width = cells.map(|it| it.chars().count()).max().unwrap_or(0);
+            let width = cells.map(|cell| cell.chars().count()).max().unwrap_or(0);
             match self.titles[column] {
                 // Two versions often differ only at their end.
                 "PROGRAM" => width,
@@ -227,9 +247,9 @@ impl Row {
         Self {
             cells,
             level: process
-                .and_then(|it| it.trouble.as_ref())
+                .and_then(|process| process.trouble.as_ref())
                 .map(|_| Level::Warning),
-            link: process.map(|it| Link::Process(it.pid.clone())),
+            link: process.map(|process| Link::Process(process.pid.clone())),
         }
     }
 
@@ -245,7 +265,7 @@ fn lists<'a>(
     let nodes = moment
         .nodes
         .iter()
-        .filter(move |it| only.is_none_or(|id| it.id == id));
+        .filter(move |node| only.is_none_or(|id| node.id == id));
     nodes.filter_map(|node| Some((node, node.lists.as_ref()?)))
 }
 
@@ -265,12 +285,9 @@ fn facts(inspection: &Inspection) -> Vec<Row> {
         ),
         Row::fact("age", &span(process.age)),
     ];
-    rows.extend(
-        inspection
-            .called_nodes
-            .iter()
-            .map(|it| Row::fact("waits for", it)),
-    );
+    for node in &inspection.called_nodes {
+        rows.push(Row::fact("waits for", node));
+    }
     for (relation, relatives) in [
         ("waits for", &inspection.called),
         ("linked to", &inspection.links),
@@ -282,25 +299,23 @@ fn facts(inspection: &Inspection) -> Vec<Row> {
             ..Row::fact(relation, name.as_ref().unwrap_or(pid))
         }));
         let more = relatives.total.saturating_sub(relatives.first.len());
-        rows.extend((more > 0).then(|| Row::fact("", &format!("and {more} more"))));
+        if more > 0 {
+            rows.push(Row::fact("", &format!("and {more} more")));
+        }
     }
     let missing = if inspection.is_busy {
         "too busy to show it"
     } else {
         "not shown"
     };
-    let state = inspection
-        .state
-        .as_deref()
-        .unwrap_or(missing)
-        .lines()
-        .enumerate();
-    rows.extend(state.map(|(index, line)| Row::fact(if index == 0 { "state" } else { "" }, line)));
-    rows.extend(inspection.messages.iter().map(|it| {
-        Row::fact(
-            "traced",
-            &format!("{} {}", it.kind, it.name.as_deref().unwrap_or_default()),
-        )
-    }));
+    let state = inspection.state.as_deref().unwrap_or(missing);
+    for (index, line) in state.lines().enumerate() {
+        let title = if index == 0 { "state" } else { "" };
+        rows.push(Row::fact(title, line));
+    }
+    for message in &inspection.messages {
+        let name = message.name.as_deref().unwrap_or_default();
+        rows.push(Row::fact("traced", &format!("{} {name}", message.kind)));
+    }
     rows
 }

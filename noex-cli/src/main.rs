@@ -62,9 +62,11 @@ fn run() -> Result<ExitCode, Box<dyn Error>> {
             one,
             verdict,
         } => return messages::settle(&store, &kind, one, verdict),
-        Task::Copy { from, to } => store::run(async |it| noex_store::copy(&from, &to, it).await)?,
+        Task::Copy { from, to } => {
+            store::run(async |report| noex_store::copy(&from, &to, report).await)?;
+        }
         Task::Backup { from, to } => {
-            store::run(async |it| noex_store::backup(&from, &to, it).await)?;
+            store::run(async |report| noex_store::backup(&from, &to, report).await)?;
         }
     }
     Ok(ExitCode::SUCCESS)

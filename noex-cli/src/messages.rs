@@ -24,18 +24,22 @@ pub(crate) fn parked(store: &str, kind: Option<&str>) -> Outcome<ExitCode> {
     run(store, missing, async |rows, out| {
         // A time of 0 leaves out the timers that have not failed.
         let mut kinds = rows.auxiliary().backlog(0).await?;
-        kinds.retain(|it| kind.is_none_or(|wanted| *wanted == *it.kind));
-        for backlog in kinds.iter().filter(|it| it.parked > 0) {
+        kinds.retain(|backlog| kind.is_none_or(|wanted| *wanted == *backlog.kind));
+        for backlog in kinds.iter().filter(|backlog| backlog.parked > 0) {
             let mut pages = ParkedPages::new(&backlog.kind, None);
             while let Some(page) = pages.next(rows.auxiliary()).await? {
-                let mut lines = page.iter().map(|(to, it)| Line::new(&to.key, it));
-                lines.try_for_each(|line| out.write(&line))?;
+                for (receiver, message) in &page {
+                    out.write(&Line::new(&receiver.key, message))?;
+                }
             }
         }
-        let Some(kind) = kind.filter(|_| kinds.is_empty()) else {
-            return Ok(true);
-        };
-        Ok(rows.kinds_with_states().await?.iter().any(|it| it == kind))
+        match kind {
+            Some(kind) if kinds.is_empty() => {
+                let with_states = rows.kinds_with_states().await?;
+                Ok(with_states.iter().any(|stored| stored == kind))
+            }
+            Some(_) | None => Ok(true),
+        }
     })
 }
 
@@ -128,8 +132,8 @@ impl<'a> Line<'a> {
             id: MessageRef(receiver.key.clone(), message.id.clone()).to_string(),
             source: match MessageSource::of_lane(&message.id.lane) {
                 MessageSource::Timer(name) => json!({ "timer": name }),
-                MessageSource::Sender(it) => {
-                    json!({ "sender": { "kind": it.kind, "key": json::of(&it.key.0) } })
+                MessageSource::Sender(sender) => {
+                    json!({ "sender": { "kind": sender.kind, "key": json::of(&sender.key.0) } })
                 }
                 _of_a_later_release => json!({}),
             },

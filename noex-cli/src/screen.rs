@@ -59,11 +59,12 @@ impl Screen {
     }
 
     pub(crate) fn handle_key(&mut self, key: Key) {
-        let (before, row) = (self.query.clone(), self.row());
+        let before = self.query.clone();
+        let row = self.row();
         match key {
             Key::Char('1') => self.query = Query::default(),
-            Key::Char('2') => (self.query.page, self.query.pid) = (Page::Processes, None),
-            Key::Char('3') => (self.query.page, self.query.pid) = (Page::Tree, None),
+            Key::Char('2') => self.open(Page::Processes),
+            Key::Char('3') => self.open(Page::Tree),
             Key::Char('s') => self.order = (self.order + 1) % ORDERS.len(),
             Key::Down | Key::Char('j') => self.cursor.select(Some(row + 1)),
             Key::Up | Key::Char('k') => self.cursor.select(Some(row.saturating_sub(1))),
@@ -71,7 +72,8 @@ impl Screen {
             Key::PageUp => self.cursor.select(Some(row.saturating_sub(PAGE_ROWS))),
             Key::Char('\n') => match self.link() {
                 Some(Link::Node(id)) => {
-                    (self.query.page, self.query.node) = (Page::Processes, Some(id));
+                    self.query.page = Page::Processes;
+                    self.query.node = Some(id);
                 }
                 Some(Link::Process(pid)) => self.query.pid = Some(pid),
                 None => {}
@@ -81,7 +83,8 @@ impl Screen {
             _ => {}
         }
         if self.query != before {
-            (self.cursor, self.lookup) = Default::default();
+            self.cursor = ListState::default();
+            self.lookup = None;
         }
     }
 
@@ -89,7 +92,11 @@ impl Screen {
     pub(crate) fn handle_answer(&mut self, answer: Answer) {
         let link = self.link();
         match answer {
-            Ok((moment, lookup)) => (self.moment, self.lookup, self.error) = (moment, lookup, None),
+            Ok((moment, lookup)) => {
+                self.moment = moment;
+                self.lookup = lookup;
+                self.error = None;
+            }
             Err(error) => self.error = Some(error),
         }
         // Keep the same node or process selected when the rows are reordered, unless the cursor is
@@ -97,7 +104,7 @@ impl Screen {
         if self.row() > 0
             && link.is_some()
             && link != self.link()
-            && let Some(row) = self.listing().rows.iter().position(|it| it.link == link)
+            && let Some(row) = self.listing().rows.iter().position(|row| row.link == link)
         {
             self.cursor.select(Some(row));
         }
@@ -132,13 +139,18 @@ impl Screen {
         frame.render_stateful_widget(list, middle, &mut self.cursor);
 
         let sort = match (self.query.page, &self.query.pid) {
-            (Page::Processes, None) => format!("s sort: {} · ", ORDERS[self.order].0),
+            (Page::Processes, None) => format!("s sort: {} · ", ORDERS[self.order].name),
             _ => String::new(),
         };
         frame.render_widget(
             format!("↑↓ move · Enter open · Esc back · {sort}q quit").dim(),
             bottom,
         );
+    }
+
+    fn open(&mut self, page: Page) {
+        self.query.page = page;
+        self.query.pid = None;
     }
 
     fn tabs(&self) -> Line<'static> {
@@ -169,12 +181,18 @@ impl Screen {
         if problems.is_empty() {
             return vec!["✓ Everything is running".green().into()];
         }
-        let lines = problems
-            .iter()
-            .map(|it| Line::styled(format::problem(it), style(Some(it.level))));
+        let mut lines = Vec::new();
+        for problem in problems.iter().take(PROBLEMS_MAX) {
+            lines.push(Line::styled(
+                format::problem(problem),
+                style(Some(problem.level)),
+            ));
+        }
         let more = problems.len().saturating_sub(PROBLEMS_MAX);
-        let more = (more > 0).then(|| format!("  and {more} more; see `noex status`").into());
-        lines.take(PROBLEMS_MAX).chain(more).collect()
+        if more > 0 {
+            lines.push(format!("  and {more} more; see `noex status`").into());
+        }
+        lines
     }
 
     fn listing(&self) -> Listing {

@@ -33,7 +33,10 @@ pub(crate) fn show(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
                 key: json::of(&key.key.0),
             },
         };
-        let details = details.as_ref().ok().map(|it| Tail::new(&key, it));
+        let details = details
+            .as_ref()
+            .ok()
+            .map(|details| Tail::new(&key, details));
         out.write(&Line { state, details })?;
         Ok(true)
     })
@@ -54,8 +57,9 @@ pub(crate) fn log(store: &str, kind: &str, key: &str) -> Outcome<ExitCode> {
             && let Some((last, _)) = page.entries.last()
         {
             reads[0].from = LogPosition::After(*last);
-            let mut entries = page.entries.iter().map(|it| Entry::new(it.0, &it.1));
-            entries.try_for_each(|entry| out.write(&entry))?;
+            for (number, data) in &page.entries {
+                out.write(&Entry::new(*number, data))?;
+            }
         }
         Ok(true)
     })
@@ -67,13 +71,13 @@ async fn locate(rows: &dyn Rows, kind: &str, text: &str) -> Outcome<Option<(Key,
     if let Some(row) = find(rows, kind, text).await? {
         return Ok(Some((row.key.clone(), Some(row))));
     }
-    for bytes in readings(text).flat_map(|it| encode_value(&it)) {
+    for bytes in readings(text).flat_map(|reading| encode_value(&reading)) {
         let key = Key {
             kind: kind.into(),
             key: bytes[..].into(),
         };
         let details = Details::read(rows.auxiliary(), &key, None).await;
-        if details.is_ok_and(|it| !it.is_empty()) {
+        if details.is_ok_and(|details| !details.is_empty()) {
             return Ok(Some((key, None)));
         }
     }
@@ -113,14 +117,19 @@ impl<'a> Tail<'a> {
             view, log, waiting, ..
         } = details;
         let parse = |text: &str| serde_json::from_str(text).unwrap_or_else(|_too_deep| text.into());
-        let newest = Vec::from_iter(log.entries.iter().rev().map(|it| Entry::new(it.0, &it.1)));
-        let log = json!({ "first": log.first, "next": log.next, "newest": newest });
+        let log = if details.has_log() {
+            let entries = log.entries.iter().rev();
+            let newest = Vec::from_iter(entries.map(|(number, data)| Entry::new(*number, data)));
+            Some(json!({ "first": log.first, "next": log.next, "newest": newest }))
+        } else {
+            None
+        };
         Self {
-            view: view.as_ref().map(|it| parse(&it.json)),
-            log: details.has_log().then_some(log),
+            view: view.as_ref().map(|view| parse(&view.json)),
+            log,
             waiting: waiting
                 .iter()
-                .map(|it| messages::Line::new(key, it))
+                .map(|message| messages::Line::new(key, message))
                 .collect(),
             more_waiting: details.has_more_waiting,
         }

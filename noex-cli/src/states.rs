@@ -23,8 +23,9 @@ pub(crate) fn list(store: &str, kind: Option<String>) -> Outcome<ExitCode> {
         for kind in kinds(rows, kind).await? {
             let mut pages = Pages::new(&kind);
             while let Some(page) = pages.next_listed(rows).await? {
-                page.iter()
-                    .try_for_each(|it| out.write(&Line::new(&kind, it)))?;
+                for state in &page {
+                    out.write(&Line::new(&kind, state))?;
+                }
             }
         }
         Ok(is_whole_store || out.has_printed)
@@ -37,8 +38,9 @@ pub(crate) fn show(store: &str, kind: &str) -> Outcome<ExitCode> {
         for kind in kinds(rows, Some(kind.into())).await? {
             let mut pages = Pages::new(&kind);
             while let Some(page) = pages.next(rows).await? {
-                page.iter()
-                    .try_for_each(|row| out.write(&Line::of_row(row)))?;
+                for row in &page {
+                    out.write(&Line::of_row(row))?;
+                }
             }
         }
         Ok(out.has_printed)
@@ -115,7 +117,10 @@ async fn find_key(rows: &dyn Rows, kind: &str, wanted: &Value) -> Outcome<Option
     // JSON does not tell the bytes of every key, such as the width of a float.
     let mut pages = Pages::new(kind);
     while let Some(page) = pages.next_listed(rows).await? {
-        if let Some(state) = page.into_iter().find(|it| json::of(&it.key.0) == *wanted) {
+        if let Some(state) = page
+            .into_iter()
+            .find(|state| json::of(&state.key.0) == *wanted)
+        {
             return read(state.key).await;
         }
     }

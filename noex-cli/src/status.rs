@@ -17,7 +17,10 @@ pub(crate) fn run(
         .fetch::<Option<Moment>>("moment")?
         .ok_or("the node is still starting")?;
     writeln!(stdout(), "{}", render(&moment))?;
-    let has_failure = moment.problems.iter().any(|it| it.level == Level::Failure);
+    let has_failure = moment
+        .problems
+        .iter()
+        .any(|problem| problem.level == Level::Failure);
     Ok(u8::from(has_failure).into())
 }
 

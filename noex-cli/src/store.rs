@@ -18,7 +18,8 @@ pub(crate) fn run(
         let Progress { done, total, .. } = progress;
         let line = done / (total / 10).clamp(1, STATES_PER_LINE_MAX);
         let line = Some((progress.step, line));
-        let is_due = printed.replace(line) != line || done == total;
+        let previous = printed.replace(line);
+        let is_due = previous != line || done == total;
         let text = match progress.step {
             Step::CopyingAuxiliary => {
                 format!("copied {done} rows of receipts, messages, logs and views")

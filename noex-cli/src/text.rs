@@ -12,5 +12,5 @@ pub(crate) fn is_harmful(character: char) -> bool {
 /// Replaces harmful characters with `?`. Keeps `\n`, because states and some errors have several
 /// lines.
 pub(crate) fn harmless(text: &str) -> String {
-    text.replace(|it| it != '\n' && is_harmful(it), "?")
+    text.replace(|character| character != '\n' && is_harmful(character), "?")
 }

@@ -74,16 +74,18 @@ fn read_keys(inputs: &SyncSender<Input>) {
 }
 
 fn poll(client: &Client, queries: &Receiver<Query>, inputs: &SyncSender<Input>) {
-    let (mut query, mut pause) = (Query::default(), FETCH_INTERVAL);
+    let mut query = Query::default();
+    let mut pause = FETCH_INTERVAL;
     loop {
-        let newer = queries
-            .recv_timeout(pause)
-            .into_iter()
-            .chain(queries.try_iter());
-        query = newer.last().unwrap_or(query);
+        if let Ok(newer) = queries.recv_timeout(pause) {
+            query = newer;
+        }
+        while let Ok(newer) = queries.try_recv() {
+            query = newer;
+        }
         let answer = fetch(client, &query);
         pause = match &answer {
-            Ok((_, Some(Lookup::Running(it)))) => Duration::from_millis(it.refresh),
+            Ok((_, Some(Lookup::Running(inspection)))) => Duration::from_millis(inspection.refresh),
             _ => FETCH_INTERVAL,
         };
         if inputs
@@ -101,14 +103,14 @@ fn fetch(client: &Client, query: &Query) -> Answer {
         Page::Processes => "processes",
         Page::Tree => "tree",
     };
-    let node = query
-        .node
-        .as_ref()
-        .map(|it| format!("&node={}", escape(it)));
-    let moment = client.fetch(&format!("moment?view={view}{}", node.unwrap_or_default()))?;
-    let lookup = query
-        .pid
-        .as_ref()
-        .map(|it| client.fetch(&format!("process?pid={}", escape(it))));
-    Ok((moment, lookup.transpose()?))
+    let route = match &query.node {
+        Some(node) => format!("moment?view={view}&node={}", escape(node)),
+        None => format!("moment?view={view}"),
+    };
+    let moment = client.fetch(&route)?;
+    let lookup = match &query.pid {
+        Some(pid) => Some(client.fetch(&format!("process?pid={}", escape(pid)))?),
+        None => None,
+    };
+    Ok((moment, lookup))
 }

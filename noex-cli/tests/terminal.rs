@@ -125,12 +125,14 @@ impl Terminal {
         )
         .unwrap();
         let display = Arc::new((Mutex::new(vt100::Parser::new(24, 80, 0)), Condvar::new()));
-        let (mut output, shared) = (keyboard.try_clone().unwrap(), Arc::clone(&display));
+        let mut output = keyboard.try_clone().unwrap();
+        let shared = Arc::clone(&display);
         std::thread::spawn(move || {
             let mut bytes = [0; 4_096];
+            let (parser, changed) = &*shared;
             while let Ok(len @ 1..) = output.read(&mut bytes) {
-                shared.0.lock().unwrap().process(&bytes[..len]);
-                shared.1.notify_all();
+                parser.lock().unwrap().process(&bytes[..len]);
+                changed.notify_all();
             }
         });
         Self {
@@ -147,17 +149,17 @@ impl Terminal {
         self.wait(|screen| {
             let rows: String = screen
                 .rows(0, 80)
-                .map(|it| it.trim_end().to_owned() + "\n")
+                .map(|row| row.trim_end().to_owned() + "\n")
                 .collect();
-            texts.iter().all(|it| rows.contains(it))
+            texts.iter().all(|text| rows.contains(text))
         });
     }
 
     fn wait(&self, condition: impl Fn(&vt100::Screen) -> bool) {
         let (parser, changed) = &*self.display;
         let (parser, wait) = changed
-            .wait_timeout_while(parser.lock().unwrap(), TIMEOUT, |it| {
-                !condition(it.screen())
+            .wait_timeout_while(parser.lock().unwrap(), TIMEOUT, |parser| {
+                !condition(parser.screen())
             })
             .unwrap();
         assert!(!wait.timed_out(), "{}", parser.screen().contents());
