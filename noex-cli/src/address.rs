@@ -11,7 +11,7 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_enco
 pub(crate) const DEFAULT_PORT: u16 = 9464;
 
 /// The ASCII characters that can't be in the path of a request.
-const NOT_IN_PATH: &AsciiSet = &CONTROLS.add(b' ');
+const NOT_IN_PATH: &AsciiSet = &CONTROLS.add(b' ').add(b'<').add(b'>').add(b'`');
 
 /// It is displayed without the user and the password.
 pub(crate) struct Address {

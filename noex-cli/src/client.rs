@@ -1,20 +1,23 @@
 //! `Client`: reads JSON from the HTTP port of a node, directly or through a proxy.
 
 use std::io;
-use std::sync::Arc;
 
+use http_body_util::Empty;
+use hyper::body::Bytes;
+use hyper::header::{AUTHORIZATION, CONNECTION, HOST, WWW_AUTHENTICATE};
+use hyper::{Request, Response};
 use noex_core::setting::{clean, is_blank};
-use rustls::ClientConfig;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio_rustls::TlsConnector;
 
 use crate::address::Address;
-use crate::http;
+use crate::http::{self, ExchangeError};
 use crate::text::harmless;
 
 pub(crate) struct Client {
     address: Address,
-    tls: Option<Arc<ClientConfig>>,
+    tls: Option<TlsConnector>,
     /// The token without the blanks around it.
     token: Option<String>,
 }
@@ -23,6 +26,8 @@ pub(crate) struct Client {
 /// response, which could repeat them.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FetchError {
+    #[error("the request is not valid: {0}; check the address and NOEX_HTTP_TOKEN")]
+    Request(hyper::http::Error),
     #[error("no answer from {0}: {1}; does a node run there with NOEX_HTTP?")]
     Unreachable(String, io::Error),
     #[error("TLS with {0} failed: {1}; for a private CA, set SSL_CERT_FILE to its PEM file")]
@@ -42,10 +47,15 @@ pub(crate) enum FetchError {
 
 impl Client {
     pub(crate) fn new(address: Address, token: Option<&str>) -> Result<Self, String> {
+        let tls = if address.is_https {
+            Some(http::tls()?)
+        } else {
+            None
+        };
         Ok(Self {
-            tls: address.is_https.then(http::tls).transpose()?,
+            tls,
             address,
-            token: token.map(|it| it.trim_matches(is_blank).to_owned()),
+            token: token.map(|token| token.trim_matches(is_blank).to_owned()),
         })
     }
 
@@ -67,52 +77,58 @@ impl Client {
         route: &str,
         token: Option<&str>,
     ) -> Result<T, FetchError> {
-        let request = self.request(route, token);
         let shown = self.address.to_string();
-        let response = match http::exchange(&self.address, self.tls.as_ref(), &request) {
+        let request = self.request(route, token).map_err(FetchError::Request)?;
+        let response = match http::exchange(&self.address, self.tls.as_ref(), request) {
             Ok(response) => response,
-            Err(error) if error.get_ref().is_some_and(|it| it.is::<rustls::Error>()) => {
+            Err(ExchangeError::Io(error)) => return Err(FetchError::Unreachable(shown, error)),
+            Err(ExchangeError::Tls(error)) => {
                 return Err(FetchError::Tls(shown, harmless(&error.to_string())));
             }
-            Err(error) => return Err(FetchError::Unreachable(shown, error)),
+            Err(ExchangeError::Invalid) => return Err(FetchError::Unexpected(shown)),
         };
-        match (response.status, response.header("www-authenticate")) {
-            (Some(200), _) => parse(&response.body).ok_or(FetchError::Unexpected(shown)),
-            (Some(401 | 403), Some("bearer")) => Err(FetchError::Denied),
-            (Some(401), Some(scheme)) if scheme.starts_with("basic") => {
-                Err(FetchError::DeniedByProxy(shown))
-            }
-            (Some(status), _) => Err(FetchError::Status(shown, status)),
-            (None, _) => Err(FetchError::Unexpected(shown)),
+        let challenge = challenge(&response);
+        match response.status().as_u16() {
+            200 => parse(response.body()).ok_or(FetchError::Unexpected(shown)),
+            401 | 403 if challenge == b"bearer" => Err(FetchError::Denied),
+            401 if challenge.starts_with(b"basic") => Err(FetchError::DeniedByProxy(shown)),
+            status => Err(FetchError::Status(shown, status)),
         }
     }
 
-    fn request(&self, route: &str, token: Option<&str>) -> String {
-        let Address {
-            authority,
-            prefix,
-            credentials,
-            ..
-        } = &self.address;
-        let secrets = match (credentials, token) {
-            (None, None) => String::new(),
+    fn request(
+        &self,
+        route: &str,
+        token: Option<&str>,
+    ) -> hyper::http::Result<Request<Empty<Bytes>>> {
+        let address = &self.address;
+        let request = Request::get(format!("{}/api/{route}", address.prefix))
+            .header(HOST, &address.authority)
+            .header(CONNECTION, "close");
+        let request = match (&address.credentials, token) {
+            (None, None) => request,
             // Nodes of earlier releases only know this header.
-            (None, Some(token)) => format!("Authorization: Bearer {token}\r\n"),
-            (Some(user), None) => format!("Authorization: Basic {user}\r\n"),
-            (Some(user), Some(token)) => {
-                format!("Authorization: Basic {user}\r\nNoex-Token: {token}\r\n")
-            }
+            (None, Some(token)) => request.header(AUTHORIZATION, format!("Bearer {token}")),
+            (Some(user), None) => request.header(AUTHORIZATION, format!("Basic {user}")),
+            (Some(user), Some(token)) => request
+                .header(AUTHORIZATION, format!("Basic {user}"))
+                .header("noex-token", token),
         };
-        format!(
-            "GET {prefix}/api/{route} HTTP/1.1\r\nHost: {authority}\r\nConnection: close\r\n\
-             {secrets}\r\n"
-        )
+        request.body(Empty::new())
     }
 }
 
 /// Percent-encodes a value for a query string.
 pub(crate) fn escape(text: &str) -> String {
     text.bytes().map(|byte| format!("%{byte:02x}")).collect()
+}
+
+/// Returns the header that says how to authenticate, in lower case. It is empty if there is none.
+fn challenge(response: &Response<Vec<u8>>) -> Vec<u8> {
+    match response.headers().get(WWW_AUTHENTICATE) {
+        Some(header) => header.as_bytes().to_ascii_lowercase(),
+        None => Vec::new(),
+    }
 }
 
 const fn hint(status: u16) -> &'static str {

@@ -1,84 +1,89 @@
 //! One request of HTTP/1.1, with or without TLS.
+//!
+//! Each request has its own connection, directly to the given address: proxy variables are not
+//! read, and redirects are not followed.
 
-use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::error::Error;
+use std::io::{self, ErrorKind};
+use std::net::ToSocketAddrs;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http_body_util::{BodyExt, Empty};
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::{ClientConfig, RootCertStore};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::runtime::Builder;
+use tokio::time::error::Elapsed;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 
 use crate::address::Address;
 
+/// The limit for each step: connecting, the TLS handshake, the headers, and each part of the body.
 const TIMEOUT: Duration = Duration::from_secs(5);
-const RESPONSE_SIZE_MAX: u64 = 64 << 20;
+const BODY_SIZE_MAX: usize = 64 << 20;
 
-pub(crate) struct Response {
-    /// `None` if the response is not HTTP.
-    pub(crate) status: Option<u16>,
-    /// The lines of the headers, in lower case.
-    headers: Vec<String>,
-    pub(crate) body: Vec<u8>,
+/// Why there is no response.
+#[derive(Debug)]
+pub(crate) enum ExchangeError {
+    /// The connection failed or timed out.
+    Io(io::Error),
+    Tls(rustls::Error),
+    /// The response is not HTTP, or is too large.
+    Invalid,
 }
 
-impl Response {
-    fn read(stream: impl Read) -> io::Result<Self> {
-        let mut stream = BufReader::new(stream.take(RESPONSE_SIZE_MAX));
-        let first = read_line(&mut stream)?;
-        let status = first.strip_prefix("http/");
-        let mut response = Self {
-            status: status.and_then(|it| it.split(' ').nth(1)?.parse().ok()),
-            headers: Vec::new(),
-            body: Vec::new(),
+impl From<io::Error> for ExchangeError {
+    fn from(error: io::Error) -> Self {
+        match tls_cause(&error) {
+            Some(cause) => Self::Tls(cause.clone()),
+            None => Self::Io(error),
+        }
+    }
+}
+
+impl From<hyper::Error> for ExchangeError {
+    fn from(error: hyper::Error) -> Self {
+        let Some(cause) = io_cause(&error) else {
+            return Self::Invalid;
         };
-        while response.status.is_some()
-            && let line = read_line(&mut stream)?
-            && !line.is_empty()
-        {
-            response.headers.push(line);
+        if let Some(cause) = tls_cause(cause) {
+            return Self::Tls(cause.clone());
         }
-        if response.status == Some(200) {
-            response.body = response.read_body(stream)?;
+        match cause.kind() {
+            // These are the kinds with which hyper reports an invalid chunk.
+            ErrorKind::InvalidInput | ErrorKind::InvalidData => Self::Invalid,
+            kind => Self::Io(io::Error::new(kind, cause.to_string())),
         }
-        Ok(response)
     }
+}
 
-    /// Returns the value of a header, in lower case.
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        let mut lines = self.headers.iter();
-        lines.find_map(|it| Some(it.strip_prefix(name)?.strip_prefix(':')?.trim()))
-    }
-
-    /// A body that is cut off is not an error here: it is not valid JSON.
-    fn read_body(&self, mut stream: impl BufRead) -> io::Result<Vec<u8>> {
-        let mut body = Vec::new();
-        if self.header("transfer-encoding") == Some("chunked") {
-            while let Some(size @ 1..) = chunk_size(&read_line(&mut stream)?) {
-                stream.by_ref().take(size).read_to_end(&mut body)?;
-                read_line(&mut stream)?;
-            }
-            return Ok(body);
-        }
-        let size = self.header("content-length").and_then(|it| it.parse().ok());
-        match stream.take(size.unwrap_or(u64::MAX)).read_to_end(&mut body) {
-            // Some servers close the connection without ending TLS.
-            Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(error),
-            Ok(_) | Err(_) => Ok(body),
-        }
+impl From<Elapsed> for ExchangeError {
+    fn from(_: Elapsed) -> Self {
+        Self::Io(ErrorKind::TimedOut.into())
     }
 }
 
 /// Returns the configuration of TLS. It trusts the certificates in `SSL_CERT_FILE` and
 /// `SSL_CERT_DIR`, or else those of the system.
-pub(crate) fn tls() -> Result<Arc<ClientConfig>, String> {
+pub(crate) fn tls() -> Result<TlsConnector, String> {
     let found = rustls_native_certs::load_native_certs();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(found.certs);
     if roots.is_empty() {
-        let cause = found.errors.first().map(|it| format!(" ({it})"));
+        let cause = match found.errors.first() {
+            Some(error) => format!(" ({error})"),
+            None => String::new(),
+        };
         return Err(format!(
-            "no certificates to trust{}; set SSL_CERT_FILE to the PEM file of a CA",
-            cause.unwrap_or_default()
+            "no certificates to trust{cause}; set SSL_CERT_FILE to the PEM file of a CA"
         ));
     }
     #[expect(
@@ -89,50 +94,102 @@ pub(crate) fn tls() -> Result<Arc<ClientConfig>, String> {
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("ring supports them")
-        .with_root_certificates(roots);
-    Ok(Arc::new(config.with_no_client_auth()))
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    Ok(TlsConnector::from(Arc::new(config)))
 }
 
-/// Sends `request` over a new connection.
+/// Sends `request` over a new connection, and blocks until the response is there. Its body is only
+/// read if the status is 200.
 pub(crate) fn exchange(
     address: &Address,
-    tls: Option<&Arc<ClientConfig>>,
-    request: &str,
-) -> io::Result<Response> {
-    let mut stream = Err(ErrorKind::AddrNotAvailable.into());
+    tls: Option<&TlsConnector>,
+    request: Request<Empty<Bytes>>,
+) -> Result<Response<Vec<u8>>, ExchangeError> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(Box::pin(async {
+        let stream = connect(address).await?;
+        let Some(tls) = tls else {
+            return exchange_over(stream, request).await;
+        };
+        let name = ServerName::try_from(address.host.clone()).map_err(io::Error::other)?;
+        let stream = timeout(TIMEOUT, tls.connect(name, stream)).await??;
+        exchange_over(stream, request).await
+    }))
+}
+
+/// Tries the IP addresses of the host in turn, each with its own time-out.
+async fn connect(address: &Address) -> Result<TcpStream, ExchangeError> {
+    let mut last_error = ExchangeError::Io(ErrorKind::AddrNotAvailable.into());
+    // The lookup may block, because the runtime has no other task.
     for addr in (&*address.host, address.port).to_socket_addrs()? {
-        stream = stream.or_else(|_| TcpStream::connect_timeout(&addr, TIMEOUT));
-    }
-    let stream = stream?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    let response = match tls {
-        None => send(stream, request),
-        Some(config) => {
-            let name = ServerName::try_from(address.host.clone()).map_err(io::Error::other)?;
-            let session = ClientConnection::new(Arc::clone(config), name);
-            let stream = StreamOwned::new(session.map_err(io::Error::other)?, stream);
-            send(stream, request)
+        match timeout(TIMEOUT, TcpStream::connect(addr)).await {
+            Ok(Ok(stream)) => return Ok(stream),
+            Ok(Err(error)) => last_error = error.into(),
+            Err(elapsed) => last_error = elapsed.into(),
         }
+    }
+    Err(last_error)
+}
+
+async fn exchange_over(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: Request<Empty<Bytes>>,
+) -> Result<Response<Vec<u8>>, ExchangeError> {
+    let (sender, connection) = http1::Builder::new()
+        .title_case_headers(true)
+        .handshake(TokioIo::new(stream))
+        .await?;
+    let mut response = pin!(send(sender, request));
+    tokio::select! {
+        response = &mut response => return response,
+        // The connection passes its errors on to the response.
+        _closed = connection => {}
+    }
+    response.await
+}
+
+async fn send(
+    mut sender: SendRequest<Empty<Bytes>>,
+    request: Request<Empty<Bytes>>,
+) -> Result<Response<Vec<u8>>, ExchangeError> {
+    let response = timeout(TIMEOUT, sender.send_request(request)).await??;
+    let (head, body) = response.into_parts();
+    let body = match head.status {
+        StatusCode::OK => read_body(body).await?,
+        _ => Vec::new(),
     };
-    response.map_err(|error| match error.kind() {
-        ErrorKind::WouldBlock => ErrorKind::TimedOut.into(),
-        _ => error,
-    })
+    Ok(Response::from_parts(head, body))
 }
 
-fn send(mut stream: impl Read + Write, request: &str) -> io::Result<Response> {
-    stream.write_all(request.as_bytes())?;
-    stream.flush()?;
-    Response::read(stream)
+async fn read_body(mut body: Incoming) -> Result<Vec<u8>, ExchangeError> {
+    let mut bytes = Vec::new();
+    while let Some(frame) = timeout(TIMEOUT, body.frame()).await? {
+        let frame = match frame {
+            Ok(frame) => frame,
+            // Some servers close the connection without ending TLS. If the body is cut off, the
+            // caller notices that it is not valid JSON.
+            Err(error) if is_unexpected_eof(&error) => break,
+            Err(error) => return Err(error.into()),
+        };
+        if let Some(data) = frame.data_ref() {
+            if bytes.len() + data.len() > BODY_SIZE_MAX {
+                return Err(ExchangeError::Invalid);
+            }
+            bytes.extend_from_slice(data);
+        }
+    }
+    Ok(bytes)
 }
 
-/// Returns the next line in lower case, or an empty one at the end of the stream.
-fn read_line(stream: &mut impl BufRead) -> io::Result<String> {
-    let mut line = Vec::new();
-    stream.read_until(b'\n', &mut line)?;
-    Ok(String::from_utf8_lossy(&line).trim().to_ascii_lowercase())
+fn is_unexpected_eof(error: &hyper::Error) -> bool {
+    io_cause(error).is_some_and(|cause| cause.kind() == ErrorKind::UnexpectedEof)
 }
 
-fn chunk_size(line: &str) -> Option<u64> {
-    u64::from_str_radix(line.split(';').next()?.trim(), 16).ok()
+fn io_cause(error: &hyper::Error) -> Option<&io::Error> {
+    error.source()?.downcast_ref()
+}
+
+fn tls_cause(error: &io::Error) -> Option<&rustls::Error> {
+    error.get_ref()?.downcast_ref()
 }

@@ -13,6 +13,7 @@ use noex::prelude::*;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
 use serde_json::Value;
+use tokio::net::TcpSocket;
 use tokio::time::{interval, timeout};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -242,8 +243,12 @@ async fn contract_c72_status_tells_a_script_what_has_failed() {
         .env("NOEX_HTTP_TOKEN", format!("\"{TOKEN}\"\r"))
         .output();
     assert_eq!(from_env_file.unwrap().status.code(), Some(1));
+    // A socket that does not listen refuses connections.
+    let closed = TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let closed_port = closed.local_addr().unwrap().port().to_string();
     assert!(
-        exits_with(2, &["status", "1"])
+        exits_with(2, &["status", &closed_port])
             .await
             .contains("no answer from")
     );
