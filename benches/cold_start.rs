@@ -70,7 +70,10 @@ macro_rules! types {
 types!(A B C D E F G H I J K L M N O P Q R S T);
 
 /// The process of a node. It is killed when this is dropped.
-struct Process(Child, BufReader<ChildStdout>);
+struct Process {
+    child: Child,
+    output: BufReader<ChildStdout>,
+}
 
 impl Process {
     fn start(role: &str) -> Self {
@@ -79,20 +82,20 @@ impl Process {
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap());
-        Self(child, output)
+        Self { child, output }
     }
 
     fn line(&mut self) -> String {
         let mut line = String::new();
-        self.1.read_line(&mut line).unwrap();
+        self.output.read_line(&mut line).unwrap();
         line.trim().to_owned()
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
+        self.child.kill().unwrap();
+        self.child.wait().unwrap();
     }
 }
 
@@ -100,13 +103,14 @@ fn processor_seconds(process: u32) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
     let fields = stat.rsplit(") ").next().unwrap().split(' ');
     let user_and_system = fields.skip(11).take(2);
-    let ticks = user_and_system.map(|it| it.parse::<f64>().unwrap());
+    let ticks = user_and_system.map(|field| field.parse::<f64>().unwrap());
     ticks.sum::<f64>() / TICKS_PER_SECOND
 }
 
 async fn run_node(role: &str) {
     let words: Vec<&str> = role.split(' ').collect();
-    let (nodes, types): (usize, usize) = (words[0].parse().unwrap(), words[1].parse().unwrap());
+    let nodes: usize = words[0].parse().unwrap();
+    let types: usize = words[1].parse().unwrap();
     let config = ClusterConfig::new(words[2]).listen("127.0.0.1").port(0);
     let config = config.seeds(words.get(3).copied());
     let node = Node::start(config).await.unwrap();
@@ -137,15 +141,20 @@ async fn measure(nodes: usize, types: usize) {
     }
     let seconds = |all: &[Process]| {
         all.iter()
-            .map(|it| processor_seconds(it.0.id()))
+            .map(|process| processor_seconds(process.child.id()))
             .sum::<f64>()
     };
-    let (before, began) = (seconds(&all), Instant::now());
+    let before = seconds(&all);
+    let began = Instant::now();
     for process in &mut all {
-        writeln!(process.0.stdin.as_mut().unwrap()).unwrap();
+        writeln!(process.child.stdin.as_mut().unwrap()).unwrap();
     }
-    let ready = all.iter_mut().map(Process::line).filter(|it| it == "true");
-    let (ready, time) = (ready.count(), began.elapsed());
+    let ready = all
+        .iter_mut()
+        .map(Process::line)
+        .filter(|line| line == "true");
+    let ready = ready.count();
+    let time = began.elapsed();
     // Count the work that the nodes do after their last answers too.
     sleep(Duration::from_secs(1)).await;
     let used = seconds(&all) - before;
@@ -162,7 +171,8 @@ async fn simulate(nodes: usize, types: usize) {
         net.start(name).await;
     }
     net.settle().await;
-    let (before, began) = (processor_seconds(std::process::id()), Instant::now());
+    let before = processor_seconds(std::process::id());
+    let began = Instant::now();
     let run = |name| net.run_on(name, host_and_call(nodes, types));
     join_all(names.iter().map(String::as_str).map(run)).await;
     let time = began.elapsed();
@@ -182,14 +192,14 @@ fn main() {
     }
     let size = |text: String| {
         let (nodes, types) = text.split_once('x')?;
-        nodes.parse().ok().zip(types.parse().ok())
+        Some((nodes.parse().ok()?, types.parse().ok()?))
     };
     let mut sizes: Vec<_> = std::env::args().skip(1).filter_map(size).collect();
     if sizes.is_empty() {
         sizes = vec![(10, 2), (10, 20), (30, 20)];
     }
     for (nodes, types) in sizes {
-        if std::env::args().any(|it| it == "simulated") {
+        if std::env::args().any(|argument| argument == "simulated") {
             let mut builder = Builder::new_current_thread();
             let paused = builder.enable_all().start_paused(true).build().unwrap();
             paused.block_on(simulate(nodes, types));

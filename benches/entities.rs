@@ -38,6 +38,13 @@ impl Sum {
     }
 }
 
+/// How many calls a round makes, and how many tasks share them.
+#[derive(Clone, Copy)]
+struct Load {
+    tasks: u64,
+    calls: u64,
+}
+
 fn main() {
     if let Ok(role) = std::env::var(ROLE) {
         return run(async move {
@@ -47,7 +54,9 @@ fn main() {
             }
         });
     }
-    let only = std::env::args().nth(1).filter(|it| it != "--bench");
+    let only = std::env::args()
+        .nth(1)
+        .filter(|argument| argument != "--bench");
     for part in ["local", "remote", "memory", "handover"] {
         match part {
             _ if only.as_ref().is_some_and(|only| only != part) => {}
@@ -91,7 +100,7 @@ where
 async fn compare<E, S>(
     name: &str,
     goal: f64,
-    (tasks, count): (u64, u64),
+    load: Load,
     entity: impl Fn(u64) -> E + Copy + Send + 'static,
     server: impl Fn(u64) -> S + Copy + Send + 'static,
 ) where
@@ -100,11 +109,12 @@ async fn compare<E, S>(
 {
     let mut rounds = Vec::new();
     for round in 0..ROUNDS {
-        let entity = time(tasks, round * count, count, entity).await;
-        let server = time(tasks, round * count, count, server).await;
+        let first = round * load.calls;
+        let entity = time(load.tasks, first, load.calls, entity).await;
+        let server = time(load.tasks, first, load.calls, server).await;
         rounds.push((entity / server, entity, server));
     }
-    rounds.sort_by(|one, other| one.0.total_cmp(&other.0));
+    rounds.sort_by(|(one, ..), (other, ..)| one.total_cmp(other));
     let (ratio, entity, server) = rounds[rounds.len() / 2];
     println!("{name:<44} {entity:>7.0} ns / {server:>7.0} ns = {ratio:.2} (goal {goal})");
 }
@@ -117,28 +127,37 @@ async fn local() {
         Sum::of(key).add(0).await.unwrap();
         pids.push(Sum::start(key).await.unwrap().pid());
     }
-    let (kept, pids) = (&*Box::leak(Box::new(Sum::of(0))), &*pids.leak());
+    let kept = &*Box::leak(Box::new(Sum::of(0)));
+    let pids = &*pids.leak();
     let by_key = |key| async move { Sum::of(black_box::<u64>(key)).add(1).await };
     let by_pid = move |key| async move { Sum::at(pids[key as usize]).add(1).await };
-    let (size, server) = ((1, 100_000), move |_| by_pid(0));
+    let load = Load {
+        tasks: 1,
+        calls: 100_000,
+    };
+    let server = move |_| by_pid(0);
     compare(
         "local call, address kept",
         1.3,
-        size,
+        load,
         |_| kept.add(1),
         server,
     )
     .await;
-    compare("local call, one key", 1.3, size, move |_| by_key(0), server).await;
+    compare("local call, one key", 1.3, load, move |_| by_key(0), server).await;
     let any = |number| number * 7_919 % 100_000;
-    let (entity, server) = (move |it| by_key(any(it)), move |it| by_pid(any(it)));
-    compare("local call, 100,000 keys", 1.3, size, entity, server).await;
+    let entity = move |number| by_key(any(number));
+    let server = move |number| by_pid(any(number));
+    compare("local call, 100,000 keys", 1.3, load, entity, server).await;
     let entity = move |key| by_key(100_000 + key);
     let server = |key| async move { Sum::start(key).await.unwrap().add(1).await };
     compare(
         "first call / start and call",
         2.0,
-        (1, 20_000),
+        Load {
+            tasks: 1,
+            calls: 20_000,
+        },
         entity,
         server,
     )
@@ -150,12 +169,23 @@ async fn remote() {
     let pid = Global("sum").wait_for_holder().await.unwrap();
     let entity = |_| async { Sum::of(black_box(0)).add(1).await };
     let server = move |_| async move { Sum::at(pid).add(1).await };
-    compare("remote call, 1 caller", 1.1, (1, 2_000), entity, server).await;
-    compare("remote call, 64 callers", 1.1, (64, 50_000), entity, server).await;
+    let load = Load {
+        tasks: 1,
+        calls: 2_000,
+    };
+    compare("remote call, 1 caller", 1.1, load, entity, server).await;
+    let load = Load {
+        tasks: 64,
+        calls: 50_000,
+    };
+    compare("remote call, 64 callers", 1.1, load, entity, server).await;
 }
 
 fn memory() {
-    let [entity, server] = ["entity", "server"].map(|role| spawn(role).1.parse::<usize>().unwrap());
+    let [entity, server] = ["entity", "server"].map(|role| {
+        let (_child, bytes) = spawn(role);
+        bytes.parse::<usize>().unwrap()
+    });
     let more = entity - server - size_of::<u64>();
     println!("1,000,000 idle: {entity} B each = a server, its key and {more} B (goal 64)");
 }
@@ -164,11 +194,14 @@ async fn bytes_of_each(role: &str) -> u64 {
     let _node = Node::start_local().await;
     Sum::host(()).await.unwrap();
     Sum::of(0).add(0).await.unwrap();
-    let (before, count, is_entity) = (resident_bytes(), 1_000_000, role == "entity");
+    let before = resident_bytes();
+    let count = 1_000_000;
+    let is_entity = role == "entity";
     time(1, 1, count, move |key| async move {
-        match is_entity {
-            true => Sum::of(key).add(1).await,
-            false => Sum::start(key).await.unwrap().add(1).await,
+        if is_entity {
+            Sum::of(key).add(1).await
+        } else {
+            Sum::start(key).await.unwrap().add(1).await
         }
     })
     .await;
@@ -177,12 +210,8 @@ async fn bytes_of_each(role: &str) -> u64 {
 
 fn resident_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let size = status
-        .split_once("VmRSS:")
-        .unwrap()
-        .1
-        .split_whitespace()
-        .next();
+    let (_, rest) = status.split_once("VmRSS:").unwrap();
+    let size = rest.split_whitespace().next();
     size.unwrap().parse::<u64>().unwrap() * 1_024
 }
 
@@ -201,25 +230,33 @@ async fn handover() {
     let mut moving = Vec::new();
     for key in (0..KEYS).step_by(10) {
         let place = Sum::of(key).locate().await.unwrap().pid().creation();
-        moving.extend((node.local().node_of(place).unwrap().to_string() == *id).then_some(key));
+        if node.local().node_of(place).unwrap().to_string() == *id {
+            moving.push(key);
+        }
     }
-    let (mut calls, mut keys) = (Vec::new(), moving.iter().copied().cycle());
-    let (mut ticks, began) = (interval(Duration::from_millis(1)), Instant::now());
+    let mut calls = Vec::new();
+    let mut keys = moving.iter().copied().cycle();
+    let mut ticks = interval(Duration::from_millis(1));
+    let began = Instant::now();
     drop(child.stdin.take());
     while node.local().peers().len() == 3 {
         let due = ticks.tick().await;
         let call = move |key| async move { (Sum::of(key).add(0).await == Ok(key), due.elapsed()) };
         calls.extend(keys.by_ref().take(20).map(call).map(noex::spawn));
     }
-    let (took, mut waits, mut failed) = (began.elapsed(), Vec::new(), 0);
+    let took = began.elapsed();
+    let mut waits = Vec::new();
+    let mut failed = 0;
     for call in calls {
         let (is_right, wait) = call.await.unwrap();
         failed += usize::from(!is_right);
         waits.push(wait);
     }
     waits.sort_unstable();
-    let (moved, calls) = (moving.len() * 10, waits.len());
-    let (p99, max) = (waits[calls * 99 / 100], waits[calls - 1]);
+    let moved = moving.len() * 10;
+    let calls = waits.len();
+    let p99 = waits[calls * 99 / 100];
+    let max = waits[calls - 1];
     println!(
         "about {moved} entities moved in {took:.1?}: {failed} of {calls} calls failed or were \
          wrong, p99 {p99:.0?} (goal 250ms), slowest {max:.0?}"

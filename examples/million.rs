@@ -18,24 +18,28 @@ const COUNT_DEFAULT: u64 = 1_000_000;
 /// The number of tasks that start, call and stop the processes. Each task has an equal share.
 const SHARES: u64 = 8;
 
-struct Idle(u64);
+struct Idle {
+    number: u64,
+}
 
 #[noex::server]
 impl Idle {
     fn init(number: u64) -> Self {
-        Self(number)
+        Self { number }
     }
 
     #[call]
     fn number(&self) -> u64 {
-        self.0
+        self.number
     }
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let argument = std::env::args().nth(1).map(|count| count.parse());
-    let count: u64 = argument.transpose()?.unwrap_or(COUNT_DEFAULT);
+    let count = match std::env::args().nth(1) {
+        Some(argument) => argument.parse()?,
+        None => COUNT_DEFAULT,
+    };
     let node = Node::start_local().await;
     let before = memory();
 
@@ -59,7 +63,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let live = count_live();
     println!("{live} live at once");
 
-    let (observer, began) = (node.observer().await, Instant::now());
+    let observer = node.observer().await;
+    let began = Instant::now();
     let page = observer.local().processes(SortBy::Mailbox, 0..20).await?;
     println!(
         "{} sorted by mailbox in {:.1?}",
@@ -74,7 +79,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let shares = servers
         .into_iter()
         .map(|share| Task::spawn_unlinked(call(share)));
-    let (mut sum, mut servers) = (0, Vec::new());
+    let mut sum = 0;
+    let mut servers = Vec::new();
     for share in shares.collect::<Vec<_>>() {
         let (numbers, share) = share.await??;
         sum += numbers;
@@ -93,7 +99,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let left = count_live();
     node.stop().await;
 
-    if (live as u64, sum, left) != (count, (0..count).sum(), 0) {
+    if live as u64 != count || sum != (0..count).sum::<u64>() || left != 0 {
         return Err(format!(
             "wrong result: of {count} processes, {live} were alive at once and {left} after the \
              stop; their numbers add up to {sum}"

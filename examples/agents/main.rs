@@ -95,13 +95,18 @@ async fn open_store(node: &Node) -> Result<Store, StoreError> {
 
 /// With `once`, a crash of the session's node neither loses the prompt nor doubles it.
 async fn ask(Path(id): Path<u64>, Json(prompt): Json<String>) -> Result<(), Failure> {
-    let asked = Session::of(id).ask(prompt).once().await;
-    asked.map_err(|it| failure(&it))
+    Session::of(id)
+        .ask(prompt)
+        .once()
+        .await
+        .map_err(|error| failure(&error))
 }
 
 async fn cancel(Path(id): Path<u64>) -> Result<(), Failure> {
-    let cancelled = Session::of(id).cancel().once().if_exists().await;
-    cancelled.map(drop).map_err(|it| failure(&it))
+    match Session::of(id).cancel().once().if_exists().await {
+        Ok(_) => Ok(()),
+        Err(error) => Err(failure(&error)),
+    }
 }
 
 /// Sends the stored entries, and then the new ones. The id of an event is the number of its entry,
@@ -114,9 +119,7 @@ async fn events(
 ) -> Result<impl IntoResponse, Failure> {
     static STREAMS: Semaphore = Semaphore::const_new(STREAMS_MAX);
     let permit = STREAMS.try_acquire().map_err(unavailable)?;
-    let last_id = headers.get("last-event-id");
-    let last_id = last_id.and_then(|it| it.to_str().ok()?.parse().ok());
-    let after = last_id.or(start.after).unwrap_or(0);
+    let after = last_event_id(&headers).or(start.after).unwrap_or(0);
     let events = store.log::<Session>(id).follow(after).map(move |entry| {
         let _held_by_the_stream = &permit;
         match entry {
@@ -131,7 +134,12 @@ async fn events(
     Ok(Sse::new(events.take_until(shutdown_signal())).keep_alive(KeepAlive::new()))
 }
 
-/// Only after 503 is it certain that the call has not run.
+fn last_event_id(headers: &HeaderMap) -> Option<u64> {
+    let header = headers.get("last-event-id")?;
+    header.to_str().ok()?.parse().ok()
+}
+
+/// Status 503 means that the call has not run. After any other status, it may have run.
 fn failure(error: &CallError) -> Failure {
     let status = match error.retry() {
         Retry::Safe => StatusCode::SERVICE_UNAVAILABLE,

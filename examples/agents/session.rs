@@ -97,7 +97,9 @@ impl Session {
             return;
         }
         match next {
-            Ok(token) => _ = cx.append(Entry::Token(token)),
+            Ok(token) => {
+                cx.append(Entry::Token(token));
+            }
             Err(end) => self.end_turn(end, cx),
         }
     }
@@ -105,8 +107,11 @@ impl Session {
     /// A task that could not read the log is replaced by the next `resume`.
     #[info]
     fn task_down(&mut self, down: Down, cx: &mut Context<Self>) {
-        let task = self.task.take_if(|task| *task == down.pid);
-        if task.is_some() && matches!(down.reason, ExitReason::Panic(_)) {
+        if self.task != Some(down.pid) {
+            return;
+        }
+        self.task = None;
+        if matches!(down.reason, ExitReason::Panic(_)) {
             self.end_turn(End::Failed, cx);
         }
     }

@@ -58,7 +58,8 @@ impl Auction {
 
 /// Returns the viewers of a room. The group is not a part of the room, so it survives its crash.
 pub(crate) fn viewers(room: &Name) -> Group<String> {
-    Group(format!("viewers/{}", room.0))
+    let Name(room) = room;
+    Group(format!("viewers/{room}"))
 }
 
 #[derive(Clone, Serialize, Deserialize)]

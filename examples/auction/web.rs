@@ -54,13 +54,16 @@ fn routes() -> Router {
 }
 
 async fn view(Path(name): Path<Name>) -> Result<Json<View>, Failure> {
-    let view = Room::of(name).view().await;
-    view.map(Json).map_err(|it| failure(&it))
+    match Room::of(name).view().await {
+        Ok(view) => Ok(Json(view)),
+        Err(error) => Err(failure(&error)),
+    }
 }
 
 /// Places a bid. If the room is moving, the call waits until it runs on its next node.
 async fn bid(Path(name): Path<Name>, Json(bid): Json<Bid>) -> Result<(), Failure> {
-    let refusal = match Room::of(name).bid(bid).await.map_err(|it| failure(&it))? {
+    let reply = Room::of(name).bid(bid).await;
+    let refusal = match reply.map_err(|error| failure(&error))? {
         Ok(_view) => return Ok(()),
         Err(Refusal::TooLow { highest }) => format!("Bid more than {highest}."),
         Err(Refusal::Sold { price }) => format!("Already sold for {price}."),
@@ -74,7 +77,7 @@ async fn live(Path(name): Path<Name>) -> Result<impl IntoResponse, Failure> {
     let permit = VIEWERS.try_acquire().map_err(unavailable)?;
     let updates = viewers(&name).subscribe().await.map_err(unavailable)?;
     let room = Room::of(name);
-    let first = room.view().await.map_err(|it| failure(&it))?;
+    let first = room.view().await.map_err(|error| failure(&error))?;
     let viewer = Viewer {
         room,
         updates,
@@ -121,7 +124,7 @@ async fn ready() -> StatusCode {
     }
 }
 
-/// Only after 503 is it certain that the call has not run.
+/// Status 503 means that the call has not run. After any other status, it may have run.
 fn failure(error: &CallError) -> Failure {
     let status = match error.retry() {
         Retry::Safe => StatusCode::SERVICE_UNAVAILABLE,

@@ -16,14 +16,15 @@ use tokio::net::TcpListener;
 
 use crate::account::Account;
 
-/// Limits the memory of a node. Further accounts replace idle ones, which stay in the store.
+/// Limits the memory of a node. New accounts replace idle ones, which stay in the store.
 const ACCOUNTS_MAX: usize = 100_000;
 
 #[noex::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node = Node::current().ok_or("no node")?;
+    // The node already has a store if `NOEX_STORE` is set.
     let store = match Store::of(&node) {
-        Ok(from_noex_store) => from_noex_store,
+        Ok(store) => store,
         Err(_) => node.open_store("file:bank.redb").await?,
     };
     Account::host(()).limit(ACCOUNTS_MAX).await?;

@@ -103,9 +103,13 @@ async fn find(id: u64) -> Result<Balance, Failure> {
 }
 
 fn idempotency_key(headers: &HeaderMap) -> Result<&str, Failure> {
-    let key = headers.get("idempotency-key");
-    let key = key.and_then(|key| key.to_str().ok().filter(|key| !key.is_empty()));
-    key.ok_or_else(|| (StatusCode::BAD_REQUEST, "no Idempotency-Key".into()))
+    if let Some(header) = headers.get("idempotency-key")
+        && let Ok(key) = header.to_str()
+        && !key.is_empty()
+    {
+        return Ok(key);
+    }
+    Err((StatusCode::BAD_REQUEST, "no Idempotency-Key".into()))
 }
 
 /// Each call here has an id or only reads, so the client may also repeat one that may have run.

@@ -93,7 +93,10 @@ async fn read_line(reader: &mut BufReader<OwnedReadHalf>) -> Option<String> {
     let mut bytes = Vec::new();
     let mut limited = reader.take(LINE_BYTES_MAX);
     let count = limited.read_until(b'\n', &mut bytes).await.ok()?;
-    (count > 0).then(|| String::from_utf8_lossy(&bytes).replace(char::is_control, ""))
+    if count == 0 {
+        return None;
+    }
+    Some(String::from_utf8_lossy(&bytes).replace(char::is_control, ""))
 }
 
 fn short(name: &str) -> String {

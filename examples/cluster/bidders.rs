@@ -95,7 +95,10 @@ impl Bidders {
     pub(crate) fn wait_for_round(&self) -> Result<()> {
         let rounds = || lock(&self.board).rooms.each_ref().map(|room| room.rounds);
         let before = rounds();
-        wait_until(|| Ok(rounds().iter().zip(before).all(|(now, old)| *now > old + 1)))
+        wait_until(|| {
+            let mut counts = rounds().into_iter().zip(before);
+            Ok(counts.all(|(now, old)| now > old + 1))
+        })
     }
 
     /// Returns what has happened since the previous call.
@@ -133,7 +136,9 @@ impl Tally {
 
 impl Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (accepted, failed, lost) = (self.accepted, self.failed, self.lost);
+        let accepted = self.accepted;
+        let failed = self.failed;
+        let lost = self.lost;
         write!(f, "{accepted} bids accepted, {failed} failed, {lost} lost")
     }
 }

@@ -78,7 +78,8 @@ fn run(stays: bool) -> Result<()> {
 }
 
 fn deploy_and_crash(folder: &Path) -> Result<(Bidders, Vec<NodeProcess>)> {
-    let (store, ports) = (choose_store(folder)?, Ports::find()?);
+    let store = choose_store(folder)?;
+    let ports = Ports::find()?;
     let start = |storage: &Storage| {
         let nodes = NodeProcess::start_all(storage, &ports, folder)?;
         let bidders = Bidders::start(&nodes);
@@ -163,7 +164,8 @@ fn crash(nodes: &mut [NodeProcess], bidders: &Bidders) -> Result<()> {
     bidders.set_pause(Duration::from_millis(1));
     bidders.wait_for_round()?;
 
-    let (name, count) = (nodes[victim].name, bidders.rooms_on(&nodes[victim]));
+    let name = nodes[victim].name;
+    let count = bidders.rooms_on(&nodes[victim]);
     println!("   kill -9 of {name}, which runs {count} rooms; the clients bid through the others");
     nodes[victim].signal(Signal::KILL)?;
     restart(nodes, victim, bidders)?;

@@ -128,7 +128,9 @@ impl NodeProcess {
 
 impl Display for NodeProcess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, pid, port) = (self.name, self.process.id(), self.auction_port);
+        let name = self.name;
+        let pid = self.process.id();
+        let port = self.auction_port;
         write!(f, "{name} is process {pid}, at http://localhost:{port}")
     }
 }

@@ -89,7 +89,9 @@ impl Scheduler {
             return;
         }
         match self.tasks.spawn_unlinked(perform(run)).await {
-            Ok(task) => drop(self.runs.insert(job, task)),
+            Ok(task) => {
+                self.runs.insert(job, task);
+            }
             Err(error) => tracing::warn!(job, %error, "cannot start job: skipping this run"),
         }
     }

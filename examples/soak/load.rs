@@ -151,7 +151,8 @@ impl Load {
     /// Starts a task, and awaits it, drops it or shuts it down. Some tasks panic. If such a task is
     /// linked to its caller, the caller ends as well.
     async fn task(&mut self) {
-        let (token, time) = (Token::new(), Duration::from_millis(self.below(20)));
+        let token = Token::new();
+        let time = Duration::from_millis(self.below(20));
         let fails = self.below(4) == 0;
         let work = async move {
             tokio::time::sleep(time).await;
@@ -189,7 +190,8 @@ impl Load {
     }
 
     fn worker(&mut self) -> String {
-        let (supervisor, worker) = (self.below(SUPERVISORS), self.below(WORKERS));
+        let supervisor = self.below(SUPERVISORS);
+        let worker = self.below(WORKERS);
         name(supervisor, worker)
     }
 

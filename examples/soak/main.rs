@@ -38,8 +38,10 @@ const GROWTH_MAX: u64 = 16 * 1024;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let argument = std::env::args().nth(1).map(|minutes| minutes.parse());
-    let minutes: f64 = argument.transpose()?.unwrap_or(MINUTES_DEFAULT);
+    let minutes = match std::env::args().nth(1) {
+        Some(argument) => argument.parse()?,
+        None => MINUTES_DEFAULT,
+    };
     let time = Duration::try_from_secs_f64(minutes * 60.0)?;
     let rounds = ROUNDS_MIN.max(time.div_duration_f64(ROUND_MAX).ceil() as u32);
     // Panics are expected here, so they are not printed.

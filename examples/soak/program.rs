@@ -54,7 +54,8 @@ fn supervisor(number: u64) -> Start<Supervisor> {
     SUPERVISORS_STARTED.fetch_add(1, Ordering::Relaxed);
     let workers = (0..WORKERS).map(move |worker| {
         let start = move || {
-            let (name, traps_exits) = (name(number, worker), worker % 3 == 0);
+            let name = name(number, worker);
+            let traps_exits = worker % 3 == 0;
             let start = Worker::start(traps_exits).name(name.clone());
             if worker % 2 == 0 {
                 start.name(Global(name))

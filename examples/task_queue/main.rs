@@ -45,7 +45,10 @@ const RESULT_TIMEOUT: Duration = Duration::from_secs(120);
 #[noex::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     // The size of the pool in the whole cluster. A node with 0 runs none of its workers.
-    let size = std::env::var("WORKERS").map_or(Ok(4), |size| size.parse())?;
+    let size = match std::env::var("WORKERS") {
+        Ok(size) => size.parse()?,
+        Err(_) => 4,
+    };
     let worker = |number: u32| ChildSpec::new(number.to_string(), || Worker::start(()));
     let workers = move || {
         DistributedSupervisor::builder("workers")

@@ -1,5 +1,6 @@
 //! `Queue`: gives tasks to idle workers, and retries the attempts that fail.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -63,22 +64,23 @@ impl Queue {
 
     #[cast]
     fn add_worker(&mut self, worker: Pid, cx: &mut Context<Self>) {
-        self.workers.entry(worker).or_insert_with(|| {
+        if let Entry::Vacant(entry) = self.workers.entry(worker) {
             cx.monitor(worker);
-            None
-        });
+            entry.insert(None);
+        }
         self.dispatch();
     }
 
     #[call]
     fn report(&mut self, worker: Pid, task: u64, result: Outcome, cx: &mut Context<Self>) {
-        let running = self.workers.get_mut(&worker);
-        let attempt = running.and_then(|running| running.take_if(|attempt| attempt.task == task));
-        match (attempt, result) {
-            (Some(_), Ok(output)) => self.finish(task, Ok(output)),
-            (Some(attempt), Err(error)) => self.retry(attempt, error, cx),
-            // The connection to the worker was lost, so this attempt has already failed.
-            (None, _) => {}
+        // If the connection to the worker was lost, this attempt has already failed.
+        if let Some(running) = self.workers.get_mut(&worker)
+            && let Some(attempt) = running.take_if(|attempt| attempt.task == task)
+        {
+            match result {
+                Ok(output) => self.finish(task, Ok(output)),
+                Err(error) => self.retry(attempt, error, cx),
+            }
         }
         self.dispatch();
     }
@@ -86,12 +88,15 @@ impl Queue {
     /// A monitor also reports the loss of a node.
     #[info]
     fn worker_down(&mut self, down: Down, cx: &mut Context<Self>) {
-        let was_stopped = matches!(down.reason, ExitReason::Shutdown | ExitReason::Killed);
-        match self.workers.remove(&down.pid).flatten() {
+        let Some(Some(attempt)) = self.workers.remove(&down.pid) else {
+            // The worker was idle.
+            return;
+        };
+        if matches!(down.reason, ExitReason::Shutdown | ExitReason::Killed) {
             // A deployment is not the fault of the task, so this attempt does not count.
-            Some(attempt) if was_stopped => self.enqueue(attempt),
-            Some(attempt) => self.retry(attempt, down.reason.to_string(), cx),
-            None => {}
+            self.enqueue(attempt);
+        } else {
+            self.retry(attempt, down.reason.to_string(), cx);
         }
     }
 
@@ -107,7 +112,8 @@ impl Queue {
     }
 
     fn retry(&mut self, mut attempt: Attempt, error: String, cx: &Context<Self>) {
-        let (task, attempts) = (attempt.task, attempt.number);
+        let task = attempt.task;
+        let attempts = attempt.number;
         if attempts == ATTEMPTS_MAX {
             tracing::warn!(task, attempts, error, "task failed: giving up");
             return self.finish(task, Err(Failure::GaveUp { attempts, error }));

@@ -42,7 +42,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
             Order::host(()).await?;
             Sales::host(()).await?;
         }
-        "stock" => drop(Stock::host(()).await?),
+        "stock" => {
+            Stock::host(()).await?;
+        }
         _ => return serve().await,
     }
     tracing::info!("hosting entities");
@@ -80,8 +82,10 @@ async fn serve() -> Result<(), Box<dyn Error>> {
 
 /// Puts the tenant into the baggage. A real service would get it from a token that it has checked.
 async fn authenticate(request: Request, next: Next) -> Response {
-    let tenant = request.headers().get("x-tenant");
-    let tenant = tenant.and_then(|it| it.to_str().ok()).unwrap_or("guest");
+    let header = request.headers().get("x-tenant");
+    let tenant = header
+        .and_then(|header| header.to_str().ok())
+        .unwrap_or("guest");
     let trace = TraceContext::current().unwrap_or_default();
     let trace = trace.with_baggage("tenant", tenant);
     trace.scope(next.run(request)).await
@@ -91,7 +95,7 @@ async fn authenticate(request: Request, next: Next) -> Response {
 async fn order(Path(number): Path<u64>) -> (StatusCode, String) {
     let sold = async { Stock::of("tea").sell(number).await };
     let sold = sold.instrument(info_span!("checkout", number)).await;
-    let parent = TraceContext::current().and_then(|it| it.parent());
+    let parent = TraceContext::current().and_then(|trace| trace.parent());
     match (sold, parent) {
         (Ok(true), Some(parent)) => (StatusCode::OK, format!("{parent}\n")),
         _ => (StatusCode::SERVICE_UNAVAILABLE, "try again\n".into()),
