@@ -14,7 +14,7 @@ use crate::state::State;
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_mins(2);
 
-/// The counts of all nodes together keep the store busy for one part of the time in this many.
+/// The counts of all nodes together use the store for at most `1 / LOAD_DIVISOR` of the time.
 const LOAD_DIVISOR: u32 = 20;
 
 /// How often the observer checks whether its node has opened a store.
@@ -38,7 +38,7 @@ pub(crate) async fn watch(state: &State) {
             None
         };
         let peers = state.cluster.nodes().into_iter();
-        let peers = peers.filter(|it| it.status == NodeStatus::Up).count();
+        let peers = peers.filter(|peer| peer.status == NodeStatus::Up).count();
         let pause = pause_after(began.elapsed(), peers + 1);
         let _either_ends_the_pause = timeout(pause, state.backlog_changed.notified()).await;
     }
@@ -51,11 +51,11 @@ fn pause_after(count_time: Duration, nodes: usize) -> Duration {
 
 /// Adds the kinds that had a backlog `before`, so that their time series go on with zeros.
 fn with_zeros(mut counted: Vec<Backlog>, before: &[Backlog]) -> Vec<Backlog> {
-    counted.extend(before.iter().map(|it| {
+    for known in before {
         let mut empty = Backlog::default();
-        empty.kind.clone_from(&it.kind);
-        empty
-    }));
+        empty.kind.clone_from(&known.kind);
+        counted.push(empty);
+    }
     counted.sort_by(|one, other| one.kind.cmp(&other.kind));
     counted.dedup_by(|later, earlier| later.kind == earlier.kind);
     counted

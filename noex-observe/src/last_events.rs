@@ -24,12 +24,14 @@ pub(crate) struct LastEvent {
 
 /// The deadline of each report, as an uptime of this node.
 #[derive(Debug, Default)]
-pub(crate) struct LastEvents(BTreeMap<EventKind, BTreeMap<NodeId, Duration>>);
+pub(crate) struct LastEvents {
+    deadlines: BTreeMap<EventKind, BTreeMap<NodeId, Duration>>,
+}
 
 impl LastEvents {
     /// Adds an event. Adding it again changes nothing, so it may arrive on several paths.
     pub(crate) fn add(&mut self, event: LastEvent, now: Duration) {
-        let nodes = self.0.entry(event.kind).or_default();
+        let nodes = self.deadlines.entry(event.kind).or_default();
         let deadline = nodes.entry(event.node).or_default();
         *deadline = (*deadline).max(now + event.remaining.min(REPORT_TIME));
         if nodes.len() > NODES_MAX
@@ -41,14 +43,19 @@ impl LastEvents {
 
     /// Returns the events that are still reported.
     pub(crate) fn current(&self, now: Duration) -> Vec<LastEvent> {
-        let events = self.0.iter().flat_map(|(kind, nodes)| {
-            nodes.iter().map(move |(node, deadline)| LastEvent {
-                node: node.clone(),
-                kind: *kind,
-                remaining: deadline.saturating_sub(now),
-            })
-        });
-        events.filter(|it| !it.remaining.is_zero()).collect()
+        let mut events = Vec::new();
+        for (kind, nodes) in &self.deadlines {
+            for (node, &deadline) in nodes {
+                if deadline > now {
+                    events.push(LastEvent {
+                        node: node.clone(),
+                        kind: *kind,
+                        remaining: deadline - now,
+                    });
+                }
+            }
+        }
+        events
     }
 }
 
@@ -66,7 +73,8 @@ mod tests {
 
     #[test]
     fn passing_an_event_on_neither_repeats_nor_prolongs_it() {
-        let (mut events, half) = (LastEvents::default(), REPORT_TIME / 2);
+        let mut events = LastEvents::default();
+        let half = REPORT_TIME / 2;
         let lost = |remaining| event(0, EventKind::StateLost, remaining);
         events.add(lost(Duration::MAX), Duration::ZERO);
         events.add(lost(half), half);

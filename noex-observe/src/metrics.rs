@@ -43,7 +43,8 @@ pub(crate) async fn render(state: &State) -> String {
 
 fn node(out: &mut Exposition, state: &State) {
     let State { node, cluster, .. } = state;
-    let (id, version) = (node.id().to_string(), env!("CARGO_PKG_VERSION"));
+    let id = node.id().to_string();
+    let version = env!("CARGO_PKG_VERSION");
     out.metric(
         "noex_node_info",
         "The id of this node, and the version of noex.",
@@ -95,25 +96,27 @@ fn store(out: &mut Exposition, node: &LocalNode) {
     let stats = Store::of(node).ok().map(|store| store.stats());
     let mut metric = |name, help, value: fn(StoreStats) -> f64| {
         out.metric(name, help);
-        stats.into_iter().for_each(|stats| out.value(value(stats)));
+        if let Some(stats) = stats {
+            out.value(value(stats));
+        }
     };
     metric(
         "noex_store_available",
         "1 if durable servers can answer.",
-        |it| it.is_available.into(),
+        |stats| stats.is_available.into(),
     );
-    metric("noex_store_commits_total", "Transactions.", |it| {
-        it.commits as f64
+    metric("noex_store_commits_total", "Transactions.", |stats| {
+        stats.commits as f64
     });
     metric(
         "noex_store_rows_total",
         "States and claims written.",
-        |it| it.rows as f64,
+        |stats| stats.rows as f64,
     );
     metric(
         "noex_store_commit_seconds_total",
         "Time spent on transactions.",
-        |it| it.commit_time.as_secs_f64(),
+        |stats| stats.commit_time.as_secs_f64(),
     );
 }
 
@@ -136,24 +139,25 @@ fn backlog(out: &mut Exposition, state: &State) {
     each(
         "noex_store_waiting_messages",
         "Durable messages and due timers that are not parked, in the whole store.",
-        |it| it.waiting,
+        |backlog| backlog.waiting,
     );
     each(
         "noex_store_oldest_message_seconds",
         "How long the oldest message that is not parked has been waiting, in the whole store.",
-        |it| it.oldest.as_secs(),
+        |backlog| backlog.oldest.as_secs(),
     );
     each(
         "noex_store_parked_messages",
         "Durable messages and timers that wait for an operator, in the whole store.",
-        |it| it.parked,
+        |backlog| backlog.parked,
     );
 }
 
 /// Returns the resident memory of the program in bytes, or `None` on systems other than Linux.
 pub(crate) fn resident_memory() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let kibibytes = status.split_once("VmRSS:")?.1.split_whitespace().next()?;
+    let (_, rest) = status.split_once("VmRSS:")?;
+    let kibibytes = rest.split_whitespace().next()?;
     Some(kibibytes.parse::<u64>().ok()? * 1024)
 }
 
@@ -190,7 +194,8 @@ fn membership(out: &mut Exposition, state: &State) {
 fn sessions(out: &mut Exposition, mut sessions: Vec<Session>) {
     out.metric("noex_sessions", "Open sessions with other nodes.")
         .value(sessions.len());
-    sessions.sort_by_key(|it| Reverse(it.stats.sent_bytes + it.stats.received_bytes));
+    sessions
+        .sort_by_key(|session| Reverse(session.stats.sent_bytes + session.stats.received_bytes));
     sessions.truncate(LABELS_MAX);
     let mut each = |name, help, value: fn(&Session) -> Option<f64>| {
         out.metric(name, help);
@@ -203,37 +208,37 @@ fn sessions(out: &mut Exposition, mut sessions: Vec<Session>) {
     each(
         "noex_session_sent_bytes_total",
         "Bytes of messages to the peer.",
-        |it| Some(it.stats.sent_bytes as f64),
+        |session| Some(session.stats.sent_bytes as f64),
     );
     each(
         "noex_session_received_bytes_total",
         "Bytes of messages from the peer.",
-        |it| Some(it.stats.received_bytes as f64),
+        |session| Some(session.stats.received_bytes as f64),
     );
     each(
         "noex_session_queued_bytes",
         "Bytes that wait to be sent to the peer.",
-        |it| Some(it.stats.queued_bytes as f64),
+        |session| Some(session.stats.queued_bytes as f64),
     );
     each(
         "noex_session_unhandled_sent_bytes",
         "Bytes of messages to the peer that its processes have not handled yet.",
-        |it| Some(it.stats.unhandled_sent_bytes as f64),
+        |session| Some(session.stats.unhandled_sent_bytes as f64),
     );
     each(
         "noex_session_unhandled_received_bytes",
         "Bytes of messages from the peer that are waiting in mailboxes.",
-        |it| Some(it.stats.unhandled_received_bytes as f64),
+        |session| Some(session.stats.unhandled_received_bytes as f64),
     );
     each(
         "noex_session_window_bytes",
         "Flow control window of the peer. Applies separately to small and large messages.",
-        |it| Some(it.stats.window_bytes as f64),
+        |session| Some(session.stats.window_bytes as f64),
     );
     each(
         "noex_session_round_trip_seconds",
         "Duration of a recent call to the peer.",
-        |it| Some(it.round_trip?.as_secs_f64()),
+        |session| Some(session.round_trip?.as_secs_f64()),
     );
 }
 
@@ -245,36 +250,38 @@ fn processes(out: &mut Exposition, state: &State) {
             out.sample(&[("server", server)], value(totals));
         }
     };
-    each("noex_processes", "Running processes.", |it| it.processes);
+    each("noex_processes", "Running processes.", |totals| {
+        totals.processes
+    });
     each(
         "noex_slow_handlers",
         "Servers that have been handling one message for 2 s or more.",
-        |it| it.slow_handlers,
+        |totals| totals.slow_handlers,
     );
     each(
         "noex_mailbox_messages",
         "Messages that wait in all mailboxes.",
-        |it| it.queued,
+        |totals| totals.queued,
     );
     each(
         "noex_mailbox_longest_messages",
         "Messages that wait in the longest mailbox.",
-        |it| it.queued_max,
+        |totals| totals.queued_max,
     );
     each(
         "noex_mailbox_high_water_messages",
         "Highest mailbox length that any running process has reached.",
-        |it| it.high_water,
+        |totals| totals.high_water,
     );
     each(
         "noex_full_mailboxes",
         "Mailboxes that stay at 90 % of their capacity or more.",
-        |it| it.full_mailboxes,
+        |totals| totals.full_mailboxes,
     );
     each(
         "noex_mailbox_dropped_messages_total",
         "Old messages that were dropped to make room for new ones.",
-        |it| it.dropped,
+        |totals| totals.dropped,
     );
 }
 
@@ -316,7 +323,7 @@ fn calls(out: &mut Exposition) {
         "noex_refused_casts_total",
         "Casts that were returned to the sender because a queue was full.",
     );
-    for ((server, _), stats) in all.iter().filter(|(_, it)| it.refused_casts > 0) {
+    for ((server, _), stats) in all.iter().filter(|(_, stats)| stats.refused_casts > 0) {
         out.sample(&[("server", server)], stats.refused_casts);
     }
 }
@@ -379,7 +386,10 @@ fn placement(
     );
     for (name, children) in supervisors.iter().take(LABELS_MAX) {
         for place in ["here", "elsewhere", "nowhere"] {
-            let count = children.iter().filter(|it| place_of(it) == place).count();
+            let count = children
+                .iter()
+                .filter(|child| place_of(child) == place)
+                .count();
             out.sample(&[("supervisor", name), ("place", place)], count);
         }
     }

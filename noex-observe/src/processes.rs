@@ -84,7 +84,8 @@ pub struct ProcessDetail {
 pub(crate) async fn page(node: &LocalNode, sort: SortBy, rows: Range<usize>) -> Page<ProcessRow> {
     let mut before = Vec::new();
     if sort == SortBy::Rate {
-        let count = |it: ProcessSummary| (it.pid, it.mailbox.handled, it.uptime);
+        let count =
+            |process: ProcessSummary| (process.pid, process.mailbox.handled, process.uptime);
         before = unblock(node, move |node| all(node).map(count).collect()).await;
         sleep(RATE_TIME).await;
     }
@@ -103,7 +104,11 @@ pub(crate) async fn page(node: &LocalNode, sort: SortBy, rows: Range<usize>) -> 
             Some(ProcessRow {
                 process: node.process_summary(pid)?,
                 names: names.remove(&pid)?,
-                rate: (sort == SortBy::Rate).then_some(value),
+                rate: if sort == SortBy::Rate {
+                    Some(value)
+                } else {
+                    None
+                },
             })
         });
         Page {
@@ -118,10 +123,10 @@ pub(crate) async fn page(node: &LocalNode, sort: SortBy, rows: Range<usize>) -> 
 /// contains the pid, message count and uptime of each process at that reading.
 fn rate(process: &ProcessSummary, before: &[(Pid, u64, Duration)]) -> u64 {
     let (handled, time) = match before.binary_search_by_key(&process.pid, |(pid, ..)| *pid) {
-        Ok(index) => (
-            before[index].1,
-            process.uptime.saturating_sub(before[index].2),
-        ),
+        Ok(index) => {
+            let (_, handled, uptime) = before[index];
+            (handled, process.uptime.saturating_sub(uptime))
+        }
         Err(_is_new) => (0, RATE_TIME),
     };
     let handled = process.mailbox.handled.saturating_sub(handled);
@@ -129,7 +134,8 @@ fn rate(process: &ProcessSummary, before: &[(Pid, u64, Duration)]) -> u64 {
 }
 
 pub(crate) async fn detail(node: &LocalNode, pid: Pid) -> Option<ProcessDetail> {
-    let (process, info) = (node.process_summary(pid)?, node.process_info(pid)?);
+    let process = node.process_summary(pid)?;
+    let info = node.process_info(pid)?;
     let state = match timeout(ANSWER_TIMEOUT, node.process_state(pid)).await {
         Ok(Ok(Some(text))) => Some(text[..text.floor_char_boundary(STATE_SIZE_MAX)].to_owned()),
         Ok(Ok(None) | Err(_)) | Err(_) => None,
@@ -166,7 +172,9 @@ pub(crate) fn names_of(
 }
 
 pub(crate) fn global_names(node: &LocalNode) -> Vec<(Arc<str>, Pid)> {
-    Registry::of(node).map(|it| it.names()).unwrap_or_default()
+    Registry::of(node)
+        .map(|registry| registry.names())
+        .unwrap_or_default()
 }
 
 /// Returns all processes, sorted by pid. The iterator holds no lock between items.

@@ -58,7 +58,9 @@ pub(crate) async fn answer(state: &State, query: Query) -> Answer {
 }
 
 /// Answers the queries of other nodes one at a time, which limits the load that they can cause.
-pub(crate) struct QueryServer(Arc<State>);
+pub(crate) struct QueryServer {
+    state: Arc<State>,
+}
 
 impl GenServer for QueryServer {
     type Args = Arc<State>;
@@ -66,11 +68,11 @@ impl GenServer for QueryServer {
     type Cast = ();
 
     async fn init(state: Arc<State>, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
-        Ok(Self(state))
+        Ok(Self { state })
     }
 
     async fn handle_call(&mut self, (query, reply): Self::Call, _cx: &mut Context<Self>) -> Flow {
-        reply.send(answer(&self.0, query).await);
+        reply.send(answer(&self.state, query).await);
         Flow::Continue
     }
 

@@ -43,8 +43,14 @@ pub struct TreeRow {
 pub(crate) async fn trees(node: &LocalNode) -> Vec<TreeRow> {
     let mut rows = unblock(node, rows_without_ids).await;
     let (local, placed) = tokio::join!(children(node, &rows), placement(node));
-    let local = local.into_values().flatten().map(|it| (it.pid, it.id));
-    let placed = placed.into_values().flatten().map(|it| (it.pid, it.id));
+    let local = local
+        .into_values()
+        .flatten()
+        .map(|child| (child.pid, child.id));
+    let placed = placed
+        .into_values()
+        .flatten()
+        .map(|child| (child.pid, child.id));
     let mut ids: BTreeMap<_, _> = local.chain(placed).collect();
     for row in &mut rows {
         row.id = ids.remove(&Some(row.process.pid));
@@ -57,10 +63,8 @@ pub(crate) async fn children(node: &LocalNode, rows: &[TreeRow]) -> BTreeMap<Pid
     let supervisors = rows.iter().filter(|row| is::<Supervisor>(&row.process));
     let pids: Vec<Pid> = supervisors.map(|row| row.process.pid).collect();
     let calls = pids.into_iter().map(async |pid| {
-        Some((
-            pid,
-            ask(node, pid, Supervisor::at(pid).which_children()).await?,
-        ))
+        let children = ask(node, pid, Supervisor::at(pid).which_children()).await?;
+        Some((pid, children))
     });
     task::within(node, join_all(calls))
         .await
@@ -71,7 +75,9 @@ pub(crate) async fn children(node: &LocalNode, rows: &[TreeRow]) -> BTreeMap<Pid
 
 fn rows_without_ids(node: &LocalNode) -> Vec<TreeRow> {
     let mut forest = Forest::default();
-    processes::all(node).for_each(|process| forest.add(&process));
+    for process in processes::all(node) {
+        forest.add(&process);
+    }
     forest.rows(node, |_| CHILDREN_MAX).take(ROWS_MAX).collect()
 }
 
@@ -89,9 +95,14 @@ impl Forest {
     /// its children.
     pub(crate) fn add(&mut self, process: &ProcessSummary) {
         let is_supervisor = is_supervisor(process);
-        match process.parent.and_then(|it| self.children.get_mut(&it)) {
+        match process
+            .parent
+            .and_then(|parent| self.children.get_mut(&parent))
+        {
             Some((first, count)) => {
-                first.extend((*count < CHILDREN_MAX).then_some(process.pid));
+                if *count < CHILDREN_MAX {
+                    first.push(process.pid);
+                }
                 *count += 1;
             }
             None if is_supervisor => self.roots.push(process.pid),
@@ -111,8 +122,12 @@ impl Forest {
     ) -> impl Iterator<Item = TreeRow> {
         let mut stack: Vec<_> = self.roots.iter().rev().map(|pid| (0, *pid)).collect();
         from_fn(move || {
-            let (depth, process) = from_fn(|| stack.pop())
-                .find_map(|(depth, pid)| Some((depth, node.process_summary(pid)?)))?;
+            let (depth, process) = loop {
+                let (depth, pid) = stack.pop()?;
+                if let Some(process) = node.process_summary(pid) {
+                    break (depth, process);
+                }
+            };
             let (first, children) = self.children.get(&process.pid).cloned().unwrap_or_default();
             let first = first.into_iter().take(listed(&process));
             stack.extend(first.rev().map(|child| (depth + 1, child)));
@@ -139,10 +154,8 @@ pub(crate) fn is<S>(process: &ProcessSummary) -> bool {
 pub(crate) async fn placement(node: &LocalNode) -> BTreeMap<String, Vec<DistributedChildInfo>> {
     let supervisors = unblock(node, DistributedSupervisor::all).await.into_iter();
     let calls = supervisors.map(|(name, supervisor)| async move {
-        Some((
-            name,
-            ask(node, supervisor.pid(), supervisor.which_children()).await?,
-        ))
+        let children = ask(node, supervisor.pid(), supervisor.which_children()).await?;
+        Some((name, children))
     });
     join_all(calls).await.into_iter().flatten().collect()
 }

@@ -67,7 +67,8 @@ impl History {
             is_same_handler,
         } = reading;
         let long_len = if len >= GROWING_LEN { len } else { 0 };
-        let is_full = capacity.is_some_and(|it| len as u64 * 100 >= it as u64 * FULL_PERCENT);
+        let is_full =
+            capacity.is_some_and(|capacity| len as u64 * 100 >= capacity as u64 * FULL_PERCENT);
         let in_a_row = |scans: u32, holds| if holds { scans.saturating_add(1) } else { 0 };
         Self {
             long_len,
@@ -118,26 +119,29 @@ impl CallCounts {
     /// makes `now` the new baseline. If the time-outs reach `TIMEOUTS_PERCENT` but not
     /// `TIMEOUTS_MIN`, the baseline is kept, so that they count towards the next check.
     pub(crate) fn check(&mut self, now: Self) -> Option<u64> {
-        let (calls, timeouts) = (now.calls - self.calls, now.timeouts - self.timeouts);
+        let calls = now.calls - self.calls;
+        let timeouts = now.timeouts - self.timeouts;
         let is_frequent = timeouts * 100 >= calls * TIMEOUTS_PERCENT;
         if is_frequent && timeouts < TIMEOUTS_MIN {
             return None;
         }
         *self = now;
-        is_frequent.then_some(timeouts)
+        if is_frequent { Some(timeouts) } else { None }
     }
 }
 
 /// Allows one report per minute for each pair of event kind and subject. Subjects are names of
 /// server types and messages, so the map can't grow without limit.
 #[derive(Debug, Default)]
-pub(crate) struct ReportLimiter<Subject>(BTreeMap<(EventKind, Subject), Instant>);
+pub(crate) struct ReportLimiter<Subject> {
+    due: BTreeMap<(EventKind, Subject), Instant>,
+}
 
 impl<Subject: Ord> ReportLimiter<Subject> {
     /// Returns whether an event of `kind` about `subject` may be reported now. If so, records it as
     /// reported.
     pub(crate) fn is_due(&mut self, kind: EventKind, subject: Subject, now: Instant) -> bool {
-        let due = self.0.entry((kind, subject)).or_insert(now);
+        let due = self.due.entry((kind, subject)).or_insert(now);
         let is_due = *due <= now;
         if is_due {
             *due = now + QUIET_TIME;
@@ -201,7 +205,10 @@ mod tests {
         let mut seen = CallCounts::default();
         let totals = [(50_000, 150), (50_001, 151), (50_003, 153), (50_003, 153)];
         let reports = totals.map(|(calls, timeouts)| seen.check(CallCounts { calls, timeouts }));
-        assert_eq!(reports.map(|it| it.is_some()), [false, false, true, false]);
+        assert_eq!(
+            reports.map(|report| report.is_some()),
+            [false, false, true, false]
+        );
     }
 
     #[test]

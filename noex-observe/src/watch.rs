@@ -38,7 +38,8 @@ pub(crate) async fn run(state: Arc<State>) {
 }
 
 async fn watch_processes(state: &State) {
-    let (mut scanner, mut pause) = (Scanner::default(), Duration::ZERO);
+    let mut scanner = Scanner::default();
+    let mut pause = Duration::ZERO;
     loop {
         scanner = unblock(&state.node, move |node| scanner.scan(node, pause)).await;
         state.servers.lock().clone_from(&scanner.totals);
@@ -105,13 +106,17 @@ impl Scanner {
     }
 
     fn report(&mut self, node: &LocalNode, process: &ProcessSummary, history: History) {
-        let (pid, server) = (process.pid, server_type(process));
-        let (queued, capacity) = (process.mailbox.len, process.mailbox.capacity);
+        let pid = process.pid;
+        let server = server_type(process);
+        let queued = process.mailbox.len;
+        let capacity = process.mailbox.capacity;
         let mut is_due = |kind| self.limiter.is_due(kind, server.clone(), now());
         let name = || names_of(node, [pid]).into_values().flatten().next();
         let key = || node.key_of(pid).map(|key| format!("{key:?}"));
         if history.is_slow() && is_due(EventKind::SlowHandler) {
-            let (name, handling, busy_for) = (name(), process.last_message, history.busy_for);
+            let name = name();
+            let handling = process.last_message;
+            let busy_for = history.busy_for;
             let key = key();
             let advice = if server.starts_with("noex_supervisor::")
                 || server.starts_with("noex_entity::")
@@ -128,7 +133,8 @@ impl Scanner {
             );
         }
         if history.is_full() && is_due(EventKind::MailboxFull) {
-            let (name, key) = (name(), key());
+            let name = name();
+            let key = key();
             report!(
                 warn, node, EventKind::MailboxFull,
                 %server, name?, key?, %pid, queued, capacity?,
@@ -136,7 +142,8 @@ impl Scanner {
                  senders"
             );
         } else if history.grows_unusually(&server) && is_due(EventKind::MailboxGrowing) {
-            let (name, key) = (name(), key());
+            let name = name();
+            let key = key();
             report!(
                 warn, node, EventKind::MailboxGrowing,
                 %server, name?, key?, %pid, queued, capacity?,
@@ -207,7 +214,8 @@ async fn watch_runtime(state: &State) {
 async fn measure_round_trips(state: &State) {
     loop {
         let calls = state.node.neighbours().into_iter().map(async |peer| {
-            let (peer, began) = (state.node.node_of(peer)?, Instant::now());
+            let peer = state.node.node_of(peer)?;
+            let began = Instant::now();
             state.cluster.node_info(&peer).await.ok()?;
             Some((peer, began.elapsed()))
         });

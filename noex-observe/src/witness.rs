@@ -27,10 +27,11 @@ const ROUTINE: [EventKind; 6] = [
 /// Sends the recent events of this node to its neighbours. It also sends those that it reports for
 /// other nodes, because a deployment can replace several nodes between two scrapes.
 pub(crate) fn tell_neighbours(state: &State) {
-    let (node, now) = (&state.node, state.node.uptime());
+    let node = &state.node;
+    let now = node.uptime();
     let mut own = LastEvents::default();
     let events = node.events().into_iter();
-    for event in events.filter(|it| !ROUTINE.contains(&it.kind)) {
+    for event in events.filter(|event| !ROUTINE.contains(&event.kind)) {
         let time = event.time.duration_since(UNIX_EPOCH).unwrap_or_default();
         let event = LastEvent {
             node: node.id().clone(),
@@ -45,13 +46,15 @@ pub(crate) fn tell_neighbours(state: &State) {
     }
     let _inside = node.enter();
     let neighbours = node.neighbours().into_iter();
-    for peer in neighbours.filter_map(|it| node.node_of(it)) {
+    for peer in neighbours.filter_map(|neighbour| node.node_of(neighbour)) {
         // One neighbour is enough, and the log has the events in any case.
         drop(Witness::cast((NAME, &peer), events.clone()));
     }
 }
 
-pub(crate) struct Witness(Arc<State>);
+pub(crate) struct Witness {
+    state: Arc<State>,
+}
 
 impl GenServer for Witness {
     type Args = Arc<State>;
@@ -59,7 +62,7 @@ impl GenServer for Witness {
     type Cast = Vec<LastEvent>;
 
     async fn init(state: Arc<State>, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
-        Ok(Self(state))
+        Ok(Self { state })
     }
 
     async fn handle_call(&mut self, (): (), _cx: &mut Context<Self>) -> Flow {
@@ -67,8 +70,11 @@ impl GenServer for Witness {
     }
 
     async fn handle_cast(&mut self, events: Vec<LastEvent>, cx: &mut Context<Self>) -> Flow {
-        let (mut known, now) = (self.0.last_events.lock(), cx.node().uptime());
-        events.into_iter().for_each(|event| known.add(event, now));
+        let mut known = self.state.last_events.lock();
+        let now = cx.node().uptime();
+        for event in events {
+            known.add(event, now);
+        }
         Flow::Continue
     }
 

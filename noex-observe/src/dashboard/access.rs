@@ -23,7 +23,9 @@ pub(super) const TOKEN_HEADER: &str = "noex-token";
 ///
 /// Blanks around the text are ignored. A text in quotes is accepted with and without them.
 #[derive(Clone)]
-pub struct Token([blake3::Hash; 2]);
+pub struct Token {
+    hashes: [blake3::Hash; 2],
+}
 
 /// The text is too short for a [`Token`], or can't be sent in an HTTP header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -37,11 +39,17 @@ impl FromStr for Token {
     fn from_str(text: &str) -> Result<Self, TokenError> {
         let hash = |text: &str| {
             let is_visible = text.bytes().all(|byte| byte.is_ascii_graphic());
-            (is_visible && text.len() >= TOKEN_LEN_MIN).then(|| blake3::hash(text.as_bytes()))
+            if is_visible && text.len() >= TOKEN_LEN_MIN {
+                Some(blake3::hash(text.as_bytes()))
+            } else {
+                None
+            }
         };
         match (hash(text.trim_matches(is_blank)), hash(clean(text))) {
-            (Some(written), Some(cleaned)) => Ok(Self([written, cleaned])),
-            (Some(only), None) | (None, Some(only)) => Ok(Self([only; 2])),
+            (Some(written), Some(cleaned)) => Ok(Self {
+                hashes: [written, cleaned],
+            }),
+            (Some(only), None) | (None, Some(only)) => Ok(Self { hashes: [only; 2] }),
             (None, None) => Err(TokenError),
         }
     }
@@ -84,17 +92,30 @@ impl Access {
     }
 
     pub(super) fn right(&self, headers: &HeaderMap) -> Right {
-        let bearer = headers.get(header::AUTHORIZATION);
-        let bearer = bearer.and_then(|it| it.as_bytes().strip_prefix(b"Bearer "));
-        let own = headers.get(TOKEN_HEADER).map(|it| it.as_bytes());
-        let mut offered = bearer.into_iter().chain(own).map(blake3::hash);
-        // `blake3::Hash` is compared in constant time.
-        let is_signed = |token: &Token| offered.any(|it| token.0.contains(&it));
-        match self.token.as_ref().is_some_and(is_signed) {
-            true => Right::Act,
-            false if self.is_loopback && is_direct(headers) => Right::Read,
-            false => Right::None,
+        if self.is_token_in(headers) {
+            Right::Act
+        } else if self.is_loopback && is_direct(headers) {
+            Right::Read
+        } else {
+            Right::None
         }
+    }
+
+    fn is_token_in(&self, headers: &HeaderMap) -> bool {
+        let Some(token) = &self.token else {
+            return false;
+        };
+        // `blake3::Hash` is compared in constant time.
+        let is_token = |offered: &[u8]| token.hashes.contains(&blake3::hash(offered));
+        if let Some(authorization) = headers.get(header::AUTHORIZATION)
+            && let Some(bearer) = authorization.as_bytes().strip_prefix(b"Bearer ")
+            && is_token(bearer)
+        {
+            return true;
+        }
+        headers
+            .get(TOKEN_HEADER)
+            .is_some_and(|offered| is_token(offered.as_bytes()))
     }
 }
 
@@ -102,18 +123,19 @@ impl Access {
 fn is_direct(headers: &HeaderMap) -> bool {
     // Check the `Host` header to prevent DNS rebinding: in that attack, the request has the
     // attacker's domain as its host.
-    let host = headers
-        .get(header::HOST)
-        .and_then(|it| Authority::try_from(it.as_bytes()).ok());
-    let is_local = host.is_some_and(|it| {
-        let host = it.host().trim_matches(['[', ']']);
-        host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-    });
+    let Some(host) = headers.get(header::HOST) else {
+        return false;
+    };
+    let Ok(authority) = Authority::try_from(host.as_bytes()) else {
+        return false;
+    };
+    let host = authority.host().trim_matches(['[', ']']);
+    let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
     let site = headers.get("sec-fetch-site");
-    let is_own_site = site.is_none_or(|it| it == "same-origin" || it == "none");
+    let is_own_site = site.is_none_or(|site| site == "same-origin" || site == "none");
     let is_forwarded = ["forwarded", "x-forwarded-for", "x-real-ip"]
         .iter()
-        .any(|it| headers.contains_key(*it));
+        .any(|name| headers.contains_key(*name));
     is_local && is_own_site && !is_forwarded
 }
 
@@ -127,7 +149,11 @@ mod tests {
         let mut headers = HeaderMap::new();
         headers.insert("host", "localhost:9464".parse().unwrap());
         headers.insert(name, value.parse().unwrap());
-        Access::new(bound.parse().unwrap(), token.map(|it| it.parse().unwrap())).right(&headers)
+        Access::new(
+            bound.parse().unwrap(),
+            token.map(|token| token.parse().unwrap()),
+        )
+        .right(&headers)
     }
 
     #[test]

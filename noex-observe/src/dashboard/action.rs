@@ -48,7 +48,7 @@ pub(super) async fn perform(node: LocalNode, pid: Pid, action: Action) -> Result
     let info = node.process_info(pid).ok_or(ActionError::NoProcess)?;
     // The root supervisor is protected, because stopping it would end the program.
     let is_root = info.parent.is_some() && info.parent == node.whereis("noex.application");
-    let is_protected = info.names.iter().any(|it| it.starts_with("noex.")) || is_root;
+    let is_protected = info.names.iter().any(|name| name.starts_with("noex.")) || is_root;
     if is_protected && matches!(action, Action::Suspend | Action::Stop | Action::Restart) {
         return Err(ActionError::Protected);
     }
@@ -57,11 +57,17 @@ pub(super) async fn perform(node: LocalNode, pid: Pid, action: Action) -> Result
         info, node, EventKind::OperatorAction, ?action, %pid, server?,
         "action requested through the dashboard"
     );
-    let parent = info.parent.filter(|_| info.started_linked);
-    let supervisor = parent
-        .and_then(|it| node.process_summary(it))
-        .filter(is_supervisor);
-    let found = |is_found: bool| is_found.then_some(()).ok_or(ActionError::NoProcess);
+    let supervisor = match info.parent {
+        Some(parent) if info.started_linked => node.process_summary(parent).filter(is_supervisor),
+        Some(_) | None => None,
+    };
+    let found = |is_found: bool| {
+        if is_found {
+            Ok(())
+        } else {
+            Err(ActionError::NoProcess)
+        }
+    };
     match action {
         Action::Trace => found(node.trace(pid, true)),
         Action::Untrace => found(node.trace(pid, false)),
@@ -83,17 +89,19 @@ async fn stop(
     // Resume the process first, because a suspended process would not handle the stop request.
     node.resume(pid);
     match supervisor {
-        Some(it) if is::<Supervisor>(&it) => {
-            let child = child_of(&it, pid).await?;
-            Supervisor::at(it.pid)
+        Some(supervisor) if is::<Supervisor>(&supervisor) => {
+            let child = child_of(&supervisor, pid).await?;
+            Supervisor::at(supervisor.pid)
                 .terminate_child(&child.id)
                 .await
                 .map_err(failed)
         }
-        Some(it) if is::<DynamicSupervisor>(&it) => DynamicSupervisor::at(it.pid)
-            .terminate_child(pid)
-            .await
-            .map_err(failed),
+        Some(supervisor) if is::<DynamicSupervisor>(&supervisor) => {
+            DynamicSupervisor::at(supervisor.pid)
+                .terminate_child(pid)
+                .await
+                .map_err(failed)
+        }
         _ => {
             node.post(pid, Info::Stop(ExitReason::Shutdown));
             Ok(())
@@ -113,7 +121,8 @@ async fn restart(
             .exit(node.pid(), pid, ExitReason::Killed)
             .or(Err(ActionError::NoProcess));
     }
-    let (child, parent) = (child_of(&supervisor, pid).await?, supervisor.pid);
+    let child = child_of(&supervisor, pid).await?;
+    let parent = supervisor.pid;
     if child.restart == Restart::Temporary {
         return Err(ActionError::NotRestartable);
     }
@@ -133,7 +142,7 @@ async fn child_of(supervisor: &ProcessSummary, pid: Pid) -> Result<ChildInfo, Ac
         .map_err(failed)?;
     children
         .into_iter()
-        .find(|it| it.pid == Some(pid))
+        .find(|child| child.pid == Some(pid))
         .ok_or(ActionError::NoProcess)
 }
 

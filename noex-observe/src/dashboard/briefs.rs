@@ -69,17 +69,15 @@ impl Figures {
 pub(super) fn offer(id: &NodeId, own: &Brief, known: &Briefs) -> Briefs {
     let troubled = known
         .iter()
-        .filter(|(_, it)| !it.problems.is_empty() && it.hops < HOPS_MAX);
-    let relayed = troubled.take(RELAYED_MAX).map(|(id, brief)| {
-        (
-            id.clone(),
-            Brief {
-                hops: brief.hops + 1,
-                ..brief.clone()
-            },
-        )
-    });
-    relayed.chain([(id.clone(), own.clone())]).collect()
+        .filter(|(_, brief)| !brief.problems.is_empty() && brief.hops < HOPS_MAX);
+    let mut offered = Briefs::new();
+    for (node, brief) in troubled.take(RELAYED_MAX) {
+        let mut relayed = brief.clone();
+        relayed.hops += 1;
+        offered.insert(node.clone(), relayed);
+    }
+    offered.insert(id.clone(), own.clone());
+    offered
 }
 
 /// Merges the briefs that the node `own` has received from its neighbours. If several describe the
@@ -102,22 +100,22 @@ mod tests {
     #[test]
     fn a_problem_reaches_a_thousand_nodes_and_is_forgotten_when_it_is_over() {
         let ids: Vec<NodeId> = (0..1_000)
-            .map(|it| format!("n{it}@h:1").parse().unwrap())
+            .map(|node| format!("n{node}@h:1").parse().unwrap())
             .collect();
         let mut own = vec![Brief::default(); ids.len()];
         let mut known = vec![Briefs::new(); ids.len()];
         for (problems, informed) in [(vec![problems::example()], 999), (Vec::new(), 0)] {
             own[7].problems = problems;
             for _round in 0..=HOPS_MAX {
-                let offer = |it: usize| offer(&ids[it], &own[it], &known[it]);
-                let neighbours = |node: usize| (0..6).map(move |it| (node * 6 + it) % 1_000);
+                let offer = |node: usize| offer(&ids[node], &own[node], &known[node]);
+                let neighbours = |node: usize| (0..6).map(move |index| (node * 6 + index) % 1_000);
                 known = (0..1_000)
-                    .map(|it| merge(&ids[it], neighbours(it).map(offer)))
+                    .map(|node| merge(&ids[node], neighbours(node).map(offer)))
                     .collect();
             }
             let briefs = known.iter().flat_map(Briefs::values);
             assert_eq!(
-                briefs.filter(|it| !it.problems.is_empty()).count(),
+                briefs.filter(|brief| !brief.problems.is_empty()).count(),
                 informed
             );
         }

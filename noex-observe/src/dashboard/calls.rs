@@ -31,7 +31,9 @@ pub(super) struct CallRow {
 
 /// Recent readings of the call counters, each with the node's uptime at the time of the reading.
 #[derive(Debug, Default)]
-pub(super) struct CallWindow(VecDeque<(Duration, Totals)>);
+pub(super) struct CallWindow {
+    readings: VecDeque<(Duration, Totals)>,
+}
 
 impl CallWindow {
     /// Adds a reading, and returns the calls that have begun or ended within the window.
@@ -40,41 +42,57 @@ impl CallWindow {
         totals.retain(|(server, message), _| {
             // A node without a store, or of an earlier release, fails the comparison of stores.
             let own = ["noex_observe::", "noex_gen_server::store::"];
-            !own.iter().any(|it| server.starts_with(it)) && *message != "WhichChildren"
+            !own.iter().any(|prefix| server.starts_with(prefix)) && *message != "WhichChildren"
         });
-        while self.0.get(1).is_some_and(|(time, _)| *time + WINDOW <= now) {
-            self.0.pop_front();
+        while self
+            .readings
+            .get(1)
+            .is_some_and(|(time, _)| *time + WINDOW <= now)
+        {
+            self.readings.pop_front();
         }
-        let (mut rows, zero) = (Vec::new(), CallStats::default());
-        if let Some((time, first)) = self.0.front().filter(|(time, _)| *time < now) {
-            for (names, stats) in &totals {
-                let before = first.get(names).unwrap_or(&zero);
-                let row = CallRow::between(*names, [before, stats], now - *time);
-                rows.extend((row.rate > 0.0 || row.p99_ms.is_some()).then_some(row));
+        let mut rows = Vec::new();
+        let zero = CallStats::default();
+        if let Some((time, first)) = self.readings.front()
+            && *time < now
+        {
+            for (&(server, message), stats) in &totals {
+                let before = first.get(&(server, message)).unwrap_or(&zero);
+                let row = CallRow::between(server, message, before, stats, now - *time);
+                if row.rate > 0.0 || row.p99_ms.is_some() {
+                    rows.push(row);
+                }
             }
         }
-        self.0.push_back((now, totals));
+        self.readings.push_back((now, totals));
         rows
     }
 }
 
 impl CallRow {
     fn between(
-        (server, message): (&str, &str),
-        [before, after]: [&CallStats; 2],
+        server: &str,
+        message: &str,
+        before: &CallStats,
+        after: &CallStats,
         time: Duration,
     ) -> Self {
         let rate = |count: u64| count as f32 / time.as_secs_f32();
-        let errors = after.errors.iter().filter_map(|(name, count)| {
+        let mut errors = BTreeMap::new();
+        for (name, count) in &after.errors {
             let new = count - before.errors.get(name).unwrap_or(&0);
-            (new > 0).then(|| ((*name).to_owned(), rate(new)))
-        });
+            if new > 0 {
+                errors.insert((*name).to_owned(), rate(new));
+            }
+        }
         let mut row = Self {
             server: short_type(server),
             message: message.to_owned(),
             rate: rate(after.calls - before.calls),
-            errors: errors.collect(),
-            durations: std::array::from_fn(|it| after.durations[it] - before.durations[it]),
+            errors,
+            durations: std::array::from_fn(|bucket| {
+                after.durations[bucket] - before.durations[bucket]
+            }),
             ..Self::default()
         };
         row.estimate();
@@ -98,13 +116,14 @@ impl CallRow {
     }
 
     fn estimate(&mut self) {
-        (self.p50_ms, self.p99_ms) = (self.quantile(0.5), self.quantile(0.99));
+        self.p50_ms = self.quantile(0.5);
+        self.p99_ms = self.quantile(0.99);
     }
 
     /// Estimates a quantile of the call durations, in milliseconds. It interpolates logarithmically
     /// within a bucket, because the bucket bounds are spaced logarithmically.
     fn quantile(&self, share: f32) -> Option<f32> {
-        let counts = self.durations.map(|it| it as f32);
+        let counts = self.durations.map(|count| count as f32);
         let mut rank = share * counts.iter().sum::<f32>();
         let mut lower = DURATION_MIN;
         for (bucket, count) in counts.into_iter().enumerate() {
@@ -113,7 +132,8 @@ impl CallRow {
                 let factor = upper.div_duration_f32(lower).powf(rank / count);
                 return Some(lower.as_secs_f32() * factor * 1_000.0);
             }
-            (rank, lower) = (rank - count, upper);
+            rank -= count;
+            lower = upper;
         }
         None
     }
@@ -125,8 +145,9 @@ mod tests {
 
     #[test]
     fn rates_and_quantiles_cover_only_the_window() {
-        let (mut window, mut stats, mut rows) =
-            (CallWindow::default(), CallStats::default(), Vec::new());
+        let mut window = CallWindow::default();
+        let mut stats = CallStats::default();
+        let mut rows = Vec::new();
         for second in 0..30 {
             stats.calls += 100;
             stats.durations[if second < 15 { 12 } else { 4 }] += 98;

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
-use std::mem::discriminant;
 use std::time::Duration;
 
 use noex_core::Pid;
@@ -70,12 +69,14 @@ pub(crate) struct Process {
 impl Census {
     /// Returns a builder for the next census, which computes its rates relative to this one.
     pub(crate) fn next(&self, uptime: Duration) -> CensusBuilder<'_> {
-        let elapsed = self.uptime.map(|before| uptime.saturating_sub(before));
-        let elapsed = elapsed.filter(|it| !it.is_zero());
+        let frequency = match self.uptime {
+            Some(before) if before < uptime => (uptime - before).as_secs_f32().recip(),
+            Some(_) | None => 0.0,
+        };
         CensusBuilder {
             activity: &self.activity,
             troubled: &self.troubled,
-            frequency: elapsed.map_or(0.0, |it| it.as_secs_f32().recip()),
+            frequency,
             census: Self {
                 uptime: Some(uptime),
                 ..Self::default()
@@ -85,10 +86,13 @@ impl Census {
 
     /// Returns the number of messages per second that a process has handled.
     pub(super) fn rate(&self, pid: Pid) -> f32 {
-        let index = self
+        match self
             .activity
-            .binary_search_by_key(&pid.serial(), |it| it.serial);
-        index.map_or(0.0, |index| self.activity[index].rate)
+            .binary_search_by_key(&pid.serial(), |activity| activity.serial)
+        {
+            Ok(index) => self.activity[index].rate,
+            Err(_) => 0.0,
+        }
     }
 
     pub(super) fn describe(&self, process: &ProcessSummary, names: &Names) -> Process {
@@ -120,16 +124,15 @@ impl CensusBuilder<'_> {
     /// Adds a process to the census. Processes must be added in pid order.
     pub(crate) fn add(&mut self, process: &ProcessSummary, history: History) {
         let rate = self.count(process.pid.serial(), process.mailbox.handled as u32);
-        if let Some(trouble) = self.trouble(process, history)
-            && self
+        if let Some(trouble) = self.trouble(process, history) {
+            let listed = self
                 .census
                 .troubled
                 .values()
-                .filter(|it| discriminant(*it) == discriminant(&trouble))
-                .count()
-                < TROUBLED_MAX
-        {
-            self.census.troubled.insert(process.pid, trouble);
+                .filter(|other| **other == trouble);
+            if listed.count() < TROUBLED_MAX {
+                self.census.troubled.insert(process.pid, trouble);
+            }
         }
         let census = &mut self.census;
         census.message_rate += rate;
@@ -147,15 +150,18 @@ impl CensusBuilder<'_> {
         if handled == 0 {
             return 0.0;
         }
-        let passed = self.activity.iter().take_while(|it| it.serial < serial);
+        let passed = self
+            .activity
+            .iter()
+            .take_while(|activity| activity.serial < serial);
         self.activity = &self.activity[passed.count()..];
-        let before = self.activity.first().filter(|it| it.serial == serial);
+        let before = match self.activity.first() {
+            Some(activity) if activity.serial == serial => activity.handled,
+            Some(_) | None => 0,
+        };
         // The counter is read while the process updates it, so it can appear to decrease slightly.
         // Count a decrease as zero.
-        let new = handled
-            .wrapping_sub(before.map_or(0, |it| it.handled))
-            .cast_signed()
-            .max(0);
+        let new = handled.wrapping_sub(before).cast_signed().max(0);
         let rate = new as f32 * self.frequency;
         self.census.activity.push(Activity {
             serial,
@@ -174,15 +180,19 @@ impl CensusBuilder<'_> {
             Some(Trouble::Full)
         } else if history.is_slow() {
             Some(Trouble::Stuck)
+        } else if history.is_growing() || is_still_behind {
+            Some(Trouble::Behind)
         } else {
-            (history.is_growing() || is_still_behind).then_some(Trouble::Behind)
+            None
         }
     }
 }
 
 /// The top processes by mailbox length, message rate, memory and age, with one heap for each.
 #[derive(Debug, Default)]
-pub(super) struct Top([BinaryHeap<(Reverse<u64>, Pid)>; 4]);
+pub(super) struct Top {
+    heaps: [BinaryHeap<(Reverse<u64>, Pid)>; 4],
+}
 
 impl Top {
     pub(super) fn add(&mut self, process: &ProcessSummary, rate: f32) {
@@ -194,7 +204,7 @@ impl Top {
             process.memory as u64,
             0,
         ];
-        for (heap, value) in self.0.iter_mut().zip(values) {
+        for (heap, value) in self.heaps.iter_mut().zip(values) {
             let entry = (Reverse(value), process.pid);
             if heap.len() < TOP {
                 heap.push(entry);
@@ -208,7 +218,7 @@ impl Top {
 
     /// Returns the pids in all four rankings. A pid is repeated if it is in several of them.
     pub(super) fn pids(&self) -> impl Iterator<Item = Pid> {
-        self.0.iter().flatten().map(|(_, pid)| *pid)
+        self.heaps.iter().flatten().map(|(_, pid)| *pid)
     }
 }
 

@@ -50,22 +50,28 @@ impl EventLog {
     /// Updates the log from `events`, the node's full list of recent events. Returns those that are
     /// new since the previous update.
     pub(super) fn update(&mut self, events: &[Event]) -> Vec<EventRow> {
-        let is_new = |it: &&Event| self.seen.binary_search(&(it.time, it.kind)).is_err();
+        let is_new = |event: &&Event| self.seen.binary_search(&(event.time, event.kind)).is_err();
         let new: Vec<_> = events.iter().filter(is_new).map(EventRow::new).collect();
-        self.seen = events.iter().map(|it| (it.time, it.kind)).collect();
+        self.seen = events
+            .iter()
+            .map(|event| (event.time, event.kind))
+            .collect();
         self.seen.sort_unstable();
-        new.iter()
-            .filter(|it| it.is_restart())
-            .for_each(|it| self.count_restart(it));
-        let mut counts = BTreeMap::new();
-        let rows = new.iter().rev().chain(&*self.rows).filter(|row| {
-            *counts
-                .entry(row.kind)
-                .and_modify(|it| *it += 1)
-                .or_insert(1)
-                <= KIND_MAX
-        });
-        self.rows = rows.cloned().collect();
+        for row in &new {
+            if row.is_restart() {
+                self.count_restart(row);
+            }
+        }
+        let mut counts = BTreeMap::<EventKind, usize>::new();
+        let mut rows = Vec::new();
+        for row in new.iter().rev().chain(&*self.rows) {
+            let count = counts.entry(row.kind).or_default();
+            *count += 1;
+            if *count <= KIND_MAX {
+                rows.push(row.clone());
+            }
+        }
+        self.rows = rows.into();
         new
     }
 
@@ -79,10 +85,14 @@ impl EventLog {
             let key = (event.field("supervisor").to_owned(), child);
             let restarts = self.restarts.entry(key).or_default();
             restarts.count += 1;
-            (restarts.time, restarts.reason) = (event.time, event.field("reason").to_owned());
+            restarts.time = event.time;
+            restarts.reason = event.field("reason").to_owned();
         }
         while self.restarts.len() > COUNTERS_MAX
-            && let Some((oldest, _)) = self.restarts.iter().min_by_key(|(_, it)| it.time)
+            && let Some((oldest, _)) = self
+                .restarts
+                .iter()
+                .min_by_key(|(_, restarts)| restarts.time)
         {
             self.restarts.remove(&oldest.clone());
         }
@@ -129,11 +139,11 @@ fn split(text: &str) -> (String, BTreeMap<String, String>) {
         let (current, words) = parts.last_mut().expect("the message is the first part");
         let is_name = |name: &str| match *current {
             "reason" | "error" => matches!(name, "next" | "restart_in"),
-            _ => !name.is_empty() && name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'_')),
+            _ => !name.is_empty() && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'_')),
         };
-        match word.split_once('=').filter(|(name, _)| is_name(name)) {
-            Some((name, value)) => parts.push((name, vec![value])),
-            None => words.push(word),
+        match word.split_once('=') {
+            Some((name, value)) if is_name(name) => parts.push((name, vec![value])),
+            Some(_) | None => words.push(word),
         }
     }
     let parts = parts

@@ -52,13 +52,15 @@ pub(super) enum Lookup {
 
 /// Returns a [`Moment`] as JSON, or `null` if nothing was recorded at that time.
 pub(super) async fn moment(recording: &Recording, selection: &Selection) -> String {
-    let (node, view) = (recording.node(), selection.view);
+    let node = recording.node();
+    let view = selection.view;
     let Some(own) = recording.report(selection.at) else {
         return "null".to_owned();
     };
     let age = selection.at.map(|at| recording.now().saturating_sub(at));
     let briefs = &own.briefs;
-    let troubled = &problems::names(&summarize_known(node.id(), &own).1);
+    let (_figures, known_problems) = summarize_known(node.id(), &own);
+    let troubled = &problems::names(&known_problems);
     let mut peers = nodes_to_ask(node.id(), &own, selection.node.as_ref());
     if age.is_some() {
         let up = recording.state.cluster.connected_nodes();
@@ -72,9 +74,15 @@ pub(super) async fn moment(recording: &Recording, selection: &Selection) -> Stri
             reply,
         };
         // Wait longer for a past report, because the page requests it only once.
-        let limit = age.map_or(REPORT_TIMEOUT, |_| SCAN_TIMEOUT);
+        let limit = if age.is_some() {
+            SCAN_TIMEOUT
+        } else {
+            REPORT_TIMEOUT
+        };
         let mut part = ask(node, peer, limit, request).await??;
-        if let Some(recorded) = briefs.get(peer).filter(|_| age.is_some()) {
+        if age.is_some()
+            && let Some(recorded) = briefs.get(peer)
+        {
             // Add the problems that this node had recorded for the peer at that time. The time bar
             // is based on them, and the peer's own report may differ.
             part.brief.problems.extend_from_slice(&recorded.problems);
@@ -92,20 +100,19 @@ pub(super) async fn search(
     text: &str,
     selected: Option<&NodeId>,
 ) -> BTreeMap<NodeId, Matches> {
-    let (node, own) = (recording.node(), Arc::clone(&recording.latest.borrow()));
+    let node = recording.node();
+    let own = Arc::clone(&recording.latest.borrow());
     let mut peers = nodes_to_ask(node.id(), &own, selected);
-    peers.retain(|peer| selected.is_none_or(|it| it == *peer));
+    peers.retain(|peer| selected.is_none_or(|selected| selected == *peer));
     let calls = peers.into_iter().map(|peer| async move {
         let request = |reply| Request::Search(text.to_owned(), reply);
         let matches = ask(node, peer, SCAN_TIMEOUT, request).await?;
         Some((peer.clone(), matches))
     });
     let (others, own) = tokio::join!(join_all(calls), inspection::search(recording, text));
-    others
-        .into_iter()
-        .flatten()
-        .chain([(node.id().clone(), own)])
-        .collect()
+    let mut found: BTreeMap<_, _> = others.into_iter().flatten().collect();
+    found.insert(node.id().clone(), own);
+    found
 }
 
 pub(super) async fn process(recording: &Recording, pid: &str) -> Lookup {
@@ -113,14 +120,14 @@ pub(super) async fn process(recording: &Recording, pid: &str) -> Lookup {
     let Some(pid) = parse_pid(node, pid) else {
         return Lookup::Ended;
     };
-    let answer = match node.node_of(pid.creation()).filter(|it| it != node.id()) {
-        Some(peer) => {
+    let answer = match node.node_of(pid.creation()) {
+        Some(peer) if peer != *node.id() => {
             ask(node, &peer, SCAN_TIMEOUT, |reply| {
                 Request::Inspect(pid, reply)
             })
             .await
         }
-        None => Some(inspection::inspect(recording, pid).await),
+        Some(_) | None => Some(inspection::inspect(recording, pid).await),
     };
     match answer {
         Some(Some(inspection)) => Lookup::Running(Box::new(inspection)),

@@ -32,49 +32,58 @@ pub(super) struct Entry<T> {
 
 /// Entries, sorted by time.
 #[derive(Debug)]
-pub(super) struct History<T>(VecDeque<Entry<T>>);
+pub(super) struct History<T> {
+    entries: VecDeque<Entry<T>>,
+}
 
 impl<T> History<T> {
     pub(super) const fn new() -> Self {
-        Self(VecDeque::new())
+        Self {
+            entries: VecDeque::new(),
+        }
     }
 
     pub(super) fn push(&mut self, entry: Entry<T>) {
         let now = entry.time;
         // Remove entries that are not older than the new one. They exist if the clock was set back.
-        self.0.truncate(self.0.partition_point(|it| it.time < now));
-        self.0.push_back(entry);
-        while self.0.get(1).is_some_and(|it| it.time + DAY <= now) {
-            self.0.pop_front();
+        self.entries
+            .truncate(self.entries.partition_point(|kept| kept.time < now));
+        self.entries.push_back(entry);
+        while self
+            .entries
+            .get(1)
+            .is_some_and(|second| second.time + DAY <= now)
+        {
+            self.entries.pop_front();
         }
-        while self.0.len() >= ENTRIES_MAX || self.size() > SIZE_MAX {
-            self.0.remove(self.least_missed(now));
+        while self.entries.len() >= ENTRIES_MAX || self.size() > SIZE_MAX {
+            self.entries.remove(self.least_missed(now));
         }
     }
 
     /// Returns the last value that is not later than `time`.
     pub(super) fn at(&self, time: Millis) -> Option<&T> {
-        let later = self.0.partition_point(|it| it.time <= time);
-        Some(&self.0[later.checked_sub(1)?].value)
+        let later = self.entries.partition_point(|entry| entry.time <= time);
+        Some(&self.entries[later.checked_sub(1)?].value)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Entry<T>> {
-        self.0.iter()
+        self.entries.iter()
     }
 
     fn size(&self) -> usize {
-        self.0.iter().map(|it| it.size).sum()
+        self.entries.iter().map(|entry| entry.size).sum()
     }
 
     fn least_missed(&self, now: Millis) -> usize {
         let loss = |index: &usize| {
-            let entry = &self.0[*index];
-            let gap = self.0[index + 1].time - self.0[index - 1].time;
+            let entry = &self.entries[*index];
+            let gap = self.entries[index + 1].time - self.entries[index - 1].time;
             let weight = if entry.is_change { CHANGE_WEIGHT } else { 1.0 };
             // `f32` is not `Ord`, but positive floats sort in the same order as their bits.
             (weight * gap as f32 / (now - entry.time + AGE_OFFSET) as f32).to_bits()
         };
-        (1..self.0.len() - 1).min_by_key(loss).unwrap_or(0)
+        (1..self.entries.len() - 1).min_by_key(loss).unwrap_or(0)
     }
 }
 
@@ -93,7 +102,8 @@ mod tests {
 
     #[test]
     fn contract_c72_a_day_fits_into_the_limit_and_keeps_a_short_incident() {
-        let (now, incident) = (DAY + 60 * MINUTE, 123 * MINUTE);
+        let now = DAY + 60 * MINUTE;
+        let incident = 123 * MINUTE;
         let mut history = History::new();
         for time in (0..=now).step_by(10_000) {
             let is_change = time == incident || time == incident + 10_000;
@@ -115,7 +125,9 @@ mod tests {
     #[test]
     fn small_entries_are_limited_too() {
         let mut history = History::new();
-        (0..2_100).for_each(|time| history.push(entry(time, 0)));
+        for time in 0..2_100 {
+            history.push(entry(time, 0));
+        }
         assert!(history.iter().count() < ENTRIES_MAX);
     }
 
@@ -125,6 +137,9 @@ mod tests {
         for time in [1, 5, 9, 4] {
             history.push(entry(time, 0));
         }
-        assert_eq!(Vec::from_iter(history.iter().map(|it| it.time)), [1, 4]);
+        assert_eq!(
+            Vec::from_iter(history.iter().map(|entry| entry.time)),
+            [1, 4]
+        );
     }
 }

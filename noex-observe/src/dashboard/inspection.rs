@@ -84,7 +84,8 @@ pub(super) async fn inspect(recording: &Recording, pid: Pid) -> Option<Inspectio
     {
         let size = state.as_ref().map_or(0, String::len);
         inspection.refresh += millis(pause_after(size / STATE_BYTES_PER_ITEM));
-        inspection.state = state.map(|it| it[..it.floor_char_boundary(STATE_SIZE_MAX)].to_owned());
+        inspection.state =
+            state.map(|text| text[..text.floor_char_boundary(STATE_SIZE_MAX)].to_owned());
         inspection.is_busy = false;
     }
     Some(inspection)
@@ -101,18 +102,13 @@ pub(super) async fn search(recording: &Recording, text: &str) -> Matches {
 pub(super) fn parse_pid(node: &LocalNode, text: &str) -> Option<Pid> {
     let (prefix, serial) = text.trim_matches(['<', '>']).split_once('.')?;
     let prefix = u64::from_str_radix(prefix, 16).ok()?;
-    let creations = node
-        .peers()
-        .into_iter()
-        .map(|it| it.creation)
-        .chain([node.creation()]);
-    match creations
-        .filter(|it| it.bits() >> 32 == prefix)
-        .collect::<Vec<_>>()[..]
-    {
-        [creation] => Some(Pid::new(creation, serial.parse().ok()?)),
-        _ => None,
-    }
+    let mut creations: Vec<_> = node.peers().into_iter().map(|peer| peer.creation).collect();
+    creations.push(node.creation());
+    creations.retain(|creation| creation.bits() >> 32 == prefix);
+    let [creation] = creations[..] else {
+        return None;
+    };
+    Some(Pid::new(creation, serial.parse().ok()?))
 }
 
 /// Runs `work` on the blocking thread pool, for one request at a time, because it may read all
@@ -144,7 +140,8 @@ struct Scan<'a> {
 
 impl Scan<'_> {
     fn inspect(&self, pid: Pid) -> Option<Inspection> {
-        let (info, awaited) = (self.node.process_info(pid)?, self.node.awaited_by(pid));
+        let info = self.node.process_info(pid)?;
+        let awaited = self.node.awaited_by(pid);
         let ProcessInfo {
             links,
             monitors,
@@ -158,20 +155,22 @@ impl Scan<'_> {
             monitors,
             monitored_by,
         ];
-        let pids = lists.iter().flat_map(|it| it.iter().take(RELATIVES_MAX));
+        let pids = lists
+            .iter()
+            .flat_map(|pids| pids.iter().take(RELATIVES_MAX));
         let names = self.names(pids.copied().chain([pid]));
         let [called, parent, links, monitors, monitored_by] = lists.map(|pids| {
             let first = pids.iter().take(RELATIVES_MAX);
             Relatives {
-                first: first.map(|it| (it.to_string(), names.of(*it))).collect(),
+                first: first.map(|pid| (pid.to_string(), names.of(*pid))).collect(),
                 total: pids.len(),
             }
         });
-        let messages = info.traced_messages.into_iter().map(|it| Message {
-            time: since_epoch(it.time),
-            kind: it.kind.to_string(),
-            name: it.name,
-            queued: it.queued,
+        let messages = info.traced_messages.into_iter().map(|message| Message {
+            time: since_epoch(message.time),
+            kind: message.kind.to_string(),
+            name: message.name,
+            queued: message.queued,
         });
         Some(Inspection {
             node: self.node.id().clone(),
@@ -201,13 +200,17 @@ impl Scan<'_> {
         let mut named: BTreeSet<Pid> = children.map(|(pid, _)| pid).collect();
         named.extend(parse_pid(self.node, text));
         for_each_name(self.node, |pid, name| {
-            named.extend(matches(&name()).then_some(pid));
+            if matches(&name()) {
+                named.insert(pid);
+            }
         });
 
-        let (mut top, mut total, mut types) = (Top::default(), 0, BTreeMap::new());
+        let mut top = Top::default();
+        let mut total = 0;
+        let mut types = BTreeMap::new();
         for process in processes::all(self.node) {
             let server = types.entry(process.server.clone().unwrap_or_default());
-            if *server.or_insert_with_key(|it| matches(&short_type(it)))
+            if *server.or_insert_with_key(|server| matches(&short_type(server)))
                 || named.contains(&process.pid)
             {
                 top.add(&process, self.census.rate(process.pid));
@@ -218,15 +221,18 @@ impl Scan<'_> {
         let found = BTreeSet::from_iter(top.pids()).into_iter();
         let found = found.filter_map(|pid| self.node.process_summary(pid));
         Matches {
-            processes: found.map(|it| self.census.describe(&it, &names)).collect(),
+            processes: found
+                .map(|process| self.census.describe(&process, &names))
+                .collect(),
             total,
         }
     }
 
     fn names(&self, pids: impl Iterator<Item = Pid>) -> Names {
         let mut names = Names::find(self.node, pids);
-        self.listed_names()
-            .for_each(|(pid, name)| names.add(pid, name));
+        for (pid, name) in self.listed_names() {
+            names.add(pid, name);
+        }
         names
     }
 

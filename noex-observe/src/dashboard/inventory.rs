@@ -69,13 +69,20 @@ impl Inventory {
                 .collect();
             let supervised = rows.iter().map(|row| row.process.pid);
             let mut names = Names::find(node, supervised.chain(listed.iter().copied()));
-            let local = children.values().flatten().map(|it| (it.pid, &*it.id));
-            let distributed = placed.values().flatten().map(|it| (it.pid, &*it.id));
-            let ids: BTreeMap<Pid, &str> = distributed
-                .chain(local)
-                .filter_map(|(pid, id)| Some((pid?, id)))
-                .collect();
-            ids.iter().for_each(|(pid, id)| names.add(*pid, id));
+            let mut ids: BTreeMap<Pid, &str> = BTreeMap::new();
+            for child in placed.values().flatten() {
+                if let Some(pid) = child.pid {
+                    ids.insert(pid, &child.id);
+                }
+            }
+            for child in children.values().flatten() {
+                if let Some(pid) = child.pid {
+                    ids.insert(pid, &child.id);
+                }
+            }
+            for (pid, id) in &ids {
+                names.add(*pid, id);
+            }
 
             let describe = |process: &ProcessSummary| census.describe(process, &names);
             let processes = listed.iter().filter_map(|pid| node.process_summary(*pid));
@@ -94,12 +101,12 @@ impl Inventory {
                 children: &children,
                 hosts: hosts
                     .into_iter()
-                    .map(|(name, it)| (it.pid(), name))
+                    .map(|(name, host)| (host.pid(), name))
                     .collect(),
                 events: &recording.events.lock(),
             };
             Self {
-                processes: processes.map(|it| describe(&it)).collect(),
+                processes: processes.map(|process| describe(&process)).collect(),
                 tree: rows
                     .iter()
                     .flat_map(|row| tree.branches(row, describe(&row.process)))
@@ -150,9 +157,10 @@ impl Tree<'_> {
     fn branches(&self, row: &TreeRow, process: Process) -> impl Iterator<Item = Branch> {
         let ProcessSummary { pid, parent, .. } = row.process;
         let id = self.ids.get(&pid).copied();
-        let restarts = parent
-            .zip(id)
-            .map(|(parent, id)| self.restarts(parent, Some(id)));
+        let restarts = match (parent, id) {
+            (Some(parent), Some(id)) => self.restarts(parent, Some(id)),
+            _ => Restarts::default(),
+        };
         let running = Branch {
             depth: row.depth,
             id: id
@@ -160,13 +168,17 @@ impl Tree<'_> {
                 .map(cut),
             process: Some(process),
             state: None,
-            children: is_supervisor(&row.process).then_some(row.children),
-            restarts: restarts.unwrap_or_default(),
+            children: if is_supervisor(&row.process) {
+                Some(row.children)
+            } else {
+                None
+            },
+            restarts,
             child_restarts: self.restarts(pid, None),
         };
         let children = self.children.get(&pid).into_iter().flatten();
         let absent = children
-            .filter(|it| it.pid.is_none())
+            .filter(|child| child.pid.is_none())
             .map(move |child| Branch {
                 depth: row.depth + 1,
                 id: Some(cut(&child.id)),

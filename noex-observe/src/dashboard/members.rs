@@ -80,18 +80,22 @@ impl Members {
 
         let mut shown = Vec::with_capacity(members.len());
         for namesakes in members.chunk_by(|a, b| a.name == b.name) {
-            let running = namesakes.iter().filter(|it| it.state == MemberState::Up);
-            let last_start = running.map(|it| it.since).max();
-            let is_shown = |it: &&Member| {
-                let is_replaced = it.state == MemberState::Down && last_start > Some(it.since);
-                now < it.since + GONE_TIME || !(is_replaced || it.state == MemberState::Left)
+            let running = namesakes
+                .iter()
+                .filter(|member| member.state == MemberState::Up);
+            let last_start = running.map(|member| member.since).max();
+            let is_shown = |member: &&Member| {
+                let is_replaced =
+                    member.state == MemberState::Down && last_start > Some(member.since);
+                now < member.since + GONE_TIME
+                    || !(is_replaced || member.state == MemberState::Left)
             };
             let first = shown.len();
             shown.extend(namesakes.iter().filter(is_shown).cloned());
             if let ambiguous @ [_, _, ..] = &mut shown[first..] {
-                ambiguous
-                    .iter_mut()
-                    .for_each(|it| it.name = it.id.to_string());
+                for member in ambiguous {
+                    member.name = member.id.to_string();
+                }
             }
         }
         shown
@@ -110,11 +114,15 @@ impl Members {
             } else {
                 MemberState::Down
             };
-            member.reason = reason.map(|it| it.to_string());
-            (member.since, member.processes) = (since, 0);
-        } else if let Some(time) = known.suspicions.get(&peer.id).filter(|it| heard < **it) {
+            member.reason = reason.map(|reason| reason.to_string());
+            member.since = since;
+            member.processes = 0;
+        } else if let Some(time) = known.suspicions.get(&peer.id)
+            && heard < *time
+        {
             self.suspicions.insert(peer.id.clone(), *time);
-            (member.state, member.since) = (MemberState::Silent, heard);
+            member.state = MemberState::Silent;
+            member.since = heard;
         }
         member
     }
@@ -132,11 +140,11 @@ mod tests {
     /// as its id, its status and the seconds since its last heartbeat.
     fn list(members: &mut Members, peers: &[(&str, &str, u64)]) -> Vec<String> {
         let info = |(id, status, ago): &_| from_value(json!([id, status, 1, [9, 0], [ago, 0]]));
-        let peers: Vec<NodeInfo> = peers.iter().map(|it| info(it).unwrap()).collect();
+        let peers: Vec<NodeInfo> = peers.iter().map(|peer| info(peer).unwrap()).collect();
         let list = members.list(Member::up("a@h:1".parse().unwrap(), 0, 1), &peers, NOW);
         list[1..]
             .iter()
-            .map(|it| format!("{} {:?}", it.name, it.state))
+            .map(|member| format!("{} {:?}", member.name, member.state))
             .collect()
     }
 

@@ -60,29 +60,28 @@ impl SettleError {
 
 pub(super) fn backlog(kinds: Option<&[Backlog]>) -> Value {
     let rows = kinds.unwrap_or_default().iter();
-    let rows = rows.filter(|it| it.waiting + it.parked > 0).map(|it| {
-        let oldest = millis(it.oldest);
-        json!({ "kind": it.kind, "waiting": it.waiting, "oldest": oldest, "parked": it.parked })
+    let rows = rows.filter(|backlog| backlog.waiting + backlog.parked > 0).map(|backlog| {
+        let oldest = millis(backlog.oldest);
+        json!({ "kind": backlog.kind, "waiting": backlog.waiting, "oldest": oldest, "parked": backlog.parked })
     });
     json!({ "is_known": kinds.is_some(), "rows": Vec::from_iter(rows) })
 }
 
 pub(super) async fn parked(store: Store, listing: Listing) -> Result<Value, StoreError> {
     let invalid = || StoreError::Codec("`after` is not the id of a message".into());
-    let after = listing
-        .after
-        .map(|it| MessageRef::parse(&it).ok_or_else(invalid));
-    let mut pages = ParkedPages::new(&listing.kind, after.transpose()?);
+    let after = match &listing.after {
+        Some(id) => Some(MessageRef::parse(id).ok_or_else(invalid)?),
+        None => None,
+    };
+    let mut pages = ParkedPages::new(&listing.kind, after);
     let mut rows = Vec::new();
     // A page of the store can end early, if its messages are large.
     while rows.len() <= PAGE_SIZE
         && let Some(page) = pages.next(store.backend().auxiliary()).await?
     {
-        rows.extend(
-            page.iter()
-                .take(PAGE_SIZE + 1)
-                .map(|(to, it)| row(&to.key, it)),
-        );
+        for (receiver, message) in page.iter().take(PAGE_SIZE + 1) {
+            rows.push(row(&receiver.key, message));
+        }
     }
     let has_more = rows.len() > PAGE_SIZE;
     rows.truncate(PAGE_SIZE);
@@ -95,13 +94,14 @@ pub(super) async fn settle(
     Choice { kind, id, all }: Choice,
     action: Decision,
 ) -> Result<u64, SettleError> {
-    let one = match (id.as_deref().map(MessageRef::parse), all) {
-        (Some(Some(one)), false) => Some(one),
+    let one = match (&id, all) {
+        (Some(id), false) => Some(MessageRef::parse(id).ok_or(SettleError::Choice)?),
         (None, true) => None,
-        _invalid => return Err(SettleError::Choice),
+        (Some(_), true) | (None, false) => return Err(SettleError::Choice),
     };
     let store = Store::of(node)?;
-    let (server, id) = (kind.escape_debug(), id.as_deref().unwrap_or("all"));
+    let server = kind.escape_debug();
+    let id = id.as_deref().unwrap_or("all");
     report!(
         info, node, EventKind::OperatorAction, ?action, %server, %id,
         "action on parked messages requested through the dashboard"
@@ -123,7 +123,11 @@ pub(super) async fn settle(
         .settle(&key, &id, verdict)
         .await
         .map_err(StoreError::from)?;
-    is_changed.then_some(1).ok_or(SettleError::NotParked)
+    if is_changed {
+        Ok(1)
+    } else {
+        Err(SettleError::NotParked)
+    }
 }
 
 pub(super) fn row(receiver: &Key, message: &Message) -> Value {

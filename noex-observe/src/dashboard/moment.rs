@@ -71,39 +71,41 @@ impl<'a> Moment<'a> {
         own: &'a Report,
         parts: &'a BTreeMap<NodeId, Report>,
     ) -> Self {
-        let brief_of = |id: &NodeId| {
-            parts
-                .get(id)
-                .map(|it| &it.brief)
-                .or_else(|| own.briefs.get(id))
+        let brief_of = |id: &NodeId| match parts.get(id) {
+            Some(part) => Some(&part.brief),
+            None => own.briefs.get(id),
         };
         let (figures, problems) = summarize(own, brief_of);
         let nodes = own.members.iter().map(|member| {
-            let brief = brief_of(&member.id).filter(|_| member.state == MemberState::Up);
+            let brief = if member.state == MemberState::Up {
+                brief_of(&member.id)
+            } else {
+                None
+            };
             Node {
                 member,
-                figures: brief.map(|it| it.figures),
-                versions: brief.and_then(|it| it.versions.as_ref()),
-                level: brief.and_then(|it| Some(it.problems.first()?.level)),
-                lists: parts.get(&member.id).map(|it| Lists {
-                    connections: &it.connections,
-                    processes: &it.processes,
-                    tree: &it.tree,
+                figures: brief.map(|brief| brief.figures),
+                versions: brief.and_then(|brief| brief.versions.as_ref()),
+                level: brief.and_then(|brief| Some(brief.problems.first()?.level)),
+                lists: parts.get(&member.id).map(|part| Lists {
+                    connections: &part.connections,
+                    processes: &part.processes,
+                    tree: &part.tree,
                 }),
             }
         });
-        let events = parts.iter().flat_map(|(node, part)| {
-            part.events
-                .iter()
-                .map(move |event| NodeEvent { node, event })
-        });
-        let mut events: Vec<_> = events.collect();
-        events.sort_by_key(|it| Reverse(it.event.time));
+        let mut events = Vec::new();
+        for (node, part) in parts {
+            for event in part.events.iter() {
+                events.push(NodeEvent { node, event });
+            }
+        }
+        events.sort_by_key(|row| Reverse(row.event.time));
         events.truncate(EVENTS_MAX);
         let placement = placement(parts.get(served_by).into_iter().chain(parts.values()));
         let troubled = first_named(&placement, &problems::names(&problems));
         Self {
-            troubled_placement: troubled.map(|it| it.supervisor.clone()),
+            troubled_placement: troubled.map(|placement| placement.supervisor.clone()),
             time: own.time,
             served_by,
             figures,
@@ -133,8 +135,12 @@ fn summarize<'a>(
     Report { members, time, .. }: &Report,
     brief_of: impl Fn(&NodeId) -> Option<&'a Brief>,
 ) -> (Figures, Vec<Problem>) {
-    let (mut figures, mut problems) = (Figures::default(), problems::of_members(members, *time));
-    for member in members.iter().filter(|it| it.state == MemberState::Up) {
+    let mut figures = Figures::default();
+    let mut problems = problems::of_members(members, *time);
+    for member in members
+        .iter()
+        .filter(|member| member.state == MemberState::Up)
+    {
         if let Some(brief) = brief_of(&member.id) {
             figures = figures.plus(brief.figures);
             problems.extend_from_slice(&brief.problems);
@@ -151,10 +157,16 @@ pub(super) fn nodes_to_ask<'a>(
     own: &'a Report,
     selected: Option<&NodeId>,
 ) -> Vec<&'a NodeId> {
-    let up = own.members.iter().filter(|it| it.state == MemberState::Up);
-    let mut ids: Vec<_> = up.map(|it| &it.id).filter(|id| *id != served_by).collect();
+    let up = own
+        .members
+        .iter()
+        .filter(|member| member.state == MemberState::Up);
+    let mut ids: Vec<_> = up
+        .map(|member| &member.id)
+        .filter(|id| *id != served_by)
+        .collect();
     ids.sort_by_cached_key(|id| {
-        let has_problems = own.briefs.get(*id).map(|it| !it.problems.is_empty());
+        let has_problems = own.briefs.get(*id).map(|brief| !brief.problems.is_empty());
         Reverse((Some(*id) == selected, has_problems))
     });
     ids.truncate(ASKED_MAX);
@@ -166,10 +178,10 @@ pub(super) fn nodes_to_ask<'a>(
 /// the sizes are combined.
 fn placement<'a>(parts: impl Iterator<Item = &'a Report>) -> Vec<Placement> {
     let mut all: Vec<Placement> = Vec::new();
-    for placement in parts.flat_map(|it| &*it.placement) {
+    for placement in parts.flat_map(|part| &*part.placement) {
         let Some(known) = all
             .iter_mut()
-            .find(|it| it.supervisor == placement.supervisor)
+            .find(|known| known.supervisor == placement.supervisor)
         else {
             all.push(placement.clone());
             continue;
@@ -183,9 +195,9 @@ fn placement<'a>(parts: impl Iterator<Item = &'a Report>) -> Vec<Placement> {
 
 fn calls(parts: &BTreeMap<NodeId, Report>) -> Vec<CallRow> {
     let mut all = BTreeMap::new();
-    for row in parts.values().flat_map(|it| &*it.calls) {
+    for row in parts.values().flat_map(|part| &*part.calls) {
         all.entry((&row.server, &row.message))
-            .and_modify(|it: &mut CallRow| it.add(row))
+            .and_modify(|sum: &mut CallRow| sum.add(row))
             .or_insert_with(|| row.clone());
     }
     all.into_values().collect()
@@ -203,11 +215,12 @@ mod tests {
 
     /// Returns a report of 1,000 nodes. Every tenth node is down, and node 701 has a problem.
     fn report() -> Report {
-        let mut members: Vec<_> = (0..1_000).map(|it| Member::up(id(it), 0, 1_000)).collect();
-        members
-            .iter_mut()
-            .step_by(10)
-            .for_each(|it| it.state = MemberState::Down);
+        let mut members: Vec<_> = (0..1_000)
+            .map(|number| Member::up(id(number), 0, 1_000))
+            .collect();
+        for member in members.iter_mut().step_by(10) {
+            member.state = MemberState::Down;
+        }
         let brief = Brief {
             problems: vec![problems::example()],
             ..Brief::default()
@@ -230,7 +243,7 @@ mod tests {
     #[test]
     fn a_hundred_lost_nodes_are_one_problem_and_hide_no_other() {
         let problems = Moment::new(&id(1), &report(), &BTreeMap::new()).problems;
-        let titles: Vec<_> = problems.iter().map(|it| &it.title).collect();
+        let titles: Vec<_> = problems.iter().map(|problem| &problem.title).collect();
         assert_eq!(titles, ["100 nodes are down", "a is overloaded"]);
     }
 }

@@ -65,9 +65,8 @@ fn key_text(key: &EncodedKey) -> String {
 /// Removes the paths from the name of a type: `a::Pool<b::Job>` becomes `Pool<Job>`.
 pub(super) fn short_type(name: &str) -> String {
     let paths = name.split_inclusive(['<', '(', '[', '&', ' ']);
-    cut(&paths
-        .filter_map(|it| it.rsplit("::").next())
-        .collect::<String>())
+    let short: String = paths.filter_map(|path| path.rsplit("::").next()).collect();
+    cut(&short)
 }
 
 pub(super) fn cut(name: &str) -> String {

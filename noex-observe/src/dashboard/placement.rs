@@ -43,9 +43,16 @@ pub(super) struct Placement {
     moved: Vec<usize>,
     /// The latest moves between nodes, the newest first.
     moves: Vec<Move>,
-    /// For each item, its last holder, and when it moved there.
+    /// For each item, where it was last.
     #[serde(skip)]
-    last: Vec<(Option<NodeId>, Option<Millis>)>,
+    last: Vec<LastHolder>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct LastHolder {
+    node: Option<NodeId>,
+    /// When the item moved to `node` from another node.
+    moved_at: Option<Millis>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -69,39 +76,40 @@ pub(super) fn update<'a>(
     let updated = supervisors.take(SUPERVISORS_MAX).filter_map(|supervisor| {
         let before = before
             .iter()
-            .find(|it| it.supervisor == *supervisor)
+            .find(|placement| placement.supervisor == *supervisor)
             .cloned();
         let Some(children) = answers.get(supervisor) else {
             return before;
         };
         let mut items: Vec<_> = children.iter().take(ITEMS_MAX).collect();
         // Sort by length first, so that the id `9` comes before `10`.
-        items.sort_by_key(|it| (it.id.len(), &it.id));
+        items.sort_by_key(|item| (item.id.len(), &item.id));
         let mut placement = before.unwrap_or_default();
         placement.supervisor.clone_from(supervisor);
         if let Some(protocol) = supervisor.strip_prefix("entity:") {
-            (placement.name, placement.is_entity) = (short_type(protocol), true);
-            let entry = catalog.iter().find(|it| it.protocol == protocol);
-            placement.server = entry.map(|it| short_type(it.server));
+            placement.name = short_type(protocol);
+            placement.is_entity = true;
+            let entry = catalog.iter().find(|entry| entry.protocol == protocol);
+            placement.server = entry.map(|entry| short_type(entry.server));
             placement.sizes = slot_sizes.get(protocol).cloned().unwrap_or_default();
             placement.sizes.resize(items.len(), 0);
         } else {
             placement.name = cut(supervisor);
-            placement.set_ids(items.iter().map(|it| cut(&it.id)).collect());
+            placement.set_ids(items.iter().map(|item| cut(&item.id)).collect());
         }
-        let holders: Vec<_> = items.iter().map(|it| it.node.as_ref()).collect();
+        let holders: Vec<_> = items.iter().map(|item| item.node.as_ref()).collect();
         placement.set_holders(&holders, now);
         Some(placement)
     });
     let mut updated: Vec<_> = updated.collect();
-    updated.sort_by_key(|it| Reverse(it.holders.len()));
+    updated.sort_by_key(|placement| Reverse(placement.holders.len()));
     updated
 }
 
-/// Returns the placement that the first possible one of `names` refers to.
+/// Returns the placement for the first of `names` that refers to one.
 pub(super) fn first_named<'a>(all: &'a [Placement], names: &[String]) -> Option<&'a Placement> {
     let mut names = names.iter();
-    names.find_map(|name| all.iter().find(|it| it.is_named_by(name)))
+    names.find_map(|name| all.iter().find(|placement| placement.is_named_by(name)))
 }
 
 impl Placement {
@@ -111,13 +119,14 @@ impl Placement {
         let own = [&*self.supervisor, &*self.name].into_iter();
         own.chain(protocol)
             .chain(self.server.as_deref())
-            .filter_map(|it| name.strip_prefix(it))
+            .filter_map(|own| name.strip_prefix(own))
             .any(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
     fn set_ids(&mut self, ids: Vec<String>) {
         if ids != self.ids {
-            (self.ids, self.last) = (ids, Vec::new());
+            self.ids = ids;
+            self.last = Vec::new();
         }
     }
 
@@ -127,17 +136,17 @@ impl Placement {
         self.nodes = nodes.into_iter().cloned().collect();
         let index = |holder: &Option<&NodeId>| self.nodes.binary_search((*holder)?).ok();
         let twice = self.holders.iter().zip(holders);
-        self.unplaced = twice.filter(|it| matches!(it, (None, None))).count();
+        self.unplaced = twice.filter(|pair| matches!(pair, (None, None))).count();
         self.holders = holders.iter().map(index).collect();
 
         let mut counts = BTreeMap::new();
-        self.last.resize(holders.len(), (None, None));
-        for ((last, moved_at), holder) in self.last.iter_mut().zip(holders) {
+        self.last.resize(holders.len(), LastHolder::default());
+        for (last, holder) in self.last.iter_mut().zip(holders) {
             if let Some(to) = *holder
-                && let Some(from) = last.replace(to.clone())
+                && let Some(from) = last.node.replace(to.clone())
                 && from != *to
             {
-                *moved_at = Some(now);
+                last.moved_at = Some(now);
                 *counts.entry((from, to.clone())).or_default() += 1;
             }
         }
@@ -149,7 +158,11 @@ impl Placement {
         });
         self.moves.splice(..0, moves);
         self.moves.truncate(MOVES_MAX);
-        let is_recent = |item: &usize| self.last[*item].1.is_some_and(|at| now < at + MOVED_TIME);
+        let is_recent = |item: &usize| {
+            self.last[*item]
+                .moved_at
+                .is_some_and(|at| now < at + MOVED_TIME)
+        };
         self.moved = (0..holders.len()).filter(is_recent).collect();
     }
 }
@@ -179,7 +192,7 @@ mod tests {
 
     #[test]
     fn an_item_that_had_no_holder_in_between_has_moved_from_its_last_one() {
-        let [a, b]: [NodeId; 2] = ["a@h:1", "b@h:1"].map(|it| it.parse().unwrap());
+        let [a, b]: [NodeId; 2] = ["a@h:1", "b@h:1"].map(|id| id.parse().unwrap());
         let mut placement = Placement::default();
         placement.set_holders(&[Some(&a), Some(&b)], 1);
         placement.set_holders(&[Some(&a), None], 2);

@@ -78,7 +78,7 @@ pub(super) enum Subject {
 }
 
 impl Problem {
-    fn new(level: Level, subject: Subject, (title, text): (String, String)) -> Self {
+    fn new(level: Level, subject: Subject, title: String, text: String) -> Self {
         Self {
             level,
             title,
@@ -100,12 +100,14 @@ impl Problem {
 
 /// Returns the names of the processes, server types and supervisors that have these problems.
 pub(super) fn names(problems: &[Problem]) -> Vec<String> {
-    let names = problems.iter().filter_map(|it| match &it.subject {
-        Subject::Calls(name) | Subject::Placement(name) => Some(name),
-        Subject::Node(_) | Subject::Process(_) | Subject::Child(_) | Subject::Events(_) => {
-            it.about.as_ref()
-        }
-    });
+    let names = problems
+        .iter()
+        .filter_map(|problem| match &problem.subject {
+            Subject::Calls(name) | Subject::Placement(name) => Some(name),
+            Subject::Node(_) | Subject::Process(_) | Subject::Child(_) | Subject::Events(_) => {
+                problem.about.as_ref()
+            }
+        });
     names.cloned().collect()
 }
 
@@ -121,25 +123,27 @@ pub(super) fn of_node(
     let recent = report
         .events
         .iter()
-        .take_while(|it| report.time < it.time + EVENT_TIME);
+        .take_while(|event| report.time < event.time + EVENT_TIME);
     let recent = &report.events[..recent.count()];
-    let found = of_runtime(id, runtime_delay)
-        .into_iter()
-        .chain(lacks_store.then(|| of_store(recent)))
-        .chain(of_backlog(backlog))
-        .chain(report.processes.iter().filter_map(of_process))
-        .chain(report.calls.iter().filter_map(of_calls))
-        .chain(report.placement.iter().filter_map(of_placement))
-        .chain(recent.iter().filter_map(of_event))
-        .chain(recent.iter().filter_map(|it| of_restart(it, recent)));
-    rank(found.map(|problem| {
-        let known = before.iter().find(|it| it.subject == problem.subject);
-        Problem {
-            since: known.map_or(report.time, |it| it.since),
-            node: Some(id.clone()),
-            ..problem
-        }
-    }))
+    let mut found = Vec::new();
+    found.extend(of_runtime(id, runtime_delay));
+    if lacks_store {
+        found.push(of_store(recent));
+    }
+    found.extend(of_backlog(backlog));
+    found.extend(report.processes.iter().filter_map(of_process));
+    found.extend(report.calls.iter().filter_map(of_calls));
+    found.extend(report.placement.iter().filter_map(of_placement));
+    found.extend(recent.iter().filter_map(of_event));
+    found.extend(recent.iter().filter_map(|event| of_restart(event, recent)));
+    for problem in &mut found {
+        problem.since = match before.iter().find(|known| known.subject == problem.subject) {
+            Some(known) => known.since,
+            None => report.time,
+        };
+        problem.node = Some(id.clone());
+    }
+    rank(found.into_iter())
 }
 
 /// Returns the problem to show for a node that is up, but does not answer requests for its status.
@@ -148,7 +152,7 @@ pub(super) fn of_no_answer(id: &NodeId, since: Millis) -> Problem {
     let text = "It may be overloaded. Its figures are not up to date.".to_owned();
     Problem {
         since,
-        ..Problem::new(Level::Warning, Subject::Node(id.clone()), (title, text))
+        ..Problem::new(Level::Warning, Subject::Node(id.clone()), title, text)
     }
 }
 
@@ -159,26 +163,29 @@ pub(super) fn of_members(members: &[Member], now: Millis) -> Vec<Problem> {
         (MemberState::Down, Level::Failure, "down"),
         (MemberState::Silent, Level::Warning, "silent"),
     ] {
-        let mut nodes: Vec<_> = members.iter().filter(|it| it.state == state).collect();
-        nodes.sort_by_key(|it| Reverse(it.since));
-        let problem = |node: &Member, words| Problem {
+        let mut nodes: Vec<_> = members
+            .iter()
+            .filter(|member| member.state == state)
+            .collect();
+        nodes.sort_by_key(|member| Reverse(member.since));
+        let problem = |node: &Member, title, text| Problem {
             since: node.since,
             level: if now < node.since + DOWN_TIME {
                 level
             } else {
                 Level::Warning
             },
-            ..Problem::new(level, Subject::Node(node.id.clone()), words)
+            ..Problem::new(level, Subject::Node(node.id.clone()), title, text)
         };
         if nodes.len() > NAMED_NODES_MAX {
             let text = format!("The latest is {}. {}", nodes[0].name, cause(nodes[0]));
-            problems.push(problem(
-                nodes[0],
-                (format!("{} nodes are {word}", nodes.len()), text),
-            ));
+            let title = format!("{} nodes are {word}", nodes.len());
+            problems.push(problem(nodes[0], title, text));
         } else {
-            let words = |it: &Member| (format!("{} is {word}", it.name), cause(it).to_owned());
-            problems.extend(nodes.into_iter().map(|it| problem(it, words(it))));
+            for node in nodes {
+                let title = format!("{} is {word}", node.name);
+                problems.push(problem(node, title, cause(node).to_owned()));
+            }
         }
     }
     problems
@@ -189,9 +196,15 @@ pub(super) fn of_members(members: &[Member], now: Millis) -> Vec<Problem> {
 /// others.
 pub(super) fn rank(problems: impl Iterator<Item = Problem>) -> Vec<Problem> {
     let mut problems: Vec<_> = problems.collect();
-    problems.sort_by_key(|it| (Reverse(it.level), it.node.is_some(), it.since));
+    problems.sort_by_key(|problem| {
+        (
+            Reverse(problem.level),
+            problem.node.is_some(),
+            problem.since,
+        )
+    });
     let mut subjects = BTreeSet::new();
-    problems.retain(|it| subjects.insert(it.subject.clone()));
+    problems.retain(|problem| subjects.insert(problem.subject.clone()));
     problems.truncate(PROBLEMS_MAX);
     problems
 }
@@ -205,11 +218,17 @@ fn cause(node: &Member) -> &'static str {
 }
 
 fn of_runtime(id: &NodeId, delay: Duration) -> Option<Problem> {
-    (delay >= OVERLOAD_DELAY).then(|| {
-        let title = format!("{} is overloaded", id.name());
-        let text = format!("New tasks wait {delay:.1?}. Look for blocking code, or add CPU.");
-        Problem::new(Level::Warning, Subject::Node(id.clone()), (title, text))
-    })
+    if delay < OVERLOAD_DELAY {
+        return None;
+    }
+    let title = format!("{} is overloaded", id.name());
+    let text = format!("New tasks wait {delay:.1?}. Look for blocking code, or add CPU.");
+    Some(Problem::new(
+        Level::Warning,
+        Subject::Node(id.clone()),
+        title,
+        text,
+    ))
 }
 
 fn of_process(process: &Process) -> Option<Problem> {
@@ -235,43 +254,49 @@ fn of_process(process: &Process) -> Option<Problem> {
         0 | 1 => format!("{effect}."),
         _ => format!("{effect}. {mailbox} messages wait."),
     };
-    let words = (format!("{name} {state}"), text);
-    Some(Problem::new(level, Subject::Process(pid.clone()), words).about(Some(name)))
+    let title = format!("{name} {state}");
+    Some(Problem::new(level, Subject::Process(pid.clone()), title, text).about(Some(name)))
 }
 
 fn of_calls(calls: &CallRow) -> Option<Problem> {
-    let (error, _) = calls.errors.iter().max_by(|a, b| a.1.total_cmp(b.1))?;
+    let (error, _) = calls
+        .errors
+        .iter()
+        .max_by(|(_, a), (_, b)| a.total_cmp(b))?;
     let share = (calls.failure_rate() / calls.rate).min(1.0);
-    (share >= FAILURE_SHARE && calls.failure_rate() >= FAILURE_RATE).then(|| {
-        let CallRow {
-            server, message, ..
-        } = calls;
-        let (percent, error) = (share * 100.0, error.replace('_', " "));
-        let text = format!("{percent:.0} % of {server}::{message} end with “{error}”.");
-        Problem::new(
-            Level::Failure,
-            Subject::Calls(server.clone()),
-            (format!("Calls to {server} fail"), text),
-        )
-    })
+    let is_failing = share >= FAILURE_SHARE && calls.failure_rate() >= FAILURE_RATE;
+    if !is_failing {
+        return None;
+    }
+    let CallRow {
+        server, message, ..
+    } = calls;
+    let percent = share * 100.0;
+    let error = error.replace('_', " ");
+    let text = format!("{percent:.0} % of {server}::{message} end with “{error}”.");
+    let title = format!("Calls to {server} fail");
+    Some(Problem::new(
+        Level::Failure,
+        Subject::Calls(server.clone()),
+        title,
+        text,
+    ))
 }
 
 fn of_placement(placement: &Placement) -> Option<Problem> {
     let count = placement.unplaced;
-    (count > 0).then(|| {
-        let items = if placement.is_entity {
-            "slots"
-        } else {
-            "children"
-        };
-        let title = format!("{} is not fully placed", placement.name);
-        let text = format!("No node holds {count} of its {items}.");
-        Problem::new(
-            Level::Warning,
-            Subject::Placement(placement.supervisor.clone()),
-            (title, text),
-        )
-    })
+    if count == 0 {
+        return None;
+    }
+    let items = if placement.is_entity {
+        "slots"
+    } else {
+        "children"
+    };
+    let title = format!("{} is not fully placed", placement.name);
+    let text = format!("No node holds {count} of its {items}.");
+    let subject = Subject::Placement(placement.supervisor.clone());
+    Some(Problem::new(Level::Warning, subject, title, text))
 }
 
 /// Returns the problem to show while the store is unavailable. The cause is taken from the latest
@@ -280,8 +305,8 @@ fn of_store(recent: &[EventRow]) -> Problem {
     let kind = EventKind::StoreUnavailable;
     let cause = recent
         .iter()
-        .find(|it| it.kind == kind)
-        .and_then(|it| it.fields.get("error"));
+        .find(|event| event.kind == kind)
+        .and_then(|event| event.fields.get("error"));
     let text = format!(
         "Durable servers wait for it: {}",
         cause.map_or("no answer", String::as_str)
@@ -289,14 +314,15 @@ fn of_store(recent: &[EventRow]) -> Problem {
     Problem::new(
         Level::Failure,
         Subject::Events(kind),
-        ("The store is unavailable".into(), text),
+        "The store is unavailable".into(),
+        text,
     )
 }
 
 /// Returns one problem for all parked messages. Unlike their events, it lasts until they are gone.
 fn of_backlog(kinds: &[Backlog]) -> Option<Problem> {
-    let most = kinds.iter().max_by_key(|it| it.parked)?;
-    let title = match kinds.iter().map(|it| it.parked).sum::<u64>() {
+    let most = kinds.iter().max_by_key(|backlog| backlog.parked)?;
+    let title = match kinds.iter().map(|backlog| backlog.parked).sum::<u64>() {
         0 => return None,
         1 => "A message is parked".to_owned(),
         count => format!("{count} messages are parked"),
@@ -307,7 +333,7 @@ fn of_backlog(kinds: &[Backlog]) -> Option<Problem> {
         most.kind
     );
     let subject = Subject::Events(EventKind::MessageParked);
-    Some(Problem::new(Level::Failure, subject, (title, text)).about(Some(&most.kind)))
+    Some(Problem::new(Level::Failure, subject, title, text).about(Some(&most.kind)))
 }
 
 fn of_event(event: &EventRow) -> Option<Problem> {
@@ -327,28 +353,34 @@ fn of_event(event: &EventRow) -> Option<Problem> {
     };
     let text = event.fields.get("chain").unwrap_or(&event.message).clone();
     let mut fields = ["entity", "kind", "supervisor", "item", "server"].into_iter();
-    let name = fields.find_map(|it| event.fields.get(it));
-    let words = (title.to_owned(), text);
-    let problem = Problem::new(event.level?, Subject::Events(event.kind), words);
+    let name = fields.find_map(|field| event.fields.get(field));
+    let problem = Problem::new(
+        event.level?,
+        Subject::Events(event.kind),
+        title.to_owned(),
+        text,
+    );
     Some(problem.about(name.map(String::as_str)))
 }
 
 fn of_restart(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {
-    let is_same = |it: &&EventRow| {
-        it.is_restart()
-            && ["supervisor", "child"]
-                .iter()
-                .all(|name| it.field(name) == event.field(name))
-    };
-    (event.is_restart() && recent.iter().filter(is_same).count() >= RESTARTS_MIN).then(|| {
-        let child = event.field("child");
-        let words = (
-            format!("{child} keeps restarting"),
-            event.field("reason").to_owned(),
-        );
-        Problem::new(Level::Warning, Subject::Child(child.to_owned()), words)
-            .about(Some(event.field("supervisor")))
-    })
+    if !event.is_restart() {
+        return None;
+    }
+    let supervisor = event.field("supervisor");
+    let child = event.field("child");
+    let restarts = recent.iter().filter(|other| {
+        other.is_restart()
+            && other.field("supervisor") == supervisor
+            && other.field("child") == child
+    });
+    if restarts.count() < RESTARTS_MIN {
+        return None;
+    }
+    let subject = Subject::Child(child.to_owned());
+    let title = format!("{child} keeps restarting");
+    let text = event.field("reason").to_owned();
+    Some(Problem::new(Level::Warning, subject, title, text).about(Some(supervisor)))
 }
 
 #[cfg(test)]

@@ -78,7 +78,8 @@ async fn make_reports(recording: &Recording) {
 
 async fn take_inventories(recording: &Arc<Recording>) {
     let mut scans = recording.state.census.subscribe();
-    let (mut due, mut troubled) = (Instant::now(), None);
+    let mut due = Instant::now();
+    let mut troubled = None;
     while scans.changed().await.is_ok() {
         let census = Arc::clone(&scans.borrow_and_update());
         let has_changed = troubled.as_ref() != Some(&census.troubled);
@@ -87,11 +88,11 @@ async fn take_inventories(recording: &Arc<Recording>) {
             let inventory = Inventory::take(recording, census).await;
             let pause = pause_after(inventory.effort);
             due = Instant::now();
-            if !inventory
+            let is_fully_placed = inventory
                 .placement
                 .iter()
-                .any(|it| it.holders.contains(&None))
-            {
+                .all(|placement| !placement.holders.contains(&None));
+            if is_fully_placed {
                 due += HISTORY_INTERVAL.max(pause * UNWATCHED_FACTOR);
             }
             *recording.inventory.lock() = inventory;
@@ -105,7 +106,8 @@ async fn fetch_briefs(recording: &Recording) {
     loop {
         sleep(BRIEF_INTERVAL).await;
         let calls = node.neighbours().into_iter().map(async |peer| {
-            let (peer, asked) = (node.node_of(peer)?, Instant::now());
+            let peer = node.node_of(peer)?;
+            let asked = Instant::now();
             let offer = ask(node, &peer, BRIEF_TIMEOUT, Request::Briefs).await;
             // Only a time-out is reported as a problem. If the call failed immediately, the peer
             // just has no observer.
@@ -120,7 +122,8 @@ async fn fetch_briefs(recording: &Recording) {
                 .unwrap_or_default();
             last.problems
                 .push(problems::of_no_answer(&peer, recording.now()));
-            (last.problems, last.hops) = (problems::rank(last.problems.into_iter()), 0);
+            last.problems = problems::rank(last.problems.into_iter());
+            last.hops = 0;
             Some([(peer, last)].into())
         });
         let offers = join_all(calls).await.into_iter().flatten();
@@ -144,14 +147,15 @@ struct Recorder {
 
 impl Recorder {
     fn report(&mut self, recording: &Recording) -> Report {
-        let (state, node) = (&recording.state, recording.node());
+        let state = &recording.state;
+        let node = recording.node();
         self.read_events(recording);
         let time = recording.now();
         let started = time.saturating_sub(millis(node.uptime()));
         let own = Member::up(node.id().clone(), started, node.process_count() as u64);
         let inventory = recording.inventory.lock().clone();
         let connections = state.sessions().into_iter().map(|session| Connection {
-            round_trip_ms: session.round_trip.map(|it| it.as_secs_f32() * 1_000.0),
+            round_trip_ms: session.round_trip.map(|time| time.as_secs_f32() * 1_000.0),
             sent_bytes: session.stats.sent_bytes,
             received_bytes: session.stats.received_bytes,
             peer: session.stats.peer,
@@ -170,7 +174,8 @@ impl Recorder {
         };
         report.brief.figures = self.figures(recording, &report.calls);
         report.brief.versions = Some(Versions::of(node));
-        let (delay, before) = (*state.runtime_delay.lock(), recording.latest.borrow());
+        let delay = *state.runtime_delay.lock();
+        let before = recording.latest.borrow();
         let lacks_store = Store::of(node).is_ok_and(|store| !store.stats().is_available);
         report.brief.problems = problems::of_node(
             node.id(),
@@ -185,13 +190,17 @@ impl Recorder {
 
     fn read_events(&mut self, recording: &Recording) {
         let node = recording.node();
-        let count = EventKind::ALL.iter().map(|it| node.event_count(*it)).sum();
+        let count = EventKind::ALL
+            .iter()
+            .map(|kind| node.event_count(*kind))
+            .sum();
         // Skip reading the events if their count is unchanged. Read them periodically anyway: an
         // event is counted just before it is stored, so an earlier read may have missed it.
         let is_due = node.uptime() >= self.history_due;
-        if std::mem::replace(&mut self.event_count, count) == count && !is_due {
+        if count == self.event_count && !is_due {
             return;
         }
+        self.event_count = count;
         for event in recording.events.lock().update(&node.events()) {
             if event.kind == EventKind::NodeSuspected
                 && let Ok(id) = event.field("node").parse()
@@ -203,13 +212,10 @@ impl Recorder {
 
     fn figures(&mut self, recording: &Recording, calls: &[CallRow]) -> Figures {
         let mut all = CallRow::default();
-        calls.iter().for_each(|it| all.add(it));
-        let now = cpu_time().map(|used| (recording.node().uptime(), used));
-        let readings = std::mem::replace(&mut self.cpu, now).zip(now);
-        let cpu_share = readings.map_or(0.0, |((then, used_then), (now, used))| {
-            let elapsed = now.saturating_sub(then).max(CHANGE_DELAY);
-            used.saturating_sub(used_then).div_duration_f32(elapsed)
-        });
+        for row in calls {
+            all.add(row);
+        }
+        let cpu_share = self.cpu_share(recording);
         let census = Arc::clone(&recording.state.census.borrow());
         Figures {
             message_rate: census.message_rate,
@@ -223,10 +229,27 @@ impl Recorder {
         }
     }
 
+    /// Returns the cores that the program has used since the previous report.
+    fn cpu_share(&mut self, recording: &Recording) -> f32 {
+        let Some(used) = cpu_time() else {
+            self.cpu = None;
+            return 0.0;
+        };
+        let now = recording.node().uptime();
+        let Some((then, used_then)) = self.cpu.replace((now, used)) else {
+            return 0.0;
+        };
+        let elapsed = now.saturating_sub(then).max(CHANGE_DELAY);
+        used.saturating_sub(used_then).div_duration_f32(elapsed)
+    }
+
     fn archive(&mut self, recording: &Recording, report: &Report) {
-        let (node, time) = (recording.node(), report.time);
+        let node = recording.node();
+        let time = report.time;
         let (figures, problems) = summarize_known(node.id(), report);
-        let current = problems.iter().map(|it| (it.subject.clone(), it.level));
+        let current = problems
+            .iter()
+            .map(|problem| (problem.subject.clone(), problem.level));
         let before = std::mem::replace(&mut self.problems, current.collect());
         let is_change = before != self.problems;
         if is_change || node.uptime() >= self.history_due {
@@ -235,18 +258,18 @@ impl Recorder {
         }
         let new = problems
             .iter()
-            .find(|it| !before.contains(&(it.subject.clone(), it.level)));
+            .find(|problem| !before.contains(&(problem.subject.clone(), problem.level)));
         let value = Point {
             time,
             figures,
-            level: problems.first().map(|it| it.level),
-            incident: new.map(|it| Incident {
+            level: problems.first().map(|problem| problem.level),
+            incident: new.map(|problem| Incident {
                 time,
-                level: it.level,
-                title: it.title.clone(),
+                level: problem.level,
+                title: problem.title.clone(),
             }),
         };
-        let size = new.map_or(0, |it| it.title.len());
+        let size = new.map_or(0, |problem| problem.title.len());
         recording.points.lock().push(Entry {
             time,
             is_change,
@@ -260,7 +283,8 @@ impl Recorder {
 fn cpu_time() -> Option<Duration> {
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     // The fields `utime` and `stime`, in hundredths of a second.
-    let fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
-    let ticks: Option<u64> = fields.map(|it| it.parse::<u64>().ok()).sum();
+    let (_name, rest) = stat.rsplit_once(") ")?;
+    let fields = rest.split(' ').skip(11).take(2);
+    let ticks: Option<u64> = fields.map(|field| field.parse::<u64>().ok()).sum();
     Some(Duration::from_millis(ticks? * 10))
 }

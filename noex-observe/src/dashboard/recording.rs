@@ -68,7 +68,9 @@ impl Recording {
     pub(super) fn report(&self, time: Option<Millis>) -> Option<Arc<Report>> {
         let Some(time) = time else {
             self.watch();
-            return Some(Arc::clone(&self.latest.borrow())).filter(|it| it.time > 0);
+            let latest = Arc::clone(&self.latest.borrow());
+            // Until the first report is made, the latest one is the default.
+            return if latest.time == 0 { None } else { Some(latest) };
         };
         let packed = Arc::clone(self.reports.lock().at(time)?);
         let encoded = decompress_to_vec(&packed).expect("`keep` has compressed it");

@@ -82,7 +82,7 @@ impl Report {
                 let shown = first_named(&self.placement, troubled).into_iter();
                 part.placement = shown.chain(&*self.placement).take(1).cloned().collect();
                 let mut kinds = BTreeSet::new();
-                let latest = self.events.iter().filter(|it| kinds.insert(it.kind));
+                let latest = self.events.iter().filter(|event| kinds.insert(event.kind));
                 part.events = latest.cloned().collect();
             }
             View::Processes => part.processes = Arc::clone(&self.processes),
@@ -96,7 +96,10 @@ impl Report {
 
     /// Returns the processes in `processes`, followed by those in `tree`.
     pub(super) fn all_processes(&self) -> impl Iterator<Item = &Process> {
-        let supervised = self.tree.iter().filter_map(|it| it.process.as_ref());
+        let supervised = self
+            .tree
+            .iter()
+            .filter_map(|branch| branch.process.as_ref());
         self.processes.iter().chain(supervised)
     }
 }

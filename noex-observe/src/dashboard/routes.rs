@@ -101,9 +101,10 @@ async fn authorize(port: State<Arc<Port>>, request: Request, next: Next) -> Resp
     if port.access.right(request.headers()) < needed {
         let text = "this request needs the node's NOEX_HTTP_TOKEN\n";
         // After a 401, a browser forgets the password that it has sent to a proxy.
-        let status = match request.headers().contains_key(TOKEN_HEADER) {
-            true => StatusCode::FORBIDDEN,
-            false => StatusCode::UNAUTHORIZED,
+        let status = if request.headers().contains_key(TOKEN_HEADER) {
+            StatusCode::FORBIDDEN
+        } else {
+            StatusCode::UNAUTHORIZED
         };
         return (status, [(header::WWW_AUTHENTICATE, "Bearer")], text).into_response();
     }

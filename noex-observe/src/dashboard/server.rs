@@ -100,7 +100,11 @@ impl GenServer for DashboardServer {
                 reply,
             } => {
                 let time = age.map(|age| recording.now().saturating_sub(age));
-                reply.send(recording.report(time).map(|it| it.select(view, &troubled)));
+                reply.send(
+                    recording
+                        .report(time)
+                        .map(|report| report.select(view, &troubled)),
+                );
             }
             Request::Inspect(pid, reply) => {
                 self.reply_later(

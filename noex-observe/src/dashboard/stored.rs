@@ -46,11 +46,14 @@ impl Lookup {
     /// Returns the keys to try: an entered key as a string, and then as JSON, for keys such as
     /// numbers and tuples.
     fn keys(&self) -> Vec<EncodedKey> {
-        let typed = [Some(json!(self.key)), serde_json::from_str(&self.key).ok()];
-        match &self.id {
-            Some(id) => vec![key_of(id)],
-            None => typed.iter().flatten().flat_map(encode_key).collect(),
+        if let Some(id) = &self.id {
+            return vec![key_of(id)];
         }
+        let mut readings = vec![json!(self.key)];
+        if let Ok(parsed) = serde_json::from_str(&self.key) {
+            readings.push(parsed);
+        }
+        readings.iter().flat_map(encode_key).collect()
     }
 }
 
@@ -113,13 +116,17 @@ fn shown(key: &Key, details: &Details) -> Value {
     let entries = log.entries.iter().map(
         |(number, data)| json!({ "number": number, "text": Shown::of(data).line(ENTRY_SIZE_MAX) }),
     );
-    let log = json!({ "first": log.first, "next": log.next, "entries": Vec::from_iter(entries) });
+    let log = if details.has_log() {
+        json!({ "first": log.first, "next": log.next, "entries": Vec::from_iter(entries) })
+    } else {
+        Value::Null
+    };
     let rows = waiting
         .iter()
         .take(PAGE_SIZE)
-        .map(|it| messages::row(key, it));
+        .map(|message| messages::row(key, message));
     json!({
-        "view": view.as_ref().map(|it| &*it.json), "log": details.has_log().then_some(log),
+        "view": view.as_ref().map(|view| &*view.json), "log": log,
         "waiting": Vec::from_iter(rows),
         "has_more_waiting": details.has_more_waiting || waiting.len() > PAGE_SIZE,
     })

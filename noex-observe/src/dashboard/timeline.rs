@@ -46,25 +46,34 @@ impl Timeline {
     /// Returns the timeline for `period`. Where points or incidents are too close together to be
     /// drawn separately, only the most severe one is kept.
     pub(super) fn of(history: &History<Point>, period: &RangeInclusive<Millis>) -> Self {
-        let all = history.iter().map(|it| &it.value);
-        let all: Vec<&Point> = all.filter(|it| period.contains(&it.time)).collect();
-        let length = all
-            .first()
-            .zip(all.last())
-            .map_or(0, |(first, last)| last.time - first.time);
+        let all = history.iter().map(|entry| &entry.value);
+        let all: Vec<&Point> = all.filter(|point| period.contains(&point.time)).collect();
+        let length = match all[..] {
+            [first, .., last] => last.time - first.time,
+            [] | [_] => 0,
+        };
         // Round the step to a power of two, so that small changes of the period don't change how
         // the points are grouped.
         let step = (length / POINTS_MAX as Millis)
             .max(STEP_MIN)
             .next_power_of_two();
         let groups = || all.chunk_by(|a, b| a.time / step == b.time / step);
-        let point = |group: &[&Point]| group.iter().copied().max_by_key(|it| it.level).cloned();
+        let point = |group: &[&Point]| {
+            group
+                .iter()
+                .copied()
+                .max_by_key(|point| point.level)
+                .cloned()
+        };
         let incident = |group: &[&Point]| {
-            let incidents = group.iter().rev().filter_map(|it| it.incident.as_ref());
-            incidents.max_by_key(|it| it.level).cloned()
+            let incidents = group
+                .iter()
+                .rev()
+                .filter_map(|point| point.incident.as_ref());
+            incidents.max_by_key(|incident| incident.level).cloned()
         };
         Self {
-            first: history.iter().next().map(|it| it.time),
+            first: history.iter().next().map(|entry| entry.time),
             points: groups().filter_map(point).collect(),
             incidents: groups().filter_map(incident).collect(),
         }

@@ -44,11 +44,11 @@ struct Format {
 
 impl Versions {
     pub(super) fn of(node: &LocalNode) -> Self {
-        let formats = Catalog::entries(node).into_iter().filter_map(|it| {
+        let formats = Catalog::entries(node).into_iter().filter_map(|entry| {
             Some(Format {
-                format: it.format?,
-                writes: it.written_format,
-                kind: cut(it.protocol),
+                format: entry.format?,
+                writes: entry.written_format,
+                kind: cut(entry.protocol),
             })
         });
         Self {
@@ -61,7 +61,7 @@ impl Versions {
 
 fn program() -> Option<String> {
     // A label is no reason to refuse to run, so a value that is not text counts as missing.
-    let given = variable("NOEX_PROGRAM_VERSION").ok().flatten();
+    let given = variable("NOEX_PROGRAM_VERSION").unwrap_or(None);
     let given = given.as_deref().map(clean);
     match PACKAGE.get() {
         Some((name, version)) => Some(cut(&format!("{name} {}", given.unwrap_or(version)))),
