@@ -17,7 +17,8 @@ use quote::quote;
 use syn::parse::Parser;
 use syn::punctuated::Punctuated;
 use syn::{
-    Attribute, FnArg, ImplItem, Item, Meta, Signature, Token, TraitItem, parse_quote, parse2,
+    Attribute, FnArg, ImplItem, ImplItemFn, Item, Meta, Signature, Token, TraitItem, TraitItemFn,
+    parse_quote, parse2,
 };
 
 use crate::server::handler::Kind;
@@ -28,7 +29,8 @@ pub(crate) fn split(attribute: &TokenStream, item: &TokenStream) -> Option<Token
     let mut item: Item = parse2(item.clone()).ok()?;
     let condition = functions(&mut item).into_iter().find_map(first_condition)?;
     let [if_true, if_false] = [true, false].map(|is_true| {
-        let (mut item, text) = (item.clone(), condition.to_string());
+        let mut item = item.clone();
+        let text = condition.to_string();
         let assumption = Assumption { text, is_true };
         for function in functions(&mut item) {
             assumption.apply_to_function(function);
@@ -43,12 +45,17 @@ pub(crate) fn split(attribute: &TokenStream, item: &TokenStream) -> Option<Token
 
 /// Returns `true` if these attributes remove their function or parameter.
 pub(crate) fn is_removed(attrs: &[Attribute]) -> bool {
-    let is_false = |(condition, _): (TokenStream, _)| condition.to_string() == "false";
-    let cfgs = attrs.iter().filter(|attr| attr.path().is_ident("cfg"));
-    cfgs.filter_map(|attr| parts(&attr.meta)).any(is_false)
+    attrs.iter().any(|attr| {
+        attr.path().is_ident("cfg")
+            && parts(&attr.meta).is_some_and(|(condition, _)| condition.to_string() == "false")
+    })
 }
 
-type Function<'a> = (&'a mut Vec<Attribute>, &'a mut Signature);
+/// The parts of a function, in an impl block or a trait, that can have conditions.
+struct Function<'a> {
+    attrs: &'a mut Vec<Attribute>,
+    signature: &'a mut Signature,
+}
 
 /// The value of one condition.
 struct Assumption {
@@ -57,15 +64,15 @@ struct Assumption {
 }
 
 impl Assumption {
-    fn apply_to_function(&self, (attrs, signature): Function<'_>) {
+    fn apply_to_function(&self, Function { attrs, signature }: Function<'_>) {
         self.apply(attrs);
-        let inputs = std::mem::take(&mut signature.inputs).into_iter();
-        let inputs = inputs.filter_map(|mut input| {
+        for mut input in std::mem::take(&mut signature.inputs) {
             let attrs = attributes_of(&mut input);
             self.apply(attrs);
-            (!is_removed(attrs)).then_some(input)
-        });
-        signature.inputs = inputs.collect();
+            if !is_removed(attrs) {
+                signature.inputs.push(input);
+            }
+        }
     }
 
     fn apply(&self, attrs: &mut Vec<Attribute>) {
@@ -91,23 +98,29 @@ fn functions(item: &mut Item) -> Vec<Function<'_>> {
     match item {
         Item::Impl(block) => {
             for item in &mut block.items {
-                if let ImplItem::Fn(it) = item
-                    && (it.sig.ident == "init" || it.attrs.iter().any(|it| may_mark(&it.meta)))
+                if let ImplItem::Fn(ImplItemFn { attrs, sig, .. }) = item
+                    && (sig.ident == "init" || attrs.iter().any(|attr| may_mark(&attr.meta)))
                 {
-                    functions.push((&mut it.attrs, &mut it.sig));
+                    functions.push(Function {
+                        attrs,
+                        signature: sig,
+                    });
                 }
             }
         }
         Item::Trait(protocol) => {
             for item in &mut protocol.items {
-                if let TraitItem::Fn(it) = item {
-                    functions.push((&mut it.attrs, &mut it.sig));
+                if let TraitItem::Fn(TraitItemFn { attrs, sig, .. }) = item {
+                    functions.push(Function {
+                        attrs,
+                        signature: sig,
+                    });
                 }
             }
         }
         _ => {}
     }
-    functions.retain(|(attrs, _)| !is_removed(attrs));
+    functions.retain(|function| !is_removed(function.attrs));
     functions
 }
 
@@ -120,10 +133,11 @@ fn may_mark(meta: &Meta) -> bool {
         || parts(meta).is_some_and(|(_, metas)| metas.iter().any(may_mark))
 }
 
-fn first_condition((attrs, signature): Function<'_>) -> Option<TokenStream> {
+fn first_condition(Function { attrs, signature }: Function<'_>) -> Option<TokenStream> {
     let inputs = signature.inputs.iter_mut().flat_map(attributes_of);
     let mut attrs = attrs.iter_mut().chain(inputs);
-    attrs.find_map(|attr| Some(parts(&attr.meta)?.0))
+    let (condition, _metas) = attrs.find_map(|attr| parts(&attr.meta))?;
+    Some(condition)
 }
 
 const fn attributes_of(input: &mut FnArg) -> &mut Vec<Attribute> {
@@ -139,9 +153,13 @@ fn parts(meta: &Meta) -> Option<(TokenStream, Punctuated<Meta, Token![,]>)> {
     if !list.path.is_ident("cfg") && !list.path.is_ident("cfg_attr") {
         return None;
     }
-    let is_comma = |it: &TokenTree| matches!(it, TokenTree::Punct(it) if it.as_char() == ',');
+    let is_comma =
+        |token: &TokenTree| matches!(token, TokenTree::Punct(punct) if punct.as_char() == ',');
     let mut tokens = list.tokens.clone().into_iter();
-    let condition = tokens.by_ref().take_while(|it| !is_comma(it)).collect();
+    let condition = tokens
+        .by_ref()
+        .take_while(|token| !is_comma(token))
+        .collect();
     let metas = Punctuated::parse_terminated.parse2(tokens.collect());
     Some((condition, metas.ok()?))
 }

@@ -16,9 +16,11 @@ impl CratePath {
     /// Takes `crate = path` or `crate = "path"` out of the arguments of an attribute. Returns the
     /// path and the other arguments.
     pub(crate) fn take(arguments: TokenStream) -> syn::Result<(Self, TokenStream)> {
-        let is_comma = |it: &TokenTree| matches!(it, TokenTree::Punct(it) if it.as_char() == ',');
+        let is_comma =
+            |token: &TokenTree| matches!(token, TokenTree::Punct(punct) if punct.as_char() == ',');
         let tokens: Vec<TokenTree> = arguments.into_iter().collect();
-        let (mut path, mut others) = (None, TokenStream::new());
+        let mut path = None;
+        let mut others = TokenStream::new();
         for argument in tokens.split_inclusive(is_comma) {
             match argument {
                 [TokenTree::Ident(key), rest @ ..] if key == "crate" => {

@@ -22,7 +22,8 @@ pub(crate) fn expand() -> io::Result<TokenStream> {
     for entry in fs::read_dir(&folder)? {
         let file = entry?.file_name().to_string_lossy().into_owned();
         if let Some(name) = module_of(&file) {
-            let (name, text) = (format_ident!("{name}"), read(&file)?);
+            let name = format_ident!("{name}");
+            let text = read(&file)?;
             pages.extend(quote! { #[doc = #text] pub mod #name {} });
         }
     }
@@ -34,7 +35,11 @@ pub(crate) fn expand() -> io::Result<TokenStream> {
 fn module_of(file: &str) -> Option<String> {
     let stem = file.strip_suffix(".md")?;
     let is_page = stem.starts_with(char::is_lowercase) && !stem.contains('/');
-    is_page.then(|| stem.replace(['-', '.'], "_"))
+    if is_page {
+        Some(stem.replace(['-', '.'], "_"))
+    } else {
+        None
+    }
 }
 
 fn for_rustdoc(page: &str) -> String {
@@ -87,7 +92,9 @@ fn link(text: &str, target: &str) -> String {
     let mut path: Vec<&str> = FOLDER.split('/').collect();
     for part in file.split('/') {
         match part {
-            ".." => drop(path.pop()),
+            ".." => {
+                path.pop();
+            }
             _ => path.push(part),
         }
     }

@@ -60,7 +60,8 @@ pub fn main(arguments: TokenStream, function: TokenStream) -> TokenStream {
 /// ```
 #[proc_macro_attribute]
 pub fn server(arguments: TokenStream, block: TokenStream) -> TokenStream {
-    let (given, block) = (Tokens::from(arguments.clone()), block.into());
+    let given = Tokens::from(arguments.clone());
+    let block = block.into();
     with_path(arguments, |arguments| {
         conditions::split(&quote! { #[__noex::server(#given)] }, &block)
             .unwrap_or_else(|| server::expand(&arguments, &block))
@@ -81,7 +82,8 @@ pub fn server(arguments: TokenStream, block: TokenStream) -> TokenStream {
 /// ```
 #[proc_macro_attribute]
 pub fn protocol(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    let (given, item) = (Tokens::from(arguments.clone()), item.into());
+    let given = Tokens::from(arguments.clone());
+    let item = item.into();
     with_path(arguments, |arguments| {
         conditions::split(&quote! { #[__noex::protocol(#given)] }, &item)
             .unwrap_or_else(|| protocol::expand(arguments, &item))

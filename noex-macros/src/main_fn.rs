@@ -56,7 +56,8 @@ pub(crate) fn expand(arguments: TokenStream, function: TokenStream) -> TokenStre
     parse2(arguments)
         .and_then(|arguments| rewrite(&arguments, function))
         .unwrap_or_else(|error| {
-            let (error, original) = (error.to_compile_error(), wrap_invalid(original));
+            let error = error.to_compile_error();
+            let original = wrap_invalid(original);
             quote! { #error #original }
         })
 }
@@ -98,7 +99,8 @@ fn rewrite(arguments: &Arguments, function: TokenStream) -> syn::Result<TokenStr
         let hint = "the entry point can't be generic: write `async fn main()`";
         return Err(Error::new_spanned(&sig.generics, hint));
     }
-    let (name, output) = (&sig.ident, &sig.output);
+    let name = &sig.ident;
+    let output = &sig.output;
     let threads = match &arguments.worker_threads {
         Some(threads) => quote! { ::core::option::Option::Some(#threads) },
         None => quote! { ::core::option::Option::None },

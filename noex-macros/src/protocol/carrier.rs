@@ -12,11 +12,15 @@ use super::declaration::Declaration;
 /// Generates `macro Store!`. Macros have their own namespace, so it can have the same name as the
 /// trait, and one `use` imports both.
 pub(super) fn expand(declaration: &Declaration, item: &ItemTrait) -> TokenStream {
-    let (name, vis) = (&declaration.name, &declaration.vis);
+    let name = &declaration.name;
+    let vis = &declaration.vis;
     let carrier = format_ident!("__noex_protocol_{}_{:016x}", name, source_position());
     // The macro of a public trait must be usable in other crates. `#[macro_export]` puts it at the
     // root of the crate, so its name must be unique there.
-    let export = matches!(vis, Visibility::Public(_)).then(|| quote! { #[macro_export] });
+    let export = match vis {
+        Visibility::Public(_) => quote! { #[macro_export] },
+        _ => TokenStream::new(),
+    };
     quote! {
         #[doc(hidden)]
         #[allow(unused_macros, non_local_definitions)]

@@ -65,11 +65,15 @@ impl Declaration {
         let mut errors: Vec<Error> = check_trait(item).err().into_iter().collect();
         let is_protocol = errors.is_empty();
         let mut handlers = Vec::new();
-        let exists =
-            |item: &&TraitItem| !matches!(item, TraitItem::Fn(it) if is_removed(&it.attrs));
-        for item in item.items.iter().filter(exists) {
+        for item in &item.items {
+            if let TraitItem::Fn(function) = item
+                && is_removed(&function.attrs)
+            {
+                continue;
+            }
             match method(item) {
-                Ok(handler) => handlers.extend(is_protocol.then_some(handler)),
+                Ok(handler) if is_protocol => handlers.push(handler),
+                Ok(_) => {}
                 Err(error) => errors.push(error),
             }
         }

@@ -28,7 +28,9 @@ impl Parse for Parts {
             content.parse()
         };
         let item: ItemTrait = parse2(group()?)?;
-        let (path, arguments, block) = (parse2(group()?)?, parse2(group()?)?, group()?);
+        let path = parse2(group()?)?;
+        let arguments = parse2(group()?)?;
+        let block = group()?;
         let block: ItemImpl = parse2(block)?;
         // Ignore errors in the trait, because `#[noex::protocol]` reports them.
         let (declaration, _errors) = Declaration::read(Arguments::default(), &item);
@@ -66,7 +68,9 @@ pub(crate) fn implement(input: TokenStream) -> TokenStream {
         let nothing = quote! { ::core::unreachable!() };
         (nothing.clone(), nothing.clone(), nothing)
     };
-    let (ty, path, message) = (&parts.server.ty, &parts.path, local("message"));
+    let ty = &parts.server.ty;
+    let path = &parts.path;
+    let message = local("message");
     let (parameters, _, clause) = parts.server.generics.split_for_impl();
     let allow_attribute = Server::allow_attribute();
     quote! {
@@ -101,7 +105,8 @@ struct Pair<'a> {
 impl Parts {
     /// Returns the handler of a message. If there is none, the error says which one to write.
     fn handler_of(&self, message: &Handler) -> syn::Result<&Handler> {
-        let (protocol, name) = (&self.declaration.name, &message.name);
+        let protocol = &self.declaration.name;
+        let name = &message.name;
         let marker = marker(message.kind);
         let same_name = |handler: &&Handler| handler.name == *name;
         let Some(handler) = self.server.handlers.iter().find(same_name) else {
@@ -137,7 +142,8 @@ impl Parts {
     }
 
     fn wrap(&self, pairs: &[Pair<'_>], kind: Kind) -> TokenStream {
-        let (given, message) = (local("__Given"), local("message"));
+        let given = local("__Given");
+        let message = local("message");
         let assoc = match kind {
             Kind::Cast => quote! { Cast },
             Kind::Call | Kind::Info | Kind::Continue | Kind::Terminate => quote! { Call },
@@ -145,10 +151,12 @@ impl Parts {
         let own = self.server.messages(kind);
         let arms = pairs.iter().filter(|pair| pair.message.kind == kind).map(
             |Pair { message, handler }| {
-                let (names, reply) = (names(message), local("reply"));
+                let names = names(message);
+                let reply = local("reply");
                 let inputs = handler.caller_inputs().zip(&names);
                 let inputs = inputs.map(|(input, name)| {
-                    let (ty, name) = (&input.ty, with_span(name, input.ty.span()));
+                    let ty = &input.ty;
+                    let name = with_span(name, input.ty.span());
                     quote_spanned! { ty.span()=> __noex::__private::same::<_, #ty>(#name) }
                 });
                 let inputs: Vec<_> = inputs.collect();
@@ -169,10 +177,12 @@ impl Parts {
     }
 
     fn unwrap(&self, pairs: &[Pair<'_>]) -> TokenStream {
-        let (given, own) = (local("__Given"), self.server.messages(Kind::Cast));
+        let given = local("__Given");
+        let own = self.server.messages(Kind::Cast);
         let casts = pairs.iter().filter(|pair| pair.message.kind == Kind::Cast);
         let arms = casts.map(|Pair { message, handler }| {
-            let (names, reply) = (names(message), local("reply"));
+            let names = names(message);
+            let reply = local("reply");
             let inputs = handler.caller_inputs().zip(&names);
             let inputs = inputs.map(|(input, name)| {
                 let ty = &input.ty;
@@ -183,7 +193,8 @@ impl Parts {
             let unwrapped = message.message(&given, &inputs, &reply);
             quote! { #pattern => ::core::option::Option::Some(#unwrapped) }
         });
-        let (path, message) = (&self.path, local("message"));
+        let path = &self.path;
+        let message = local("message");
         quote! {
             type #given = <dyn #path as __noex::gen_server::Protocol>::Cast;
             match #message { #(#arms,)* _ => ::core::option::Option::None }
@@ -220,13 +231,14 @@ fn signature(message: &Handler) -> String {
     let inputs: String = inputs
         .map(|input| format!(", {}: {}", input.name, type_source(&input.ty)))
         .collect();
-    let reply = message
-        .outcome
-        .reply()
-        .map(|reply| type_source(&reply.to_token_stream()));
-    let reply = reply.filter(|reply| reply != "()");
-    let reply = reply
-        .map(|reply| format!(" -> {reply}"))
-        .unwrap_or_default();
+    let reply = match message.outcome.reply() {
+        Some(reply) => type_source(&reply.to_token_stream()),
+        None => "()".to_owned(),
+    };
+    let reply = if reply == "()" {
+        String::new()
+    } else {
+        format!(" -> {reply}")
+    };
     format!("fn {}(&mut self{inputs}){reply}", message.name)
 }

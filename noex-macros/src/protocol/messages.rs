@@ -15,7 +15,8 @@ use crate::server::owned_type::is_flow;
 /// Generates `StoreCall`, `StoreCast`, and `impl Protocol for dyn Store`.
 pub(super) fn expand(declaration: &Declaration) -> TokenStream {
     let name = &declaration.name;
-    let (calls, casts) = (declaration.named("Call"), declaration.named("Cast"));
+    let calls = declaration.named("Call");
+    let casts = declaration.named("Cast");
     let doc = format!("The calls of the protocol [`{name}`].");
     let call_enum = message_enum(declaration, Kind::Call, &doc);
     let doc = format!("The casts of the protocol [`{name}`].");
@@ -59,7 +60,8 @@ fn message_enum(declaration: &Declaration, kind: Kind, doc: &str) -> TokenStream
     let variants = declaration
         .handlers(kind)
         .map(|handler| variant(handler, false));
-    let (vis, allow_attribute) = (&declaration.vis, Server::allow_attribute());
+    let vis = &declaration.vis;
+    let allow_attribute = Server::allow_attribute();
     let generics = Generics::default();
     let derives = derives(declaration.handlers(kind), &generics);
     let impls = impl_serde(&generics, &name);

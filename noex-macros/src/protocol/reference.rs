@@ -9,7 +9,8 @@ use crate::server::handler::{Handler, Kind};
 
 /// Generates `StoreRef`.
 pub(super) fn expand(declaration: &Declaration) -> TokenStream {
-    let (vis, protocol) = (&declaration.vis, &declaration.name);
+    let vis = &declaration.vis;
+    let protocol = &declaration.name;
     let name = declaration.named("Ref");
     let methods = declaration
         .handlers
@@ -59,18 +60,16 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
 }
 
 fn method(declaration: &Declaration, handler: &Handler) -> TokenStream {
-    let (protocol, name) = (&declaration.name, &handler.name);
-    let (calls, casts) = (declaration.named("Call"), declaration.named("Cast"));
+    let protocol = &declaration.name;
+    let name = &handler.name;
+    let calls = declaration.named("Call");
+    let casts = declaration.named("Cast");
     let handle = Ident::new("handle", Span::mixed_site());
     let names: Vec<_> = handler.caller_inputs().map(|input| &input.name).collect();
     let types = handler.caller_inputs().map(|input| &input.ty);
     let docs = handler.documentation();
     let head = quote! { #docs pub fn #name(&self, #(#names: #types),*) };
-    let Some(reply) = handler
-        .outcome
-        .reply()
-        .filter(|_| handler.kind == Kind::Call)
-    else {
+    let (Kind::Call, Some(reply)) = (handler.kind, handler.outcome.reply()) else {
         let message = handler.message(&casts, &names, &handle);
         return quote! {
             #head -> ::core::result::Result<(), __noex::CastError<#casts>> {

@@ -12,8 +12,11 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
     if server.durable.is_none() {
         return TokenStream::new();
     }
-    let (ty, allow_attribute) = (&server.ty, Server::allow_attribute());
-    let methods = server.handlers(Kind::Cast).map(|it| method(server, it));
+    let ty = &server.ty;
+    let allow_attribute = Server::allow_attribute();
+    let methods = server
+        .handlers(Kind::Cast)
+        .map(|handler| method(server, handler));
     let delivery = Ident::new("delivery", Span::mixed_site());
     quote! {
         #allow_attribute
@@ -37,14 +40,15 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
     }
 }
 
-/// Generates the constant of `impl GenServer` that spares a server without casts the scans for them.
+/// Generates `HAS_CASTS`. For a server without casts, the store is not scanned for messages.
 pub(crate) fn has_casts(server: &Server) -> TokenStream {
     let has_casts = server.handlers(Kind::Cast).next().is_some();
     quote! { const HAS_CASTS: ::core::primitive::bool = #has_casts; }
 }
 
 fn method(server: &Server, handler: &Handler) -> TokenStream {
-    let (name, docs) = (&handler.name, handler.documentation());
+    let name = &handler.name;
+    let docs = handler.documentation();
     let names: Vec<_> = handler.caller_inputs().map(|input| &input.name).collect();
     let types = handler.caller_inputs().map(|input| &input.ty);
     let message = handler.message(&server.messages(Kind::Cast), &names, &TokenStream::new());

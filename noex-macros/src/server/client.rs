@@ -15,8 +15,11 @@ use super::outcome::Outcome;
 /// Strings and pids are addresses too, but don't get the methods. Otherwise every `String` would
 /// have the methods of all servers in scope.
 pub(crate) fn expand(server: &Server) -> TokenStream {
-    let (name, ty, vis) = (server.client(), &server.ty, &server.vis);
-    let (generics, clause) = (&server.generics, &server.generics.where_clause);
+    let name = server.client();
+    let ty = &server.ty;
+    let vis = &server.vis;
+    let generics = &server.generics;
+    let clause = &server.generics.where_clause;
     let (impl_generics, types, _) = generics.split_for_impl();
     let parameters: Vec<_> = generics.params.iter().collect();
     let predicates = clause.iter().flat_map(|clause| &clause.predicates);
@@ -57,7 +60,8 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
 
 fn method(server: &Server, handler: &Handler) -> TokenStream {
     let name = &handler.name;
-    let (ty, enumeration) = (&server.ty, server.messages(handler.kind));
+    let ty = &server.ty;
+    let enumeration = server.messages(handler.kind);
     let (_, types, _) = server.generics.split_for_impl();
     let is_deferred = matches!(handler.outcome, Outcome::DeferredReply { .. });
     let docs = handler.documentation();
@@ -106,11 +110,14 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
 /// in a trait that is more visible than `Reply`.
 fn closure_trait(server: &Server, handler: &Handler) -> Option<TokenStream> {
     let reply = reply_type(handler, server.local)?;
-    let (name, vis) = (closure_trait_name(server, handler), &server.vis);
-    let (generics, clause) = (&server.generics, &server.generics.where_clause);
+    let name = closure_trait_name(server, handler);
+    let vis = &server.vis;
+    let generics = &server.generics;
+    let clause = &server.generics.where_clause;
     let (_, types, _) = generics.split_for_impl();
     let parameters = generics.params.iter();
-    let (calls, allow_attribute) = (server.messages(Kind::Call), Server::allow_attribute());
+    let calls = server.messages(Kind::Call);
+    let allow_attribute = Server::allow_attribute();
     let bounds = quote! {
         ::core::ops::FnOnce(__noex::ReplyTo<#reply>) -> #calls #types + ::core::marker::Send
     };
@@ -126,6 +133,7 @@ fn closure_trait(server: &Server, handler: &Handler) -> Option<TokenStream> {
 }
 
 fn closure_trait_name(server: &Server, handler: &Handler) -> Ident {
-    let (client, method) = (server.client(), handler.name.unraw());
+    let client = server.client();
+    let method = handler.name.unraw();
     format_ident!("__{client}_{method}", span = Span::call_site())
 }

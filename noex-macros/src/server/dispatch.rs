@@ -16,7 +16,8 @@ use super::outcome::Outcome;
 pub(crate) fn expand(server: &Server) -> TokenStream {
     let ty = &server.ty;
     let (parameters, types, clause) = server.generics.split_for_impl();
-    let (calls, casts) = (server.messages(Kind::Call), server.messages(Kind::Cast));
+    let calls = server.messages(Kind::Call);
+    let casts = server.messages(Kind::Cast);
     let arguments = server.init.arguments();
     let parts = [
         init(server),
@@ -33,7 +34,8 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         super::entity::key_codec(server),
         super::casts::has_casts(server),
     ];
-    let (allow_attribute, is_local) = (Server::allow_attribute(), server.local);
+    let allow_attribute = Server::allow_attribute();
+    let is_local = server.local;
     quote! {
         #[automatically_derived]
         #allow_attribute
@@ -54,7 +56,10 @@ pub(crate) fn stub(block: &ItemImpl) -> TokenStream {
     let (parameters, _, clause) = block.generics.split_for_impl();
     let init = functions(block).find(|function| function.sig.ident == "init");
     let init = init.and_then(|function| Init::read(function, ty).ok());
-    let arguments = init.map_or_else(|| quote! { () }, |init| init.arguments());
+    let arguments = match init {
+        Some(init) => init.arguments(),
+        None => quote! { () },
+    };
     let allow_attribute = Server::allow_attribute();
     quote! {
         #allow_attribute
@@ -85,7 +90,8 @@ fn local(name: &str) -> Ident {
 }
 
 fn init(server: &Server) -> TokenStream {
-    let (cx, arguments) = (local("cx"), local("arguments"));
+    let cx = local("cx");
+    let arguments = local("arguments");
     let names: Vec<Ident> = (0..server.init.inputs.len())
         .map(|index| local(&format!("argument_{index}")))
         .collect();
@@ -93,9 +99,15 @@ fn init(server: &Server) -> TokenStream {
         [name] => quote! { #name },
         names => quote! { (#(#names),*) },
     };
-    let context = server.init.takes_context.then(|| quote! { #cx });
-    let waits = server.init.is_async.then(|| quote! { .await });
-    let made = quote! { Self::init(#(#names,)* #context) #waits };
+    let context = if server.init.takes_context {
+        quote! { #cx }
+    } else {
+        TokenStream::new()
+    };
+    let mut made = quote! { Self::init(#(#names,)* #context) };
+    if server.init.is_async {
+        made.extend(quote! { .await });
+    }
     let made = if server.init.is_fallible {
         let error = local("error");
         quote! { #made.map_err(|#error| __noex::__private::exit_reason(#error).reason()) }
@@ -122,10 +134,8 @@ fn first_continuation(server: &Server) -> TokenStream {
     let handlers = handlers.filter(|handler| handler.inputs.is_empty());
     let continues = handlers.map(|handler| {
         let variant = &handler.variant;
-        let (enumeration, (_, types, _)) = (
-            server.messages(Kind::Continue),
-            server.generics.split_for_impl(),
-        );
+        let enumeration = server.messages(Kind::Continue);
+        let (_, types, _) = server.generics.split_for_impl();
         let types = types.as_turbofish();
         quote! { #cx.continue_with(#enumeration #types::#variant); }
     });
@@ -138,7 +148,8 @@ fn movable(server: &Server) -> Option<TokenStream> {
     let span = server.durable.as_ref().or(server.movable.as_ref())?.span();
     let codec = super::migration::state_codec(server, span);
     let codec = server.history.extend_codec(codec);
-    let (cx, continues) = (local("cx"), first_continuation(server));
+    let cx = local("cx");
+    let continues = first_continuation(server);
     Some(quote! {
         const STATE_CODEC: ::core::option::Option<__noex::gen_server::StateCodec<Self>> = #codec;
         fn after_move(&mut self, #cx: &mut __noex::Context<Self>) {
@@ -157,8 +168,13 @@ fn handle_messages(server: &Server, kind: Kind) -> TokenStream {
     } else {
         (format_ident!("handle_cast"), quote! { Self::Cast })
     };
-    let (cx, message) = (local("cx"), local("message"));
-    let checks = (is_call && !server.local).then(|| checks(&server.handlers, &server.generics));
+    let cx = local("cx");
+    let message = local("message");
+    let checks = if is_call && !server.local {
+        checks(&server.handlers, &server.generics)
+    } else {
+        TokenStream::new()
+    };
     let arms = server.handlers(kind).map(|handler| arm(server, handler));
     let never = unused_arm(server, kind);
     quote! {
@@ -176,9 +192,11 @@ fn handle_messages(server: &Server, kind: Kind) -> TokenStream {
 
 /// Generates `call_name`, so that the metrics show the names of the methods.
 fn call_name(server: &Server) -> TokenStream {
-    let (call, enumeration) = (local("call"), server.messages(Kind::Call));
+    let call = local("call");
+    let enumeration = server.messages(Kind::Call);
     let arms = server.handlers(Kind::Call).map(|handler| {
-        let (variant, name) = (&handler.variant, handler.name.to_string());
+        let variant = &handler.variant;
+        let name = handler.name.to_string();
         quote! { #enumeration::#variant { .. } => #name, }
     });
     let never = unused_arm(server, Kind::Call);
@@ -201,7 +219,8 @@ fn arm(server: &Server, handler: &Handler) -> TokenStream {
     let path = quote! { #enumeration::#variant };
     let pattern = Shape::of(handler).fill(&path, &fields, &bound[..fields.len()]);
     let handled = handled(handler, &names);
-    let (answer, flow) = (local("answer"), local("flow"));
+    let answer = local("answer");
+    let flow = local("flow");
     let sent = if server.local {
         quote! { __noex::gen_server::NodeLocal(#answer) }
     } else {
@@ -226,9 +245,11 @@ fn arm(server: &Server, handler: &Handler) -> TokenStream {
         }
     };
     let cx = local("cx");
-    let read_only =
-        (server.durable.is_some() && !handler.is_mut).then(|| quote! { #cx.set_read_only(); });
-    quote! { #pattern => { #read_only #body } }
+    if server.durable.is_some() && !handler.is_mut {
+        quote! { #pattern => { #cx.set_read_only(); #body } }
+    } else {
+        quote! { #pattern => { #body } }
+    }
 }
 
 /// Generates the call of the handler with `inputs`. If its future is not `Send`, the compiler
@@ -236,7 +257,11 @@ fn arm(server: &Server, handler: &Handler) -> TokenStream {
 fn handled(handler: &Handler, inputs: &[Ident]) -> TokenStream {
     let cx = local("cx");
     let name = &handler.name;
-    let context = handler.takes_context.then(|| quote! { #cx });
+    let context = if handler.takes_context {
+        quote! { #cx }
+    } else {
+        TokenStream::new()
+    };
     if handler.is_async {
         quote_spanned! { name.span()=>
             __noex::__private::require_send(Self::#name(self, #(#inputs,)* #context)).await
@@ -266,7 +291,9 @@ fn handle_info(server: &Server) -> TokenStream {
     if server.handlers(Kind::Info).next().is_none() {
         return TokenStream::new();
     }
-    let (cx, info, message) = (local("cx"), local("info"), local("message"));
+    let cx = local("cx");
+    let info = local("info");
+    let message = local("message");
     let next = local("next");
     let arm = |handler: &Handler, select: &str| {
         let ty = &handler.inputs[0].ty;
@@ -282,9 +309,12 @@ fn handle_info(server: &Server) -> TokenStream {
     };
     // A type named `Info` is either the user's, or that of noex, which takes all that is left.
     let handlers = || server.handlers(Kind::Info);
-    let typed = handlers().map(|handler| match is_named_info(handler) {
-        true => arm(handler, "own_info_as"),
-        false => arm(handler, "info_as"),
+    let typed = handlers().map(|handler| {
+        if is_named_info(handler) {
+            arm(handler, "own_info_as")
+        } else {
+            arm(handler, "info_as")
+        }
     });
     let others = handlers().filter(|handler| is_named_info(handler));
     let others = others.map(|handler| arm(handler, "any_info_as"));
@@ -310,7 +340,9 @@ fn handle_continue(server: &Server) -> TokenStream {
     if server.handlers(Kind::Continue).next().is_none() {
         return TokenStream::new();
     }
-    let (cx, value, message) = (local("cx"), local("value"), local("message"));
+    let cx = local("cx");
+    let value = local("value");
+    let message = local("message");
     let enumeration = server.messages(Kind::Continue);
     let (_, types, _) = server.generics.split_for_impl();
     let arms = server
@@ -335,17 +367,21 @@ fn handle_continue(server: &Server) -> TokenStream {
 }
 
 /// Generates the match arm for the `__Unused` variant, which can't be constructed.
-fn unused_arm(server: &Server, kind: Kind) -> Option<TokenStream> {
-    let (never, enumeration) = (local("never"), server.messages(kind));
-    let arm = quote! { #enumeration::__Unused(#never, _) => match #never {}, };
-    server.has_types().then_some(arm)
+fn unused_arm(server: &Server, kind: Kind) -> TokenStream {
+    if !server.has_types() {
+        return TokenStream::new();
+    }
+    let never = local("never");
+    let enumeration = server.messages(kind);
+    quote! { #enumeration::__Unused(#never, _) => match #never {}, }
 }
 
 fn terminate(server: &Server) -> TokenStream {
     let Some(handler) = server.handlers(Kind::Terminate).next() else {
         return TokenStream::new();
     };
-    let (cx, reason) = (local("cx"), local("reason"));
+    let cx = local("cx");
+    let reason = local("reason");
     let reasons = vec![reason.clone(); handler.inputs.len()];
     let handled = handled(handler, &reasons);
     quote! {

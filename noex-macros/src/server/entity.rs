@@ -31,7 +31,9 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
     for handler in &server.handlers {
         reserved_names::check_for_entity(&handler.name)?;
     }
-    let (ty, client, key) = (&server.ty, server.client(), &key.ty);
+    let ty = &server.ty;
+    let client = server.client();
+    let key = &key.ty;
     let (parameters, types, clause) = server.generics.split_for_impl();
     let name = |index| format_ident!("shared_{index}", span = Span::mixed_site());
     let names: Vec<_> = (0..shared.len()).map(name).collect();

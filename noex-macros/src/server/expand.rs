@@ -22,15 +22,18 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
         .and_then(|arguments| Server::read(arguments, &block));
     let generated = match server {
         Ok(server) => {
-            let (messages, client) = (messages::expand(&server), client::expand(&server));
-            let (dispatch, casts) = (dispatch::expand(&server), casts::expand(&server));
+            let messages = messages::expand(&server);
+            let client = client::expand(&server);
+            let dispatch = dispatch::expand(&server);
+            let casts = casts::expand(&server);
             let entity = entity::expand(&server).unwrap_or_else(Error::into_compile_error);
             // Each protocol has a macro of the same name, which generates `impl Accepts` for this
             // server.
             let protocols = server.implements.iter();
             let carriers =
                 protocols.map(|path| quote! { #path! { {__noex} {#path} {#arguments} {#item} } });
-            let (flow, registration) = (flow::checks(&server), registration::expand(&server));
+            let flow = flow::checks(&server);
+            let registration = registration::expand(&server);
             let history = history::expand(&server);
             quote! {
                 #flow #messages #dispatch #client #casts #entity #history #registration
@@ -39,11 +42,16 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
         }
         Err(error) => {
             let error = error.to_compile_error();
-            let stub = can_be_server(&block).then(|| dispatch::stub(&block));
+            let stub = if can_be_server(&block) {
+                dispatch::stub(&block)
+            } else {
+                TokenStream::new()
+            };
             quote! { #error #stub }
         }
     };
-    let (block, module) = (without_markers(block), imports());
+    let block = without_markers(block);
+    let module = imports();
     quote! { #block #generated #module }
 }
 

@@ -52,7 +52,10 @@ pub(crate) fn unless_flow(reply: &Type, generics: &Generics) -> TokenStream {
 }
 
 fn may_be_flow(ty: &Type, generics: &Generics) -> bool {
-    is_flow(ty) && generics.type_params().all(|it| it.ident != "Flow")
+    is_flow(ty)
+        && generics
+            .type_params()
+            .all(|parameter| parameter.ident != "Flow")
 }
 
 fn is_noex_flow(ty: &Type) -> TokenStream {

@@ -106,9 +106,9 @@ impl Handler {
             name: signature.ident.clone(),
             docs: docs.cloned().collect(),
             serde,
-            is_mut: inputs
-                .receiver
-                .is_some_and(|it| matches!(it.kind, ReceiverKind::Reference(.., Some(_)))),
+            is_mut: inputs.receiver.is_some_and(|receiver| {
+                matches!(receiver.kind, ReceiverKind::Reference(.., Some(_)))
+            }),
             is_async: signature.asyncness.is_some(),
             takes_context: inputs.takes_context,
             inputs: named,
@@ -153,15 +153,19 @@ impl Handler {
         given: &[impl ToTokens],
         reply: &impl ToTokens,
     ) -> TokenStream {
-        let (variant, reply_field) = (&self.variant, self.reply_field());
+        let variant = &self.variant;
+        let reply_field = self.reply_field();
         let mut given = given.iter().map(ToTokens::to_token_stream);
         let fields = self.fields();
         let is_reply = |field: &Ident| self.kind == Kind::Call && *field == reply_field;
-        let values = fields.iter().map(|field| match is_reply(field) {
-            true => reply.to_token_stream(),
-            false => given.next().unwrap_or_default(),
-        });
-        let values: Vec<_> = values.collect();
+        let mut values = Vec::new();
+        for field in &fields {
+            if is_reply(field) {
+                values.push(reply.to_token_stream());
+            } else {
+                values.push(given.next().unwrap_or_default());
+            }
+        }
         Shape::of(self).fill(&quote! { #enumeration::#variant }, &fields, &values)
     }
 
@@ -209,7 +213,7 @@ fn read_serde(
         }
         input.serde = SerdeAttributes::of_parameter(&input.attrs, server)?;
     }
-    serde_attributes::check_distinct(inputs.iter().map(|it| it.serde.names(&it.name)))?;
+    serde_attributes::check_distinct(inputs.iter().map(|input| input.serde.names(&input.name)))?;
     SerdeAttributes::of_handler(attrs)
 }
 
@@ -242,9 +246,9 @@ fn check_inputs(
     let named = &inputs.named;
     match kind {
         Kind::Call | Kind::Cast => {
-            named
-                .iter()
-                .try_for_each(|input| check_field(input, place))?;
+            for input in named {
+                check_field(input, place)?;
+            }
             let mut replies = named
                 .iter()
                 .filter(|input| reply_to_argument(&input.ty).is_some());
@@ -271,9 +275,12 @@ fn check_inputs(
             };
             owned_type::check(&message.ty, Place::Info)
         }
-        Kind::Continue => named
-            .iter()
-            .try_for_each(|input| check_field(input, Place::Local)),
+        Kind::Continue => {
+            for input in named {
+                check_field(input, Place::Local)?;
+            }
+            Ok(())
+        }
         Kind::Terminate => match named.as_slice() {
             [] => Ok(()),
             [reason] if is_exit_reason(&reason.ty) => Ok(()),
@@ -351,7 +358,7 @@ impl Input {
 impl<'a> Inputs<'a> {
     /// Parses the parameters. Handlers and `init` can't be unsafe, or have type parameters.
     pub(crate) fn read(signature: &'a Signature) -> syn::Result<Self> {
-        // Lifetimes are no obstacle themselves. A type that uses one is refused with its own hint.
+        // Lifetime parameters are allowed here. A type that uses one is refused with its own hint.
         if signature.generics.params.len() > signature.generics.lifetimes().count() {
             let hint = "this function can't be generic: move the parameter to the server, \
                         `impl<T: Wire> Cache<T>`, or use a concrete type";
@@ -379,11 +386,14 @@ impl<'a> Inputs<'a> {
                 inputs.takes_context = true;
                 continue;
             }
-            let name = name_of(&input.pat);
+            let (name, pattern) = match name_of(&input.pat) {
+                Some(name) => (name, None),
+                None => (format_ident!("_pattern"), Some((*input.pat).clone())),
+            };
             let ty = (*input.ty).clone();
             inputs.named.push(Input {
-                pattern: name.is_none().then(|| (*input.pat).clone()),
-                name: name.unwrap_or_else(|| format_ident!("_pattern")),
+                name,
+                pattern,
                 ty,
                 serde: SerdeAttributes::default(),
                 attrs: input.attrs.clone(),

@@ -9,7 +9,7 @@ use super::arguments::Arguments;
 use super::block::{Server, functions};
 use super::entity;
 use super::handler::Kind;
-use super::migration::{self, takes_shared};
+use super::migration::{self, is_owned, takes_shared};
 
 const SIGNATURE: &str = "a view is a method of its own that takes only `&self`, is not async, and \
                          returns an owned value: write `#[view] fn view(&self) -> Summary`";
@@ -29,13 +29,14 @@ pub(crate) fn is_marker(attr: &Attribute) -> bool {
 impl History {
     /// Parses the log and the view of a block, and adds their mistakes to `errors`.
     pub(super) fn read(arguments: &Arguments, block: &ItemImpl, errors: &mut Vec<Error>) -> Self {
-        let (entry, mut view) = (arguments.log.clone(), None);
+        let entry = arguments.log.clone();
+        let mut view = None;
         if let (Some(entry), None) = (&entry, &arguments.durable) {
             let hint = "a log is kept in the store: add `durable`";
             errors.push(Error::new_spanned(entry, hint));
         }
         for function in functions(block) {
-            let Some(marker) = function.attrs.iter().find(|it| is_marker(it)) else {
+            let Some(marker) = function.attrs.iter().find(|attr| is_marker(attr)) else {
                 continue;
             };
             let hint = match result_of_view(marker, function) {
@@ -67,7 +68,8 @@ impl History {
 
 /// Generates `impl HasLog` and `impl HasView`. A durable server is never generic.
 pub(super) fn expand(server: &Server) -> TokenStream {
-    let (ty, allow_attribute) = (&server.ty, Server::allow_attribute());
+    let ty = &server.ty;
+    let allow_attribute = Server::allow_attribute();
     let log = server.history.entry.as_ref().map(|entry| {
         quote! {
             #[automatically_derived]
@@ -77,9 +79,10 @@ pub(super) fn expand(server: &Server) -> TokenStream {
             }
         }
     });
-    let key = match server.entity.is_some() && entity::expand(server).is_ok() {
-        true => quote! { <Self as __noex::entity::Entity>::Key },
-        false => quote! { ::std::string::String },
+    let key = if server.entity.is_some() && entity::expand(server).is_ok() {
+        quote! { <Self as __noex::entity::Entity>::Key }
+    } else {
+        quote! { ::std::string::String }
     };
     let view = server.history.view.as_ref().map(|(name, result)| {
         let view = quote_spanned! { result.span()=> type View = #result; };
@@ -100,15 +103,17 @@ pub(super) fn expand(server: &Server) -> TokenStream {
 
 fn result_of_view<'a>(marker: &Attribute, function: &'a ImplItemFn) -> Option<&'a Type> {
     let signature = &function.sig;
-    let is_other_marker = |it: &Attribute| migration::is_marker(it) || Kind::of(it).is_some();
+    let is_other_marker = |attr: &Attribute| migration::is_marker(attr) || Kind::of(attr).is_some();
     let is_plain = matches!(marker.meta, Meta::Path(_))
         && !function.attrs.iter().any(is_other_marker)
         && signature.asyncness.is_none()
         && signature.generics.params.is_empty()
         && signature.inputs.len() == 1;
     match (signature.inputs.first()?, &signature.output) {
-        (FnArg::Receiver(it), ReturnType::Type(_, result)) if is_plain && takes_shared(it) => {
-            Some(&**result).filter(|it| !matches!(it, Type::Reference(_) | Type::ImplTrait(_)))
+        (FnArg::Receiver(receiver), ReturnType::Type(_, result))
+            if is_plain && takes_shared(receiver) && is_owned(result) =>
+        {
+            Some(result)
         }
         _ => None,
     }
@@ -135,7 +140,8 @@ mod tests {
         ];
         for (arguments, functions, hint) in mistakes {
             let block = format!("impl Wallet {{ fn init() -> Self {{}} {functions} }}");
-            let (arguments, block) = (arguments.parse().unwrap(), block.parse().unwrap());
+            let arguments = arguments.parse().unwrap();
+            let block = block.parse().unwrap();
             let expanded = crate::server::expand(&arguments, &block).to_string();
             assert!(expanded.contains(hint), "{expanded}");
         }

@@ -26,11 +26,12 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         Kind::Cast,
         "The casts that a server of this type handles.",
     );
-    let continues = server.has_continues.then(|| {
+    let mut enums = quote! { #calls #casts };
+    if server.has_continues {
         let doc = "The values that a server of this type can pass to `Context::continue_with`.";
-        message_enum(server, Kind::Continue, doc)
-    });
-    quote! { #calls #casts #continues }
+        enums.extend(message_enum(server, Kind::Continue, doc));
+    }
+    enums
 }
 
 /// Returns the type of the reply in the message, which local servers wrap in `NodeLocal`.
@@ -45,17 +46,25 @@ pub(crate) fn reply_type(handler: &Handler, local: bool) -> Option<TokenStream> 
 }
 
 fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
-    let (name, vis) = (server.messages(kind), &server.vis);
-    let (generics, clause) = (&server.generics, &server.generics.where_clause);
+    let name = server.messages(kind);
+    let vis = &server.vis;
+    let generics = &server.generics;
+    let clause = &server.generics.where_clause;
     let variants = server
         .handlers(kind)
         .map(|handler| variant(handler, server.local));
     let is_serializable = !server.local && kind != Kind::Continue;
-    let unused = server
-        .has_types()
-        .then(|| unused_variant(server, is_serializable));
+    let unused = if server.has_types() {
+        unused_variant(server, is_serializable)
+    } else {
+        TokenStream::new()
+    };
     let allow_attribute = Server::allow_attribute();
-    let derives = is_serializable.then(|| derives(server.handlers(kind), generics));
+    let derives = if is_serializable {
+        derives(server.handlers(kind), generics)
+    } else {
+        TokenStream::new()
+    };
     let impls = match kind {
         Kind::Continue => None,
         _ if server.local => Some(impl_local_serde(generics, &name)),
@@ -82,23 +91,37 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
         variant, inputs, ..
     } = handler;
     let shape = Shape::of(handler);
-    let name = |name: &Ident| (shape == Shape::Named).then(|| quote! { #name: });
+    let name = |name: &Ident| match shape {
+        Shape::Named => quote! { #name: },
+        Shape::Unit | Shape::OfReply => TokenStream::new(),
+    };
     let is_sent = !local && handler.kind != Kind::Continue;
-    // By this alias, the decoder of noex-core knows the handle, which the sender may name otherwise.
-    let handle = (is_sent && shape == Shape::Named).then(|| quote! { #[serde(alias = "")] });
+    // The decoder of noex-core recognizes the reply handle by this alias, because the sender may
+    // use another name for it.
+    let handle = if is_sent && shape == Shape::Named {
+        quote! { #[serde(alias = "")] }
+    } else {
+        TokenStream::new()
+    };
     let mut fields: Vec<TokenStream> = inputs
         .iter()
         .map(|input| {
-            let (ty, doc) = (&input.ty, format!("The parameter `{}`.", input.name));
+            let ty = &input.ty;
+            let doc = format!("The parameter `{}`.", input.name);
             let name = name(&input.name);
-            let serde = match handler.kind == Kind::Call && input.name == handler.reply_field() {
-                true => handle.clone(),
-                false => is_sent.then(|| input.serde.to_token_stream()),
+            let serde = if handler.kind == Kind::Call && input.name == handler.reply_field() {
+                handle.clone()
+            } else if is_sent {
+                input.serde.to_token_stream()
+            } else {
+                TokenStream::new()
             };
             quote! { #[doc = #doc] #serde #name #ty }
         })
         .collect();
-    if let Some((field, reply)) = handler.added_reply_field().zip(reply_type(handler, local)) {
+    if let Some(field) = handler.added_reply_field()
+        && let Some(reply) = reply_type(handler, local)
+    {
         let name = name(&field);
         fields.push(quote! { #[doc = "Answers the call."] #handle #name __noex::ReplyTo<#reply> });
     }
@@ -108,7 +131,11 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
         Shape::Named => quote! { { #(#fields),* } },
     };
     let docs = handler.documentation();
-    let serde = is_sent.then_some(&handler.serde);
+    let serde = if is_sent {
+        handler.serde.to_token_stream()
+    } else {
+        TokenStream::new()
+    };
     quote! { #docs #serde #variant #fields }
 }
 
@@ -119,7 +146,11 @@ fn unused_variant(server: &Server, is_serializable: bool) -> TokenStream {
         .generics
         .type_params()
         .map(|parameter| &parameter.ident);
-    let skip = is_serializable.then(|| quote! { #[serde(skip)] });
+    let skip = if is_serializable {
+        quote! { #[serde(skip)] }
+    } else {
+        TokenStream::new()
+    };
     quote! {
         #[doc(hidden)]
         #skip
@@ -147,7 +178,7 @@ pub(crate) fn checks(handlers: &[Handler], generics: &Generics) -> TokenStream {
     });
     let duplicates = [Kind::Call, Kind::Cast].into_iter().filter_map(|kind| {
         let handlers = handlers.iter().filter(|handler| handler.kind == kind);
-        check_distinct(handlers.map(|it| it.serde.names(&it.variant))).err()
+        check_distinct(handlers.map(|handler| handler.serde.names(&handler.variant))).err()
     });
     checks
         .filter(|check| known.insert(check.to_string()))
@@ -161,8 +192,8 @@ pub(crate) fn checks(handlers: &[Handler], generics: &Generics) -> TokenStream {
 /// don't exist, so the derived code causes no errors. The error for this type comes from the code
 /// that [`checks`] generates.
 ///
-/// By the name of the enum, the decoder of noex-core knows that it may have the arguments of another
-/// version of a handler.
+/// The name `$noex::Message` tells the decoder of noex-core that the enum may have the arguments of
+/// another version of a handler.
 pub(crate) fn derives<'a>(
     handlers: impl Iterator<Item = &'a Handler>,
     generics: &Generics,
@@ -175,7 +206,8 @@ pub(crate) fn derives<'a>(
         let bound = |ty| format!("for<'__a> {ty}: __noex::__private::serde::{name},");
         types.iter().map(bound).collect()
     };
-    let (serialize, deserialize) = (bounds("Serialize"), bounds("Deserialize<'de>"));
+    let serialize = bounds("Serialize");
+    let deserialize = bounds("Deserialize<'de>");
     quote! {
         #[derive(__noex::__private::serde::Serialize, __noex::__private::serde::Deserialize)]
         #[serde(

@@ -49,12 +49,18 @@ pub(super) fn read_all(
 ) -> Vec<Migration> {
     let mut all: Vec<Migration> = Vec::new();
     for function in functions(block) {
-        let Some(marker) = function.attrs.iter().find(|it| is_marker(it)) else {
+        let Some(marker) = function.attrs.iter().find(|attr| is_marker(attr)) else {
             continue;
         };
-        let read = Migration::read(marker, function);
-        match read.and_then(|it| it.check(arguments, &all).map(|()| it)) {
-            Ok(migration) => all.push(migration),
+        let migration = match Migration::read(marker, function) {
+            Ok(migration) => migration,
+            Err(error) => {
+                errors.push(error);
+                continue;
+            }
+        };
+        match migration.check(arguments, &all) {
+            Ok(()) => all.push(migration),
             Err(error) => errors.push(error),
         }
     }
@@ -64,8 +70,10 @@ pub(super) fn read_all(
 /// Generates the value of `GenServer::STATE_CODEC`. If the state can't be encoded, the compiler
 /// reports that at `span`.
 pub(crate) fn state_codec(server: &Server, span: Span) -> TokenStream {
-    let format = server.format.as_ref();
-    let format = format.map_or_else(|| quote! { 0 }, |it| quote! { #it });
+    let format = match &server.format {
+        Some(format) => quote! { #format },
+        None => quote! { 0 },
+    };
     let all = server.migrations.iter().map(Migration::expand);
     let all = quote! { const { &[#(#all),*] } };
     if server.durable.is_some() {
@@ -78,7 +86,7 @@ pub(crate) fn state_codec(server: &Server, span: Span) -> TokenStream {
 impl Migration {
     fn read(marker: &Attribute, function: &ImplItemFn) -> syn::Result<Self> {
         let signature = &function.sig;
-        let is_any_marker = |it: &&Attribute| is_marker(it) || Kind::of(it).is_some();
+        let is_any_marker = |attr: &&Attribute| is_marker(attr) || Kind::of(attr).is_some();
         if function.attrs.iter().filter(is_any_marker).count() > 1 || signature.ident == "init" {
             let hint = "a migration is a function of its own, for one format and one direction: \
                         move this attribute to a new function, which can call this one";
@@ -95,16 +103,16 @@ impl Migration {
             Direction::From => (parameter_of_upgrade(signature), FROM_SIGNATURE),
             Direction::To => (result_of_downgrade(signature), TO_SIGNATURE),
         };
-        let is_owned = |it: &&Type| !matches!(it, Type::Reference(_) | Type::ImplTrait(_));
-        let old = old.filter(|it| is_owned(it) && signature.generics.params.is_empty());
+        let old = match old {
+            Some(old) if is_owned(old) && signature.generics.params.is_empty() => Ok(old.clone()),
+            Some(_) | None => Err(Error::new_spanned(signature, hint)),
+        };
         Ok(Self {
             direction,
             format: number.base10_parse()?,
             span: number.span(),
             name: signature.ident.clone(),
-            old: old
-                .ok_or_else(|| Error::new_spanned(signature, hint))?
-                .clone(),
+            old: old?,
         })
     }
 
@@ -118,7 +126,9 @@ impl Migration {
             // `StateCodec::migrations` checks other expressions.
             Some(_) => None,
         };
-        let mut same = earlier.iter().filter(|it| it.direction == self.direction);
+        let mut same = earlier
+            .iter()
+            .filter(|other| other.direction == self.direction);
         let hint = if arguments.durable.is_none() && arguments.movable.is_none() {
             "only a state that is stored or moves has formats: add `durable` or `movable` to \
              #[noex::server]"
@@ -133,7 +143,7 @@ impl Migration {
             "there is already a migration to an older format: keep only the one for the program \
              that you may go back to"
                 .to_owned()
-        } else if same.any(|it| it.format == self.format) {
+        } else if same.any(|other| other.format == self.format) {
             "there is already a migration from this format: remove one of them".to_owned()
         } else {
             return Ok(());
@@ -178,8 +188,10 @@ fn direction_and_format(input: ParseStream<'_>) -> syn::Result<(Direction, LitIn
 
 fn parameter_of_upgrade(signature: &Signature) -> Option<&Type> {
     match (signature.inputs.first()?, &signature.output) {
-        (FnArg::Typed(old), ReturnType::Type(_, new)) if !is_wrapped(new) => {
-            (signature.inputs.len() == 1).then_some(&*old.ty)
+        (FnArg::Typed(old), ReturnType::Type(_, new))
+            if signature.inputs.len() == 1 && !is_wrapped(new) =>
+        {
+            Some(&old.ty)
         }
         _ => None,
     }
@@ -187,8 +199,10 @@ fn parameter_of_upgrade(signature: &Signature) -> Option<&Type> {
 
 fn result_of_downgrade(signature: &Signature) -> Option<&Type> {
     match (signature.inputs.first()?, &signature.output) {
-        (FnArg::Receiver(it), ReturnType::Type(_, old)) if takes_shared(it) && !is_wrapped(old) => {
-            (signature.inputs.len() == 1).then_some(&**old)
+        (FnArg::Receiver(receiver), ReturnType::Type(_, old))
+            if signature.inputs.len() == 1 && takes_shared(receiver) && !is_wrapped(old) =>
+        {
+            Some(old)
         }
         _ => None,
     }
@@ -198,11 +212,15 @@ pub(super) fn takes_shared(receiver: &syn::Receiver) -> bool {
     quote! { #receiver }.to_string().replace(' ', "") == "&self"
 }
 
+pub(super) const fn is_owned(ty: &Type) -> bool {
+    !matches!(ty, Type::Reference(_) | Type::ImplTrait(_))
+}
+
 /// Returns `true` for a `Result` or an `Option`. The wrapper would be stored as a part of the state.
 fn is_wrapped(ty: &Type) -> bool {
     let Type::Path(path) = ty else { return false };
     let last = path.path.segments.last();
-    last.is_some_and(|it| it.ident == "Result" || it.ident == "Option")
+    last.is_some_and(|segment| segment.ident == "Result" || segment.ident == "Option")
 }
 
 #[cfg(test)]

@@ -57,7 +57,8 @@ fn check_reference(reference: &TypeReference, place: Place) -> syn::Result<()> {
     if is_static(reference) && matches!(place, Place::Local | Place::Info) {
         return Ok(());
     }
-    let (elem, owned) = (&reference.elem, owned(&reference.elem));
+    let elem = &reference.elem;
+    let owned = owned(&reference.elem);
     let hint = match place {
         Place::Reply => format!("a reply can't borrow from the server: return `{owned}`"),
         Place::Message | Place::Local | Place::Info => format!(

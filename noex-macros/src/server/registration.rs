@@ -10,7 +10,8 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
     if server.durable.is_none() {
         return TokenStream::new();
     }
-    let (ty, allow_attribute) = (&server.ty, Server::allow_attribute());
+    let ty = &server.ty;
+    let allow_attribute = Server::allow_attribute();
     quote! {
         #allow_attribute
         const _: () = {

@@ -51,7 +51,7 @@ pub(super) fn check(name: &Ident) -> syn::Result<()> {
 pub(super) fn check_for_entity(name: &Ident) -> syn::Result<()> {
     if ["host", "locate", "of", "shared"]
         .iter()
-        .all(|it| name != it)
+        .all(|reserved| name != reserved)
     {
         return Ok(());
     }
@@ -115,7 +115,11 @@ mod tests {
                 return None;
             };
             let is_public = method.vis.to_token_stream().to_string() == "pub";
-            (is_public && method.sig.receiver().is_some()).then_some(method.sig)
+            if is_public && method.sig.receiver().is_some() {
+                Some(method.sig)
+            } else {
+                None
+            }
         });
         let mut names = sorted(methods);
         // `clone` is a method of the trait `Clone`, which is always in scope.

@@ -89,7 +89,9 @@ impl SerdeAttributes {
 
 impl ToTokens for SerdeAttributes {
     fn to_tokens(&self, tokens: &mut TokenStream) {
-        let (rename, aliases, options) = (self.rename.iter(), &self.aliases, &self.options);
+        let rename = self.rename.iter();
+        let aliases = &self.aliases;
+        let options = &self.options;
         tokens.extend(quote! {
             #(#[serde(rename = #rename)])*
             #(#[serde(alias = #aliases)])*
@@ -116,8 +118,10 @@ pub(crate) fn check_distinct(owners: impl Iterator<Item = Vec<LitStr>>) -> syn::
 
 /// Rejects the attribute in a place where it has no effect.
 pub(crate) fn reject(attrs: &[Attribute], hint: &str) -> syn::Result<()> {
-    let attr = attrs.iter().find(|attr| is_serde(attr));
-    attr.map_or(Ok(()), |attr| Err(Error::new_spanned(attr, hint)))
+    match attrs.iter().find(|attr| is_serde(attr)) {
+        Some(attr) => Err(Error::new_spanned(attr, hint)),
+        None => Ok(()),
+    }
 }
 
 /// Removes the attributes from a handler and its parameters, where the compiler doesn't know them.
@@ -163,6 +167,7 @@ fn without_self(meta: &Meta, server: &Type) -> syn::Result<TokenStream> {
         return Ok(meta.to_token_stream());
     };
     let path = replace_self(text.parse()?, server).to_string();
-    let (option, path) = (meta.path(), LitStr::new(&path, text.span()));
+    let option = meta.path();
+    let path = LitStr::new(&path, text.span());
     Ok(quote! { #option = #path })
 }
