@@ -11,7 +11,7 @@ use syn::{
 use super::messages::Shape;
 use super::outcome::Outcome;
 use super::owned_type::{
-    self, Place, is_context, last_segment, replace_self_type, reply_to_argument,
+    self, Usage, is_context, last_segment, replace_self_type, reply_to_argument,
 };
 use super::reserved_names;
 use super::serde_attributes::{self, SerdeAttributes};
@@ -87,8 +87,8 @@ impl Handler {
         if let Kind::Call | Kind::Cast = kind {
             reserved_names::check(&signature.ident)?;
         }
-        let place = if local { Place::Local } else { Place::Message };
-        check_inputs(&inputs, signature, kind, place)?;
+        let usage = if local { Usage::Local } else { Usage::Message };
+        check_inputs(&inputs, signature, kind, usage)?;
         let outcome = Outcome::read(&inputs, signature, kind, server)?;
         let mut named = inputs.named;
         let serde = read_serde(attrs, &mut named, kind, server)?;
@@ -241,13 +241,13 @@ fn check_inputs(
     inputs: &Inputs<'_>,
     signature: &Signature,
     kind: Kind,
-    place: Place,
+    usage: Usage,
 ) -> syn::Result<()> {
     let named = &inputs.named;
     match kind {
         Kind::Call | Kind::Cast => {
             for input in named {
-                check_field(input, place)?;
+                check_field(input, usage)?;
             }
             let mut replies = named
                 .iter()
@@ -273,11 +273,11 @@ fn check_inputs(
                             `info: Info` for all others";
                 return Err(Error::new_spanned(&signature.ident, hint));
             };
-            owned_type::check(&message.ty, Place::Info)
+            owned_type::check(&message.ty, Usage::Info)
         }
         Kind::Continue => {
             for input in named {
-                check_field(input, Place::Local)?;
+                check_field(input, Usage::Local)?;
             }
             Ok(())
         }
@@ -294,13 +294,13 @@ fn check_inputs(
 }
 
 /// Checks whether a parameter can be a field of a message.
-fn check_field(input: &Input, place: Place) -> syn::Result<()> {
+fn check_field(input: &Input, usage: Usage) -> syn::Result<()> {
     if let Some(pattern) = &input.pattern {
         let hint = "a parameter needs a name, which is also used in the message: write \
                     `point: (u64, u64)`, and destructure it in the body";
         return Err(Error::new_spanned(pattern, hint));
     }
-    owned_type::check(&input.ty, place)
+    owned_type::check(&input.ty, usage)
 }
 
 fn is_exit_reason(ty: &Type) -> bool {

@@ -5,7 +5,7 @@ use quote::{ToTokens, quote};
 use syn::{Error, ImplItemFn, ReturnType, Type};
 
 use super::handler::{Input, Inputs, Kind};
-use super::owned_type::{self, Place, last_segment};
+use super::owned_type::{self, Usage, last_segment};
 
 /// The parsed `init` function.
 pub(crate) struct Init {
@@ -30,7 +30,7 @@ impl Init {
             return Err(Error::new_spanned(receiver, hint));
         }
         for input in &inputs.named {
-            owned_type::check(&input.ty, Place::Local)?;
+            owned_type::check(&input.ty, Usage::Local)?;
         }
         Ok(Self {
             is_fallible: is_fallible(function, ty)?,

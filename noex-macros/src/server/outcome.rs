@@ -5,7 +5,7 @@ use syn::{Error, ReturnType, Signature, Type, parse2};
 
 use super::flow;
 use super::handler::{Inputs, Kind};
-use super::owned_type::{self, Place, is_flow, replace_self_type, reply_to_argument};
+use super::owned_type::{self, Usage, is_flow, replace_self_type, reply_to_argument};
 
 /// The result of a handler. In its types, `Self` is replaced with the type of the server.
 pub(crate) enum Outcome {
@@ -89,7 +89,7 @@ impl Outcome {
             let nothing = syn::parse_quote_spanned!(signature.ident.span()=> ());
             return Ok(Self::Reply(nothing));
         };
-        owned_type::check(output, Place::Reply)?;
+        owned_type::check(output, Usage::Reply)?;
         match output {
             Type::Tuple(pair) if pair.elems.len() == 2 && is_flow(&pair.elems[1]) => {
                 let first = replace_self_type(&pair.elems[0], server)?;

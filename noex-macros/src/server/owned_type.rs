@@ -6,9 +6,9 @@ use syn::{
     Error, GenericArgument, Lifetime, PathArguments, Type, TypeParamBound, TypeReference, parse2,
 };
 
-/// The place where a type is used.
+/// Where a type is used.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Usage {
     /// In a message that can be sent to other nodes.
     Message,
     /// In a message that stays on its node, or in the arguments of `init`.
@@ -20,48 +20,48 @@ pub(crate) enum Place {
 }
 
 /// Rejects types that can't be sent: references, other types that borrow, and `impl Trait`.
-pub(crate) fn check(ty: &Type, place: Place) -> syn::Result<()> {
+pub(crate) fn check(ty: &Type, usage: Usage) -> syn::Result<()> {
     match ty {
-        Type::Reference(reference) => check_reference(reference, place),
+        Type::Reference(reference) => check_reference(reference, usage),
         Type::ImplTrait(_) => {
-            let hint = match place {
-                Place::Message | Place::Local | Place::Info => {
+            let hint = match usage {
+                Usage::Message | Usage::Local | Usage::Info => {
                     "a message can't contain `impl Trait`: use a concrete type, or a parameter of \
                      the server, `impl<T: Wire> Cache<T>`"
                 }
-                Place::Reply => "a reply can't be `impl Trait`: use a type such as `Vec<u64>`",
+                Usage::Reply => "a reply can't be `impl Trait`: use a type such as `Vec<u64>`",
             };
             Err(Error::new_spanned(ty, hint))
         }
-        Type::Group(group) => check(&group.elem, place),
-        Type::Paren(paren) => check(&paren.elem, place),
-        Type::Array(array) => check(&array.elem, place),
-        Type::Slice(slice) => check(&slice.elem, place),
-        Type::Tuple(tuple) => tuple.elems.iter().try_for_each(|elem| check(elem, place)),
+        Type::Group(group) => check(&group.elem, usage),
+        Type::Paren(paren) => check(&paren.elem, usage),
+        Type::Array(array) => check(&array.elem, usage),
+        Type::Slice(slice) => check(&slice.elem, usage),
+        Type::Tuple(tuple) => tuple.elems.iter().try_for_each(|elem| check(elem, usage)),
         Type::Path(path) => {
             let arguments = path.path.segments.iter().map(|segment| &segment.arguments);
             let mut types = arguments.clone().flat_map(types_of);
-            types.try_for_each(|ty| check(ty, place))?;
+            types.try_for_each(|ty| check(ty, usage))?;
             let mut lifetimes = arguments.flat_map(lifetimes_of);
-            lifetimes.try_for_each(|lifetime| check_lifetime(lifetime, place))
+            lifetimes.try_for_each(|lifetime| check_lifetime(lifetime, usage))
         }
         Type::TraitObject(object) => object.bounds.iter().try_for_each(|bound| match bound {
-            TypeParamBound::Lifetime(lifetime) => check_lifetime(lifetime, place),
+            TypeParamBound::Lifetime(lifetime) => check_lifetime(lifetime, usage),
             _ => Ok(()),
         }),
         _ => Ok(()),
     }
 }
 
-fn check_reference(reference: &TypeReference, place: Place) -> syn::Result<()> {
-    if is_static(reference) && matches!(place, Place::Local | Place::Info) {
+fn check_reference(reference: &TypeReference, usage: Usage) -> syn::Result<()> {
+    if is_static(reference) && matches!(usage, Usage::Local | Usage::Info) {
         return Ok(());
     }
     let elem = &reference.elem;
     let owned = owned(&reference.elem);
-    let hint = match place {
-        Place::Reply => format!("a reply can't borrow from the server: return `{owned}`"),
-        Place::Message | Place::Local | Place::Info => format!(
+    let hint = match usage {
+        Usage::Reply => format!("a reply can't borrow from the server: return `{owned}`"),
+        Usage::Message | Usage::Local | Usage::Info => format!(
             "a message must own its data: use `{owned}` instead of `&{}`",
             type_source(elem),
         ),
@@ -74,9 +74,9 @@ fn is_static(reference: &TypeReference) -> bool {
     lifetime.is_some_and(|lifetime| lifetime.ident == "static")
 }
 
-fn check_lifetime(lifetime: &Lifetime, place: Place) -> syn::Result<()> {
+fn check_lifetime(lifetime: &Lifetime, usage: Usage) -> syn::Result<()> {
     // The type of an `#[info]` parameter is only named in an expression, where `'_` is inferred.
-    if lifetime.ident == "static" || (lifetime.ident == "_" && place == Place::Info) {
+    if lifetime.ident == "static" || (lifetime.ident == "_" && usage == Usage::Info) {
         return Ok(());
     }
     let hint = "messages and replies must own their data: write `'static` here, as in \
