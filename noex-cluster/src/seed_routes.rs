@@ -25,18 +25,18 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The routes to those seeds that tell in which network the cluster is.
 #[derive(Debug, Default)]
 pub(crate) struct SeedRoutes {
-    routes: Vec<Route>,
+    routes: Vec<SeedRoute>,
     /// Whether this machine is in several networks, and the seeds could not be looked up.
     pub(crate) is_undecided: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Route {
+struct SeedRoute {
     from: IpAddr,
     to: IpAddr,
 }
 
-impl Route {
+impl SeedRoute {
     /// Whether the seed is an address of this machine that belongs to none of its networks. Such a
     /// virtual IP is shared with other machines, or moves between them.
     fn is_virtual(self) -> bool {
@@ -108,7 +108,7 @@ impl SeedRoutes {
     fn new(seeds: impl Iterator<Item = IpAddr>, listen: &str) -> Self {
         let seeds = seeds.map(|to| to.to_canonical());
         let seeds = seeds.filter(|to| to.is_ipv4() || hears_ipv6(listen));
-        let routes = seeds.filter_map(|to| source_of(to).map(|from| Route { from, to }));
+        let routes = seeds.filter_map(|to| source_of(to).map(|from| SeedRoute { from, to }));
         Self {
             routes: routes
                 .filter(|it| is_routable(it.from) && !it.is_virtual())

@@ -6,8 +6,8 @@ use std::time::Duration;
 pub use crate::proto::backoff::BackoffPolicy;
 pub use crate::proto::membership::{
     Cause, DialFailure, DialId, Digest, Endpoint, InjectedFault, Input, Life, Machine,
-    MemberIdentity, MemberState, Message, NodeStats, Notice, OBSERVERS, Output, OwnIdentity,
-    Record, Report, Rules, SessionId, Stream, Update, Via, Vote,
+    MemberIdentity, MemberRecord, MemberState, Message, NodeStats, Notice, OBSERVERS, Output,
+    OwnIdentity, Report, Rules, SessionId, Stream, Update, Via, Vote,
 };
 pub use crate::proto::wire::Refusal;
 

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use noex_cluster::sim::{Input, Machine, MemberIdentity, MemberState, NodeStats, Record};
+use noex_cluster::sim::{Input, Machine, MemberIdentity, MemberRecord, MemberState, NodeStats};
 use noex_core::{Creation, NodeId, Peer};
 
 use crate::connection::EndIndex;
@@ -64,8 +64,8 @@ impl Node {
     }
 
     /// Returns the membership record that other nodes have of this node right after its start.
-    pub(crate) fn record(&self) -> Record {
-        Record {
+    pub(crate) fn record(&self) -> MemberRecord {
+        MemberRecord {
             identity: Arc::new(MemberIdentity {
                 peer: self.peer.clone(),
                 key: key_of(self.peer.creation),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use noex_cluster::sim::{
-    DialId, Input, Machine, NodeStats, Notice, OwnIdentity, Record, Rules, SessionId,
+    DialId, Input, Machine, MemberRecord, NodeStats, Notice, OwnIdentity, Rules, SessionId,
 };
 use noex_core::{Creation, NodeId, Peer};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -129,7 +129,7 @@ impl World {
         for host in 0..size {
             world.start(host, &[]);
         }
-        let records: Vec<Record> = world.nodes.iter().map(Node::record).collect();
+        let records: Vec<MemberRecord> = world.nodes.iter().map(Node::record).collect();
         for host in 0..size {
             let now = world.local(host);
             world.nodes[host].machine.add_known_members(&records, now);

@@ -26,7 +26,7 @@ pub(crate) struct ClusterRouter {
     own: Creation,
     limits: Limits,
     budget: Arc<Budget>,
-    routes: DashMap<Creation, Route, RandomState>,
+    routes: DashMap<Creation, PeerRoute, RandomState>,
     neighbours: Mutex<Arc<[Creation]>>,
     wanted: Mutex<BTreeSet<Creation>>,
     session_wanted: Notify,
@@ -48,7 +48,7 @@ pub(crate) struct ClusterRouter {
 ///   Queue ──────────▶ ClosingIdle ──────────────────▶ Unused, or Waiting if signals are queued
 /// ```
 #[derive(Debug)]
-enum Route {
+enum PeerRoute {
     /// There is no session, and none is needed.
     Unused,
     /// Signals wait in this queue for a session that is being opened.
@@ -89,7 +89,7 @@ impl ClusterRouter {
 
     /// Adds a route to a node that is up.
     pub(crate) fn up(&self, peer: Creation) {
-        self.routes.insert(peer, Route::Unused);
+        self.routes.insert(peer, PeerRoute::Unused);
     }
 
     /// Records that a session with this member is open. Returns the queue for its lane, which holds
@@ -97,12 +97,14 @@ impl ClusterRouter {
     pub(crate) fn open(&self, peer: Creation) -> Option<Arc<LaneQueue>> {
         let mut route = self.routes.get_mut(&peer)?;
         let queue = match &*route {
-            Route::Queue(queue) | Route::Waiting(queue) | Route::ClosingIdle(Some(queue)) => {
-                Arc::clone(queue)
+            PeerRoute::Queue(queue)
+            | PeerRoute::Waiting(queue)
+            | PeerRoute::ClosingIdle(Some(queue)) => Arc::clone(queue),
+            PeerRoute::Unused | PeerRoute::ClosingIdle(None) | PeerRoute::Lost => {
+                self.new_queue(peer)
             }
-            Route::Unused | Route::ClosingIdle(None) | Route::Lost => self.new_queue(peer),
         };
-        *route = Route::Queue(Arc::clone(&queue));
+        *route = PeerRoute::Queue(Arc::clone(&queue));
         self.route_changed.notify_waiters();
         Some(queue)
     }
@@ -111,10 +113,14 @@ impl ClusterRouter {
     /// session must then be reported as [lost](Self::lose), or the member be removed.
     pub(crate) fn abandon(&self, peer: Creation) -> Vec<UnsentCall> {
         match self.routes.get(&peer).as_deref() {
-            Some(Route::Queue(queue) | Route::Waiting(queue) | Route::ClosingIdle(Some(queue))) => {
-                queue.abandon()
+            Some(
+                PeerRoute::Queue(queue)
+                | PeerRoute::Waiting(queue)
+                | PeerRoute::ClosingIdle(Some(queue)),
+            ) => queue.abandon(),
+            Some(PeerRoute::Unused | PeerRoute::ClosingIdle(None) | PeerRoute::Lost) | None => {
+                Vec::new()
             }
-            Some(Route::Unused | Route::ClosingIdle(None) | Route::Lost) | None => Vec::new(),
         }
     }
 
@@ -125,9 +131,11 @@ impl ClusterRouter {
         let mut route = self.routes.get_mut(&peer)?;
         route.end();
         self.route_changed.notify_waiters();
-        match std::mem::replace(&mut *route, Route::Lost) {
-            Route::Unused | Route::Waiting(_) => Some(Loss::NeverConnected),
-            Route::Queue(_) | Route::ClosingIdle(_) | Route::Lost => Some(Loss::SessionClosed),
+        match std::mem::replace(&mut *route, PeerRoute::Lost) {
+            PeerRoute::Unused | PeerRoute::Waiting(_) => Some(Loss::NeverConnected),
+            PeerRoute::Queue(_) | PeerRoute::ClosingIdle(_) | PeerRoute::Lost => {
+                Some(Loss::SessionClosed)
+            }
         }
     }
 
@@ -135,9 +143,9 @@ impl ClusterRouter {
     /// sent. New signals, and messages that are waiting for credit, go to the next session.
     pub(crate) fn close_idle(&self, peer: Creation) {
         if let Some(mut route) = self.routes.get_mut(&peer)
-            && let Route::Queue(queue) = &*route
+            && let PeerRoute::Queue(queue) = &*route
         {
-            *route = Route::ClosingIdle(queue.end_before(self.new_queue(peer)));
+            *route = PeerRoute::ClosingIdle(queue.end_before(self.new_queue(peer)));
         }
     }
 
@@ -148,14 +156,14 @@ impl ClusterRouter {
             return;
         };
         match &*route {
-            Route::ClosingIdle(None) => *route = Route::Unused,
-            Route::ClosingIdle(Some(queue)) => {
+            PeerRoute::ClosingIdle(None) => *route = PeerRoute::Unused,
+            PeerRoute::ClosingIdle(Some(queue)) => {
                 let queue = Arc::clone(queue);
-                *route = Route::Waiting(queue);
+                *route = PeerRoute::Waiting(queue);
                 drop(route);
                 self.request_session(peer);
             }
-            Route::Unused | Route::Waiting(_) | Route::Queue(_) | Route::Lost => {}
+            PeerRoute::Unused | PeerRoute::Waiting(_) | PeerRoute::Queue(_) | PeerRoute::Lost => {}
         }
     }
 
@@ -163,7 +171,7 @@ impl ClusterRouter {
     /// asks for a new session.
     pub(crate) fn loss_handled(&self, peer: Creation) {
         if let Some(mut route) = self.routes.get_mut(&peer) {
-            *route = Route::Unused;
+            *route = PeerRoute::Unused;
         }
     }
 
@@ -187,7 +195,7 @@ impl ClusterRouter {
 
     /// Returns the traffic of the session with a member, if one is open.
     pub(crate) fn session_stats(&self, peer: Peer) -> Option<SessionStats> {
-        let Route::Queue(queue) = &*self.routes.get(&peer.creation)? else {
+        let PeerRoute::Queue(queue) = &*self.routes.get(&peer.creation)? else {
             return None;
         };
         Some(queue.stats(peer.id))
@@ -220,8 +228,12 @@ impl ClusterRouter {
     pub(crate) async fn settled(&self) {
         loop {
             let route_changed = self.route_changed.notified();
-            let waits =
-                |route: &Route| matches!(route, Route::Waiting(_) | Route::ClosingIdle(Some(_)));
+            let waits = |route: &PeerRoute| {
+                matches!(
+                    route,
+                    PeerRoute::Waiting(_) | PeerRoute::ClosingIdle(Some(_))
+                )
+            };
             if !self.routes.iter().any(|route| waits(&route)) {
                 return;
             }
@@ -231,7 +243,7 @@ impl ClusterRouter {
 
     fn push(&self, to: &Target, signal: &Signal) -> Result<Option<Waiting>, RouteError> {
         // Push while the route is locked, so that the session can't be closed as idle in between.
-        if let Some(Route::Queue(queue)) = self.routes.get(&to.creation()).as_deref() {
+        if let Some(PeerRoute::Queue(queue)) = self.routes.get(&to.creation()).as_deref() {
             return queue.push(to, signal);
         }
         self.queue_of(to.creation())?.push(to, signal)
@@ -241,11 +253,13 @@ impl ClusterRouter {
     pub(crate) fn queue_of(&self, peer: Creation) -> Result<Arc<LaneQueue>, RouteError> {
         let route = self.routes.get(&peer).ok_or(RouteError::NoConnection)?;
         match &*route {
-            Route::Queue(queue) | Route::Waiting(queue) | Route::ClosingIdle(Some(queue)) => {
+            PeerRoute::Queue(queue)
+            | PeerRoute::Waiting(queue)
+            | PeerRoute::ClosingIdle(Some(queue)) => {
                 return Ok(Arc::clone(queue));
             }
-            Route::Lost => return Err(RouteError::NoConnection),
-            Route::Unused | Route::ClosingIdle(None) => {}
+            PeerRoute::Lost => return Err(RouteError::NoConnection),
+            PeerRoute::Unused | PeerRoute::ClosingIdle(None) => {}
         }
         // Unlock the entry, because `create_queue` locks it for writing.
         drop(route);
@@ -256,18 +270,18 @@ impl ClusterRouter {
     fn create_queue(&self, peer: Creation) -> Result<Arc<LaneQueue>, RouteError> {
         let mut route = self.routes.get_mut(&peer).ok_or(RouteError::NoConnection)?;
         match &*route {
-            Route::Queue(queue) | Route::Waiting(queue) | Route::ClosingIdle(Some(queue)) => {
-                Ok(Arc::clone(queue))
-            }
-            Route::Lost => Err(RouteError::NoConnection),
-            Route::ClosingIdle(None) => {
+            PeerRoute::Queue(queue)
+            | PeerRoute::Waiting(queue)
+            | PeerRoute::ClosingIdle(Some(queue)) => Ok(Arc::clone(queue)),
+            PeerRoute::Lost => Err(RouteError::NoConnection),
+            PeerRoute::ClosingIdle(None) => {
                 let queue = self.new_queue(peer);
-                *route = Route::ClosingIdle(Some(Arc::clone(&queue)));
+                *route = PeerRoute::ClosingIdle(Some(Arc::clone(&queue)));
                 Ok(queue)
             }
-            Route::Unused => {
+            PeerRoute::Unused => {
                 let queue = self.new_queue(peer);
-                *route = Route::Waiting(Arc::clone(&queue));
+                *route = PeerRoute::Waiting(Arc::clone(&queue));
                 drop(route);
                 self.request_session(peer);
                 Ok(queue)
@@ -291,7 +305,7 @@ impl ClusterRouter {
     }
 }
 
-impl Route {
+impl PeerRoute {
     /// Closes the queue, so that a thread that still holds it can't add signals.
     fn end(&self) {
         match self {
@@ -330,7 +344,7 @@ impl Router for ClusterRouter {
 
     fn connected(&self) -> Vec<Creation> {
         let routes = self.routes.iter();
-        let connected = routes.filter(|route| matches!(route.value(), Route::Queue(_)));
+        let connected = routes.filter(|route| matches!(route.value(), PeerRoute::Queue(_)));
         connected.map(|route| *route.key()).collect()
     }
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_cluster::sim::{
-    BackoffPolicy, Cause, Digest, Input, Life, MemberIdentity, MemberState, Message, NodeStats,
-    Notice, RULES, Record, Report, Rules, Stream, Update, Vote,
+    BackoffPolicy, Cause, Digest, Input, Life, MemberIdentity, MemberRecord, MemberState, Message,
+    NodeStats, Notice, RULES, Report, Rules, Stream, Update, Vote,
 };
 use noex_core::NodeDownReason::{self, ConnectionClosed, GracefulShutdown, HeartbeatTimeout};
 use noex_sim::truth::{EventKind, InstanceIndex};
@@ -632,7 +632,7 @@ fn a_member_can_not_use_up_the_incarnations_of_others() {
                 age: Duration::ZERO,
                 cause: Cause::Closed,
             };
-            let record = Record {
+            let record = MemberRecord {
                 identity: Arc::new(MemberIdentity { peer, key: [0; 32] }),
                 incarnation: u64::MAX,
                 state: MemberState::Up,

@@ -6,7 +6,7 @@ use noex_core::{Creation, NodeId, Peer};
 use super::context::Context;
 use super::input::Via;
 use super::members::{OwnIdentity, Slot};
-use super::message::{Life, MemberState, Message, Record, Update};
+use super::message::{Life, MemberRecord, MemberState, Message, Update};
 use super::neighbours::NewNeighbours;
 use super::output::{Output, SessionId};
 use super::tables::Tables;
@@ -27,14 +27,14 @@ pub(super) fn own() -> OwnIdentity {
     }
 }
 
-pub(super) fn record(node: u16, incarnation: u64) -> Record {
-    Record::up(peer(node), KEY, incarnation)
+pub(super) fn record(node: u16, incarnation: u64) -> MemberRecord {
+    MemberRecord::up(peer(node), KEY, incarnation)
 }
 
 /// Returns the record of a node after a restart. Each `incarnation` gives a different creation.
-pub(super) fn next_life(node: u16, incarnation: u64) -> Record {
+pub(super) fn next_life(node: u16, incarnation: u64) -> MemberRecord {
     let creation = Creation::from_bits(100_000 + incarnation);
-    Record::up(Peer::new(peer(node).id, creation), KEY, incarnation)
+    MemberRecord::up(Peer::new(peer(node).id, creation), KEY, incarnation)
 }
 
 pub(super) fn life(node: u16) -> Life {

@@ -13,7 +13,9 @@ use super::gossip::{Change, Gossiper, Merger, is_credible};
 use super::injected_fault::InjectedFault;
 use super::input::{DialFailure, Input, Stream, Via};
 use super::members::{Member, OwnIdentity, Slot};
-use super::message::{MemberState, Message, RECORDS_MAX, Record, State, UPDATES_MAX, Update, Vote};
+use super::message::{
+    MemberRecord, MemberState, Message, RECORDS_MAX, State, UPDATES_MAX, Update, Vote,
+};
 use super::output::{DialId, Output, SessionId};
 use super::rules::Rules;
 use super::sessions::Ending;
@@ -70,7 +72,7 @@ impl Machine {
     }
 
     /// Adds members that are up to a new machine, as if it had joined their cluster before.
-    pub fn add_known_members(&mut self, records: &[Record], now: Instant) {
+    pub fn add_known_members(&mut self, records: &[MemberRecord], now: Instant) {
         self.cx.now = now;
         let members = &mut self.tables.members;
         for record in records {
@@ -102,7 +104,7 @@ impl Machine {
                 key,
                 incarnation,
                 via,
-            } => self.session_opened(session, Record::up(peer, key, incarnation), via),
+            } => self.session_opened(session, MemberRecord::up(peer, key, incarnation), via),
             Input::Message { session, message } => self.message(session, message),
             Input::Closed { session, stream } => self.stream_closed(session, stream),
             Input::Goodbye { session } => self.goodbye(session),
@@ -380,7 +382,7 @@ impl Machine {
         }
     }
 
-    fn merge(&mut self, record: &Record, from: Option<SessionId>) {
+    fn merge(&mut self, record: &MemberRecord, from: Option<SessionId>) {
         let members = &self.tables.members;
         let change = self.merger.record(record, from, members, &mut self.cx);
         self.handle_change(change);
@@ -389,7 +391,7 @@ impl Machine {
     // Adding and removing members.
 
     /// Adds a new member as up and gossips its record. Returns `None` if the member table is full.
-    fn add_member(&mut self, record: &Record, from: Option<SessionId>) -> Option<Slot> {
+    fn add_member(&mut self, record: &MemberRecord, from: Option<SessionId>) -> Option<Slot> {
         if let Some(slot) = self.tables.members.displaced_by(&record.identity.peer.id) {
             self.release(slot);
         }
@@ -566,7 +568,7 @@ impl Machine {
         }
     }
 
-    fn session_opened(&mut self, session: SessionId, mut record: Record, via: Via) {
+    fn session_opened(&mut self, session: SessionId, mut record: MemberRecord, via: Via) {
         let is_expected = match via {
             Via::Dial(dial) => self.dials.succeeded(dial, self.cx.now),
             Via::Accept => self.tables.sessions.end_accept(session).is_some(),
@@ -609,7 +611,7 @@ impl Machine {
 
     /// Finds or adds the peer of a new session. Returns its slot, and whether it was up before. The
     /// peer is alive, so any other life (run) of its node has ended, even if gossip says otherwise.
-    fn member_of_session(&mut self, record: &Record) -> Option<(Slot, bool)> {
+    fn member_of_session(&mut self, record: &MemberRecord) -> Option<(Slot, bool)> {
         let peer = &record.identity.peer;
         if let Some(slot) = self.tables.members.slot_of(&peer.id)
             && self.tables.members.is_leaving(slot)

@@ -70,7 +70,7 @@ pub enum Message {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Update {
     /// A member is up. A record with a new incarnation originates from the member itself.
-    Up(Record),
+    Up(MemberRecord),
     /// A member left the cluster.
     Left(Life),
     /// The sender considers a member down, but other nodes may consider it up. This does not take
@@ -159,7 +159,8 @@ pub struct MemberIdentity {
 
 /// What a node knows about one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+#[serde(rename = "Record")]
+pub struct MemberRecord {
     /// The member's identity.
     #[serde(rename = "who")]
     pub identity: Arc<MemberIdentity>,
@@ -186,7 +187,7 @@ pub enum MemberState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// The records of the members in this part of the view.
-    pub records: Vec<Record>,
+    pub records: Vec<MemberRecord>,
     /// Whether the receiver should answer with its own view.
     #[serde(rename = "is_question")]
     pub is_request: bool,
@@ -212,7 +213,7 @@ impl Update {
     }
 }
 
-impl Record {
+impl MemberRecord {
     /// Creates the record of a member that is up.
     pub(crate) fn up(peer: Peer, key: [u8; 32], incarnation: u64) -> Self {
         Self {
@@ -235,7 +236,7 @@ impl State {
     /// Splits the records into messages. The last one asks for the receiver's view if
     /// `is_request`.
     pub(crate) fn messages(
-        records: &[Record],
+        records: &[MemberRecord],
         is_request: bool,
     ) -> impl Iterator<Item = Message> + '_ {
         let last = records.len().div_ceil(RECORDS_MAX).saturating_sub(1);
@@ -278,7 +279,7 @@ mod tests {
             peer: Peer::new(id, about),
             key: [0; 32],
         });
-        let record = Record {
+        let record = MemberRecord {
             identity,
             incarnation: 1,
             state: MemberState::Up,

@@ -63,8 +63,8 @@ pub use input::{DialFailure, Input, Stream, Via};
 pub use machine::Machine;
 pub use members::OwnIdentity;
 pub use message::{
-    Cause, Digest, Life, MemberIdentity, MemberState, Message, NodeStats, Record, Report, Update,
-    Vote,
+    Cause, Digest, Life, MemberIdentity, MemberRecord, MemberState, Message, NodeStats, Report,
+    Update, Vote,
 };
 pub use output::{DialId, Endpoint, Notice, Output, SessionId};
 pub use rules::{OBSERVERS, Rules};

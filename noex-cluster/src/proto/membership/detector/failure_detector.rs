@@ -15,7 +15,7 @@ use super::verdict::{QUORUM, is_down};
 use super::watches::{Action, Watches};
 use crate::proto::membership::context::Context;
 use crate::proto::membership::injected_fault::InjectedFault;
-use crate::proto::membership::members::{Member, MemberTable, Place, Slot};
+use crate::proto::membership::members::{Member, MemberTable, RingMember, Slot};
 use crate::proto::membership::message::{Cause, Life, Update, Vote};
 use crate::proto::membership::neighbours::NewNeighbours;
 use crate::proto::membership::output::SessionId;
@@ -526,7 +526,7 @@ impl FailureDetector {
         if known.is_some_and(|known| known.life == life) {
             return;
         }
-        let place = Place { creation, slot };
+        let place = RingMember { creation, slot };
         let watchers = tables.neighbours.watchers_of(place, |_| true);
         self.suspicions
             .open(Suspicion::new(life, slot, watchers, now));

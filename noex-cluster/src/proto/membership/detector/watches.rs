@@ -9,7 +9,7 @@ use rand::seq::SliceRandom;
 
 use super::penalty::Penalty;
 use crate::proto::membership::context::Context;
-use crate::proto::membership::members::{Member, MemberTable, Place, Slot};
+use crate::proto::membership::members::{Member, MemberTable, RingMember, Slot};
 use crate::proto::membership::message::{Cause, Message};
 use crate::proto::membership::neighbours::NewNeighbours;
 use crate::proto::membership::output::{Notice, SessionId};
@@ -386,7 +386,7 @@ fn ping(slot: Slot, tables: &Tables, cx: &mut Context) {
 
 /// Chooses the sessions on which to request indirect pings of a member. The member's other
 /// watchers are preferred.
-fn helpers(about: Place, tables: &Tables, cx: &mut Context) -> Vec<SessionId> {
+fn helpers(about: RingMember, tables: &Tables, cx: &mut Context) -> Vec<SessionId> {
     let is_up = |slot| tables.members.is_up(slot);
     let mut watchers = tables.neighbours.watchers_of(about, is_up);
     watchers.shuffle(&mut cx.rng);

@@ -10,7 +10,7 @@ use super::stats_gossip::StatsGossip;
 use crate::proto::membership::context::{Context, QueuedUpdate};
 use crate::proto::membership::members::MemberTable;
 use crate::proto::membership::message::{
-    Digest, Message, NodeStats, REPORTS_MAX, Record, Report, State, Update,
+    Digest, MemberRecord, Message, NodeStats, REPORTS_MAX, Report, State, Update,
 };
 use crate::proto::membership::output::{Output, SessionId};
 use crate::proto::membership::tables::Tables;
@@ -225,7 +225,7 @@ impl Gossiper {
     ) {
         self.view_sent_at.insert(session, cx.now);
         let others = members.iter().map(|(_, member)| member.record());
-        let records: Vec<Record> = others.chain([members.own().clone()]).collect();
+        let records: Vec<MemberRecord> = others.chain([members.own().clone()]).collect();
         for message in State::messages(&records, is_request) {
             cx.send(session, message);
         }

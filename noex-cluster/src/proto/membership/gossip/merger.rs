@@ -8,7 +8,7 @@ use noex_core::Creation;
 use crate::proto::membership::context::Context;
 use crate::proto::membership::injected_fault::InjectedFault;
 use crate::proto::membership::members::{MemberTable, Slot};
-use crate::proto::membership::message::{Life, MemberState, Record, Update};
+use crate::proto::membership::message::{Life, MemberRecord, MemberState, Update};
 use crate::proto::membership::output::SessionId;
 
 /// The maximum difference by which a reported incarnation can exceed the known one. Incarnations
@@ -23,7 +23,7 @@ pub(crate) struct Merger {
     reports: BTreeMap<Creation, Instant>,
     /// The records of restarted nodes, keyed by the creation of the previous run, which is still
     /// considered up. Each record is merged once that run is down.
-    successors: BTreeMap<Creation, Record>,
+    successors: BTreeMap<Creation, MemberRecord>,
     /// Gossip can mention other runs of this node. This is the creation of the last one seen. This
     /// node has already raised its incarnation above that run's.
     outranked_life: Option<Creation>,
@@ -34,7 +34,7 @@ pub(crate) struct Merger {
 pub(crate) enum Change {
     /// An unknown life (run) of a node is up. Its record is forwarded only if the member table has
     /// room for it.
-    Joined(Record, Option<SessionId>),
+    Joined(MemberRecord, Option<SessionId>),
     /// A member that was not up is up at this incarnation.
     Returned(Slot, u64),
     /// A member that is up has raised its incarnation, which refutes all votes against it.
@@ -51,7 +51,7 @@ impl Merger {
     /// Merges a peer's record of a member.
     pub(crate) fn record(
         &mut self,
-        record: &Record,
+        record: &MemberRecord,
         from: Option<SessionId>,
         members: &MemberTable,
         cx: &mut Context,
@@ -130,7 +130,7 @@ impl Merger {
 
     /// Drops the state for a member that went down. Returns the record of a later run of the same
     /// node, if there is one, so that the caller can merge it now.
-    pub(crate) fn member_down(&mut self, creation: Creation) -> Option<Record> {
+    pub(crate) fn member_down(&mut self, creation: Creation) -> Option<MemberRecord> {
         self.reports.remove(&creation);
         self.successors.remove(&creation)
     }
@@ -143,7 +143,7 @@ impl Merger {
     /// Refutes a record that reports this node as down or left, or that is about another life (run)
     /// of this node. Each other life is refuted only once: if it is a running node with the same
     /// identity, the two would otherwise raise their incarnations forever.
-    fn own_record(&mut self, record: &Record, members: &MemberTable) -> Option<Change> {
+    fn own_record(&mut self, record: &MemberRecord, members: &MemberTable) -> Option<Change> {
         let life = record.life();
         let is_new = if life.creation == members.own_peer().creation {
             record.state != MemberState::Up
@@ -155,7 +155,7 @@ impl Merger {
 
     fn up(
         &mut self,
-        record: &Record,
+        record: &MemberRecord,
         from: Option<SessionId>,
         members: &MemberTable,
         cx: &mut Context,
@@ -178,7 +178,7 @@ impl Merger {
     /// node is up, either the earlier one has ended, or two running nodes have the same identity.
     fn unknown_life(
         &mut self,
-        record: &Record,
+        record: &MemberRecord,
         from: Option<SessionId>,
         members: &MemberTable,
         cx: &mut Context,
@@ -195,7 +195,7 @@ impl Merger {
             cx.send_updates(from?, &[Update::Down(reported)]);
             return None;
         }
-        let successor = self.successors.get(&known.creation).map(Record::life);
+        let successor = self.successors.get(&known.creation).map(MemberRecord::life);
         if successor.is_some_and(|successor| !reported.is_later_than(successor)) {
             return None;
         }

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use noex_core::{Creation, Peer};
 
-use crate::proto::membership::message::{Life, MemberIdentity, MemberState, Record};
+use crate::proto::membership::message::{Life, MemberIdentity, MemberRecord, MemberState};
 
 /// An index into the table of members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -18,7 +18,7 @@ impl Slot {
 
 /// Identifies a node on the rings, from which the watchers of each node are chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct RingMember {
     pub creation: Creation,
     pub slot: Slot,
 }
@@ -68,7 +68,7 @@ pub(crate) enum ReportedState {
 
 impl Member {
     /// Creates a member that is not up yet.
-    pub(super) fn new(record: &Record, now: Instant) -> Self {
+    pub(super) fn new(record: &MemberRecord, now: Instant) -> Self {
         Self {
             identity: Arc::clone(&record.identity),
             is_proved: false,
@@ -130,8 +130,8 @@ impl Member {
     }
 
     /// The record of this member that is sent to other nodes.
-    pub(crate) fn record(&self) -> Record {
-        Record {
+    pub(crate) fn record(&self) -> MemberRecord {
+        MemberRecord {
             identity: Arc::clone(&self.identity),
             incarnation: self.incarnation,
             state: self.state,

@@ -6,10 +6,12 @@ use std::time::{Duration, Instant};
 
 use noex_core::{Creation, NodeDownReason, NodeId, Peer};
 
-use super::member::{Member, Place, ReportedState, Slot};
+use super::member::{Member, ReportedState, RingMember, Slot};
 use crate::proto::membership::context::Context;
 use crate::proto::membership::injected_fault::InjectedFault;
-use crate::proto::membership::message::{Life, MemberIdentity, MemberState, Record, Update, mix};
+use crate::proto::membership::message::{
+    Life, MemberIdentity, MemberRecord, MemberState, Update, mix,
+};
 use crate::proto::membership::output::{Notice, Output, SessionId};
 
 /// The maximum number of members that are kept.
@@ -40,7 +42,7 @@ pub struct OwnIdentity {
 /// This node and the other members, indexed by node id and by creation.
 #[derive(Debug)]
 pub(crate) struct MemberTable {
-    own: Record,
+    own: MemberRecord,
     slots: Vec<Option<Member>>,
     free: Vec<Slot>,
     by_id: BTreeMap<NodeId, Slot>,
@@ -64,7 +66,7 @@ pub(crate) struct View {
 
 impl MemberTable {
     pub(crate) fn new(own: OwnIdentity, now: Instant) -> Self {
-        let own = Record::up(own.peer, own.key, own.incarnation);
+        let own = MemberRecord::up(own.peer, own.key, own.incarnation);
         let mut view = View {
             hash: 0,
             changed_at: now,
@@ -85,7 +87,7 @@ impl MemberTable {
 
     /// Adds a member without marking it as up, and removes the member that it
     /// [displaces](Self::displaced_by). Returns `None` if the table is full of members that are up.
-    pub(crate) fn insert(&mut self, record: &Record, cx: &mut Context) -> Option<Slot> {
+    pub(crate) fn insert(&mut self, record: &MemberRecord, cx: &mut Context) -> Option<Slot> {
         let peer = &record.identity.peer;
         match self.displaced_by(&peer.id) {
             Some(slot) if self.by_id.contains_key(&peer.id) => drop(self.remove(slot)),
@@ -286,7 +288,7 @@ impl MemberTable {
     }
 
     /// The record of this node.
-    pub(crate) const fn own(&self) -> &Record {
+    pub(crate) const fn own(&self) -> &MemberRecord {
         &self.own
     }
 
@@ -312,7 +314,7 @@ impl MemberTable {
 
     /// Returns the table's record of another life (run) of the same node, if that life seems to be
     /// later than the one in `record`.
-    pub(crate) fn later_life(&self, record: &Record) -> Option<Record> {
+    pub(crate) fn later_life(&self, record: &MemberRecord) -> Option<MemberRecord> {
         let peer = &record.identity.peer;
         let (_, member) = self.by_id(&peer.id)?;
         let is_other = member.creation() != peer.creation;
@@ -371,9 +373,9 @@ impl MemberTable {
     }
 
     /// The creation and slot by which a member is found on the rings.
-    pub(crate) fn place(&self, slot: Slot) -> Option<Place> {
+    pub(crate) fn place(&self, slot: Slot) -> Option<RingMember> {
         let creation = self.get(slot)?.creation();
-        Some(Place { creation, slot })
+        Some(RingMember { creation, slot })
     }
 
     /// All members, in the order of their slots.

@@ -8,7 +8,7 @@ use noex_core::Creation;
 
 use super::rings::Rings;
 use crate::proto::membership::context::Context;
-use crate::proto::membership::members::{MemberTable, Place, Slot};
+use crate::proto::membership::members::{MemberTable, RingMember, Slot};
 use crate::proto::membership::output::Output;
 use crate::proto::membership::sessions::SessionTable;
 
@@ -18,11 +18,11 @@ const BATCH: Duration = Duration::from_millis(100);
 /// The rings, and the neighbours of this node on them.
 #[derive(Debug)]
 pub(crate) struct NeighbourTable {
-    own: Place,
+    own: RingMember,
     /// The members that are up, and those that went down recently.
     rings: Rings,
     /// Members that went down recently, and when they are removed from the rings.
-    recently_down: VecDeque<(Instant, Place)>,
+    recently_down: VecDeque<(Instant, RingMember)>,
     watchers: BTreeSet<Slot>,
     /// All neighbours: the members that monitor this node, and the members that it monitors.
     all: BTreeSet<Slot>,
@@ -48,7 +48,7 @@ pub(crate) struct NewNeighbours {
 impl NeighbourTable {
     pub(crate) fn new(creation: Creation, watchers: usize) -> Self {
         let slot = Slot::OWN;
-        let own = Place { creation, slot };
+        let own = RingMember { creation, slot };
         let mut rings = Rings::new(watchers);
         rings.insert(own);
         Self {
@@ -163,7 +163,7 @@ impl NeighbourTable {
     /// The watchers of another member, out of the slots that `is_eligible` accepts.
     pub(crate) fn watchers_of(
         &self,
-        place: Place,
+        place: RingMember,
         is_eligible: impl Fn(Slot) -> bool,
     ) -> Vec<Slot> {
         self.rings.watchers(place, is_eligible)

@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 
 use noex_core::Creation;
 
-use crate::proto::membership::members::{Place, Slot};
+use crate::proto::membership::members::{RingMember, Slot};
 use crate::proto::membership::message::mix;
 
 /// Several circular orderings of the members. Each ring provides one watcher for each node.
@@ -33,7 +33,7 @@ impl Rings {
     }
 
     /// Adds a node to all rings, unless it is already there.
-    pub(super) fn insert(&mut self, place: Place) {
+    pub(super) fn insert(&mut self, place: RingMember) {
         for (number, ring) in (0..).zip(&mut self.rings) {
             let at = position(number, place.creation);
             if let Err(index) = ring.binary_search_by(|entry| entry.cmp_to(at, place.slot)) {
@@ -45,7 +45,7 @@ impl Rings {
 
     /// Adds several nodes to all rings, unless they are already there. This is cheaper than
     /// [inserting](Self::insert) them one by one.
-    pub(super) fn extend(&mut self, places: &[Place]) {
+    pub(super) fn extend(&mut self, places: &[RingMember]) {
         for (number, ring) in (0..).zip(&mut self.rings) {
             ring.extend(places.iter().map(|place| RingEntry {
                 at: position(number, place.creation),
@@ -57,7 +57,7 @@ impl Rings {
     }
 
     /// Removes a node from all rings.
-    pub(super) fn remove(&mut self, place: Place) {
+    pub(super) fn remove(&mut self, place: RingMember) {
         for (number, ring) in (0..).zip(&mut self.rings) {
             let at = position(number, place.creation);
             if let Ok(index) = ring.binary_search_by(|entry| entry.cmp_to(at, place.slot)) {
@@ -67,7 +67,7 @@ impl Rings {
     }
 
     /// The watchers of a node, out of the slots that `is_eligible` accepts.
-    pub(super) fn watchers(&self, of: Place, is_eligible: impl Fn(Slot) -> bool) -> Vec<Slot> {
+    pub(super) fn watchers(&self, of: RingMember, is_eligible: impl Fn(Slot) -> bool) -> Vec<Slot> {
         let mut chosen = Vec::with_capacity(self.rings.len());
         for number in 0..self.rings.len() {
             let next = self.after(number, of);
@@ -79,7 +79,11 @@ impl Rings {
 
     /// The nodes that come shortly before `of` on any ring. They include all nodes that `of`
     /// watches.
-    pub(super) fn candidates(&self, of: Place, is_eligible: impl Fn(Slot) -> bool) -> Vec<Slot> {
+    pub(super) fn candidates(
+        &self,
+        of: RingMember,
+        is_eligible: impl Fn(Slot) -> bool,
+    ) -> Vec<Slot> {
         let mut found: Vec<Slot> = Vec::new();
         for number in 0..self.rings.len() {
             let before = self.before(number, of).filter(|slot| is_eligible(*slot));
@@ -94,7 +98,7 @@ impl Rings {
     /// node that `is_eligible` accepts.
     pub(super) fn searchers(
         &self,
-        of: Place,
+        of: RingMember,
         is_eligible: impl Fn(Slot) -> bool,
     ) -> impl Iterator<Item = Slot> {
         let numbers = 0..self.rings.len().min(2);
@@ -102,7 +106,7 @@ impl Rings {
     }
 
     /// All other nodes on a ring, starting after `of`.
-    fn after(&self, number: usize, of: Place) -> impl Iterator<Item = Slot> + '_ {
+    fn after(&self, number: usize, of: RingMember) -> impl Iterator<Item = Slot> + '_ {
         let (ring, index) = self.index(number, of);
         let (before, after) = ring.split_at(index);
         let others = after.iter().chain(before).map(|entry| entry.slot);
@@ -110,7 +114,7 @@ impl Rings {
     }
 
     /// All other nodes on a ring in reverse order, starting before `of`.
-    fn before(&self, number: usize, of: Place) -> impl Iterator<Item = Slot> + '_ {
+    fn before(&self, number: usize, of: RingMember) -> impl Iterator<Item = Slot> + '_ {
         let (ring, index) = self.index(number, of);
         let (before, after) = ring.split_at(index);
         let others = before.iter().rev().chain(after.iter().rev());
@@ -119,7 +123,7 @@ impl Rings {
             .filter(move |slot| *slot != of.slot)
     }
 
-    fn index(&self, number: usize, of: Place) -> (&[RingEntry], usize) {
+    fn index(&self, number: usize, of: RingMember) -> (&[RingEntry], usize) {
         let ring = self.rings.get(number).map_or(&[][..], Vec::as_slice);
         let at = position(number as u64, of.creation);
         (ring, ring.partition_point(|entry| entry.at < at))
@@ -143,10 +147,10 @@ fn position(ring: u64, creation: Creation) -> u64 {
 mod tests {
     use super::*;
 
-    fn place(index: u32) -> Place {
+    fn place(index: u32) -> RingMember {
         let creation = Creation::from_bits(mix(u64::from(index) + 1));
         let slot = Slot(index);
-        Place { creation, slot }
+        RingMember { creation, slot }
     }
 
     fn rings(members: impl IntoIterator<Item = u32>) -> Rings {
@@ -206,7 +210,7 @@ mod tests {
     #[test]
     fn adding_many_nodes_at_once_gives_the_same_rings() {
         let (one_by_one, mut at_once) = (rings(0..50), rings(0..20));
-        let others: Vec<Place> = (10..50).map(place).collect();
+        let others: Vec<RingMember> = (10..50).map(place).collect();
         at_once.extend(&others);
         for index in 0..50 {
             let watchers = |rings: &Rings| rings.watchers(place(index), |_| true);
