@@ -92,7 +92,11 @@ pub(crate) fn pod_name(hosts: &str, hostname: &str) -> Option<String> {
         let address: IpAddr = words.next()?.parse().ok()?;
         let name = words.find(|name| is_below(name, hostname))?;
         // Other machines can't resolve a name that stands for a loopback address.
-        (!address.is_loopback()).then(|| name.to_ascii_lowercase())
+        if address.is_loopback() {
+            None
+        } else {
+            Some(name.to_ascii_lowercase())
+        }
     })
 }
 

@@ -179,7 +179,8 @@ impl BoundCluster {
         let started_at = now();
         let secret_rules = config.secret_rules.clone();
         let secret_watch = config.secret_file.clone().map(|path| {
-            let (rules, identity) = (secret_rules.clone(), Arc::downgrade(&identity));
+            let rules = secret_rules.clone();
+            let identity = Arc::downgrade(&identity);
             let watch = SecretWatch::new(path, rules, &config.keys, identity);
             Subscription::new(spawn_on(&runtime, watch.run()))
         });
@@ -305,7 +306,8 @@ impl Cluster {
         if config.advertise.is_some() || address::pod_host().is_some() {
             return Self::bind_for(config, &SeedRoutes::default());
         }
-        let (began, patience) = (now(), LOOKUP_TIME_MAX.min(config.join_timeout / 2));
+        let began = now();
+        let patience = LOOKUP_TIME_MAX.min(config.join_timeout / 2);
         let seeds = SeedRoutes::look_up(&config, patience).await;
         config.join_timeout -= patience.min(now().duration_since(began));
         Self::bind_for(config, &seeds)
@@ -313,9 +315,10 @@ impl Cluster {
 
     fn bind_for(config: ValidConfig, seeds: &SeedRoutes) -> Result<BoundCluster, BindError> {
         let listener = address::listen(&config.listen, config.port)?;
-        let port = listener
-            .local_addr()
-            .map_or(config.port, |address| address.port());
+        let port = match listener.local_addr() {
+            Ok(address) => address.port(),
+            Err(_) => config.port,
+        };
         let (host, port) = match config.advertise.clone() {
             Some(Advertise { host, port: given }) => (host, given.unwrap_or(port)),
             None => (address::own_host(&config.listen, seeds), port),

@@ -114,7 +114,8 @@ pub fn preamble(bytes: &[u8]) {
 /// Passes the bytes to the handshake as its first, second and third message. They must be refused
 /// each time, because they were not created with the secret.
 pub fn handshake(bytes: &[u8]) {
-    let (node, message) = (&*NODE, Bytes::copy_from_slice(bytes));
+    let node = &*NODE;
+    let message = Bytes::copy_from_slice(bytes);
     let mut first_messages = FirstMessages::default();
     first_messages.remember(bytes);
     assert_eq!(first_messages.has(bytes), bytes.len() >= 16);
@@ -133,9 +134,13 @@ pub fn records(bytes: &[u8]) {
     thread_local! {
         /// The decryption state. All inputs can share it, because a refused record does not change
         /// it.
-        static OPENER: RefCell<Opener> = RefCell::new(NODE.connect().1.channel.opener);
+        static OPENER: RefCell<Opener> = {
+            let (_dialled, accepted) = NODE.connect();
+            RefCell::new(accepted.channel.opener)
+        };
     }
-    let (mut wire, mut plain) = (BytesMut::from(bytes), BytesMut::new());
+    let mut wire = BytesMut::from(bytes);
+    let mut plain = BytesMut::new();
     let opened = OPENER.with_borrow_mut(|opener| opener.open(&mut wire, &mut plain));
     assert_ne!(opened, Ok(true));
     assert!(plain.is_empty());
@@ -160,7 +165,8 @@ pub fn frames(bytes: &[u8]) {
             if matches!(frame, Frame::Unknown { .. }) {
                 continue;
             }
-            let (local, remote) = (PEER, OWN);
+            let local = PEER;
+            let remote = OWN;
             let mut again = BytesMut::new();
             encode_frame(&frame, SessionEnds { local, remote }, &mut again)
                 .expect("a decoded frame can be encoded");
@@ -179,7 +185,8 @@ fn next_on_both_paths(
     let mut rest = plain.clone();
     let fast = reader.next_small_message(&mut rest, |to, mut message, payload| {
         message.payload = Payload::copy_from_slice(payload);
-        let (to, signal) = (to.into(), Signal::Message(message));
+        let to = to.into();
+        let signal = Signal::Message(message);
         Frame::Signal { to, signal }
     });
     if fast.is_none() {
@@ -197,11 +204,16 @@ fn next_on_both_paths(
 /// After the session has closed, no sender may still wait, and the whole budget must be free.
 pub fn lane(bytes: &[u8]) {
     let (mut lane, _closes_the_session) = Lane::run(bytes);
-    let (budget, waiting) = (Arc::clone(&lane.budget), std::mem::take(&mut lane.waiting));
+    let budget = Arc::clone(&lane.budget);
+    let waiting = std::mem::take(&mut lane.waiting);
     lane.queue.abandon();
     drop(lane);
     let cx = Context::from_waker(Waker::noop());
-    assert!(waiting.iter().all(|it| it.poll_sent(&cx).is_ready()));
+    assert!(
+        waiting
+            .iter()
+            .all(|deferred| deferred.poll_sent(&cx).is_ready())
+    );
     assert_eq!(budget.share(), LIMITS.memory_budget);
 }
 
@@ -272,8 +284,13 @@ impl Lane {
         };
         let mut reader = FrameReader::new(FRAME_SIZE_MAX, ENDS);
         let mut plain = BytesMut::from(bytes);
-        let result = std::iter::from_fn(|| reader.next(&mut plain).transpose())
-            .try_for_each(|frame| lane.handle(frame?));
+        let mut read_all = || {
+            while let Some(frame) = reader.next(&mut plain)? {
+                lane.handle(frame)?;
+            }
+            Ok(())
+        };
+        let result = read_all();
         (lane, result)
     }
 
@@ -354,12 +371,13 @@ impl Lane {
 
     /// Answers the first message in the mailbox, unless its lane is congested.
     fn serve(&mut self, reply_size: usize) {
-        let is_free = |it: &mut Encoded| {
-            let account = it.flow.account();
+        let is_free = |message: &mut Encoded| {
+            let account = message.flow.account();
             account.is_none_or(|account| !account.is_congested(Waker::noop()))
         };
         if self.mailbox.pop_front_if(is_free).is_some() {
-            let (call, body) = (CallRef::from_bits(1), payload(reply_size).into());
+            let call = CallRef::from_bits(1);
+            let body = payload(reply_size).into();
             let reply = Signal::Reply { call, body };
             // A reply that is refused only fails its call.
             drop(self.queue.push(&Target::Node(PEER), &reply));
@@ -368,7 +386,11 @@ impl Lane {
 
     /// Tells the peer that the receiver of the last message has room for one message.
     fn limit_mailbox(&self) {
-        if let Some(account) = self.mailbox.back().and_then(|it| it.flow.account()) {
+        if let Some(account) = self
+            .mailbox
+            .back()
+            .and_then(|message| message.flow.account())
+        {
             Arc::clone(account).set_capacity(1);
         }
     }
@@ -387,7 +409,8 @@ impl Lane {
         let mut message = Encoded::new(None, 0, None, Vec::new(), payload(size));
         if kind & 2 != 0 {
             let address = ReplyAddress::new(OWN, CallRef::from_bits(1));
-            (message.remaining, message.replies) = (Some(Duration::MAX), [address].into());
+            message.remaining = Some(Duration::MAX);
+            message.replies = [address].into();
         }
         message.flow.can_wait = true;
         let to = Target::Process(Pid::new(PEER, (kind % 2).into()));

@@ -45,14 +45,17 @@ impl SeedRoute {
             IpAddr::V4(to) => IpAddr::V4((to.to_bits() ^ u32::from(bits)).into()),
             IpAddr::V6(to) => IpAddr::V6((to.to_bits() ^ u128::from(bits)).into()),
         });
-        self.from == self.to && neighbours.all(|it| source_of(it) != Some(self.from))
+        self.from == self.to && neighbours.all(|neighbour| source_of(neighbour) != Some(self.from))
     }
 }
 
 impl SeedRoutes {
     /// Returns the routes to the seeds that are IP addresses.
     pub(crate) fn without_lookup(config: &ValidConfig) -> Self {
-        let seeds = config.seeds.iter().filter_map(|it| it.host.parse().ok());
+        let seeds = config
+            .seeds
+            .iter()
+            .filter_map(|seed| seed.host.parse().ok());
         Self::new(seeds, &config.listen)
     }
 
@@ -66,10 +69,15 @@ impl SeedRoutes {
             return Self::without_lookup(config);
         }
         let has_choice = networks > 1;
-        let discoveries = config.discoveries.iter().filter(|_| has_choice).cloned();
-        let (runtime, deadline) = (Handle::current(), Instant::now() + patience);
+        let discoveries = if has_choice {
+            config.discoveries.to_vec()
+        } else {
+            Vec::new()
+        };
+        let runtime = Handle::current();
+        let deadline = Instant::now() + patience;
         let last_answer = deadline.max(Instant::now() + LOOKUP_TIME_MIN);
-        let sources = Sources::new(config.seeds.clone(), discoveries.collect(), runtime.clone());
+        let sources = Sources::new(config.seeds.clone(), discoveries, runtime.clone());
         loop {
             let limit = last_answer.min(Instant::now() + LOOKUP_TIMEOUT);
             // The tasks end by themselves, at their time-out.
@@ -93,26 +101,35 @@ impl SeedRoutes {
     /// seed is reached from it. The machine's own addresses among the seeds only count if there are
     /// no others, because its host name can stand for addresses in all its networks.
     pub(crate) fn choose(&self, usual: Option<IpAddr>) -> Option<IpAddr> {
-        let has_others = self.routes.iter().any(|it| it.from != it.to);
+        let has_others = self.routes.iter().any(|route| route.from != route.to);
         let routes = self
             .routes
             .iter()
-            .filter(|it| !has_others || it.from != it.to);
+            .filter(|route| !has_others || route.from != route.to);
         // The order of the answers of a name server varies, and must not decide.
         let best = routes
-            .map(|it| it.from)
-            .min_by_key(|it| (Some(*it) != usual, *it));
+            .map(|route| route.from)
+            .min_by_key(|from| (Some(*from) != usual, *from));
         best.or(usual)
     }
 
     fn new(seeds: impl Iterator<Item = IpAddr>, listen: &str) -> Self {
-        let seeds = seeds.map(|to| to.to_canonical());
-        let seeds = seeds.filter(|to| to.is_ipv4() || hears_ipv6(listen));
-        let routes = seeds.filter_map(|to| source_of(to).map(|from| SeedRoute { from, to }));
+        let mut routes = Vec::new();
+        for to in seeds {
+            let to = to.to_canonical();
+            if to.is_ipv6() && !hears_ipv6(listen) {
+                continue;
+            }
+            let Some(from) = source_of(to) else {
+                continue;
+            };
+            let route = SeedRoute { from, to };
+            if is_routable(from) && !route.is_virtual() {
+                routes.push(route);
+            }
+        }
         Self {
-            routes: routes
-                .filter(|it| is_routable(it.from) && !it.is_virtual())
-                .collect(),
+            routes,
             is_undecided: false,
         }
     }
@@ -128,7 +145,11 @@ pub(crate) fn source_of(other: IpAddr) -> Option<IpAddr> {
     let socket = UdpSocket::bind((any, 0)).ok()?;
     socket.connect((other, 9)).ok()?;
     let address = socket.local_addr().ok()?.ip();
-    (!address.is_unspecified()).then_some(address)
+    if address.is_unspecified() {
+        None
+    } else {
+        Some(address)
+    }
 }
 
 /// Whether a node that listens on this wildcard address accepts IPv6.
@@ -147,20 +168,30 @@ const fn is_routable(address: IpAddr) -> bool {
 /// Estimates how many addresses a node could advertise. Returns 0 on systems other than Linux.
 fn network_count(listen: &str) -> usize {
     let read = |file| read_to_string(format!("/proc/net/{file}")).unwrap_or_default();
-    let ipv6 = hears_ipv6(listen).then(|| global_ipv6_addresses(&read("if_inet6")));
-    ipv4_networks(&read("route")) + ipv6.unwrap_or(0)
+    let mut count = ipv4_networks(&read("route"));
+    if hears_ipv6(listen) {
+        count += global_ipv6_addresses(&read("if_inet6"));
+    }
+    count
 }
 
 /// Counts the networks that need no gateway in the text of `/proc/net/route`. Any route means that
 /// there is at least one.
 fn ipv4_networks(table: &str) -> usize {
-    let gateways = || table.lines().skip(1).map(|it| it.split_whitespace().nth(2));
-    let direct = gateways().filter(|it| *it == Some("00000000")).count();
+    let gateways = || {
+        table
+            .lines()
+            .skip(1)
+            .map(|line| line.split_whitespace().nth(2))
+    };
+    let direct = gateways()
+        .filter(|gateway| *gateway == Some("00000000"))
+        .count();
     direct.max(gateways().take(1).count())
 }
 
 /// Counts the addresses with global scope in the text of `/proc/net/if_inet6`.
 fn global_ipv6_addresses(table: &str) -> usize {
-    let scopes = table.lines().map(|it| it.split_whitespace().nth(3));
-    scopes.filter(|it| *it == Some("00")).count()
+    let scopes = table.lines().map(|line| line.split_whitespace().nth(3));
+    scopes.filter(|scope| *scope == Some("00")).count()
 }

@@ -94,7 +94,8 @@ impl View {
             && member.peer == *peer
             && measured_at >= member.heard_at
         {
-            (member.stats, member.heard_at) = (stats, measured_at);
+            member.stats = stats;
+            member.heard_at = measured_at;
         }
     }
 
@@ -170,7 +171,11 @@ impl View {
     pub(crate) fn peer(&self, id: &NodeId) -> Option<Peer> {
         let members = self.members.lock();
         let member = members.get(id)?;
-        (member.status == NodeStatus::Up).then(|| member.peer.clone())
+        if member.status == NodeStatus::Up {
+            Some(member.peer.clone())
+        } else {
+            None
+        }
     }
 
     /// A stream of the events from now on.

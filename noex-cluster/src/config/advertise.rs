@@ -38,5 +38,9 @@ pub(super) fn plain_host(host: &str) -> Option<String> {
         Some(inner) => inner.parse::<Ipv6Addr>().ok().map(|_| inner)?,
         None => host,
     };
-    is_host(plain).then(|| plain.to_ascii_lowercase())
+    if is_host(plain) {
+        Some(plain.to_ascii_lowercase())
+    } else {
+        None
+    }
 }

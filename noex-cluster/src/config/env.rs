@@ -39,9 +39,12 @@ impl ClusterConfig {
         for (variable, value) in env::vars_os() {
             let value = Zeroizing::new(value.into_string().unwrap_or_default());
             // Skip names that are not valid UTF-8: they can't be a typo of a known variable.
-            let Some(variable) = variable.to_str().filter(|it| !is_service_link(it, &value)) else {
+            let Some(variable) = variable.to_str() else {
                 continue;
             };
+            if is_service_link(variable, &value) {
+                continue;
+            }
             variable_names::check(variable)?;
             if let Some(nearest) = variable_names::intended(variable) {
                 report!(
@@ -93,7 +96,11 @@ impl ClusterConfig {
                     "cluster_name" => !value.is_empty(),
                     _ => !clean(&value).is_empty(),
                 };
-                is_set.then_some((field.name, value))
+                if is_set {
+                    Some((field.name, value))
+                } else {
+                    None
+                }
             })
             .collect();
         apply(&mut config, |field| {

@@ -194,7 +194,8 @@ pub(super) fn apply<'a>(
         if field.name == "secret_file" {
             secret_file = Some(given.place);
         } else if let ("secret" | "previous_secrets", Some(first)) = (field.name, &secret_file) {
-            let (first, second) = (first.clone(), given.place);
+            let first = first.clone();
+            let second = given.place;
             return Err(ConfigError::SecretTwice { first, second });
         }
     }
@@ -276,11 +277,16 @@ fn seeds(value: &Value<'_>) -> Result<Vec<String>, FieldError> {
     let seeds = match value {
         Value::Text(text) => {
             let text = clean(text);
-            let inner = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-            // `[::1]` is not a list, but an address without a port.
-            let inner = inner.filter(|it| it.parse::<Ipv6Addr>().is_err());
-            let is_separator = |it| it == ',' || it == ';' || is_blank(it);
-            inner.unwrap_or(text).split(is_separator).collect()
+            let list = match text
+                .strip_prefix('[')
+                .and_then(|rest| rest.strip_suffix(']'))
+            {
+                // `[::1]` is not a list, but an address without a port.
+                Some(inner) if inner.parse::<Ipv6Addr>().is_err() => inner,
+                Some(_) | None => text,
+            };
+            let is_separator = |symbol| symbol == ',' || symbol == ';' || is_blank(symbol);
+            list.split(is_separator).collect()
         }
         Value::List(texts) => texts.clone(),
         Value::Plain(_) => return Err(FieldError::Form),
@@ -294,7 +300,7 @@ fn seeds(value: &Value<'_>) -> Result<Vec<String>, FieldError> {
 fn secrets(value: &Value<'_>) -> Result<Vec<Secret>, FieldError> {
     match value {
         Value::Text(text) => {
-            let secrets = text.split(',').filter(|it| !clean(it).is_empty());
+            let secrets = text.split(',').filter(|secret| !clean(secret).is_empty());
             Ok(secrets.map(Secret::new).collect())
         }
         Value::List(texts) => Ok(texts.iter().copied().map(Secret::new).collect()),

@@ -56,13 +56,15 @@ impl SecretRules {
             }
             let text = cleaned.expose();
             let is_misplaced = text.starts_with('#') || text.contains(['\r', '\n']);
-            let concerns = [
-                is_padded.then_some(Concern::Padded),
-                is_misplaced.then_some(Concern::Misplaced),
-                (self.routable.is_some() && is_weak(&cleaned)).then_some(Concern::Weak),
-            ];
-            let concerns = concerns.into_iter().flatten();
-            keys.concerns.extend(concerns.map(|it| (index, it)));
+            if is_padded {
+                keys.concerns.push((index, Concern::Padded));
+            }
+            if is_misplaced {
+                keys.concerns.push((index, Concern::Misplaced));
+            }
+            if self.routable.is_some() && is_weak(&cleaned) {
+                keys.concerns.push((index, Concern::Weak));
+            }
         }
         Ok(keys)
     }

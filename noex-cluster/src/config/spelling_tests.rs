@@ -143,7 +143,10 @@ fn previous_secrets_are_read_in_the_usual_forms_of_a_list() {
         let current = ("NOEX_SECRET", "93d0a7c1e65b48f2");
         let keys = valid([current, ("NOEX_PREVIOUS_SECRETS", &list)]).keys;
         assert!(has_key(&keys, SECRET) && has_key(&keys, OLDER), "{list}");
-        assert!(list.split_terminator(',').all(|it| has_key(&keys, it)));
+        assert!(
+            list.split_terminator(',')
+                .all(|secret| has_key(&keys, secret))
+        );
     }
 }
 
@@ -185,10 +188,8 @@ fn a_secret_file_is_read_in_each_encoding() {
 
 #[test]
 fn a_byte_order_mark_in_a_secret_file_is_still_a_part_of_one_key() {
-    let (file, marked) = (
-        tempfile::NamedTempFile::new().unwrap(),
-        format!("\u{feff}{SECRET}"),
-    );
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let marked = format!("\u{feff}{SECRET}");
     fs::write(file.path(), &marked).unwrap();
     let config = ClusterConfig::new("a").secret_file(file.path()).unwrap();
     assert!(has_key(&config.validate().unwrap().keys, &marked));

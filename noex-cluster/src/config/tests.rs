@@ -618,7 +618,8 @@ fn contract_c13_secrets_replace_those_of_a_source_with_lower_precedence() {
         std::fs::write(file.path(), text).unwrap();
         let config = ClusterConfig::from_vars(|asked| match asked {
             "NOEX_CONFIG" => file.path().to_str().map(str::to_owned),
-            _ => (asked == variable).then(|| value.to_owned()),
+            _ if asked == variable => Some(value.to_owned()),
+            _ => None,
         });
         config.unwrap()
     };
@@ -643,8 +644,9 @@ fn contract_c22_every_source_knows_the_presets() {
         ("unreliable", 10, 5),
     ] {
         let file = ClusterConfig::from_toml(&format!("preset = \"{name}\"")).unwrap();
-        let vars = ClusterConfig::from_vars(|variable| {
-            (variable == "NOEX_PRESET").then(|| name.to_owned())
+        let vars = ClusterConfig::from_vars(|variable| match variable {
+            "NOEX_PRESET" => Some(name.to_owned()),
+            _ => None,
         });
         for config in [file, vars.unwrap()] {
             let config = config.validate().unwrap();

@@ -21,8 +21,11 @@ fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Zeroizing<Stri
     // Allocate the full size up front, because reallocating would leave copies in memory.
     let mut text = Zeroizing::new(String::with_capacity(3 * pairs.len()));
     for character in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        // UTF-32 begins with the same bytes as UTF-16, and would yield zeros.
-        text.push(character.ok().filter(|it| *it != '\0')?);
+        match character {
+            // UTF-32 begins with the same bytes as UTF-16, and would yield zeros.
+            Ok('\0') | Err(_) => return None,
+            Ok(character) => text.push(character),
+        }
     }
     Some(text)
 }

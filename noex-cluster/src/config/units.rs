@@ -9,7 +9,9 @@ pub(super) fn parse_duration(text: &str) -> Option<Duration> {
     if text == "0" {
         return Some(Duration::ZERO);
     }
-    let (mut rest, mut nanos, mut unit_before) = (text, 0_u128, u128::MAX);
+    let mut rest = text;
+    let mut nanos = 0_u128;
+    let mut unit_before = u128::MAX;
     loop {
         let (number, name, after) = split_quantity(rest);
         let unit = match name.to_lowercase().as_str() {
@@ -26,10 +28,14 @@ pub(super) fn parse_duration(text: &str) -> Option<Duration> {
             return None;
         }
         nanos = nanos.checked_add(multiply(number, unit)?)?;
-        if after.is_empty() {
-            return (nanos <= Duration::MAX.as_nanos()).then(|| Duration::from_nanos_u128(nanos));
+        if nanos > Duration::MAX.as_nanos() {
+            return None;
         }
-        (rest, unit_before) = (after, unit);
+        if after.is_empty() {
+            return Some(Duration::from_nanos_u128(nanos));
+        }
+        rest = after;
+        unit_before = unit;
     }
 }
 
@@ -54,10 +60,11 @@ pub(super) fn parse_size(text: &str) -> Option<usize> {
 /// Splits a text into its first number, the word after it, and the rest.
 fn split_quantity(text: &str) -> (&str, &str, &str) {
     fn split(text: &str, is_part: fn(char) -> bool) -> (&str, &str) {
-        let (part, rest) = text.split_at(text.find(|it| !is_part(it)).unwrap_or(text.len()));
+        let (part, rest) =
+            text.split_at(text.find(|symbol| !is_part(symbol)).unwrap_or(text.len()));
         (part, rest.trim_start())
     }
-    let (number, rest) = split(text, |it| it.is_ascii_digit() || it == '.');
+    let (number, rest) = split(text, |symbol| symbol.is_ascii_digit() || symbol == '.');
     let (unit, rest) = split(rest, char::is_alphabetic);
     (number, unit, rest)
 }

@@ -89,7 +89,11 @@ impl ValidConfig {
         }
         let listen = check_listen(&config)?;
         let secret_rules = SecretRules {
-            routable: (!is_loopback(&listen)).then(|| listen.clone()),
+            routable: if is_loopback(&listen) {
+                None
+            } else {
+                Some(listen.clone())
+            },
             insecure: config.insecure,
             cluster_name: config.cluster_name.clone(),
         };
@@ -132,7 +136,8 @@ impl ValidConfig {
 fn check_numbers(config: &ClusterConfig) -> Result<(), ConfigError> {
     let BackoffSettings { base, max, .. } = config.reconnect;
     let interval = config.heartbeat_interval;
-    let (queue, message) = (config.send_queue_size_max, config.message_size_max);
+    let queue = config.send_queue_size_max;
+    let message = config.message_size_max;
     if interval < Duration::from_millis(10) || interval > Duration::from_hours(1) {
         return Err(ConfigError::HeartbeatInterval(interval));
     }
@@ -185,8 +190,11 @@ fn check_listen(config: &ClusterConfig) -> Result<String, ConfigError> {
 
 fn check_advertise(given: Option<String>, listen: &str) -> Result<Option<Advertise>, ConfigError> {
     let Some(given) = given else {
-        let host = (!is_unspecified(listen)).then(|| listen.to_owned());
-        return Ok(host.map(|host| Advertise { host, port: None }));
+        if is_unspecified(listen) {
+            return Ok(None);
+        }
+        let host = listen.to_owned();
+        return Ok(Some(Advertise { host, port: None }));
     };
     let advertise = Advertise::parse(&given).filter(|at| !is_unspecified(&at.host));
     match advertise {

@@ -50,7 +50,9 @@ pub(super) fn intended(variable: &str) -> Option<String> {
 pub(super) fn is_service_link(variable: &str, value: &str) -> bool {
     if let Some(alias) = variable.strip_suffix("_NAME") {
         let is_alias = |text: &str| text.replace('-', "_").eq_ignore_ascii_case(alias);
-        let path = value.strip_prefix('/').and_then(|it| it.split_once('/'));
+        let path = value
+            .strip_prefix('/')
+            .and_then(|rest| rest.split_once('/'));
         return path.is_some_and(|(_container, last)| is_alias(last));
     }
     let Some(("tcp" | "udp" | "sctp", addr)) = value.split_once("://") else {
@@ -64,7 +66,12 @@ pub(super) fn is_service_link(variable: &str, value: &str) -> bool {
 /// Returns the variable of the known name that equals `name` or differs from it by a typo.
 fn similar<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let (nearest, distance) = nearest(name, known)?;
-    (distance <= (nearest.len() / 5).max(1)).then(|| variable_of(nearest))
+    let typos_max = (nearest.len() / 5).max(1);
+    if distance <= typos_max {
+        Some(variable_of(nearest))
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]

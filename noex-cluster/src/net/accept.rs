@@ -178,7 +178,8 @@ impl Acceptor {
         let Verdict::Accepted { session } = verdict else {
             return Ok(());
         };
-        let (session, stream) = (SessionId(session), Box::new(stream));
+        let session = SessionId(session);
+        let stream = Box::new(stream);
         room.send(match peer.purpose {
             Purpose::Session => DriverEvent::Accepted {
                 session,

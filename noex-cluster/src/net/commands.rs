@@ -116,7 +116,11 @@ impl Waiting {
     /// Takes the next command. Commands for nodes come before `Leave`.
     fn take(&mut self) -> Option<Command> {
         let Some((node, merged)) = self.nodes.pop_first() else {
-            return std::mem::take(&mut self.leave).then_some(Command::Leave);
+            return if std::mem::take(&mut self.leave) {
+                Some(Command::Leave)
+            } else {
+                None
+            };
         };
         Some(match merged {
             MergedCommand::Disconnect => Command::Disconnect(node),
@@ -160,7 +164,8 @@ mod tests {
     #[tokio::test]
     async fn the_last_command_for_a_node_counts_but_a_disconnect_is_kept() {
         use Command::{Disconnect, Leave, Reconnect};
-        let (down, up) = (|| Disconnect(node(1)), || Reconnect(node(1)));
+        let down = || Disconnect(node(1));
+        let up = || Reconnect(node(1));
         assert_eq!(taken([up(), up()]).await, [up()]);
         assert_eq!(taken([up(), down()]).await, [down()]);
         assert_eq!(taken([down(), up()]).await, [down(), up()]);

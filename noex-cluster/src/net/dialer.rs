@@ -149,7 +149,8 @@ impl Dialer {
             Ok(opened) => opened?,
             Err(_elapsed) => return Err(DialFailure::NoAnswer),
         };
-        let (control, lane) = (Box::new(control), Box::new(lane));
+        let control = Box::new(control);
+        let lane = Box::new(lane);
         Ok(Some(DriverEvent::Dialled {
             dial,
             greeting,
@@ -223,13 +224,14 @@ impl Dialer {
         key: &LinkKey,
     ) -> Result<Answered, StreamError> {
         let ours = self.identity.versions.handshakes;
+        let (_, newest) = ours;
         let mut version = self.key_memory.handshake(address, ours);
         let mut answered = self.answer_to(address, purpose, key, version).await;
         if let Err(StreamError::Handshake(HandshakeError::Downgraded)) = answered
-            && version < ours.1
+            && version < newest
         {
             // The remembered version is outdated, because the peer was upgraded.
-            version = ours.1;
+            version = newest;
             answered = self.answer_to(address, purpose, key, version).await;
         }
         if let Err(StreamError::Handshake(HandshakeError::UnsupportedVersion { theirs, .. })) =

@@ -353,7 +353,8 @@ impl Driver {
     }
 
     fn resolve(&self, seed: usize) {
-        let (query, events) = (self.sources.query(seed), self.dialer.events.clone());
+        let query = self.sources.query(seed);
+        let events = self.dialer.events.clone();
         let task = async move {
             let addresses = query.await;
             // This fails only if the driver has ended. Then the event no longer matters.
@@ -414,7 +415,8 @@ impl Driver {
         };
         let answer = match answer {
             Ok(()) => {
-                let (events, timeout) = (self.dialer.events.clone(), self.lanes.timeout);
+                let events = self.dialer.events.clone();
+                let timeout = self.lanes.timeout;
                 let mut streams = Session::new(greeting);
                 streams.task = Some(AbortOnDrop(spawn_on(&Handle::current(), async move {
                     tokio::time::sleep(timeout).await;
@@ -546,9 +548,10 @@ impl Driver {
     /// Returns the statistics that `peer` sent in the handshake of its session.
     fn handshake_stats(&self, peer: Creation) -> NodeStats {
         let mut greetings = self.sessions.values().map(|streams| &streams.greeting);
-        greetings
-            .find(|greeting| greeting.peer.creation == peer)
-            .map_or_else(NodeStats::default, |greeting| greeting.stats)
+        match greetings.find(|greeting| greeting.peer.creation == peer) {
+            Some(greeting) => greeting.stats,
+            None => NodeStats::default(),
+        }
     }
 }
 
@@ -567,7 +570,8 @@ impl Driver {
         }
         let peer = |session| Some((session, self.sessions.get(&session)?.greeting.peer.creation));
         let idle: Vec<(SessionId, Creation)> = idle.into_iter().filter_map(peer).collect();
-        let (node, events) = (self.node.clone(), self.dialer.events.clone());
+        let node = self.node.clone();
+        let events = self.dialer.events.clone();
         // Dropping the handle does not stop the task. It ends by itself, or with its runtime.
         drop(spawn_on(&self.lanes.runtime, async move {
             let bound = node.dependent_peers();
@@ -592,7 +596,8 @@ impl Driver {
     /// connection and end the affected calls, links and monitors.
     pub(super) fn idle_closed(&self, peer: Creation) {
         self.view.router.idle_closed(peer);
-        let (node, router) = (self.node.clone(), Arc::clone(&self.view.router));
+        let node = self.node.clone();
+        let router = Arc::clone(&self.view.router);
         // Dropping the handle does not stop the task. It ends by itself, or with its runtime.
         drop(spawn_on(&self.lanes.runtime, async move {
             if node.dependent_peers().contains(&peer)

@@ -123,7 +123,8 @@ mod tests {
     #[test]
     fn only_the_displaced_connection_is_notified() {
         let handshake_limiter = HandshakeLimiter::default();
-        let (flood, quiet) = ([10, 0, 0, 1].into(), [10, 0, 0, 2].into());
+        let flood = [10, 0, 0, 1].into();
+        let quiet = [10, 0, 0, 2].into();
         let mut member = handshake_limiter.admit(quiet);
         let mut flooding: Vec<HandshakePermit> = (0..PENDING_HANDSHAKES_MAX)
             .map(|_| handshake_limiter.admit(flood))

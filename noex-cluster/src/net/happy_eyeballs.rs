@@ -26,8 +26,9 @@ pub(super) async fn first_success<F, T, E>(
 where
     F: Future<Output = Result<T, E>>,
 {
-    let (mut attempts, mut running, mut failures) =
-        (attempts.into_iter().fuse(), Vec::new(), Vec::new());
+    let mut attempts = attempts.into_iter().fuse();
+    let mut running = Vec::new();
+    let mut failures = Vec::new();
     loop {
         running.extend(attempts.next().map(Box::pin));
         if running.is_empty() {
@@ -70,7 +71,8 @@ mod tests {
     /// Each attempt is given by its duration in milliseconds and whether it succeeds. Returns the
     /// outcome, the milliseconds that it took, and how many attempts were started.
     async fn outcome(attempts: &[(u64, bool)]) -> (Result<u64, Vec<u64>>, u128, usize) {
-        let (began, running) = (Instant::now(), Cell::new(0));
+        let began = Instant::now();
+        let running = Cell::new(0);
         let attempts = attempts.iter().map(|&(millis, succeeds)| {
             running.set(running.get() + 1);
             async move {

@@ -43,7 +43,7 @@ impl Identity {
     )]
     pub(crate) fn first_incarnation() -> u64 {
         let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        let since = since.map_or(0, |since| since.as_millis());
+        let since = since.unwrap_or_default().as_millis();
         u64::try_from(since).unwrap_or(u64::MAX)
     }
 
@@ -54,7 +54,8 @@ impl Identity {
 
     /// Replaces the keys for every handshake from now on.
     pub(crate) fn replace_keys(&self, keys: Keyring) {
-        let (count, node) = (keys.secret_count(), &self.node);
+        let count = keys.secret_count();
+        let node = &self.node;
         keys.log_concerns(node);
         *self.keys.write() = Arc::new(keys);
         tracing::info!(%node, count, "the secrets were replaced: new connections use them");

@@ -36,28 +36,32 @@ impl KeyMemory {
     /// the highest version that this node supports.
     pub(super) fn handshake(&self, address: SocketAddr, supported: (u8, u8)) -> u8 {
         let worked = self.handshakes.lock().get(&address).copied();
-        worked
-            .unwrap_or(supported.1)
-            .clamp(supported.0, supported.1)
+        let (lowest, highest) = supported;
+        worked.unwrap_or(highest).clamp(lowest, highest)
     }
 
     /// Records that `key` worked for this address. The current key is not stored, because it is
     /// tried first by default.
     pub(super) fn key_worked(&self, address: SocketAddr, key: &LinkKey, keys: &Keyring) {
         let mark = key.mark();
-        let is_usual = mark == keys.current.mark();
-        remember(&mut self.keys.lock(), address, (!is_usual).then_some(mark));
+        let unusual = if mark == keys.current.mark() {
+            None
+        } else {
+            Some(mark)
+        };
+        remember(&mut self.keys.lock(), address, unusual);
     }
 
     /// Records that this handshake version worked for this address. The highest version is not
     /// stored, because it is tried first by default.
     pub(super) fn handshake_worked(&self, address: SocketAddr, version: u8, supported: (u8, u8)) {
-        let is_usual = version == supported.1;
-        remember(
-            &mut self.handshakes.lock(),
-            address,
-            (!is_usual).then_some(version),
-        );
+        let (_, highest) = supported;
+        let unusual = if version == highest {
+            None
+        } else {
+            Some(version)
+        };
+        remember(&mut self.handshakes.lock(), address, unusual);
     }
 }
 

@@ -119,7 +119,8 @@ fn log_notice(own: &LocalNode, notice: &Notice) {
             silence,
             detection_time,
         } => {
-            let (node, silent_for) = (&peer.id, format!("{silence:.1?}"));
+            let node = &peer.id;
+            let silent_for = format!("{silence:.1?}");
             report!(
                 info, own, EventKind::NodeSuspected, %node, %silent_for, ?detection_time,
                 "no heartbeats from this node: it is declared down if it stays silent for \
@@ -159,7 +160,8 @@ fn log_other_name(address: SocketAddr, expected: &str, found: &NodeId) {
 }
 
 pub(super) fn log_up(own: &LocalNode, peer: &Peer) {
-    let (node, creation) = (&peer.id, peer.creation);
+    let node = &peer.id;
+    let creation = peer.creation;
     report!(info, own, EventKind::NodeUp, %node, %creation, "node up");
 }
 
@@ -180,7 +182,8 @@ pub(super) fn log_lost(peer: &Peer) {
 }
 
 pub(super) fn log_down(own: &LocalNode, peer: &Peer, reason: NodeDownReason) {
-    let (node, creation) = (&peer.id, peer.creation);
+    let node = &peer.id;
+    let creation = peer.creation;
     if reason == NodeDownReason::GracefulShutdown {
         let next = "it can join again after a restart";
         report!(info, own, EventKind::NodeLeft, %node, %creation, %reason, next, "node down");

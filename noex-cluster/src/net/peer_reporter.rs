@@ -93,10 +93,14 @@ impl PeerReporter {
 
     /// Fails the calls that are still queued for a peer. Calls to entities are sent again instead.
     fn fail_unsent_calls(&self, peer: &Peer) {
-        let (node, lost) = (&self.node, peer.creation);
+        let node = &self.node;
+        let lost = peer.creation;
         for call in self.view.router.abandon(lost).into_iter().rev() {
-            let to_entity = call.to_entity;
-            if !to_entity.is_some_and(|it| node.take_back_entity_call(lost, it)) {
+            let is_taken_back = match call.to_entity {
+                Some(entity_call) => node.take_back_entity_call(lost, entity_call),
+                None => false,
+            };
+            if !is_taken_back {
                 node.fail_call(call.address, CallError::NoConnection { sent: false });
             }
         }

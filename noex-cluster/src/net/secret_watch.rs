@@ -50,7 +50,8 @@ impl SecretWatch {
     pub(crate) async fn run(mut self) {
         loop {
             sleep(INTERVAL).await;
-            let (path, rules) = (self.path.clone(), self.rules.clone());
+            let path = self.path.clone();
+            let rules = self.rules.clone();
             // Reading a file can block, so do it on a blocking thread.
             let read = run_blocking_on(&Handle::current(), move || read(&path, &rules)).await;
             let Some(identity) = self.identity.upgrade() else {

@@ -356,7 +356,8 @@ impl Origin {
     fn wire_error(&self, error: WireError) -> StreamError {
         if self.warnings.is_due(self.node.clone()) {
             let Self { node, address, .. } = self;
-            let (ours, theirs) = (SupportedVersions::CURRENT.wires, self.versions);
+            let ours = SupportedVersions::CURRENT.wires;
+            let theirs = self.versions;
             report!(
                 warn, EventKind::IncompatibleNode, %node, %address, %error, ?ours, ?theirs,
                 "closing connection: the peer sent a frame that this node does not understand; \

@@ -15,7 +15,8 @@ const LIMITS: Limits = Limits {
 };
 
 fn router() -> (ClusterRouter, Creation, Target) {
-    let (own, peer) = (Creation::from_bits(1), Creation::from_bits(2));
+    let own = Creation::from_bits(1);
+    let peer = Creation::from_bits(2);
     let to = Target::Process(Pid::new(peer, 7));
     (ClusterRouter::new(own, LIMITS), peer, to)
 }

@@ -89,10 +89,10 @@ impl Keyring {
     /// used.
     pub(crate) fn new(cluster_name: &str, secret: Option<&Secret>, previous: &[Secret]) -> Self {
         Self {
-            current: secret.map_or_else(
-                || LinkKey::public(cluster_name),
-                |secret| LinkKey::new(cluster_name, secret),
-            ),
+            current: match secret {
+                Some(secret) => LinkKey::new(cluster_name, secret),
+                None => LinkKey::public(cluster_name),
+            },
             previous: previous
                 .iter()
                 .map(|secret| LinkKey::new(cluster_name, secret))
@@ -114,8 +114,11 @@ impl Keyring {
 
     /// The index of the secret from which the key with this index is derived. 0 is the current one.
     pub(crate) fn secret_index(&self, key_index: usize) -> usize {
-        let cleaned = key_index.checked_sub(1 + self.previous.len());
-        cleaned.map_or(key_index, |index| self.cleaned[index].0)
+        let Some(cleaned_index) = key_index.checked_sub(1 + self.previous.len()) else {
+            return key_index;
+        };
+        let (secret_index, _key) = &self.cleaned[cleaned_index];
+        *secret_index
     }
 
     /// Logs a warning for each concern.

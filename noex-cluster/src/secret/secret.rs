@@ -94,9 +94,12 @@ impl Secret {
     /// Returns the secret without the blanks and quotes around it. The quotes need not be a pair,
     /// because a pair may enclose a whole list.
     pub(crate) fn cleaned(&self) -> Self {
-        let mut cleaned = Self::new(self.0.trim_matches(|it| is_blank(it) || is_quote(it)));
+        let mut cleaned = Self::new(
+            self.0
+                .trim_matches(|symbol| is_blank(symbol) || is_quote(symbol)),
+        );
         // UTF-16 without a byte order mark is read as UTF-8 with zeros between the characters.
-        cleaned.0.retain(|it| it != '\0');
+        cleaned.0.retain(|symbol| symbol != '\0');
         cleaned
     }
 }
@@ -139,7 +142,8 @@ mod tests {
 
     #[test]
     fn generated_secrets_are_32_bytes_and_differ() {
-        let (one, other) = (Secret::generate(), Secret::generate());
+        let one = Secret::generate();
+        let other = Secret::generate();
         assert!(one.expose().len() == 64 && one.expose().bytes().all(|b| b.is_ascii_hexdigit()));
         assert_ne!(one.expose(), other.expose());
     }

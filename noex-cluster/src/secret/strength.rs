@@ -35,8 +35,10 @@ const SEQUENCES: [&str; 6] = [
 pub(crate) fn is_weak(secret: &Secret) -> bool {
     let bytes = secret.expose().as_bytes();
     let bytes = &bytes[..bytes.len().min(SIZE_MAX)];
-    let (text, character_bits) = (Zeroizing::new(bytes.to_ascii_lowercase()), bits_of(bytes));
-    let (mut position, mut bits) = (0, 0.0);
+    let text = Zeroizing::new(bytes.to_ascii_lowercase());
+    let character_bits = bits_of(bytes);
+    let mut position = 0;
+    let mut bits = 0.0;
     while position < text.len() {
         let (size, part_bits) = match pattern_size(&text, position) {
             size @ PATTERN_SIZE_MIN.. => (size, PATTERN_BITS),

@@ -54,15 +54,16 @@ struct Packet {
 
 impl Socket {
     pub(super) fn pair() -> (Self, Self) {
-        let ((one_tx, other_rx), (other_tx, one_rx)) =
-            (mpsc::channel(SOCKET_SIZE), mpsc::channel(SOCKET_SIZE));
+        let (one_tx, other_rx) = mpsc::channel(SOCKET_SIZE);
+        let (other_tx, one_rx) = mpsc::channel(SOCKET_SIZE);
         (Self(one_tx, one_rx), Self(other_tx, other_rx))
     }
 }
 
 impl Lane {
     pub(super) fn start(socket: Socket, context: LaneContext) -> Self {
-        let (queue, gate) = (Arc::clone(&context.queue), Arc::<Gate>::default());
+        let queue = Arc::clone(&context.queue);
+        let gate = Arc::<Gate>::default();
         let task = task::spawn(
             &context.node.clone(),
             context.run(socket, Arc::clone(&gate)),
@@ -98,8 +99,10 @@ impl LaneContext {
 
     /// Writes one batch at a time, as long as the socket has room. Never completes.
     async fn write(&self, tx: mpsc::Sender<Packet>) {
-        let (queue, room) = (&self.queue, Arc::new(Semaphore::new(SOCKET_SIZE)));
-        let (mut batch, mut flight) = (Batch::default(), self.network.random_delay());
+        let queue = &self.queue;
+        let room = Arc::new(Semaphore::new(SOCKET_SIZE));
+        let mut batch = Batch::default();
+        let mut flight = self.network.random_delay();
         loop {
             let work = queue.work();
             match work {
@@ -140,7 +143,8 @@ impl LaneContext {
         inflow: &mut Inflow,
         gate: &Gate,
     ) -> Result<(), StreamError> {
-        let (ends, limits) = (self.queue.ends, self.queue.limits);
+        let ends = self.queue.ends;
+        let limits = self.queue.limits;
         let direction = (self.peer.clone(), self.node.id().clone());
         let mut received = Received {
             frames: FrameReader::new(frame_size_max(limits.message_size_max), ends),

@@ -301,7 +301,7 @@ impl Shared {
         topology.poll_timeout().map(Instant::from_std)
     }
 
-    /// Takes the place of the cluster's thread of a node: asks for sessions, and leaves on command.
+    /// Replaces the cluster thread of a node: asks for sessions, and leaves on command.
     async fn drive(
         self: Arc<Self>,
         node: LocalNode,
@@ -328,9 +328,9 @@ impl Shared {
             never = dial => never,
         };
         if let Some(mut member) = self.remove(&node, Some(reason)) {
-            node.peers()
-                .iter()
-                .for_each(|peer| member.peers.left_behind(peer));
+            for peer in &node.peers() {
+                member.peers.left_behind(peer);
+            }
             member.close_lanes();
         }
         view.detach(&node);
@@ -343,7 +343,9 @@ impl Shared {
         if let Some(member) = self.state.lock().members.get(&node) {
             queues.extend(member.lanes.values().map(|lane| Arc::clone(&lane.queue)));
         }
-        queues.iter().for_each(|queue| queue.end());
+        for queue in &queues {
+            queue.end();
+        }
         let deadline = Instant::now() + GOODBYE_TIMEOUT;
         for queue in queues {
             // A peer that does not answer in time loses the signals that are still queued.

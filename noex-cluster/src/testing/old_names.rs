@@ -8,7 +8,7 @@ use crate::node_info_server::NodeInfoServer;
 use crate::proto::membership::{NodeStats, Status};
 use crate::view::View;
 
-/// Takes the place of the cluster's thread in tests.
+/// Replaces the cluster thread in tests.
 #[derive(Debug)]
 pub struct TestMembership {
     view: Arc<View>,

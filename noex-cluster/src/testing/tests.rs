@@ -148,10 +148,12 @@ fn events_alternate_and_the_nodes_settle_after_random_faults() {
     use NodeDownReason::{ConnectionClosed, GracefulShutdown};
     for seed in 0..20 {
         println!("seed {seed}");
-        let (mut world, mut rng) = (World::new(4, seed), StdRng::seed_from_u64(seed));
+        let mut world = World::new(4, seed);
+        let mut rng = StdRng::seed_from_u64(seed);
         world.topology.neighbour_count = rng.random_range(1..4);
         for _ in 0..200 {
-            let (one, other) = (rng.random_range(0..4_usize), rng.random_range(0..4_usize));
+            let one = rng.random_range(0..4_usize);
+            let other = rng.random_range(0..4_usize);
             let node = world.peers[one].creation;
             match rng.random_range(0..12) {
                 0..4 => world.cut(one, other),

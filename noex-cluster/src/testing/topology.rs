@@ -116,19 +116,23 @@ struct Fact {
 
 impl Fact {
     fn set(&mut self, value: Option<bool>, detection_time: Duration, now: Instant) {
-        if std::mem::replace(&mut self.value, value) != value {
-            let is_good = value == Some(true);
-            self.noticed_at = now
-                + if is_good {
-                    RECONNECT_DELAY
-                } else {
-                    detection_time
-                };
+        if self.value != value {
+            let delay = if value == Some(true) {
+                RECONNECT_DELAY
+            } else {
+                detection_time
+            };
+            self.value = value;
+            self.noticed_at = now + delay;
         }
     }
 
     fn noticed(self, now: Instant) -> Option<bool> {
-        self.value.filter(|_| self.noticed_at <= now)
+        if self.noticed_at <= now {
+            self.value
+        } else {
+            None
+        }
     }
 }
 
@@ -159,16 +163,22 @@ impl Topology {
                 self.sides.retain(|(here, _), _| *here != node);
             }
             Input::Freeze(node, time) => {
-                if let Some(node) = self.nodes.get_mut(&node).filter(|it| !it.has_ended()) {
+                if let Some(node) = self.nodes.get_mut(&node)
+                    && !node.has_ended()
+                {
                     node.condition = Condition::FrozenUntil(now + time);
                 }
             }
-            Input::Cut(from, to) => drop(self.cuts.entry((from, to)).or_insert(now)),
+            Input::Cut(from, to) => {
+                self.cuts.entry((from, to)).or_insert(now);
+            }
             Input::Heal => self.cuts.clear(),
             Input::Wanted(ends) => {
                 let at = now + DIAL_TIME_MIN.max(2 * self.random_delay());
-                let side = self.sides.get_mut(&ends);
-                if let Some(side) = side.filter(|side| side.is_up && side.session.is_none()) {
+                if let Some(side) = self.sides.get_mut(&ends)
+                    && side.is_up
+                    && side.session.is_none()
+                {
                     side.dial_at.get_or_insert(at);
                 }
                 // No fact changes, and each pair of nodes can want a session.
@@ -246,7 +256,8 @@ impl Topology {
         let mut left: Vec<&Node> = running.collect();
         let mut parts = BTreeMap::new();
         while let Some(first) = left.pop() {
-            let (number, mut found) = (parts.len(), vec![first]);
+            let number = parts.len();
+            let mut found = vec![first];
             while let Some(node) = found.pop() {
                 parts.insert(node.peer.creation, number);
                 found.extend(left.extract_if(.., |other| has_path(&self.cuts, node, other)));
@@ -296,7 +307,8 @@ impl Topology {
         } else {
             self.lose_session(ends);
         }
-        let (parts, at) = (self.parts(), now + self.random_delay());
+        let parts = self.parts();
+        let at = now + self.random_delay();
         for ((node, peer), side) in &mut self.sides {
             if *peer == there && side.session.is_none() && parts.get(node) == parts.get(&here) {
                 side.down_reason = reason;
@@ -316,7 +328,8 @@ impl Topology {
     }
 
     fn update_facts(&mut self, now: Instant) {
-        let (parts, detection_time) = (self.parts(), self.detection_time);
+        let parts = self.parts();
+        let detection_time = self.detection_time;
         for ((here, there), side) in &mut self.sides {
             let part = parts.get(here);
             let is_reachable = part.map(|_| part == parts.get(there));
@@ -358,8 +371,9 @@ impl Topology {
     fn open_if_due(&mut self, (here, there): Ends, now: Instant) {
         let side = &self.sides[&(here, there)];
         let is_due = side.is_neighbour || side.dial_at.is_some_and(|at| at <= now);
-        let is_ready =
-            |it: &Side| it.is_up && it.session.is_none() && it.has_path.noticed(now) == Some(true);
+        let is_ready = |side: &Side| {
+            side.is_up && side.session.is_none() && side.has_path.noticed(now) == Some(true)
+        };
         if is_due && is_ready(side) && self.sides.get(&(there, here)).is_some_and(is_ready) {
             self.last_session += 1;
             let session = SessionId(self.last_session);
@@ -387,7 +401,9 @@ impl Topology {
     fn forget_ended(&mut self) {
         let Self { nodes, sides, .. } = self;
         sides.retain(|(_, there), side| side.is_up || !nodes[there].has_ended());
-        nodes.retain(|it, node| !node.has_ended() || sides.keys().any(|(_, there)| there == it));
+        nodes.retain(|creation, node| {
+            !node.has_ended() || sides.keys().any(|(_, there)| there == creation)
+        });
     }
 
     fn up(&mut self, (here, there): Ends) {
@@ -395,8 +411,8 @@ impl Topology {
         let id = &self.nodes[&there].peer.id;
         let earlier = sides_of(&self.sides, here)
             .filter(|(_, side)| side.is_up)
-            .map(|(it, _)| &self.nodes[&it])
-            .find(|it| it.has_ended() && it.peer.id == *id);
+            .map(|(there, _)| &self.nodes[&there])
+            .find(|node| node.has_ended() && node.peer.id == *id);
         if let Some(earlier) = earlier {
             let reason = earlier
                 .end_reason()
@@ -426,9 +442,12 @@ impl Topology {
             .sides
             .get_mut(&ends)
             .expect("the caller has found the side");
-        (side.is_up, side.session, side.dial_at) = (is_up, session, None);
-        let peer = self.nodes[&ends.1].peer.clone();
-        self.outputs.push_back((ends.0, output(peer)));
+        side.is_up = is_up;
+        side.session = session;
+        side.dial_at = None;
+        let (here, there) = ends;
+        let peer = self.nodes[&there].peer.clone();
+        self.outputs.push_back((here, output(peer)));
     }
 }
 

@@ -17,7 +17,8 @@ async fn nodes_that_dial_each_other_keep_one_session() {
                     .seed(format!("127.0.0.1:{other}")),
             )
         };
-        let (mut a, mut b) = (node("a", 0), node("b", 1));
+        let mut a = node("a", 0);
+        let mut b = node("b", 1);
         a.sees(&[b.id()]).await;
         b.sees(&[a.id()]).await;
         assert_eq!(

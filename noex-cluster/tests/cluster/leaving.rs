@@ -39,7 +39,8 @@ async fn a_node_that_comes_back_is_another_life() {
     let id = b.id().clone();
     a.sees(&[&id]).await;
     drop(b);
-    assert_eq!(a.node_down().await.1, NodeDownReason::ConnectionClosed);
+    let (_, reason) = a.node_down().await;
+    assert_eq!(reason, NodeDownReason::ConnectionClosed);
     let _b = start(config("b", &[]).port(id.port()));
     assert_eq!(a.node_up().await.id, id);
 }
@@ -48,7 +49,8 @@ async fn a_node_that_comes_back_is_another_life() {
 async fn a_node_that_is_started_again_at_once_need_not_wait() {
     let mut a = start(config("a", &[]));
     let b = start(config("b", &[a.id()]));
-    let (id, former) = (b.id().clone(), b.node.creation());
+    let id = b.id().clone();
+    let former = b.node.creation();
     a.sees(&[&id]).await;
     let config = || {
         let config = config("b", &[a.id()]).port(id.port());
@@ -83,8 +85,10 @@ async fn a_disconnected_node_stays_away_until_it_is_wanted() {
     a.sees(&[b.id()]).await;
     b.sees(&[a.id()]).await;
     a.cluster.disconnect(b.id());
-    assert_eq!(a.node_down().await.1, NodeDownReason::GracefulShutdown);
-    assert_eq!(b.node_down().await.1, NodeDownReason::GracefulShutdown);
+    let (_, reason) = a.node_down().await;
+    assert_eq!(reason, NodeDownReason::GracefulShutdown);
+    let (_, reason) = b.node_down().await;
+    assert_eq!(reason, NodeDownReason::GracefulShutdown);
     a.cluster.reconnect(b.id());
     assert_eq!(&a.node_up().await.id, b.id());
     b.sees(&[a.id()]).await;
@@ -108,7 +112,8 @@ async fn a_node_stays_up_while_user_code_blocks_its_runtime_for_a_short_time() {
     a.sees(&[b.id()]).await;
     block(&runtime, DETECTION_TIME / 2).await;
     timeout(DEADLINE, b.cluster.stop()).await.unwrap();
-    assert_eq!(a.node_down().await.1, NodeDownReason::GracefulShutdown);
+    let (_, reason) = a.node_down().await;
+    assert_eq!(reason, NodeDownReason::GracefulShutdown);
     runtime.shutdown_background();
 }
 
@@ -119,7 +124,8 @@ async fn a_node_can_be_stopped_while_its_users_block_its_runtime() {
     a.sees(&[b.id()]).await;
     let (release, released) = std::sync::mpsc::channel::<()>();
     let blocked = noex_core::task::spawn_on(runtime.handle(), async move { released.recv() });
-    assert_eq!(a.node_down().await.1, NodeDownReason::HeartbeatTimeout);
+    let (_, reason) = a.node_down().await;
+    assert_eq!(reason, NodeDownReason::HeartbeatTimeout);
     timeout(DEADLINE, b.cluster.stop()).await.unwrap();
     assert_eq!(b.cluster.status(), Status::Stopped);
     drop(release);

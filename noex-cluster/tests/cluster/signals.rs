@@ -71,10 +71,8 @@ async fn what_was_sent_before_a_stop_arrives() {
         };
         assert_eq!(message.protocol(), number);
     }
-    assert_eq!(
-        a.node_down().await.1,
-        noex_core::NodeDownReason::GracefulShutdown
-    );
+    let (_, reason) = a.node_down().await;
+    assert_eq!(reason, noex_core::NodeDownReason::GracefulShutdown);
     let refused = b.node.send(&to, cast(sender.pid(), 0));
     assert_eq!(refused, Err(RouteError::NoConnection));
 }

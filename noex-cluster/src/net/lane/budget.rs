@@ -47,11 +47,10 @@ fn budget_from(read: impl Fn(&str) -> Option<String>) -> usize {
         limit("/sys/fs/cgroup/memory.max"),
         limit("/sys/fs/cgroup/memory/memory.limit_in_bytes"),
     ];
-    limits
-        .into_iter()
-        .flatten()
-        .min()
-        .map_or(512 << 20, |it| it / 8)
+    match limits.into_iter().flatten().min() {
+        Some(limit) => limit / 8,
+        None => 512 << 20,
+    }
 }
 
 #[cfg(test)]
@@ -69,7 +68,10 @@ mod tests {
     const CGROUP_V2: &str = "/sys/fs/cgroup/memory.max";
 
     fn budget(files: &[(&str, &str)]) -> usize {
-        budget_from(|path| Some(files.iter().find(|it| it.0 == path)?.1.to_owned()))
+        budget_from(|path| {
+            let (_, text) = files.iter().find(|(name, _)| *name == path)?;
+            Some((*text).to_owned())
+        })
     }
 
     #[test]

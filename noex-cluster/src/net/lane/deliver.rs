@@ -43,7 +43,8 @@ pub(crate) fn deliver(
             }
             Ok::<(), FlowError>(())
         });
-        if delivered.transpose()?.is_some() {
+        if let Some(result) = delivered {
+            result?;
             signals += 1;
             continue;
         }

@@ -36,7 +36,8 @@ const SINK: usize = 2;
 
 #[test]
 fn nodes_that_call_each_other_with_full_mailboxes_get_all_replies_without_a_time_out() {
-    let (mut were_full, mut were_congested) = (0, 0);
+    let mut were_full = 0;
+    let mut were_congested = 0;
     for seed in seeds() {
         let mut run = Run::new(seed, &[0, 1]);
         run.until_idle();
@@ -133,8 +134,8 @@ impl Run {
                 let left = (server.mailbox.len(), server.casts.len());
                 assert!(left == (0, 0) && server.waiting.is_none(), "{left:?}");
             }
-            let sent: usize = node.servers.iter().map(|it| it.casts_sent).sum();
-            let handled: usize = peer.servers.iter().map(|it| it.casts_handled).sum();
+            let sent: usize = node.servers.iter().map(|server| server.casts_sent).sum();
+            let handled: usize = peer.servers.iter().map(|server| server.casts_handled).sum();
             assert_eq!(sent, handled);
             let stats = node.end.queue.stats("a@b:1".parse().unwrap());
             let in_use = (stats.unhandled_sent_bytes, stats.unhandled_received_bytes);
@@ -177,10 +178,12 @@ impl Node {
             return;
         }
         self.calls_made += 1;
-        let (number, size) = (self.calls_made, pick(&MESSAGE_SIZES, rng));
+        let number = self.calls_made;
+        let size = pick(&MESSAGE_SIZES, rng);
         let address = ReplyAddress::new(self.end.queue.ends.local, CallRef::from_bits(number));
         let mut call = self.end.message(100 + number, number, size);
-        (call.remaining, call.replies) = (Some(Duration::MAX), [address].into());
+        call.remaining = Some(Duration::MAX);
+        call.replies = [address].into();
         call.flow.can_wait = true;
         self.unanswered.insert(number);
         let waiting = self.end.push(server as u64 + 1, call).unwrap();
@@ -213,7 +216,10 @@ impl Node {
     fn is_idle(&mut self) -> bool {
         self.calls_made == CALLS
             && self.end.written.is_empty()
-            && !self.servers.iter().any(|it| it.woken.0.load(Relaxed))
+            && !self
+                .servers
+                .iter()
+                .any(|server| server.woken.0.load(Relaxed))
             && !self.poll_writer()
     }
 
@@ -227,11 +233,11 @@ impl Node {
     fn has_waiting_call(&self) -> bool {
         let cx = Context::from_waker(Waker::noop());
         let last = self.waiting.last();
-        last.is_some_and(|it| it.poll_sent(&cx).is_pending())
+        last.is_some_and(|call| call.poll_sent(&cx).is_pending())
     }
 
     fn has_congested_server(&self) -> bool {
-        let is_blocked = |it: &Server| it.is_congested && !it.woken.0.load(Relaxed);
+        let is_blocked = |server: &Server| server.is_congested && !server.woken.0.load(Relaxed);
         self.servers.iter().any(is_blocked)
     }
 }
@@ -306,8 +312,8 @@ impl Server {
             self.casts_sent += 1;
             return Poll::Ready(());
         }
-        self.is_congested = self.mailbox.front().is_some_and(|it| {
-            it.own_call().is_some() && it.flow.account().unwrap().is_congested(waker)
+        self.is_congested = self.mailbox.front().is_some_and(|message| {
+            message.own_call().is_some() && message.flow.account().unwrap().is_congested(waker)
         });
         let Some(message) = self.mailbox.pop_front_if(|_| !self.is_congested) else {
             return Poll::Pending;

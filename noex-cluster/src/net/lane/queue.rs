@@ -171,7 +171,9 @@ impl LaneQueue {
             let window = &mut windows[size as usize];
             match window.admit(to, cost, push) {
                 Some(pushed) => pushed.map_err(route_error)?,
-                None if window.skip_withdrawn(to, |(_, it)| !it.waits_and(|_| true)) => {
+                None if window
+                    .skip_withdrawn(to, |(_, deferred)| !deferred.waits_and(|_| true)) =>
+                {
                     self.admit_waiting(guard);
                     return self.push(to, signal);
                 }
@@ -196,8 +198,10 @@ impl LaneQueue {
                 // This message confirms a handover. Drop the waiting casts to movable receivers,
                 // which could arrive after the receiver has moved; their senders then look it up
                 // again. Calls can stay: a call that arrives too late is refused and sent again.
-                state.retain_waiting(|it| {
-                    it.flow.order != Order::ToMovable || it.remaining.is_some() || !it.flow.can_wait
+                state.retain_waiting(|message| {
+                    message.flow.order != Order::ToMovable
+                        || message.remaining.is_some()
+                        || !message.flow.can_wait
                 });
             } else if message.flow.can_wait
                 && message.remaining.is_none()
@@ -228,11 +232,9 @@ impl LaneQueue {
 
     pub(crate) fn resize_windows(&self, size: usize) {
         let mut state = self.state.lock();
-        state
-            .windows
-            .iter_mut()
-            .flatten()
-            .for_each(|it| it.resize(size));
+        for window in state.windows.iter_mut().flatten() {
+            window.resize(size);
+        }
         self.admit_waiting(state);
     }
 
@@ -272,7 +274,8 @@ impl LaneQueue {
     /// already queued are still written.
     pub(crate) fn end(&self) {
         let mut state = self.state.lock();
-        (state.is_ending, state.windows) = (true, None);
+        state.is_ending = true;
+        state.windows = None;
         self.returns.wake.notify_one();
     }
 
@@ -302,7 +305,7 @@ impl LaneQueue {
         }
         next.admit_waiting(state);
         let is_used = next.state.lock().credit_in_use() > 0;
-        is_used.then_some(next)
+        if is_used { Some(next) } else { None }
     }
 
     /// Ends the lane, and drops the queued signals. Returns the calls among them, followed by the
@@ -339,7 +342,9 @@ impl LaneQueue {
         let mut shortage = state.shortage.take();
         for window in state.windows.iter().flatten() {
             let waiting = window.waiting_for_bytes();
-            let waiting = waiting.filter(|(_, it)| it.waits_and(|_| true)).count();
+            let waiting = waiting
+                .filter(|(_, deferred)| deferred.waits_and(|_| true))
+                .count();
             if waiting > 0 {
                 let why = || Shortage::of_window(window, state.scheduler.load().messages);
                 shortage.get_or_insert_with(why).waiting += waiting;
@@ -410,14 +415,12 @@ impl LaneQueue {
     /// Checks the size of the queue after a push, and wakes the writer.
     #[inline(always)]
     fn pushed(&self, mut state: MutexGuard<'_, State>) {
-        let (
-            load,
-            Limits {
-                message_size_max,
-                queue_size_max,
-                ..
-            },
-        ) = (state.scheduler.load(), self.limits);
+        let load = state.scheduler.load();
+        let Limits {
+            message_size_max,
+            queue_size_max,
+            ..
+        } = self.limits;
         // The windows normally limit the queued messages. This limit is only reached if the peer
         // returns credit for messages that it has not read.
         let messages_max = message_size_max
@@ -426,7 +429,8 @@ impl LaneQueue {
         if load.others > queue_size_max.saturating_mul(OTHERS_FACTOR)
             || load.messages - load.baggage > messages_max.saturating_add(queue_size_max)
         {
-            (state.is_ending, state.windows) = (true, None);
+            state.is_ending = true;
+            state.windows = None;
             // This signal is queued and may still be written, so its sender gets no error.
             return self.overflowed.notify_one();
         }
@@ -451,11 +455,13 @@ impl LaneQueue {
         if state.is_ending {
             return Err(RouteError::NoConnection);
         }
-        let (size, limit) = (message_size(signal), self.limits.message_size_max);
+        let size = message_size(signal);
+        let limit = self.limits.message_size_max;
         if size > limit {
             return Err(RouteError::TooLarge { size, limit });
         }
-        let (load, limit) = (state.scheduler.load(), self.limits.queue_size_max);
+        let load = state.scheduler.load();
+        let limit = self.limits.queue_size_max;
         let (queued, room) = match signal {
             Signal::Flood { .. } => (load.floods, limit),
             Signal::Reply { .. } if size > SMALL_REPLY_SIZE_MAX => {
@@ -492,7 +498,8 @@ impl State {
     /// Removes the waiting messages that were withdrawn, or for which `keep` returns `false`.
     fn retain_waiting(&mut self, keep: impl Fn(&Encoded) -> bool) {
         let windows = self.windows.iter_mut().flatten();
-        let left = windows.map(|it| it.retain_waiting(|(_, deferred)| deferred.waits_and(&keep)));
+        let left =
+            windows.map(|window| window.retain_waiting(|(_, deferred)| deferred.waits_and(&keep)));
         self.until_sweep = SWEEP_MIN.max(left.sum());
     }
 
@@ -553,8 +560,10 @@ fn stream_of(to: &Target, signal: &Signal) -> Stream {
     if let Some(pid) = sender.filter(|pid| pid.serial() > 0).or_else(current_pid) {
         return Stream::Process(pid.serial());
     }
-    let of_task = |id| Stream::Task(BuildHasherDefault::<TaskNumber>::new().hash_one(id));
-    tokio::task::try_id().map_or(Stream::Shared, of_task)
+    match tokio::task::try_id() {
+        Some(id) => Stream::Task(BuildHasherDefault::<TaskNumber>::new().hash_one(id)),
+        None => Stream::Shared,
+    }
 }
 
 /// Extracts the number from the id of a tokio task. The numbers depend on the other runtimes of the

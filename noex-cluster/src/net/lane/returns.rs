@@ -236,10 +236,8 @@ impl Account for ReceiverAccount {
             0 => CAPACITY_DEFAULT.get() as u64,
             capacity => capacity.into(),
         };
-        let (bytes, messages) = (
-            (before + added) % ONE_MESSAGE,
-            (before + added) / ONE_MESSAGE,
-        );
+        let bytes = (before + added) % ONE_MESSAGE;
+        let messages = (before + added) / ONE_MESSAGE;
         self.changed(before, bytes >= URGENT_BYTES || messages >= capacity / 2);
     }
 

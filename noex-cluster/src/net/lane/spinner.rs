@@ -66,7 +66,7 @@ impl Spinner {
 /// for a runtime with one thread.
 pub(super) fn has_idle_worker(runtime: &RuntimeMetrics) -> bool {
     let workers = runtime.num_workers();
-    workers > 1 && (0..workers).any(|it| runtime.worker_park_unpark_count(it) % 2 == 1)
+    workers > 1 && (0..workers).any(|worker| runtime.worker_park_unpark_count(worker) % 2 == 1)
 }
 
 #[cfg(test)]
@@ -106,7 +106,8 @@ mod tests {
 
     #[test]
     fn the_writer_rarely_spins_if_only_half_of_the_answers_come_in_time() {
-        let (mut spinner, mut count) = (Spinner::default(), 0);
+        let mut spinner = Spinner::default();
+        let mut count = 0;
         for _ in 0..100_000 {
             let misses = if count % 2 == 0 { NEVER } else { SOON };
             count += u32::from(spins(&mut spinner, true, misses));
@@ -137,7 +138,7 @@ mod tests {
             BOTH.wait();
             is_idle
         };
-        for task in [look(), look()].map(|it| noex_core::task::spawn_on(&runtime, it)) {
+        for task in [look(), look()].map(|task| noex_core::task::spawn_on(&runtime, task)) {
             assert!(!task.await.unwrap());
         }
     }

@@ -155,7 +155,8 @@ async fn write(
     queue: Arc<LaneQueue>,
     ends: SessionEnds,
 ) -> io::Result<()> {
-    let (mut batch, mut spinner) = (Batch::default(), Spinner::default());
+    let mut batch = Batch::default();
+    let mut spinner = Spinner::default();
     let runtime = Handle::current().metrics();
     loop {
         match queue.work() {

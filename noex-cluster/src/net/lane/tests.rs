@@ -40,7 +40,8 @@ pub(super) fn payload(size: usize) -> Bytes {
 
 /// Returns the queue of the node with the creation `own`, which is 1 or 2.
 pub(super) fn new_queue(own: u64, budget: &Arc<Budget>, limits: Limits) -> Arc<LaneQueue> {
-    let (local, remote) = (Creation::from_bits(own), Creation::from_bits(3 - own));
+    let local = Creation::from_bits(own);
+    let remote = Creation::from_bits(3 - own);
     let ends = SessionEnds { local, remote };
     Arc::new(LaneQueue::new(ends, limits, Arc::clone(budget)))
 }
@@ -148,8 +149,11 @@ impl End {
     }
 
     fn receive_all(&mut self, peer: &mut Self) -> Vec<Encoded> {
-        let writes = std::iter::from_fn(|| (!peer.is_quiet()).then(|| self.receive(peer)));
-        writes.flatten().collect()
+        let mut messages = Vec::new();
+        while !peer.is_quiet() {
+            messages.extend(self.receive(peer));
+        }
+        messages
     }
 }
 
@@ -168,7 +172,8 @@ fn numbers(messages: &[Encoded]) -> Vec<u64> {
 }
 
 fn reply(size: usize) -> Signal {
-    let (call, body) = (CallRef::from_bits(1), payload(size).into());
+    let call = CallRef::from_bits(1);
+    let body = payload(size).into();
     Signal::Reply { call, body }
 }
 
@@ -191,7 +196,8 @@ fn contract_c63_a_blocked_receiver_holds_half_of_the_credit_that_is_left() {
 
 /// Casts a message with 8 KiB of baggage, which is the same for the same `tenant`.
 fn cast_for(end: &End, tenant: usize) {
-    let (parent, padding) = (format!("00-{:032}-{:016}-01", 1, 2), "x".repeat(8_182));
+    let parent = format!("00-{:032}-{:016}-01", 1, 2);
+    let padding = "x".repeat(8_182);
     let rest = format!("0\n\nt={tenant:08}{padding}");
     let mut message = end.message(1, 0, 0);
     message.trace = TraceContext::from_parts(&parent, Some(&rest));
@@ -200,7 +206,9 @@ fn cast_for(end: &End, tenant: usize) {
 
 /// Returns the baggage of the messages that have some. All of them must have their `traceparent`.
 fn baggage(messages: &[Encoded]) -> Vec<&str> {
-    let traces = messages.iter().map(|it| it.trace.as_ref().unwrap());
+    let traces = messages
+        .iter()
+        .map(|message| message.trace.as_ref().unwrap());
     traces.filter_map(TraceContext::baggage_text).collect()
 }
 
@@ -214,9 +222,10 @@ fn a_stalled_lane_keeps_its_messages_and_limits_their_baggage() {
     assert_eq!(mailbox.len(), BAGGAGE_FITS + 10);
     cast_for(&a, 1);
     let later = b.receive_all(&mut a);
-    let (kept, later) = (baggage(&mailbox), baggage(&later));
+    let kept = baggage(&mailbox);
+    let later = baggage(&later);
     assert_eq!((kept.len(), later.len()), (BAGGAGE_FITS, 1));
-    assert!(kept.iter().all(|it| std::ptr::eq(*it, later[0])));
+    assert!(kept.iter().all(|text| std::ptr::eq(*text, later[0])));
 }
 
 #[test]
@@ -271,7 +280,7 @@ fn a_small_message_overtakes_large_ones_except_those_of_its_own_sender() {
     a.push(1, a.message(8, 8, 100_000)).unwrap();
     assert_eq!(numbers(&b.receive(&mut a)), [7]);
     let rest = numbers(&b.receive_all(&mut a));
-    let place = |number| rest.iter().position(|it| *it == number).unwrap();
+    let place = |number| rest.iter().position(|other| *other == number).unwrap();
     assert!(
         rest.len() == 7 && place(8) == 0 && place(1) < place(6),
         "{rest:?}"
@@ -317,10 +326,8 @@ fn contract_c63_too_many_replies_first_pause_calls_and_then_fail_only_themselves
 #[tokio::test]
 async fn the_lane_ends_if_far_too_many_signals_are_not_read() {
     let [a, _b] = pair();
-    let (call, error) = (
-        CallRef::from_bits(1),
-        CallError::Codec("x".repeat(8_192).into()),
-    );
+    let call = CallRef::from_bits(1);
+    let error = CallError::Codec("x".repeat(8_192).into());
     let failure = Signal::CallFailed { call, error };
     let queued = std::iter::from_fn(|| a.answer(&failure).ok()).count();
     assert!((6_000..6_144).contains(&queued), "{queued}");
@@ -367,9 +374,11 @@ fn a_large_message_that_was_withdrawn_does_not_hold_back_a_small_one() {
 
 /// Returns the targets of the control messages that `end` sends: the registry, and two tables.
 fn control_targets(end: &End) -> [Target; 3] {
-    let (node, name) = (end.queue.ends.remote, "noex.registry".into());
+    let node = end.queue.ends.remote;
+    let name = "noex.registry".into();
     let table = |protocol| {
-        let (slot, key) = (u16::MAX, EncodedKey::default());
+        let slot = u16::MAX;
+        let key = EncodedKey::default();
         let id = Arc::new(KeyedId {
             protocol,
             slot,
@@ -396,7 +405,10 @@ fn contract_c67_the_registry_and_the_entity_tables_each_have_credit_when_no_rece
         assert_eq!(mailboxes.len(), sent);
         let targets = control_targets(&a);
         for _ in 0..2 {
-            assert_eq!(order.map(|it| flood_control(&a, &targets[it])), [7, 7]);
+            assert_eq!(
+                order.map(|index| flood_control(&a, &targets[index])),
+                [7, 7]
+            );
             assert_eq!(flood_control(&a, &targets[2]), 0, "the tables share one");
             // The receiver checks that the messages are within its limit.
             assert_eq!(b.receive_all(&mut a).len(), 14);
@@ -444,7 +456,10 @@ fn a_peer_that_breaks_a_rule_causes_an_error() {
         }))
     };
     assert_eq!(begin(0, 17 * MIB), Err(FlowError::Chunk));
-    assert_eq!((1..10).find(|it| begin(*it, 16 * MIB).is_err()), Some(4));
+    assert_eq!(
+        (1..10).find(|stream| begin(*stream, 16 * MIB).is_err()),
+        Some(4)
+    );
     assert_eq!(begin(1, MIB), Err(FlowError::Chunk));
 }
 
@@ -477,7 +492,8 @@ fn a_second_session_shrinks_the_window_but_messages_in_flight_keep_their_credit(
 #[test]
 fn the_messages_of_a_closed_session_reduce_the_budget_until_they_are_dropped() {
     let budget = Arc::new(Budget::new(56 * MIB));
-    let ([mut a, mut b], _second) = (pair_on(&budget), pair_on(&budget));
+    let [mut a, mut b] = pair_on(&budget);
+    let _second = pair_on(&budget);
     a.push(1, a.message(1, 0, MIB - 128)).unwrap();
     let mailbox = b.receive_all(&mut a);
     assert_eq!(budget.share(), 28 * MIB);
@@ -492,7 +508,8 @@ fn a_detached_message_does_not_keep_the_read_buffer_alive() {
     let [a, mut b] = pair();
     let mut message = a.message(1, 0, 0);
     message.payload = Bytes::from_iter((0..=250).cycle().take(40_000)).into();
-    let (to, sent) = (Pid::new(a.queue.ends.remote, 1), Signal::Message(message));
+    let to = Pid::new(a.queue.ends.remote, 1);
+    let sent = Signal::Message(message);
     let frame = Frame::Signal {
         to: to.into(),
         signal: sent.clone(),
@@ -524,7 +541,8 @@ fn only_calls_that_were_not_written_completely_count_as_unsent() {
     let address = |number| ReplyAddress::new(Creation::from_bits(1), CallRef::from_bits(number));
     let send = |end: &End, number, size, remaining| {
         let mut message = end.message(number, number, size);
-        (message.remaining, message.replies) = (remaining, [address(number)].into());
+        message.remaining = remaining;
+        message.replies = [address(number)].into();
         end.push(1, message).unwrap();
     };
     let timeout = Some(Duration::MAX);
@@ -553,13 +571,14 @@ fn calls_to_an_entity_come_back_in_their_order_even_if_they_were_waiting_for_cre
     let waiting = [1, 2, 3].map(|number| {
         let mut call = a.message(1, number, 3 * MIB);
         let address = ReplyAddress::new(a.queue.ends.local, CallRef::from_bits(number));
-        (call.remaining, call.replies) = (Some(Duration::MAX), [address].into());
+        call.remaining = Some(Duration::MAX);
+        call.replies = [address].into();
         call.flow.can_wait = true;
         a.queue.push(&to, &Signal::Message(call)).unwrap()
     });
     assert_eq!(waiting.each_ref().map(Option::is_some), [false, true, true]);
     let unsent = a.queue.abandon().into_iter();
-    let calls: Vec<Encoded> = unsent.map(|it| it.to_entity.unwrap().message).collect();
+    let calls: Vec<Encoded> = unsent.map(|call| call.to_entity.unwrap().message).collect();
     assert_eq!(numbers(&calls), [1, 2, 3]);
 }
 
@@ -620,7 +639,7 @@ impl Node {
         if let Ok(waiting) = self.end.push(rng.random_range(0..4), message) {
             self.expected.insert(number);
             self.waiting
-                .extend(waiting.map(|it| (sender, (number, it))));
+                .extend(waiting.map(|deferred| (sender, (number, deferred))));
         }
     }
 
@@ -652,8 +671,10 @@ impl Node {
 
 fn run_schedule(seed: u64) {
     let mut rng = StdRng::seed_from_u64(seed);
-    let (mut a, mut b) = (&mut Node::new(1), &mut Node::new(2));
-    let (read_max, blocked) = (1 << rng.random_range(10..21), rng.random_range(0..4));
+    let mut a = &mut Node::new(1);
+    let mut b = &mut Node::new(2);
+    let read_max = 1 << rng.random_range(10..21);
+    let blocked = rng.random_range(0..4);
     for number in 0..1_500 {
         if rng.random() {
             std::mem::swap(&mut a, &mut b);
@@ -664,16 +685,16 @@ fn run_schedule(seed: u64) {
             400..420 => a.end.answer(&reply(rng.random_range(0..200_000))).unwrap(),
             420..700 => a.end.write(),
             700..900 => a.read(b, rng.random_range(0..read_max)),
-            _ => a
-                .mailboxes
-                .values_mut()
-                .skip(blocked)
-                .for_each(|it| drop(it.pop_front())),
+            _ => {
+                for mailbox in a.mailboxes.values_mut().skip(blocked) {
+                    mailbox.pop_front();
+                }
+            }
         }
     }
     while [&a, &b]
         .iter()
-        .any(|it| !it.end.is_quiet() || !it.mailboxes.is_empty())
+        .any(|side| !side.end.is_quiet() || !side.mailboxes.is_empty())
     {
         a.mailboxes.clear();
         a.end.write();

@@ -53,7 +53,8 @@ impl Control {
     pub(super) fn of(to: &Target) -> Option<Self> {
         match to {
             Target::Keyed { id, .. } if id.slot == u16::MAX => Some(Self::EntityTables),
-            _ => is_registry(to).then_some(Self::Registry),
+            _ if is_registry(to) => Some(Self::Registry),
+            _ => None,
         }
     }
 }

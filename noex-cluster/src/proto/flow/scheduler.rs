@@ -201,7 +201,8 @@ impl Scheduler {
         stream: Stream,
         now: fn() -> Instant,
     ) -> Result<(), EncodeError> {
-        let (order, mut new) = (order_of(signal), Segment::default());
+        let order = order_of(signal);
+        let mut new = Segment::default();
         let fits = |last: &&mut Segment| {
             let size = last.frames.len() + message_size(signal);
             size <= CHUNK_SIZE && last.payload.is_empty() && order != Order::Confirmation
@@ -222,7 +223,7 @@ impl Scheduler {
             }
             if segments
                 .back()
-                .is_some_and(|it| it.frames.len() > CHUNK_SIZE / 2)
+                .is_some_and(|last| last.frames.len() > CHUNK_SIZE / 2)
             {
                 // The previous segment is more than half full, so the sender will probably fill the
                 // new one too.
@@ -244,7 +245,10 @@ impl Scheduler {
             return None;
         }
         let last = self.streams.get_mut(&stream())?.back_mut()?;
-        last.sender.is_none().then_some(&mut last.sender)
+        match last.sender {
+            None => Some(&mut last.sender),
+            Some(_) => None,
+        }
     }
 
     /// Appends the frames for the next write to `out`.
@@ -296,7 +300,7 @@ impl Scheduler {
             return;
         }
         self.clock += size.div_ceil(self.turns.len() as u64 + 1);
-        if let Some(written) = segments.pop_front_if(|it| it.payload.is_empty()) {
+        if let Some(written) = segments.pop_front_if(|segment| segment.payload.is_empty()) {
             self.load.subtract(written.load);
         }
         if let Some(next) = segments.front() {
@@ -367,7 +371,7 @@ fn append(
     let size = segment.frames.len() - before + message_size(signal);
     let (copied, shared) = payload_of(signal);
     segment.frames.extend_from_slice(copied);
-    for part in shared.iter().filter(|it| !it.is_empty()) {
+    for part in shared.iter().filter(|part| !part.is_empty()) {
         if message_size(signal) > CHUNK_SIZE {
             segment.payload.push_back(part.clone());
         } else {

@@ -89,7 +89,11 @@ impl<W> Account<W> {
     /// Returns the demand of the first waiting message, if there is room for it in the mailbox.
     fn demand(&self) -> Option<Demand> {
         let (cost, _) = self.waiting.front()?;
-        (self.messages < self.capacity).then(|| Demand::new(self.bytes, *cost))
+        if self.messages < self.capacity {
+            Some(Demand::new(self.bytes, *cost))
+        } else {
+            None
+        }
     }
 
     fn is_unused(&self) -> bool {
@@ -121,13 +125,18 @@ impl<W> Window<W> {
         cost: usize,
         send: impl FnOnce() -> Result<(), E>,
     ) -> Option<Result<(), E>> {
-        let (left, control) = (self.left(), Control::of(to));
+        let left = self.left();
+        let control = Control::of(to);
         let account = self.accounts.get_mut(to);
-        let is_full = |it: &Account<W>| it.messages >= it.capacity || !it.waiting.is_empty();
-        let held = account.as_deref().map_or(0, |it| it.bytes);
+        let is_full = |account: &Account<W>| {
+            account.messages >= account.capacity || !account.waiting.is_empty()
+        };
+        let held = account.as_deref().map_or(0, |account| account.bytes);
         let has_credit = match control {
             None => Some(Demand::new(held, cost).free_needed(self.size)) <= left,
-            Some(it) => Some(held) <= left || self.used_by_control[it as usize] + cost <= RESERVE,
+            Some(control) => {
+                Some(held) <= left || self.used_by_control[control as usize] + cost <= RESERVE
+            }
         };
         if !has_credit || account.as_deref().is_some_and(is_full) {
             return None;
@@ -156,12 +165,18 @@ impl<W> Window<W> {
         to: &Target,
         is_withdrawn: impl Fn(&W) -> bool,
     ) -> bool {
-        let first = self.accounts.get(to).and_then(|it| it.waiting.front());
-        if !first.is_some_and(|(_, it)| is_withdrawn(it)) {
+        let first = self
+            .accounts
+            .get(to)
+            .and_then(|account| account.waiting.front());
+        if !first.is_some_and(|(_, message)| is_withdrawn(message)) {
             return false;
         }
         self.change(to, |Account { waiting, .. }| {
-            let count = waiting.iter().take_while(|it| is_withdrawn(&it.1)).count();
+            let count = waiting
+                .iter()
+                .take_while(|(_, message)| is_withdrawn(message))
+                .count();
             waiting.drain(..count);
         });
         true
@@ -173,11 +188,16 @@ impl<W> Window<W> {
         self.change(&credit.to, |account| {
             let bytes = account.bytes.checked_sub(credit.bytes)?;
             let messages = account.messages.checked_sub(credit.messages)?;
-            (account.bytes, account.messages) = (bytes, messages);
+            account.bytes = bytes;
+            account.messages = messages;
             if credit.capacity > 0 {
                 account.capacity = credit.capacity;
             }
-            ((bytes == 0) == (messages == 0)).then_some(())
+            if (bytes == 0) == (messages == 0) {
+                Some(())
+            } else {
+                None
+            }
         })
         .ok_or(FlowError::UnusedCredit)?;
         self.used -= credit.bytes;
@@ -199,7 +219,10 @@ impl<W> Window<W> {
             let to = to.clone();
             let cost = self.change(&to, |account| {
                 let (cost, message) = account.waiting.pop_front()?;
-                send(&to, message).then(|| account.add(cost))?;
+                if !send(&to, message) {
+                    return None;
+                }
+                account.add(cost);
                 Some(cost)
             });
             self.charge(Control::of(&to), cost.unwrap_or(0));
@@ -211,10 +234,10 @@ impl<W> Window<W> {
         let accounts = self
             .accounts
             .iter()
-            .filter(|(_, it)| !it.waiting.is_empty());
+            .filter(|(_, account)| !account.waiting.is_empty());
         let targets: Vec<Target> = accounts.map(|(to, _)| to.clone()).collect();
         let retain = |account: &mut Account<W>| {
-            account.waiting.retain(|(_, it)| keep(it));
+            account.waiting.retain(|(_, message)| keep(message));
             account.waiting.len()
         };
         targets.iter().map(|to| self.change(to, retain)).sum()
@@ -222,25 +245,30 @@ impl<W> Window<W> {
 
     /// Returns all waiting messages, with their receivers and costs.
     pub(crate) fn into_waiting(self) -> impl Iterator<Item = (Target, VecDeque<(usize, W)>)> {
-        self.accounts.into_iter().map(|(to, it)| (to, it.waiting))
+        self.accounts
+            .into_iter()
+            .map(|(to, account)| (to, account.waiting))
     }
 
     /// Whether there is room for another message in the mailbox of `to`. A message that gets no
     /// credit then lacks bytes.
     pub(crate) fn has_room_in_mailbox(&self, to: &Target) -> bool {
         let account = self.accounts.get(to);
-        account.is_none_or(|it| it.messages < it.capacity)
+        account.is_none_or(|account| account.messages < account.capacity)
     }
 
     /// Returns the messages that wait for bytes, and not for room in a mailbox.
     pub(crate) fn waiting_for_bytes(&self) -> impl Iterator<Item = &W> {
         let accounts = self.next.iter().filter_map(|(_, to)| self.accounts.get(to));
-        accounts.flat_map(|it| it.waiting.iter().map(|(_, message)| message))
+        accounts.flat_map(|account| account.waiting.iter().map(|(_, message)| message))
     }
 
     /// Returns the receiver that holds the most credit.
     pub(crate) fn largest_holder(&self) -> Option<&Target> {
-        let largest = self.accounts.iter().max_by_key(|(_, it)| it.bytes);
+        let largest = self
+            .accounts
+            .iter()
+            .max_by_key(|(_, account)| account.bytes);
         largest.map(|(to, _)| to)
     }
 

@@ -61,7 +61,8 @@ impl Failures {
     /// came from the same node, which tried its other secrets first.
     pub(crate) fn succeeded(&mut self, network: Network) {
         if let Some(failed) = self.networks.get_mut(&network) {
-            (failed.count, failed.has_recovered) = (0, true);
+            failed.count = 0;
+            failed.has_recovered = true;
         }
     }
 

@@ -35,8 +35,12 @@ impl PendingHandshakes {
             .or_default()
             .insert(handshake);
         self.count += 1;
-        let displaced = (self.count > PENDING_HANDSHAKES_MAX).then(|| self.displace());
-        (handshake, displaced.flatten())
+        let displaced = if self.count > PENDING_HANDSHAKES_MAX {
+            self.displace()
+        } else {
+            None
+        };
+        (handshake, displaced)
     }
 
     /// Removes a handshake that succeeded or ended. Does nothing if it was displaced before.
@@ -75,7 +79,8 @@ mod tests {
 
     #[test]
     fn a_network_that_floods_the_node_displaces_its_own_connections() {
-        let (flood, quiet) = (network(1), network(2));
+        let flood = network(1);
+        let quiet = network(2);
         let mut pending = PendingHandshakes::default();
         let (first, none) = pending.admit(quiet);
         assert_eq!(none, None);
@@ -110,9 +115,9 @@ mod tests {
         for low in 0..=u16::try_from(PENDING_HANDSHAKES_MAX).unwrap() {
             let [high, low] = low.to_be_bytes();
             let network = IpAddr::from([10, 1, high, low]).into();
-            let displaced = pending.admit(network).1;
+            let (_, displaced) = pending.admit(network);
             let is_full = usize::from(u16::from_be_bytes([high, low])) == PENDING_HANDSHAKES_MAX;
-            assert_eq!(displaced, is_full.then_some(HandshakeId(1)));
+            assert_eq!(displaced, if is_full { Some(HandshakeId(1)) } else { None });
         }
     }
 

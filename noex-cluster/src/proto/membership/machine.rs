@@ -54,8 +54,13 @@ impl Machine {
         now: Instant,
     ) -> Self {
         let cx = Context::new(rules, entropy, now);
+        let join_at = if seeds.is_empty() {
+            None
+        } else {
+            Some(now + rules.join_timeout)
+        };
         let mut machine = Self {
-            join_at: (!seeds.is_empty()).then_some(now + rules.join_timeout),
+            join_at,
             stop_at: None,
             tables: Tables::new(own, &cx),
             admission: AdmissionControl::default(),
@@ -307,7 +312,8 @@ impl Machine {
     fn message(&mut self, session: SessionId, message: Message) {
         self.tables.sessions.heard(session, self.cx.now);
         let Self { tables, cx, .. } = self;
-        let (members, open) = (&tables.members, tables.sessions.get(session));
+        let members = &tables.members;
+        let open = tables.sessions.get(session);
         let Some(sender) = open.and_then(|open| members.get(open.slot)) else {
             return;
         };
@@ -633,13 +639,18 @@ impl Machine {
         // Check the key again: another session with the same creation but a different key may have
         // opened since this one was admitted.
         let is_proved = self.tables.members.prove(slot, &record.identity);
-        is_proved.then_some((slot, was_up))
+        if is_proved {
+            Some((slot, was_up))
+        } else {
+            None
+        }
     }
 
     // Closing sessions.
 
     fn stream_closed(&mut self, session: SessionId, stream: Stream) {
-        let (sessions, members) = (&self.tables.sessions, &self.tables.members);
+        let sessions = &self.tables.sessions;
+        let members = &self.tables.members;
         if sessions.get(session).is_some() {
             self.handle_ending(sessions.stream_closed(session, stream, members));
         } else {
@@ -648,7 +659,8 @@ impl Machine {
     }
 
     fn close_idle(&mut self, session: SessionId) {
-        let (sessions, members) = (&mut self.tables.sessions, &self.tables.members);
+        let sessions = &mut self.tables.sessions;
+        let members = &self.tables.members;
         sessions.begin_idle_close(session, members, &mut self.cx);
     }
 
@@ -658,7 +670,8 @@ impl Machine {
         let Some(open) = self.tables.sessions.get(session) else {
             return;
         };
-        let (slot, is_lane_ended) = (open.slot, open.is_lane_ended);
+        let slot = open.slot;
+        let is_lane_ended = open.is_lane_ended;
         self.begin_leave(slot, self.tables.members.is_up(slot));
         if is_lane_ended {
             self.finish_leave(slot);
@@ -774,7 +787,8 @@ impl Machine {
         let Self { tables, cx, .. } = self;
         self.detector.flush(cx);
         self.gossiper.flush(tables, cx);
-        let (members, sessions) = (&tables.members, &tables.sessions);
+        let members = &tables.members;
+        let sessions = &tables.sessions;
         tables.neighbours.report(members, sessions, cx);
     }
 

@@ -118,7 +118,8 @@ fn open(
     now: Instant,
 ) -> Result<(), Refusal> {
     ask(machine, session, peer.clone(), key, now)?;
-    let (incarnation, via) = (0, Via::Accept);
+    let incarnation = 0;
+    let via = Via::Accept;
     machine.handle_input(
         Input::SessionOpened {
             session,
@@ -136,7 +137,7 @@ fn open(
 fn a_member_that_refuses_sessions_permanently_is_down() {
     let (mut machine, now) = machine(2);
     machine.handle_input(CLOSED, now);
-    let dial = dials(&mut machine)[0].0;
+    let (dial, _) = dials(&mut machine)[0];
     let how = DialFailure::Declined(Refusal::WrongKey);
     machine.handle_input(Input::DialFailed { dial, how }, now);
     assert!(is_told_down(&mut machine));
@@ -164,7 +165,9 @@ fn a_member_that_answers_dials_but_opens_no_session_is_down_in_time() {
         machine.handle_timeout(now);
         while let Some(output) = machine.poll_output() {
             if let Output::Dial { dial, .. } = output {
-                let (peer, key, how) = (peer(1), KEY, DialFailure::Lost);
+                let peer = peer(1);
+                let key = KEY;
+                let how = DialFailure::Lost;
                 machine.handle_input(Input::Identified { dial, peer, key }, now);
                 machine.handle_input(Input::DialFailed { dial, how }, now);
             }
@@ -199,7 +202,8 @@ fn a_vote_of_any_age_is_forwarded_after_its_suspect_was_confirmed_to_be_alive() 
     open(&mut machine, second, peer(4), KEY, now).unwrap();
     machine.handle_input(gossip(Update::Vote(vote)), now);
     machine.handle_timeout(now + RULES.heartbeat_interval / 2);
-    let is_vote = |update: &Update| matches!(update, Update::Vote(it) if it.voter == vote.voter);
+    let is_vote =
+        |update: &Update| matches!(update, Update::Vote(sent) if sent.voter == vote.voter);
     let has_vote = |output: &Output| match output {
         Output::Send {
             session,
@@ -220,7 +224,8 @@ fn a_ping_is_answered() {
 #[test]
 fn an_indirect_ping_is_acknowledged_when_the_member_answers_a_ping() {
     let (mut machine, mut now) = machine(3);
-    let (session, about) = (SessionId(1), peer(2).creation);
+    let session = SessionId(1);
+    let about = peer(2).creation;
     open(&mut machine, session, peer(2), KEY, now).unwrap();
     now = advance(&mut machine, now, 2 * RULES.heartbeat_interval);
     let ack = reply(Message::IndirectAck { about });
@@ -238,7 +243,9 @@ fn an_indirect_ping_is_acknowledged_when_the_member_answers_a_probe() {
     let (mut machine, now) = machine(3);
     let about = peer(2).creation;
     machine.handle_input(received(Message::IndirectPing { about }), now);
-    let (dial, peer, key) = (dials(&mut machine)[0].0, peer(2), KEY);
+    let (dial, _) = dials(&mut machine)[0];
+    let peer = peer(2);
+    let key = KEY;
     machine.handle_input(Input::Identified { dial, peer, key }, now);
     assert!(outputs(&mut machine).contains(&reply(Message::IndirectAck { about })));
 }
@@ -247,10 +254,11 @@ fn an_indirect_ping_is_acknowledged_when_the_member_answers_a_probe() {
 fn a_member_that_declines_a_dial_because_it_stops_has_left() {
     let (mut machine, now) = machine(2);
     machine.handle_input(CLOSED, now);
-    let dial = dials(&mut machine)[0].0;
+    let (dial, _) = dials(&mut machine)[0];
     let how = DialFailure::Declined(Refusal::Stopping);
     machine.handle_input(Input::DialFailed { dial, how }, now);
-    let (peer, reason) = (peer(1), NodeDownReason::GracefulShutdown);
+    let peer = peer(1);
+    let reason = NodeDownReason::GracefulShutdown;
     assert!(outputs(&mut machine).contains(&Output::PeerDown { peer, reason }));
 }
 
@@ -260,7 +268,8 @@ fn a_pause_and_a_wrong_key_are_reported() {
     machine.handle_timeout(now + 2 * RULES.heartbeat_interval);
     assert!(outputs(&mut machine).contains(&Output::Notice(Notice::Paused)));
 
-    let (session, key) = (SessionId(1), [9; 32]);
+    let session = SessionId(1);
+    let key = [9; 32];
     let asked = Input::Asked {
         session,
         peer: peer(1),
@@ -274,7 +283,8 @@ fn a_pause_and_a_wrong_key_are_reported() {
 #[test]
 fn a_key_from_gossip_does_not_keep_out_a_node_that_proves_another_one() {
     let (mut machine, now) = machine(3);
-    let (proved, [first, second]) = ([9; 32], [1, 2].map(SessionId));
+    let proved = [9; 32];
+    let [first, second] = [1, 2].map(SessionId);
     assert_eq!(open(&mut machine, first, peer(2), proved, now), Ok(()));
     let is_closed = |output: &Output| matches!(output, Output::CloseSession { .. });
     assert!(!outputs(&mut machine).iter().any(is_closed));
@@ -306,7 +316,8 @@ fn a_program_that_sends_to_all_members_at_once_has_a_limited_number_of_dials() {
         let peer = peer(index).creation;
         machine.handle_input(Input::Wanted { peer }, start);
     }
-    let (mut dialled, mut now) = (BTreeSet::new(), start);
+    let mut dialled = BTreeSet::new();
+    let mut now = start;
     while dialled.len() < 358 {
         assert!(machine.dial_count() <= WANTED_DIALS_MAX + 2 * OBSERVERS);
         while let Some(output) = machine.poll_output() {
@@ -334,7 +345,8 @@ fn a_postponed_seed_is_not_dialled_while_a_session_with_another_one_opens() {
     let answered = dials(&mut machine).into_iter().map(|(dial, _)| dial);
     let answered: Vec<DialId> = answered.collect();
     for (index, dial) in (1..).zip(answered.iter().copied()) {
-        let (peer, key) = (peer(index), KEY);
+        let peer = peer(index);
+        let key = KEY;
         machine.handle_input(Input::Identified { dial, peer, key }, now);
     }
     // The first seed is slow to open the session.
@@ -343,7 +355,8 @@ fn a_postponed_seed_is_not_dialled_while_a_session_with_another_one_opens() {
         machine.handle_timeout(now);
         assert_eq!(dials(&mut machine), []);
     }
-    let (dial, how) = (answered[0], DialFailure::Lost);
+    let dial = answered[0];
+    let how = DialFailure::Lost;
     machine.handle_input(Input::DialFailed { dial, how }, now);
     machine.handle_timeout(now + Duration::from_millis(200));
     let is_dialled = |(_, to): &(DialId, Endpoint)| *to == Endpoint::Address(postponed);
@@ -371,7 +384,8 @@ fn a_seed_is_dialled_again_after_a_disconnect_has_cancelled_its_dial() {
     let dial_to_seed = |machine: &mut Machine, now| {
         machine.handle_timeout(now);
         let mut dials = dials(machine).into_iter();
-        dials.find_map(|(dial, to)| (to == Endpoint::Address(seed)).then_some(dial))
+        let (dial, _) = dials.find(|(_, to)| *to == Endpoint::Address(seed))?;
+        Some(dial)
     };
     let dial = dial_to_seed(&mut machine, now).unwrap();
     machine.handle_input(
@@ -395,7 +409,8 @@ fn a_life_that_a_new_session_replaces_leaves_no_trace_in_the_view() {
         let (mut machine, mut now) = machine(2);
         machine.handle_input(input, now);
         now += 2 * RULES.heartbeat_interval;
-        let (session, peer) = (SessionId(1), next_life(1, 9).identity.peer.clone());
+        let session = SessionId(1);
+        let peer = next_life(1, 9).identity.peer.clone();
         ask(&mut machine, session, peer.clone(), KEY, now).unwrap();
         let opened = Input::SessionOpened {
             session,
@@ -439,7 +454,8 @@ fn a_new_session_starts_with_the_open_votes() {
         cause: Cause::Silent,
     });
     machine.handle_input(gossip(vote.clone()), now);
-    let (session, message) = (SessionId(1), Message::Updates(Arc::new(vec![vote])));
+    let session = SessionId(1);
+    let message = Message::Updates(Arc::new(vec![vote]));
     open(&mut machine, session, peer(3), KEY, now).unwrap();
     assert!(outputs(&mut machine).contains(&Output::Send { session, message }));
 }

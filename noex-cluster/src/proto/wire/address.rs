@@ -85,7 +85,8 @@ pub(super) fn put_target(
             put_varint(out, pid.serial());
         }
         Target::Named { node, name } => {
-            let (size, limit) = (name.len(), NAME_SIZE_MAX);
+            let size = name.len();
+            let limit = NAME_SIZE_MAX;
             if size > limit {
                 return Err(EncodeError::NameTooLong { size, limit });
             }
@@ -95,7 +96,8 @@ pub(super) fn put_target(
         }
         Target::Node(node) => put_creation_with(out, NODE, *node, ends),
         Target::Keyed { node, id } => {
-            let (size, limit) = (id.key.0.len(), EncodedKey::SIZE_MAX);
+            let size = id.key.0.len();
+            let limit = EncodedKey::SIZE_MAX;
             if size > limit {
                 return Err(EncodeError::NameTooLong { size, limit });
             }

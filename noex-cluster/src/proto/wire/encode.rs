@@ -84,8 +84,8 @@ pub(crate) fn encode_head(
 
 #[inline(never)]
 fn put_trace(trace: &TraceContext, out: &mut BytesMut) -> Result<(), EncodeError> {
-    let rest = trace.rest().map(|it| format!("{TRACE_REST}{it}"));
-    let parent = trace.parent().map(|it| it.to_string());
+    let rest = trace.rest().map(|rest| format!("{TRACE_REST}{rest}"));
+    let parent = trace.parent().map(|parent| parent.to_string());
     rest.into_iter().chain(parent).try_for_each(|text| {
         put_frame(TRACE, out, |out| {
             out.put_slice(text.as_bytes());
@@ -166,7 +166,8 @@ fn put_message(
     ends: SessionEnds,
     out: &mut BytesMut,
 ) -> Result<(), EncodeError> {
-    let (count, limit) = (message.replies.len(), REPLIES_MAX);
+    let count = message.replies.len();
+    let limit = REPLIES_MAX;
     if count > limit {
         return Err(EncodeError::TooManyReplies { count, limit });
     }

@@ -84,14 +84,18 @@ impl FrameReader {
     pub(crate) fn next(&mut self, plain: &mut BytesMut) -> Result<Option<Frame>, WireError> {
         while let Some(size) = self.next_size(plain)? {
             let kind = plain[LENGTH_SIZE];
-            let (start, end) = (LENGTH_SIZE + 1, LENGTH_SIZE + size);
+            let start = LENGTH_SIZE + 1;
+            let end = LENGTH_SIZE + size;
             if kind == TRACE {
                 self.read_trace(&plain[start..end]);
                 plain.advance(end);
                 continue;
             }
-            let shared =
-                (size > COPIED_SIZE_MAX).then(|| plain.split_to(end).freeze().slice(start..));
+            let shared = if size > COPIED_SIZE_MAX {
+                Some(plain.split_to(end).freeze().slice(start..))
+            } else {
+                None
+            };
             let (body, end) = match &shared {
                 Some(shared) => (Body::shared(shared), 0),
                 None => (Body::new(&plain[start..end]), end),
@@ -146,7 +150,8 @@ impl FrameReader {
         match size {
             0 => Err(WireError::Empty),
             _ if size > limit => Err(WireError::TooLarge { size, limit }),
-            _ => Ok((plain.len() - LENGTH_SIZE >= size).then_some(size)),
+            _ if plain.len() - LENGTH_SIZE < size => Ok(None),
+            _ => Ok(Some(size)),
         }
     }
 

@@ -65,7 +65,9 @@ mod tests {
 
     #[test]
     fn a_frame_has_room_for_the_largest_message_and_everything_around_it() {
-        let (name, varint, creation) = (NAME_SIZE_MAX + 2, 10, 9);
+        let name = NAME_SIZE_MAX + 2;
+        let varint = 10;
+        let creation = 9;
         let replies = REPLIES_MAX * (creation + varint);
         let message = 1 + creation + name + 1 + 8 + 2 * varint + 2 + replies;
         let reason = 1 + creation + name + 2 * varint + 1 + MSGPACK_SIZE_MAX;

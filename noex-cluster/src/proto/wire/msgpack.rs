@@ -80,7 +80,7 @@ fn decode_whole<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     let mut decoder = Deserializer::new(&mut rest);
     decoder.set_max_depth(MSGPACK_DEPTH_MAX);
     let value = T::deserialize(&mut decoder).ok()?;
-    rest.is_empty().then_some(value)
+    if rest.is_empty() { Some(value) } else { None }
 }
 
 /// Truncates the texts of an error if they are too long.
@@ -112,8 +112,7 @@ fn bound_text(text: &Arc<str>) -> Arc<str> {
     if text.len() <= TEXT_SIZE_MAX {
         return Arc::clone(text);
     }
-    text.get(..text.floor_char_boundary(TEXT_SIZE_MAX))
-        .map_or_else(|| Arc::from(""), Arc::from)
+    Arc::from(&text[..text.floor_char_boundary(TEXT_SIZE_MAX)])
 }
 
 #[cfg(test)]

@@ -73,7 +73,9 @@ fn a_trace_is_an_optional_frame_that_belongs_to_the_next_call_only() {
 
     let mut reader = FrameReader::new(LIMIT, AT_READER);
     let parts = parts.into_iter().chain([write(&untraced)]);
-    let read: Vec<_> = parts.map(|mut it| reader.next(&mut it).unwrap()).collect();
+    let read: Vec<_> = parts
+        .map(|mut part| reader.next(&mut part).unwrap())
+        .collect();
     assert_eq!(read, [None, Some(traced), Some(untraced)]);
 }
 
@@ -338,10 +340,12 @@ fn invalid_frames_of_the_flow_control_are_refused() {
 /// Checks that the fast path either agrees with `next` or consumes nothing. Returns `true` if the
 /// fast path has accepted the frame.
 fn is_fast(reader: &mut FrameReader, bytes: &[u8]) -> bool {
-    let (mut fast_rest, mut rest) = (BytesMut::from(bytes), BytesMut::from(bytes));
+    let mut fast_rest = BytesMut::from(bytes);
+    let mut rest = BytesMut::from(bytes);
     let fast = reader.next_small_message(&mut fast_rest, |to, mut message, payload| {
         message.payload = Payload::copy_from_slice(payload);
-        let (to, signal) = (to.into(), Signal::Message(message));
+        let to = to.into();
+        let signal = Signal::Message(message);
         Frame::Signal { to, signal }
     });
     let frame = reader.next(&mut rest);
@@ -612,7 +616,7 @@ proptest! {
 
     #[test]
     fn the_fast_path_accepts_exactly_the_messages_to_pids_of_the_reader(
-        frame in prop_oneof![frame(), message().prop_map(|it| to_reader(Signal::Message(it)))],
+        frame in prop_oneof![frame(), message().prop_map(|sent| to_reader(Signal::Message(sent)))],
     ) {
         let is_expected = matches!(
             &frame,

@@ -175,7 +175,11 @@ impl FailureDetector {
     pub(crate) fn suspect_of(vote: &Vote, members: &MemberTable) -> Option<Slot> {
         let (slot, suspect) = members.up(vote.suspect.creation)?;
         members.up(vote.voter)?;
-        (vote.suspect.incarnation >= suspect.incarnation).then_some(slot)
+        if vote.suspect.incarnation >= suspect.incarnation {
+            Some(slot)
+        } else {
+            None
+        }
     }
 
     /// Handles a [valid](Self::suspect_of) vote of another node. If this node still hears from the
@@ -190,7 +194,8 @@ impl FailureDetector {
         cx: &mut Context,
     ) -> Option<Request> {
         vote.age = vote.age.min(cx.rules.detection_time());
-        let (suspect, is_silent) = (vote.suspect.creation, vote.cause == Cause::Silent);
+        let suspect = vote.suspect.creation;
+        let is_silent = vote.cause == Cause::Silent;
         if is_silent && tables.sessions.is_heard_lately(slot, cx) {
             if self.confirm_alive(slot, suspect, tables, cx) {
                 cx.gossip(Update::Heard(vote.suspect), None);
@@ -315,12 +320,17 @@ impl FailureDetector {
 
     /// The slot of the suspect, if it has to be marked as down now.
     pub(crate) fn verdict(&self, suspect: Creation, tables: &Tables, cx: &Context) -> Option<Slot> {
-        let (all, partition_check) = (&self.suspicions, &self.partition_check);
+        let all = &self.suspicions;
+        let partition_check = &self.partition_check;
         let suspicion = all.get(suspect)?;
         if suspicion.is_decided() || self.heartbeats.is_verdict_held(cx) {
             return None;
         }
-        is_down(suspicion, all, partition_check, tables, cx).then_some(suspicion.slot)
+        if is_down(suspicion, all, partition_check, tables, cx) {
+            Some(suspicion.slot)
+        } else {
+            None
+        }
     }
 
     /// Whether the suspect refuses connections, according to a vote that already counts (is
@@ -531,7 +541,7 @@ impl FailureDetector {
         self.suspicions
             .open(Suspicion::new(life, slot, watchers, now));
         let soon = now + REVIEW_INTERVAL;
-        self.review_at = Some(self.review_at.map_or(soon, |at| at.min(soon)));
+        self.review_at = Some(self.review_at.unwrap_or(soon).min(soon));
     }
 
     /// Drops the votes against a suspect that was heard from. Returns whether this node has already
@@ -558,7 +568,9 @@ impl FailureDetector {
         let is_confirmed = |creation| {
             self.suspicions.is_shared(creation) || self.partition_check.is_absent(creation, tables)
         };
-        members.filter(|it| !is_confirmed(it.creation())).count()
+        members
+            .filter(|member| !is_confirmed(member.creation()))
+            .count()
     }
 
     fn is_healthy(&self, now: Instant) -> bool {

@@ -113,7 +113,11 @@ impl PartitionCheck {
         check.round_at.take_if(|at| *at <= cx.now)?;
         let interval = cx.rules.heartbeat_interval;
         check.rounds += 1;
-        check.round_at = (check.rounds < ROUNDS).then(|| cx.now + interval.mul_f64(0.15));
+        check.round_at = if check.rounds < ROUNDS {
+            Some(cx.now + interval.mul_f64(0.15))
+        } else {
+            None
+        };
         let neighbours = tables.neighbours.slots();
         let heard = neighbours.filter_map(|slot| tables.sessions.heard_at(slot));
         let live = heard.filter(|at| cx.elapsed(*at) <= interval.mul_f64(1.2));

@@ -44,7 +44,9 @@ impl Watcher {
     }
 
     fn advance(&mut self, milliseconds: u64) {
-        let (detector, tables, cx) = (&mut self.detector, &mut self.tables, &mut self.cx);
+        let detector = &mut self.detector;
+        let tables = &mut self.tables;
+        let cx = &mut self.cx;
         for _ in 0..milliseconds / 50 {
             cx.now += Duration::from_millis(50);
             for node in self.last_silent + 1..9 {

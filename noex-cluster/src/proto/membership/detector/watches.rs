@@ -125,7 +125,8 @@ impl Watches {
         tables: &Tables,
         cx: &mut Context,
     ) -> Option<Action> {
-        let (now, interval) = (cx.now, cx.rules.heartbeat_interval);
+        let now = cx.now;
+        let interval = cx.rules.heartbeat_interval;
         self.catch_up(slot, &tables.sessions);
         let watch = self.get_mut(slot)?;
         if !tables.members.is_session_allowed(slot) {
@@ -271,7 +272,7 @@ impl Watches {
     pub(super) fn silence(&self, slot: Slot, tables: &Tables, cx: &Context) -> Option<Duration> {
         let since = self.watches.get(&slot)?.since;
         let heard_at = tables.sessions.heard_at(slot);
-        Some(cx.elapsed(heard_at.map_or(since, |at| at.max(since))))
+        Some(cx.elapsed(heard_at.unwrap_or(since).max(since)))
     }
 
     pub(super) fn contains(&self, slot: Slot) -> bool {
@@ -300,7 +301,10 @@ impl Watches {
 
     /// The monitored members that have missed a heartbeat, and were not heard from since.
     pub(super) fn silent(&self) -> impl Iterator<Item = Slot> {
-        let silent = self.watches.iter().filter(|(_, it)| it.is_silence_reported);
+        let silent = self
+            .watches
+            .iter()
+            .filter(|(_, watch)| watch.is_silence_reported);
         silent.map(|(slot, _)| *slot)
     }
 
@@ -343,7 +347,11 @@ impl Watch {
         for session in helpers(place, tables, cx) {
             cx.send(session, Message::IndirectPing { about });
         }
-        (!tables.sessions.is_open(slot)).then_some(Action::Dial)
+        if tables.sessions.is_open(slot) {
+            None
+        } else {
+            Some(Action::Dial)
+        }
     }
 
     /// Tells the operator when the heartbeats are missing, and when the subject is heard again.

@@ -410,11 +410,14 @@ impl DialPlanner {
 
     /// Dials a member that is due, if it still needs a session.
     fn attempt(&mut self, slot: Slot, tables: &Tables, cx: &mut Context) {
-        let (Some(member), Some(scheduled)) = (tables.members.get(slot), self.schedule.get(slot))
-        else {
+        let Some(member) = tables.members.get(slot) else {
             return self.unschedule(slot);
         };
-        let (is_wanted, is_needed) = (scheduled.is_wanted, tables.is_needed(slot));
+        let Some(scheduled) = self.schedule.get(slot) else {
+            return self.unschedule(slot);
+        };
+        let is_wanted = scheduled.is_wanted;
+        let is_needed = tables.is_needed(slot);
         let needs_session =
             is_wanted || is_needed || member.is_up_unreported() || is_sought(slot, tables, cx);
         if tables.sessions.is_open(slot) || !needs_session {
@@ -542,9 +545,12 @@ fn is_sought(slot: Slot, tables: &Tables, cx: &Context) -> bool {
 
 /// Whether a dial to a lost member or a neighbour has been unanswered for too long.
 fn is_overdue(dial: &Dial, tables: &Tables, cx: &Context) -> bool {
-    let (Some(peer), None) = (dial.target.peer(), &dial.found) else {
+    let Some(peer) = dial.target.peer() else {
         return false;
     };
+    if dial.found.is_some() {
+        return false;
+    }
     let age = cx.elapsed(dial.began_at);
     let timeout = cx.rules.heartbeat_interval.mul_f64(0.85);
     match tables.members.up(peer.creation) {

@@ -73,11 +73,14 @@ impl Discovery {
     /// Takes the seeds that are due. They are not due again until [`resolved`](Self::resolved) is
     /// called.
     pub(super) fn take_due_seeds(&mut self, now: Instant) -> Vec<usize> {
-        let is_due = |seed: &mut Seed| seed.resolve_at.take_if(|at| *at <= now).is_some();
+        let mut due = Vec::new();
         let seeds = self.seeds.iter_mut().enumerate();
-        seeds
-            .filter_map(|(index, seed)| is_due(seed).then_some(index))
-            .collect()
+        for (index, seed) in seeds {
+            if seed.resolve_at.take_if(|at| *at <= now).is_some() {
+                due.push(index);
+            }
+        }
+        due
     }
 
     /// Takes at most `room` addresses that are due. They are not due again until the dial has
@@ -283,7 +286,8 @@ mod tests {
 
     #[test]
     fn contract_c03_a_seed_is_resolved_again_and_what_appears_there_is_dialled() {
-        let (start, mut rng) = (now(), rng());
+        let start = now();
+        let mut rng = rng();
         let mut discovery = resolving(start);
         discovery.resolved(0, &[at(1)], start, &mut rng);
         assert_eq!(discovery.take_due_addresses(start, 9), [at(1)]);
@@ -297,7 +301,8 @@ mod tests {
 
     #[test]
     fn an_address_that_disappears_from_a_seed_is_not_dialled_again() {
-        let (start, mut rng) = (now(), rng());
+        let start = now();
+        let mut rng = rng();
         let mut discovery = resolving(start);
         discovery.resolved(0, &[at(1), at(2)], start, &mut rng);
         discovery.resolved(0, &[at(2)], start, &mut rng);
@@ -309,7 +314,8 @@ mod tests {
 
     #[test]
     fn a_seed_without_a_result_keeps_its_addresses_and_is_resolved_again_within_the_interval() {
-        let (start, mut rng) = (now(), rng());
+        let start = now();
+        let mut rng = rng();
         let mut discovery = resolving(start);
         discovery.resolved(0, &[at(1)], start, &mut rng);
         let mut delays = Vec::new();
@@ -324,7 +330,8 @@ mod tests {
 
     #[test]
     fn dials_over_the_limit_are_due_again_soon() {
-        let (start, mut rng) = (now(), rng());
+        let start = now();
+        let mut rng = rng();
         let mut discovery = resolving(start);
         discovery.resolved(0, &[at(1), at(2), at(3)], start, &mut rng);
         assert_eq!(discovery.take_due_addresses(start, 2), [at(1), at(2)]);
@@ -335,7 +342,8 @@ mod tests {
 
     #[test]
     fn a_seed_with_very_many_addresses_always_leads_to_the_same_part_of_them() {
-        let (start, mut rng) = (now(), rng());
+        let start = now();
+        let mut rng = rng();
         let mut discovery = resolving(start);
         let all: Vec<SocketAddr> = (1..=2_000).map(at).collect();
         discovery.resolved(0, &all, start, &mut rng);
@@ -351,7 +359,8 @@ mod tests {
 
     #[test]
     fn contract_c02_another_name_at_the_address_of_a_seed_is_reported_once() {
-        let (start, mut rng) = (now(), rng());
+        let start = now();
+        let mut rng = rng();
         let names = vec![Some("seed".to_owned())];
         let mut discovery = Discovery::new(names, INTERVAL, POLICY, start);
         discovery.resolved(0, &[at(1), at(2), at(3)], start, &mut rng);
@@ -369,7 +378,8 @@ mod tests {
 
     #[test]
     fn contract_c08_an_address_that_does_not_answer_is_dialled_for_ever() {
-        let (mut time, mut rng) = (now(), rng());
+        let mut time = now();
+        let mut rng = rng();
         let mut discovery = resolving(time);
         discovery.resolved(0, &[at(1)], time, &mut rng);
         for attempt in 0..100 {

@@ -79,10 +79,8 @@ fn a_refusal_is_evidence_and_a_timeout_is_not() {
         dials.probe(peer(1), &mut cx);
         fail(&how, &mut dials, &tables, &mut cx)
     };
-    let (refused, stopping) = (
-        DialFailure::Refused,
-        DialFailure::Declined(Refusal::Stopping),
-    );
+    let refused = DialFailure::Refused;
+    let stopping = DialFailure::Declined(Refusal::Stopping);
     assert_eq!(evidence(refused), Some(Evidence::Refuses(slot(1))));
     assert_eq!(evidence(stopping), Some(Evidence::Leaves(life(1))));
     let reset = evidence(DialFailure::Reset);

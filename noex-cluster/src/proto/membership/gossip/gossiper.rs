@@ -151,7 +151,8 @@ impl Gossiper {
         age: Duration,
         cx: &mut Context,
     ) {
-        let (peer, creation) = (peer.clone(), peer.creation);
+        let creation = peer.creation;
+        let peer = peer.clone();
         cx.emit(Output::Stats { peer, stats, age });
         let report = Report {
             creation,

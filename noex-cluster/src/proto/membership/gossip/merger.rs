@@ -56,7 +56,8 @@ impl Merger {
         members: &MemberTable,
         cx: &mut Context,
     ) -> Option<Change> {
-        let (life, id) = (record.life(), &record.identity.peer.id);
+        let life = record.life();
+        let id = &record.identity.peer.id;
         let other_life = || members.by_id(id).map(|(_, member)| member.incarnation);
         if !is_step_credible(life, known_incarnation(life, members).or_else(other_life)) {
             return None;
@@ -150,7 +151,11 @@ impl Merger {
         } else {
             self.outranked_life.replace(life.creation) != Some(life.creation)
         };
-        is_new.then_some(Change::Refute(life.incarnation))
+        if is_new {
+            Some(Change::Refute(life.incarnation))
+        } else {
+            None
+        }
     }
 
     fn up(
@@ -187,9 +192,14 @@ impl Merger {
         let Some((_, member)) = members.by_id(&record.identity.peer.id) else {
             return Some(joined());
         };
-        let (known, reported) = (member.life(), record.life());
+        let known = member.life();
+        let reported = record.life();
         if !member.is_up() {
-            return reported.is_later_than(known).then(joined);
+            return if reported.is_later_than(known) {
+                Some(joined())
+            } else {
+                None
+            };
         }
         if !reported.is_later_than(known) {
             cx.send_updates(from?, &[Update::Down(reported)]);

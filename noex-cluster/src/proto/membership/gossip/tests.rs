@@ -130,7 +130,8 @@ fn this_node_outranks_another_life_of_itself_only_once() {
 #[test]
 fn a_digest_passes_statistics_on_with_their_current_age() {
     let (tables, mut cx) = cluster(3);
-    let (mut gossiper, age) = (Gossiper::new(cx.now), Duration::from_secs(1));
+    let mut gossiper = Gossiper::new(cx.now);
+    let age = Duration::from_secs(1);
     gossiper.session_opened(SessionId(1), cx.now);
     gossiper.stats_received(&peer(2), NodeStats::default(), age, &mut cx);
     cx.now += age;

@@ -135,8 +135,10 @@ impl MemberTable {
         let Some(member) = self.get_mut(slot) else {
             return;
         };
-        let (life, was_up) = (member.life(), member.is_up());
-        (member.state, member.since) = (state, now);
+        let life = member.life();
+        let was_up = member.is_up();
+        member.state = state;
+        member.since = now;
         if member.is_up() != was_up {
             self.view.toggle(life, now);
         }
@@ -318,7 +320,11 @@ impl MemberTable {
         let peer = &record.identity.peer;
         let (_, member) = self.by_id(&peer.id)?;
         let is_other = member.creation() != peer.creation;
-        (is_other && !record.life().is_later_than(member.life())).then(|| member.record())
+        if is_other && !record.life().is_later_than(member.life()) {
+            Some(member.record())
+        } else {
+            None
+        }
     }
 
     pub(crate) fn get(&self, slot: Slot) -> Option<&Member> {
@@ -342,7 +348,11 @@ impl MemberTable {
     /// The member in this slot, if users were told that it is up.
     pub(crate) fn reported_up(&self, slot: Slot) -> Option<&Peer> {
         let member = self.get(slot)?;
-        (member.reported == ReportedState::Up).then(|| member.peer())
+        if member.reported == ReportedState::Up {
+            Some(member.peer())
+        } else {
+            None
+        }
     }
 
     /// The slot of the node with this identity.

@@ -13,7 +13,8 @@ use crate::proto::membership::tables::Tables;
 #[test]
 fn users_see_one_down_for_each_up() {
     let (Tables { mut members, .. }, mut cx) = cluster(2);
-    let (peer, reason) = (peer(1), NodeDownReason::HeartbeatTimeout);
+    let peer = peer(1);
+    let reason = NodeDownReason::HeartbeatTimeout;
     members.report_up(slot(1), None, &mut cx);
     members.report_down(slot(1), reason, &mut cx);
     members.report_down(slot(1), reason, &mut cx);

@@ -200,7 +200,8 @@ mod tests {
 
     #[test]
     fn the_order_of_joining_makes_no_difference() {
-        let (forwards, backwards) = (rings(0..50), rings((0..50).rev()));
+        let forwards = rings(0..50);
+        let backwards = rings((0..50).rev());
         for index in 0..50 {
             let watchers = |rings: &Rings| rings.watchers(place(index), |_| true);
             assert_eq!(watchers(&forwards), watchers(&backwards));
@@ -209,7 +210,8 @@ mod tests {
 
     #[test]
     fn adding_many_nodes_at_once_gives_the_same_rings() {
-        let (one_by_one, mut at_once) = (rings(0..50), rings(0..20));
+        let one_by_one = rings(0..50);
+        let mut at_once = rings(0..20);
         let others: Vec<RingMember> = (10..50).map(place).collect();
         at_once.extend(&others);
         for index in 0..50 {

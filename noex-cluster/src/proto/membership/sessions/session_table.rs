@@ -112,7 +112,11 @@ impl SessionTable {
         }
         let idle_close = open.idle_close?;
         cx.send(session, Message::IdleCloseAck);
-        idle_close.is_confirmed.then_some(Ending::Idle(open.slot))
+        if idle_close.is_confirmed {
+            Some(Ending::Idle(open.slot))
+        } else {
+            None
+        }
     }
 
     /// Starts to close an idle session, on this node's initiative or at the request of the peer.
@@ -152,7 +156,11 @@ impl SessionTable {
         } else {
             Ending::Idle(open.slot)
         };
-        open.is_lane_ended.then_some(ending)
+        if open.is_lane_ended {
+            Some(ending)
+        } else {
+            None
+        }
     }
 
     /// Decides whether a closed stream ends its session.
