@@ -297,7 +297,9 @@ impl Lane {
     fn handle(&mut self, frame: Frame) -> Result<(), FlowError> {
         match frame {
             Frame::Signal { to, mut signal } => {
-                if let (Signal::Message(message), Some(size)) = (&mut signal, self.padding) {
+                if let Signal::Message(message) = &mut signal
+                    && let Some(size) = self.padding
+                {
                     message.payload = payload(size).into();
                 }
                 if self.may_copy(self.padding.unwrap_or(0)) {

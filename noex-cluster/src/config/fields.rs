@@ -193,7 +193,9 @@ pub(super) fn apply<'a>(
         }
         if field.name == "secret_file" {
             secret_file = Some(given.place);
-        } else if let ("secret" | "previous_secrets", Some(first)) = (field.name, &secret_file) {
+        } else if matches!(field.name, "secret" | "previous_secrets")
+            && let Some(first) = &secret_file
+        {
             let first = first.clone();
             let second = given.place;
             return Err(ConfigError::SecretTwice { first, second });

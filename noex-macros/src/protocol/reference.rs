@@ -69,7 +69,12 @@ fn method(declaration: &Declaration, handler: &Handler) -> TokenStream {
     let types = handler.caller_inputs().map(|input| &input.ty);
     let docs = handler.documentation();
     let head = quote! { #docs pub fn #name(&self, #(#names: #types),*) };
-    let (Kind::Call, Some(reply)) = (handler.kind, handler.outcome.reply()) else {
+    let reply = if handler.kind == Kind::Call {
+        handler.outcome.reply()
+    } else {
+        None
+    };
+    let Some(reply) = reply else {
         let message = handler.message(&casts, &names, &handle);
         return quote! {
             #head -> ::core::result::Result<(), __noex::CastError<#casts>> {

@@ -31,7 +31,9 @@ impl History {
     pub(super) fn read(arguments: &Arguments, block: &ItemImpl, errors: &mut Vec<Error>) -> Self {
         let entry = arguments.log.clone();
         let mut view = None;
-        if let (Some(entry), None) = (&entry, &arguments.durable) {
+        if let Some(entry) = &entry
+            && arguments.durable.is_none()
+        {
             let hint = "a log is kept in the store: add `durable`";
             errors.push(Error::new_spanned(entry, hint));
         }

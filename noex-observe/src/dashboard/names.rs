@@ -56,7 +56,10 @@ pub(super) fn for_each_name(node: &LocalNode, mut visit: impl FnMut(Pid, &dyn Fn
 fn key_text(key: &EncodedKey) -> String {
     let text = format!("{key:?}");
     // A string that needs no escapes is shown without its quotes.
-    match text.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
+    match text
+        .strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'))
+    {
         Some(plain) if !plain.contains('\\') => plain.to_owned(),
         Some(_) | None => text,
     }

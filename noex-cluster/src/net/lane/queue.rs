@@ -166,7 +166,9 @@ impl LaneQueue {
                 .scheduler
                 .push(to, signal, || stream_of(to, signal), now)
         };
-        if let (Signal::Message(message), Some(windows)) = (signal, &mut state.windows) {
+        if let Signal::Message(message) = signal
+            && let Some(windows) = &mut state.windows
+        {
             let (size, cost) = cost_of(to, message, message.payload.size());
             let window = &mut windows[size as usize];
             match window.admit(to, cost, push) {

@@ -1,5 +1,6 @@
 //! Pure: the limits and costs of flow control, which must be the same at both ends of a session.
 
+use noex_core::id::KeyedId;
 use noex_core::{Encoded, Target};
 use thiserror::Error;
 
@@ -44,7 +45,7 @@ pub(crate) enum FlowError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Control {
     Registry = 0,
-    /// The tables of all entity types. Their messages are addressed to the slot `u16::MAX`.
+    /// The tables of all entity types. Their messages are addressed to `KeyedId::TABLE_SLOT`.
     EntityTables = 1,
 }
 
@@ -52,7 +53,7 @@ impl Control {
     #[inline]
     pub(super) fn of(to: &Target) -> Option<Self> {
         match to {
-            Target::Keyed { id, .. } if id.slot == u16::MAX => Some(Self::EntityTables),
+            Target::Keyed { id, .. } if id.slot == KeyedId::TABLE_SLOT => Some(Self::EntityTables),
             _ if is_registry(to) => Some(Self::Registry),
             _ => None,
         }

@@ -541,7 +541,9 @@ impl Machine {
         let Some(dial) = self.dials.failed(dial) else {
             return;
         };
-        if let (Some(by), DialFailure::Declined(Refusal::NameTaken)) = (&dial.found, how) {
+        if let Some(by) = &dial.found
+            && let DialFailure::Declined(Refusal::NameTaken) = how
+        {
             self.admission.refused_as_duplicate(by.creation, tables, cx);
         }
         // A proxy that restarts closes its connections and its port, like a node that has crashed.
