@@ -52,7 +52,7 @@ impl Run {
     /// The server sends `response`, and keeps the connection open.
     fn staying(response: &str) -> Self {
         Self::new("ADDR", &[], |stream| {
-            stream.write_all(response.as_bytes()).unwrap()
+            stream.write_all(response.as_bytes()).unwrap();
         })
     }
 

@@ -70,7 +70,7 @@ impl SeedRoutes {
         }
         let has_choice = networks > 1;
         let discoveries = if has_choice {
-            config.discoveries.to_vec()
+            config.discoveries.clone()
         } else {
             Vec::new()
         };
