@@ -10,11 +10,12 @@ use std::time::Duration;
 use noex_cluster::{BindError, Cluster, ClusterConfig};
 use noex_core::process::EnterGuard;
 use noex_core::{EventKind, ExitReason, LocalNode, NodeId, report, task};
+#[cfg(feature = "cluster")]
+use noex_durable::ClusterName;
+use noex_durable::Store;
+use noex_gen_server::ServerRef;
 #[cfg(feature = "store")]
 use noex_gen_server::StoreError;
-#[cfg(feature = "cluster")]
-use noex_gen_server::store::ClusterName;
-use noex_gen_server::{ServerRef, Store};
 #[cfg(feature = "observe")]
 use noex_observe::Observer;
 use noex_placement::{hand_over_by, hand_over_children, route_children};
@@ -189,6 +190,7 @@ impl Node {
         });
         let weak = WeakNode(Arc::downgrade(&inner));
         inner.local.extend(Arc::new(weak));
+        inner.local.extend(Arc::new(noex_durable::OUTSIDE_CAUSES));
         if cfg!(feature = "observe") {
             inner.local.extend(Arc::new(DurableType::catalog()));
         }
@@ -458,7 +460,7 @@ async fn close_tables(node: &LocalNode, began: Instant) {
     let close_twice = async {
         close().await;
         let deadline = Instant::now() + HELD_TIMEOUT;
-        while Store::of(node).is_ok_and(|it| it.has_held_casts()) && Instant::now() < deadline {
+        while noex_gen_server::durable::has_held_casts(node) && Instant::now() < deadline {
             sleep(HELD_TIMEOUT / 50).await;
         }
         // An entity of one type may have sent its last messages to those of another type.

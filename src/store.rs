@@ -43,13 +43,13 @@
 //! }
 //! ```
 
-pub use noex_gen_server::{
-    Alarm, CheckReport, Delivery, Due, Durable, FailedState, Recipient, RefreshReport, Repair,
-    StateInfo, StateKey, Store, StoreError, StoreStats,
+pub use noex_durable::{
+    Backlog, CheckReport, FailedState, MessageSource, ParkedMessage, RefreshReport, Repair,
+    ServerId, StateInfo, StateKey, Store, StoreStats,
 };
-pub use noex_gen_server::{Backlog, MessageSource, ParkedMessage, ServerId};
-
-pub use noex_gen_server::{Follow, HasLog, HasView, Log, LogError};
+pub use noex_gen_server::{
+    Alarm, Delivery, Due, Durable, Follow, HasLog, HasView, Log, LogError, Recipient, StoreError,
+};
 
 #[doc(inline)]
 pub use crate::__register_durable as register_durable;

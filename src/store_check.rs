@@ -7,9 +7,9 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use noex_core::setting::{clean, variable};
+use noex_durable::StateType;
+use noex_durable::backend::pages::Rows;
 use noex_gen_server::GenServer;
-use noex_gen_server::store::StateType;
-use noex_gen_server::store::pages::Rows;
 use noex_gen_server::versions::{Catalog, CatalogEntry};
 use tokio::runtime::Builder;
 use tokio::time::Instant;

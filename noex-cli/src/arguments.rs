@@ -4,8 +4,8 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use noex_store::MessageRef;
-use noex_store::auxiliary_tables::Verdict;
+use noex_durable::MessageRef;
+use noex_durable::backend::auxiliary_tables::Verdict;
 
 const ADDRESS: &str =
     "The HTTP port of any node, as PORT, HOST:PORT or a URL. The default is NOEX_HTTP, or 9464";

@@ -3,9 +3,10 @@
 use std::io::{Write, stderr, stdout};
 use std::process::ExitCode;
 
-use noex_store::auxiliary::{Message, PARKED};
-use noex_store::auxiliary_tables::{AuxiliaryTables, Verdict};
-use noex_store::{Key, MessageRef, MessageSource, NO_LEASE, ParkedPages, StoreError};
+use noex_durable::backend::auxiliary::{Message, PARKED};
+use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, Verdict};
+use noex_durable::backend::{Key, NO_LEASE};
+use noex_durable::{MessageRef, MessageSource, ParkedPages, StoreError};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::runtime::Builder;

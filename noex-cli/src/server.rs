@@ -4,8 +4,10 @@ use std::io::{Write, stderr};
 use std::process::ExitCode;
 
 use noex_core::codec::encode_value;
-use noex_store::auxiliary_tables::{LogPosition, LogRead, PAGE_ROWS};
-use noex_store::{Details, Key, NO_LEASE, Row, Rows};
+use noex_durable::Details;
+use noex_durable::backend::auxiliary_tables::{LogPosition, LogRead, PAGE_ROWS};
+use noex_durable::backend::pages::Rows;
+use noex_durable::backend::{Key, NO_LEASE, Row};
 use serde::Serialize;
 use serde_json::{Value, json};
 

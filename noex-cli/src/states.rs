@@ -5,7 +5,8 @@ use std::io::{self, BufWriter, ErrorKind, StdoutLock, Write, stderr, stdout};
 use std::process::ExitCode;
 
 use noex_core::codec::encode_value;
-use noex_store::{Key, Pages, Row, Rows, StateInfo};
+use noex_durable::backend::pages::{Pages, Rows};
+use noex_durable::backend::{Key, Row, StateInfo};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::runtime::Builder;

@@ -11,11 +11,11 @@ use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Target};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::durable::{self, Place};
+use crate::durable::{self, StateLocation};
 use crate::ending::{ExitHook, Phase};
 use crate::inspect::process_type;
 use crate::moving::State;
-pub use crate::request::protocol_of;
+pub use crate::request::{protocol_id, protocol_of};
 use crate::run::{ServerLoop, run_loop};
 use crate::starting::{NotStarted, watch};
 use crate::wrapped::answer_absent;
@@ -63,7 +63,7 @@ pub fn start<S: GenServer, O: ExitHook<S>>(
                 None => {
                     let (process, cx) = (Arc::clone(server.cx.process()), &mut server.cx);
                     let init = async { S::init(args()?, cx).await };
-                    watch(&process, &server.hook, (Phase::Init, Some(limit)), init).await
+                    watch(&process, &server.hook, Phase::Init, Some(limit), init).await
                 }
             };
             match state {
@@ -77,7 +77,7 @@ pub fn start<S: GenServer, O: ExitHook<S>>(
 /// Like [`start`], for a durable server. `init` only runs if the store has no state.
 pub fn start_durable<S: GenServer, O: ExitHook<S>>(
     process: Unstarted<Request<S>>,
-    place: Place,
+    location: StateLocation,
     args: impl FnOnce() -> Result<S::Args, ExitReason> + Send + 'static,
     limit: Duration,
     hook: O,
@@ -87,7 +87,7 @@ pub fn start_durable<S: GenServer, O: ExitHook<S>>(
         let server = ServerLoop::new(receiver, hook);
         Box::pin(async move {
             server.cx.set_idle_timeout(O::IDLE_TIMEOUT);
-            durable::start(server, place, args(), Some(limit)).await
+            durable::start(server, location, args(), Some(limit)).await
         })
     });
 }

@@ -23,12 +23,9 @@
 //! | it does not know | it sees |
 //! |---|---|
 //! | sockets, sessions and membership | whether the node of a pid is up |
-//! | the registry | a [`Name`] to start a server under, a [`Dest`] to send to, and the groups of followed logs |
+//! | the registry | a [`Name`] to start a server under, and a [`Dest`] to send to |
 //! | supervisors, and where children and entities run | a parent, the name of an item, and a table that holds requests |
-//! | files and databases | the `Backend` of a store |
-//!
-//! `durable` is the side of a durable server. It uses `store`, the client of the node's store, and
-//! not the other way round.
+//! | how states are stored, and which node may write them | the traits `Durability` and `Keeper` in `durable` |
 
 mod pending_work;
 mod agent;
@@ -66,8 +63,6 @@ mod server_ref;
 mod start;
 mod stop;
 pub mod state_machine;
-#[doc(hidden)]
-pub mod store;
 pub mod task;
 mod timers;
 mod traced;
@@ -88,7 +83,9 @@ pub use dest::{Address, Dest, HolderChange};
 #[doc(inline)]
 pub use detailed::{CallFailure, Detailed};
 #[doc(inline)]
-pub use durable::{Alarm, Delivery, Due, Durable, Recipient};
+pub use durable::{
+    Alarm, Delivery, Due, Durable, Follow, HasLog, HasView, Log, LogError, Recipient, StoreError,
+};
 pub use error::{CastError, StartError};
 pub use inspect::Inspect;
 pub use noex_core::{CallError, ReplyTo, Retry, TimerRef};
@@ -99,15 +96,6 @@ pub use server::GenServer;
 pub use server_ref::ServerRef;
 pub use start::{Name, Start};
 pub use stop::Stop;
-#[doc(inline)]
-pub use store::{Backlog, MessageSource, ParkedMessage, ServerId};
-#[doc(inline)]
-pub use store::{
-    CheckReport, FailedState, RefreshReport, Repair, StateInfo, StateKey, Store, StoreError,
-    StoreStats,
-};
-#[doc(inline)]
-pub use store::{Follow, HasLog, HasView, Log, LogError};
 #[doc(inline)]
 pub use versions::{Migration, StateCodec};
 pub use wrapped::{CallIfExists, CallOnce};

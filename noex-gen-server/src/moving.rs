@@ -25,7 +25,8 @@ fn decode_state<S: GenServer>(bytes: &[u8]) -> Result<Box<S>, CallError> {
 }
 
 /// Returns the text of an error of the state codec, which is not about a message.
-pub(crate) fn cause_of(error: &CallError) -> String {
+#[must_use]
+pub fn cause_of(error: &CallError) -> String {
     match error {
         CallError::Codec(cause) => cause.to_string(),
         other => other.to_string(),

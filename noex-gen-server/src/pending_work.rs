@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::GenServer;
-use crate::durable::Record;
+use crate::durable::Keeper;
 use crate::ending::Seat;
 use crate::task::OwnTasks;
 use crate::traced::{Traced, Work};
@@ -30,8 +30,8 @@ pub(crate) struct PendingWork<S: GenServer> {
     /// Whether there is work to do between two messages.
     pending: AtomicBool,
     state: Mutex<State<S>>,
-    /// The server's record in the store. Only set for durable servers.
-    pub(crate) record: OnceLock<Arc<Record>>,
+    /// Only set for durable servers.
+    pub(crate) keeper: OnceLock<Arc<dyn Keeper>>,
     pub(crate) tasks: OwnTasks,
 }
 
@@ -94,7 +94,7 @@ impl<S: GenServer> PendingWork<S> {
         Self {
             pending: AtomicBool::new(false),
             state: Mutex::new(state),
-            record: OnceLock::new(),
+            keeper: OnceLock::new(),
             tasks: OwnTasks::new(),
         }
     }

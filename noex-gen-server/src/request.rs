@@ -138,7 +138,8 @@ pub fn protocol_of<S: GenServer>() -> u64 {
 
 /// Returns the id of a protocol on the wire: the FNV-1a hash of its name. It does not protect
 /// against deliberate collisions, because the members of a cluster are trusted.
-pub(crate) const fn protocol_id(name: &str) -> u64 {
+#[must_use]
+pub const fn protocol_id(name: &str) -> u64 {
     let mut bytes = name.as_bytes();
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     while let [first, rest @ ..] = bytes {

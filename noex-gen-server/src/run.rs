@@ -1,5 +1,6 @@
 //! The life cycle of a server: names, `init`, the message loop, `terminate`.
 
+use std::any::Any;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{self, Poll};
@@ -15,7 +16,7 @@ use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
 use crate::context::Deadline;
-use crate::durable::{Alarm, AlarmTimer, Prompt, is_durable, is_wake_up, next_cast};
+use crate::durable::{Alarm, Change, Turn, is_durable, is_wake_up, take_turn};
 use crate::ending::{Cause, Ending, ExitHook, Seat};
 use crate::entity::{AnyEntity, answer_locate};
 use crate::moving::{State, StopRequest};
@@ -122,16 +123,16 @@ impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
     }
 
     /// Ends a server that has failed, or did not start. Returns the exit reason.
-    pub(crate) fn give_up(&mut self, NotStarted(cause, reason): NotStarted) -> ExitReason {
+    pub(crate) fn give_up(&mut self, NotStarted { cause, reason }: NotStarted) -> ExitReason {
         self.end(cause, Some(&reason), None);
         reason
     }
 
     fn end(&mut self, cause: Cause, reason: Option<&ExitReason>, state: Option<State>) {
         if const { is_durable::<S>() }
-            && let Some(record) = self.cx.pending_work().record.get()
+            && let Some(keeper) = self.cx.pending_work().keeper.get()
         {
-            record.refuse_waiting_call();
+            keeper.refuse_kept_call();
         }
         self.cx.end_tasks();
         self.hook.ended(&mut Ending {
@@ -169,8 +170,7 @@ impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
             return self.give_up(ExitReason::Panic(panic).into());
         }
         if const { is_durable::<S>() } {
-            // The state's destructor may have sent casts. Release them once the state is stored.
-            self.cx.record().seal();
+            self.cx.keeper().dropped_state();
         }
         let cause = if is_asked {
             Cause::Asked
@@ -207,7 +207,7 @@ impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
     )]
     fn poll_room(&mut self, waker: &task::Context<'_>) -> Poll<()> {
         if const { is_durable::<S>() } {
-            return self.cx.record().poll_room(waker);
+            return self.cx.keeper().poll_room(waker);
         }
         Poll::Ready(())
     }
@@ -218,14 +218,14 @@ impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
     fn poll_next(&mut self, waker: &mut task::Context<'_>) -> Poll<Option<Incoming<Request<S>>>> {
         task::ready!(self.poll_room(waker));
         if const { is_durable::<S>() }
-            && let Some(call) = task::ready!(self.cx.record().poll_receipt(waker))
+            && let Some(call) = task::ready!(self.cx.keeper().poll_kept_call(waker))
         {
             return Poll::Ready(Some(Incoming::Encoded(call)));
         }
         let mut next = None;
         task::ready!(self.inbox.poll_next(self.cx.process(), &mut next, waker));
         if const { is_durable::<S>() && S::HAS_CASTS } && next.as_ref().is_some_and(is_request) {
-            self.cx.record().alternate();
+            self.cx.keeper().took_request();
         }
         Poll::Ready(next)
     }
@@ -390,8 +390,7 @@ fn into_action<S: GenServer>(incoming: Incoming<Request<S>>, cx: &mut Context<S>
         }
         Incoming::Encoded(inbound) if is_durable::<S>() && is_wake_up(inbound.protocol()) => {
             cx.keep_idle_timer();
-            cx.record().set_read_only();
-            cx.record().wake();
+            cx.keeper().took_wake_up();
             Action::Nothing
         }
         Incoming::Encoded(inbound) => {
@@ -428,30 +427,28 @@ fn info_into_action<S: GenServer>(info: Info, cx: &Context<S>) -> Action<S> {
             cx.keep_idle_timer();
             Action::Describe(reply)
         }
-        Info::Other(other) if is_durable::<S>() && other.is::<AlarmTimer>() => {
-            if cx.record().ring() {
-                return Action::Info(Info::Other(Box::new(Alarm)));
-            }
-            cx.keep_idle_timer();
-            Action::Nothing
-        }
-        Info::Other(other) if is_durable::<S>() && other.is::<Prompt>() => {
-            match other.downcast_ref().and_then(|it| next_cast(*it, cx)) {
-                Some((cast, None)) => Action::Cast(cast),
-                Some((cast, Some((step, trace)))) => {
-                    Action::Traced(Traced::new(Work::Cast(cast), step, trace))
-                }
-                None => Action::Nothing,
-            }
-        }
-        Info::Other(other) => match other.downcast::<StopRequest>() {
-            Ok(request) => {
-                cx.pending_work().set_asked_to_stop();
-                Action::Stop(request.0)
-            }
-            Err(other) => Action::Info(Info::Other(other)),
-        },
+        Info::Other(other) => posted_into_action(other, cx),
         info => Action::Info(info),
+    }
+}
+
+fn posted_into_action<S: GenServer>(posted: Box<dyn Any + Send>, cx: &Context<S>) -> Action<S> {
+    if const { is_durable::<S>() }
+        && let Some(turn) = take_turn(&*posted, cx)
+    {
+        return match turn {
+            Turn::Nothing => Action::Nothing,
+            Turn::Alarm => Action::Info(Info::Other(Box::new(Alarm))),
+            Turn::Cast(cast) => Action::Cast(cast),
+            Turn::Traced(traced) => Action::Traced(traced),
+        };
+    }
+    match posted.downcast::<StopRequest>() {
+        Ok(request) => {
+            cx.pending_work().set_asked_to_stop();
+            Action::Stop(request.0)
+        }
+        Err(other) => Action::Info(Info::Other(other)),
     }
 }
 
@@ -509,14 +506,14 @@ fn decode_wrapped<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action
     };
     // A server that has fallen behind could not catch up if each skipped call needed a lookup.
     if let Some(why) = inbound.skip_reason(Instant::now()) {
-        cx.record().set_read_only();
+        cx.keeper().change(Change::ReadOnly);
         return skip(inbound, why, cx);
     }
-    let admitted = cx.record().admit(inbound, &id);
+    let admitted = cx.keeper().admit(inbound, &id);
     let action = admitted.map_or(Action::Nothing, |it| decode(unwrapped(it), cx));
     match action {
-        Action::Nothing => cx.record().set_read_only(),
-        _ => cx.record().begin_call(id, reply),
+        Action::Nothing => cx.keeper().change(Change::ReadOnly),
+        _ => cx.keeper().begin_call(id, reply),
     }
     action
 }

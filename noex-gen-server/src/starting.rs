@@ -22,16 +22,23 @@ use crate::{GenServer, Request};
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Why a server did not start.
-pub(crate) struct NotStarted(pub(crate) Cause, pub(crate) ExitReason);
+pub(crate) struct NotStarted {
+    pub(crate) cause: Cause,
+    pub(crate) reason: ExitReason,
+}
 
 impl NotStarted {
     /// The entity has no state, and none of its messages needs one.
-    pub(crate) const NOT_NEEDED: Self = Self(Cause::Asked, ExitReason::Normal);
+    pub(crate) const NOT_NEEDED: Self = Self::new(Cause::Asked, ExitReason::Normal);
+
+    const fn new(cause: Cause, reason: ExitReason) -> Self {
+        Self { cause, reason }
+    }
 }
 
 impl From<ExitReason> for NotStarted {
     fn from(reason: ExitReason) -> Self {
-        Self(Cause::Itself, reason)
+        Self::new(Cause::Itself, reason)
     }
 }
 
@@ -40,7 +47,8 @@ impl From<ExitReason> for NotStarted {
 pub(crate) async fn watch<S: GenServer, T>(
     process: &Process<Request<S>>,
     hook: &impl ExitHook<S>,
-    (phase, limit): (Phase, Option<Duration>),
+    phase: Phase,
+    limit: Option<Duration>,
     work: impl Future<Output = Result<T, ExitReason>>,
 ) -> Result<T, NotStarted> {
     let mut work = pin!(catch_future(work));
@@ -50,7 +58,7 @@ pub(crate) async fn watch<S: GenServer, T>(
             return Poll::Ready(Ok(done.map_err(ExitReason::Panic)??));
         }
         if hook.interrupts(phase) {
-            return Poll::Ready(Err(NotStarted(Cause::Asked, ExitReason::Moved)));
+            return Poll::Ready(Err(NotStarted::new(Cause::Asked, ExitReason::Moved)));
         }
         let Some(limit) = limit else {
             return Poll::Pending;
@@ -60,10 +68,10 @@ pub(crate) async fn watch<S: GenServer, T>(
         while timer.as_mut().poll(cx).is_ready() {
             if began.elapsed() >= limit {
                 let reason = ExitReason::error(format_args!("init took longer than {limit:?}"));
-                return Poll::Ready(Err(NotStarted(Cause::SlowInit, reason)));
+                return Poll::Ready(Err(NotStarted::new(Cause::SlowInit, reason)));
             }
             if let Some(reason) = take_stop(process) {
-                return Poll::Ready(Err(NotStarted(Cause::Asked, reason)));
+                return Poll::Ready(Err(NotStarted::new(Cause::Asked, reason)));
             }
             timer.as_mut().reset(Instant::now() + CHECK_INTERVAL);
         }

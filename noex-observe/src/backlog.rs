@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use noex_cluster::NodeStatus;
 use noex_core::task;
-use noex_gen_server::{Backlog, Store};
+use noex_durable::{Backlog, Store};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::state::State;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use noex_cluster::{NodeStatus, Status};
 use noex_core::{EventKind, LocalNode};
+use noex_durable::{Backlog, Store, StoreStats};
 use noex_gen_server::call_stats::{self, DURATION_BOUNDS};
-use noex_gen_server::{Backlog, Store, StoreStats};
 use noex_placement::DistributedChildInfo;
 use noex_registry::Registry;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use noex_cluster::{Cluster, SessionStats};
 use noex_core::{LocalNode, NodeId};
-use noex_gen_server::Backlog;
+use noex_durable::Backlog;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};

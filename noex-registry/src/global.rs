@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use noex_core::{CallError, LocalNode, NameError, Pid, report};
 use noex_gen_server::detailed::Addressee;
-use noex_gen_server::{Address, Dest, GenServer, HolderChange, Name, Store, Whereis};
+use noex_gen_server::{Address, Dest, GenServer, HolderChange, Name, Whereis};
 use tokio::time::{sleep, timeout};
 
+use crate::holder_check::check_holder;
 use crate::published::PublishedName;
 use crate::standby::Standby;
 use crate::{Detour, ItemRouter, Registry};
@@ -140,7 +141,7 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
             return None;
         }
         let may_refuse_again = refused_by.is_none() && found.is_item && found.holder.is_some();
-        if may_refuse_again || check_store(&node, &name, found.holder).is_err() {
+        if may_refuse_again || check_holder(&node, &name, found.holder).is_err() {
             return Some(Box::pin(sleep(RECONNECT_DELAY)));
         }
         let can_reconnect = matches!(error, CallError::NoConnection { .. });
@@ -160,7 +161,7 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
 impl<N: AsRef<str>> Whereis for Global<N> {
     fn whereis(&self, node: &LocalNode) -> Option<Pid> {
         let holder = registry_of(node)?.whereis(self.0.as_ref());
-        holder.filter(|_| check_store(node, self.0.as_ref(), holder).is_ok())
+        holder.filter(|_| check_holder(node, self.0.as_ref(), holder).is_ok())
     }
 }
 
@@ -189,7 +190,7 @@ fn address_of<S: GenServer>(
     name: &str,
     found: PublishedName,
 ) -> Result<Address<S>, CallError> {
-    check_store(&node, name, found.holder)?;
+    check_holder(&node, name, found.holder)?;
     match found.holder {
         Some(holder) => Address::of_pid(node, holder),
         None if found.is_awaited => Err(CallError::Draining),
@@ -203,7 +204,7 @@ fn address_of_item<S: GenServer>(
     name: &str,
     found: PublishedName,
 ) -> Result<Address<S>, CallError> {
-    if check_store(&node, name, found.holder) == Err(CallError::NoHost) {
+    if check_holder(&node, name, found.holder) == Err(CallError::NoHost) {
         return Err(CallError::NoHost);
     }
     let detour = match router.detour(&node, name, found.holder) {
@@ -221,15 +222,6 @@ fn address_of_item<S: GenServer>(
         Detour::Encoded(target) => Ok(Address::Remote { node, target }),
         Detour::Held(table) => Ok(Address::Unplaced(table)),
     }
-}
-
-/// Fails if this node has a store for the server with this name, and `holder` may have another one.
-fn check_store(node: &LocalNode, name: &str, holder: Option<Pid>) -> Result<(), CallError> {
-    if holder.is_some_and(|it| it.creation() == node.creation()) {
-        return Ok(());
-    }
-    let store = node.extension::<Store>();
-    store.map_or(Ok(()), |it| it.check_holder(node, name, holder))
 }
 
 fn register_on(node: &LocalNode, name: &str, pid: Pid) -> Result<(), NameError> {

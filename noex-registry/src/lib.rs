@@ -32,6 +32,7 @@ mod standby;
 mod items;
 mod item_observer;
 mod item_router;
+mod holder_check;
 mod skew_log;
 mod driver;
 mod server;
@@ -44,6 +45,8 @@ mod old_names;
 
 pub use global::Global;
 pub use group::Group;
+#[doc(hidden)]
+pub use holder_check::HolderCheck;
 pub use item_observer::ItemObserver;
 #[doc(hidden)]
 pub use item_router::{Detour, ItemRouter};

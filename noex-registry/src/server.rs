@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use noex_core::mailbox::Info;
 use noex_core::{ExitReason, LocalNode, PeerEvent, Pid, WeakNode, report, task};
-use noex_gen_server::store::Groups;
 use noex_gen_server::{Context, Flow, GenServer};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
@@ -17,17 +16,6 @@ use crate::proto::{Envelope, Input};
 
 /// The local name of the registry on every node.
 pub(crate) const NAME: &str = "noex.registry";
-
-/// Lets the store of the node use groups, for the followers of logs.
-const GROUPS: Groups = Groups {
-    join: |node, group, pid| {
-        let _process_has_ended = Registry::of(node).map(|it| it.join(group, pid));
-    },
-    leave: |node, group, pid| {
-        let _was_member = Registry::of(node).map(|it| it.leave(group, pid));
-    },
-    members: |node, group| Registry::of(node).map_or_else(Vec::new, |it| it.members(group)),
-};
 
 /// The registry's process.
 #[derive(Debug)]
@@ -58,7 +46,6 @@ impl GenServer for RegistryServer {
         // Attach the registry to the node. This can't race with another registry process, because
         // this server already owns the unique local name.
         cx.node().extend(Arc::clone(&registry));
-        cx.node().extend(Arc::new(GROUPS));
         let timer = run_timer(Arc::clone(&registry), cx.node().downgrade(), cx.pid());
         let timer = task::spawn_on(&Handle::current(), timer).abort_handle();
         Ok(Self { registry, timer })

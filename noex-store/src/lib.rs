@@ -6,9 +6,9 @@
 //! deployment, use `open_to_read`.
 //!
 //! A backend only executes requests. The logic for batches, retries, leases and claims is in
-//! `noex-gen-server/src/store/`.
+//! `noex-durable`.
 //!
-//! This crate may know the trait `Backend`, its rows and leases, files and databases. It does not
+//! This crate may know `noex_durable::backend`, files and databases. It does not
 //! know servers, the types of their states, the registry or the cluster.
 
 mod open;
@@ -20,8 +20,4 @@ mod postgres;
 mod copy;
 
 pub use copy::{CopyError, Progress, Step, backup, copy};
-pub use noex_gen_server::store::backend::{Key, NO_LEASE, Row, StateInfo};
-pub use noex_gen_server::store::pages::{Pages, Rows};
-pub use noex_gen_server::store::{Details, MessageRef, MessageSource, ParkedPages, StoreError};
-pub use noex_gen_server::store::{auxiliary, auxiliary_tables};
 pub use open::{open, open_to_read};

@@ -4,9 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use noex_core::setting::{self, clean};
-use noex_gen_server::StoreError;
-use noex_gen_server::store::backend::{Backend, Row};
-use noex_gen_server::store::pages::{BackendRows, Rows};
+use noex_durable::backend::pages::{BackendRows, Rows};
+use noex_durable::backend::{Backend, Row, StoreError};
 
 use crate::copy::check_is_whole;
 use crate::file::{FileStore, Snapshot};

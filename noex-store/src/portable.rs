@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use noex_gen_server::store::auxiliary::{Message, Receipt, Receiver, View};
-use noex_gen_server::store::backend::{Answer, Backend, Key};
+use noex_durable::backend::auxiliary::{Message, Receipt, Receiver, View};
+use noex_durable::backend::{Answer, Backend, Key};
 
 /// A backend that can be the source and the target of a copy. No node uses it meanwhile.
 ///

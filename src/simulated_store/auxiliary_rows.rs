@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
-use noex_gen_server::store::auxiliary::{
+use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, MessageId, PARKED, Receipt, Receiver, RequestHash, View,
 };
-use noex_gen_server::store::auxiliary_tables::{
+use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, Verdict,
     ViewList, page_of,
 };
-use noex_gen_server::store::backend::{BackendError, Key, Row};
+use noex_durable::backend::{BackendError, Key, Row};
 
 use super::table::Table;
 

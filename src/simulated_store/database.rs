@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use noex_core::testing::Rng;
-use noex_gen_server::store::auxiliary::AuxiliaryRows;
-use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
-use noex_gen_server::store::backend::{
+use noex_durable::backend::auxiliary::AuxiliaryRows;
+use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
+use noex_durable::backend::{
     Answer, Backend, BackendError, Beat, Commit, Key, NO_LEASE, Outcome, Replacement, Row, Scan,
     StateInfo, StoredRow,
 };

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use noex_gen_server::store::backend::Commit;
+use noex_durable::backend::Commit;
 
 /// Sees each batch of commits. Its methods run while the store is locked.
 pub trait Interceptor: Send + 'static {

@@ -10,7 +10,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use noex_core::setting::{clean, variable};
-use noex_gen_server::store::backend::{Commit, Key, is_state};
+use noex_durable::backend::{Commit, Key, is_state};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 

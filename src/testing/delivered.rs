@@ -4,8 +4,8 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use noex_core::LocalNode;
-use noex_gen_server::store::auxiliary_tables::{AuxiliaryTables, Backlog, MessageList};
-use noex_gen_server::store::backend::{BackendError, due_of};
+use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, Backlog, MessageList};
+use noex_durable::backend::{BackendError, due_of};
 use tokio::time::{Instant, sleep};
 
 use crate::store::Store;

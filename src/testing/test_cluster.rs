@@ -8,7 +8,7 @@ use std::time::Duration;
 use noex_cluster::testing::Network;
 use noex_core::testing::run_on;
 use noex_core::{LocalNode, NodeId, Pid};
-use noex_gen_server::store::ClusterName;
+use noex_durable::ClusterName;
 use tokio::time::{Instant, sleep};
 
 use crate::Node;

@@ -7,9 +7,9 @@ use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
-use noex_gen_server::store::ClusterName;
-use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
-use noex_gen_server::store::backend::{
+use noex_durable::ClusterName;
+use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
+use noex_durable::backend::{
     Answer, Backend, Beat, Commit, Key, Replacement, Scan, StateInfo, StoredRow,
 };
 use tokio::time::{sleep, timeout};

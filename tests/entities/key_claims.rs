@@ -8,8 +8,8 @@ use std::time::Duration;
 use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster_with_seed};
-use noex_gen_server::store::Claim;
-use noex_gen_server::store::backend::Key;
+use noex_durable::Claim;
+use noex_durable::backend::Key;
 use tokio::time::{sleep, timeout};
 
 use crate::durable::{Purse, PurseClient};

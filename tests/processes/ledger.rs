@@ -1,9 +1,9 @@
 //! A stored server with a log, a view and parked messages, and how the dashboard shows it.
 
 use noex_core::codec::encode_value;
-use noex_gen_server::store::auxiliary::{AuxiliaryRows, Message, MessageId, PARKED, View};
-use noex_gen_server::store::backend::{Commit, Key, Row};
-use noex_gen_server::store::encode_key;
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, MessageId, PARKED, View};
+use noex_durable::backend::{Commit, Key, Row};
+use noex_durable::encode_key;
 use serde_json::json;
 
 use crate::browser::Browser;

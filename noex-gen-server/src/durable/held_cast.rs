@@ -7,8 +7,9 @@ use noex_core::trace::carrying;
 use noex_core::{CallError, EventKind, LocalNode, Target, TraceContext, effects, report};
 use tokio::time::Instant;
 
+use super::durability::Installed;
 use crate::cast::{Mode, TIMEOUT_DEFAULT};
-use crate::{Address, CastError, CastWait, Dest, GenServer, Store};
+use crate::{Address, CastError, CastWait, Dest, GenServer};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::held_cast";
@@ -26,7 +27,9 @@ pub(crate) fn hold_cast<S: GenServer>(
         Err(error) => return Err(CastError::of(message, error)),
     };
     let held = Instant::now();
-    let unsent = Store::current().map(|store| store.held_casts.subscribe());
+    let unsent = LocalNode::current()
+        .and_then(|node| node.extension::<Installed>())
+        .map(|installed| installed.held_casts.subscribe());
     effects::hold_cast(Box::pin(carrying(async move {
         let _unsent = unsent;
         // Count the time-out of a plain cast from when it was held. Otherwise the waits of many

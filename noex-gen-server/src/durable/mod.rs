@@ -1,38 +1,48 @@
-//! The side of a durable server: it loads its state, stores it after each handler, and holds its
-//! casts until then. It uses the node's [`store`](crate::store).
+//! What it takes to make a server durable, as far as that depends on the type of the server.
+//! Everything else is behind two traits, which `noex-durable` implements.
 //!
 //! ```text
-//!   server ──► Record ──► Claim ──► Lease ──► Backend
-//!              its row    its slot  its node  a file, or PostgreSQL
-//!                         or name
+//!   start ──► Durability ──► Keeper ◄── the loop, before and after each handler
+//!             of the node    of one  ◄── the methods of Context
+//!                            server
 //! ```
 //!
-//! Each of these keeps the next one alive, and a queued write keeps its record alive. So a key is
-//! only loaded again, and a claim is only released, after all earlier writes have an outcome.
+//! The public types here are those that a method of [`Context`](crate::Context) takes or returns.
 
-mod server;
-mod record;
-mod collected;
-mod history;
-mod history_start;
-mod appending;
-mod receipts;
-mod messages;
-mod newer_format;
-mod held_cast;
+mod durability;
+mod keeper;
+mod location;
+mod server_type;
+mod start;
 mod stand_in;
+mod turns;
+mod context;
+mod held_cast;
+mod delivery;
+mod stored_cast;
+mod wake_up;
+mod log;
+mod view;
+mod store_error;
 
-pub use history_start::has_history;
-pub use messages::is_message_failure;
-pub use messages::{
-    Delivery, Due, Durable, Home, Recipient, Route, WakeUp, check_cast, has_casts, is_wake_up,
-    wake_up,
+pub use context::Alarm;
+pub use delivery::{Delivery, Due, Durable, Recipient};
+pub use durability::{BoxFuture, Durability, Opened, Registration, StartingServer};
+pub use durability::{has_held_casts, install};
+pub use keeper::{Change, Keeper, Prompted};
+pub use location::{Destination, EntitySlot, Home, StateLocation, WakeUp};
+pub use log::{Follow, HasLog, Log, LogError, LogSource};
+pub use server_type::{
+    ServerType, entry_check, format_of, has_casts, has_history, has_view, is_durable,
 };
-pub use newer_format::NewerFormat;
-pub use record::Place;
-pub use server::{Alarm, format_of, is_durable};
+pub use store_error::StoreError;
+pub use stored_cast::{check_cast, trace_of};
+pub use view::{HasView, View};
+pub use wake_up::{is_wake_up, wake_up};
+
+pub use crate::wrapped::{Absent, Answer, Origin, OutsideCauses, RequestId};
 
 pub(crate) use held_cast::hold_cast;
-pub(crate) use messages::{Prompt, next_cast};
-pub(crate) use record::{AlarmTimer, Record};
-pub(crate) use server::{serve_named, start};
+pub(crate) use start::{serve_named, start};
+pub(crate) use turns::{Turn, take_turn};
+pub(crate) use view::view_of;

@@ -57,7 +57,7 @@ impl<S: GenServer> Context<S> {
                 work.await;
             }
         };
-        // The link only makes the server the parent, so that the task shares its lease.
+        // The link only makes the server the parent, so that the task pauses with it.
         let options = SpawnOptions::default().link(server);
         let task = node.spawn::<(), _, _>(options, |mut mailbox| async move {
             tokio::select! {

@@ -1,6 +1,6 @@
 //! Chooses the format in which a state is written, and the type with which it is read.
 
-use std::any::TypeId;
+use std::any::{Any, TypeId};
 use std::collections::BTreeSet;
 use std::hash::RandomState;
 
@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 use super::StateCodec;
 use super::migration::{Direction, Downgrade, Upgrade};
 use crate::GenServer;
+use crate::durable::View;
 use crate::moving::cause_of;
-use crate::store::auxiliary::View;
 
 /// The maximum size of the encoded state of a durable server.
 const STATE_SIZE_MAX: usize = 1 << 20;
@@ -73,7 +73,10 @@ pub fn encode<S: GenServer>(state: &S) -> Result<EncodedState, CallError> {
 }
 
 /// Like [`decode`], but refuses a newer format.
-pub(crate) fn decode_known<S: GenServer>(format: u32, data: &[u8]) -> Result<Box<S>, CallError> {
+///
+/// # Errors
+/// The same as [`decode`].
+pub fn decode_known<S: GenServer>(format: u32, data: &[u8]) -> Result<Box<S>, CallError> {
     if format > own_format::<S>() {
         let formats = describe_formats::<S>(format);
         return Err(CallError::Codec(format!("it {formats}").into()));
@@ -82,13 +85,17 @@ pub(crate) fn decode_known<S: GenServer>(format: u32, data: &[u8]) -> Result<Box
 }
 
 /// Returns the part of an error message that names both formats.
-pub(crate) fn describe_formats<S: GenServer>(format: u32) -> String {
+#[must_use]
+pub fn describe_formats<S: GenServer>(format: u32) -> String {
     let own = own_format::<S>();
     format!("has format {format}, but this program has format {own}")
 }
 
 /// Checks the size of the state of a durable server, in its own format.
-pub(crate) fn check_size(own: &[u8]) -> Result<(), String> {
+///
+/// # Errors
+/// The cause, if the state is too large.
+pub fn check_size(own: &[u8]) -> Result<(), String> {
     match own.len() {
         ..=STATE_SIZE_MAX => Ok(()),
         size => Err(format!(
@@ -98,12 +105,24 @@ pub(crate) fn check_size(own: &[u8]) -> Result<(), String> {
 }
 
 /// The state of a durable server, independent of its type.
-pub(crate) trait Storable {
+pub trait Storable: Any + Send {
     /// Encodes the state in its own format.
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] if that fails.
     fn encode(&self) -> Result<Bytes, CallError>;
 
-    /// Returns what is stored for the result of `encode`. Fails if it could not be loaded again.
+    /// Returns what is stored for the result of `encode`.
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] if it could not be loaded again.
     fn to_store(&self, own: Bytes) -> Result<EncodedState, CallError>;
+
+    /// See [`encode`].
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] if the state can't be encoded.
+    fn in_written_format(&self) -> Result<EncodedState, CallError>;
 
     /// Returns the view, or why it is bad, if the server has one.
     fn stored_view(&self) -> Option<Result<View, String>>;
@@ -112,6 +131,10 @@ pub(crate) trait Storable {
 impl<S: GenServer> Storable for S {
     fn stored_view(&self) -> Option<Result<View, String>> {
         Some(S::STATE_CODEC?.view?(self))
+    }
+
+    fn in_written_format(&self) -> Result<EncodedState, CallError> {
+        encode(self)
     }
 
     fn encode(&self) -> Result<Bytes, CallError> {
@@ -180,7 +203,10 @@ fn is_durable_and_too_large<S: GenServer>(data: &[u8]) -> bool {
 }
 
 /// Runs code of the user on copies of a state. A durable server does not send what they cast.
-pub(crate) fn contained<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
+///
+/// # Errors
+/// The panic of `work`.
+pub fn contained<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     discarding(|| catch(work))
 }
 

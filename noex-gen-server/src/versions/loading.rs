@@ -16,7 +16,8 @@ const PATHS_SHOWN_MAX: usize = 16;
 
 /// A stored state, as this program sees it.
 #[derive(Debug)]
-pub struct Loaded<S> {
+#[non_exhaustive]
+pub struct Loaded<S: ?Sized> {
     /// The decoded state.
     pub state: Box<S>,
     /// What is stored for as long as the state does not change. It has all that was stored before,
@@ -25,9 +26,22 @@ pub struct Loaded<S> {
     /// The paths of the stored values that the next change of the state drops.
     pub dropped: Vec<String>,
     /// The state in its own format.
-    pub(crate) own: Bytes,
+    pub own: Bytes,
     /// Whether `row` is what the state alone would be written as, except for the order in maps and sets.
-    pub(crate) is_exact: bool,
+    pub is_exact: bool,
+}
+
+impl<S: GenServer> Loaded<S> {
+    /// Forgets the type of the state.
+    pub(crate) fn erase(self) -> Loaded<dyn Storable> {
+        Loaded {
+            state: self.state,
+            row: self.row,
+            dropped: self.dropped,
+            own: self.own,
+            is_exact: self.is_exact,
+        }
+    }
 }
 
 /// Decodes a stored state, and brings its row to the format that this program writes.

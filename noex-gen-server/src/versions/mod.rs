@@ -19,5 +19,5 @@ pub use loading::{Loaded, load};
 pub use migration::Migration;
 pub use state_codec::StateCodec;
 
-pub(crate) use encoding::{Storable, check_size, contained, decode_known, describe_formats};
-pub(crate) use state_codec::CheckEntry;
+pub use encoding::{Storable, check_size, contained, decode_known, describe_formats};
+pub use state_codec::CheckEntry;

@@ -9,8 +9,7 @@ use bytes::Bytes;
 use noex_core::{CallError, Wire, codec};
 
 use super::migration::{Direction, Migration};
-use crate::store::auxiliary::View;
-use crate::store::{HasLog, HasView, view_of};
+use crate::durable::{HasLog, HasView, View, view_of};
 
 /// Encodes and decodes the state of a server; see
 /// [`GenServer::STATE_CODEC`](crate::GenServer::STATE_CODEC).
@@ -28,7 +27,8 @@ pub struct StateCodec<S> {
     pub(crate) view: Option<ViewOf<S>>,
 }
 
-pub(crate) type CheckEntry = fn(&[u8]) -> Result<(), CallError>;
+/// Fails if the bytes are not an entry of a log.
+pub type CheckEntry = fn(&[u8]) -> Result<(), CallError>;
 
 /// Returns the view of a state, or why it is bad.
 type ViewOf<S> = fn(&S) -> Result<View, String>;
@@ -64,7 +64,7 @@ impl<S: Wire> StateCodec<S> {
         }
     }
 
-    /// Like [`SERDE`](Self::SERDE), and keeps the state in the [store](crate::Store) of the node,
+    /// Like [`SERDE`](Self::SERDE), and keeps the state in the store of the node,
     /// under the [protocol name](crate::GenServer::protocol) of the server. A program does not load
     /// states that were stored with a higher `format`.
     #[must_use]

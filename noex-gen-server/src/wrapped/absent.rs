@@ -1,26 +1,35 @@
 //! What an entity without a state answers before it runs `init`.
 
+use bytes::Bytes;
 use noex_core::call::Inbound;
 use noex_core::mailbox::Incoming;
 use noex_core::process::Process;
 use noex_core::{CallError, ExitReason, effects};
 
 use super::envelope::{Envelope, RequestId};
-use super::receipt::Answer;
 use crate::durable::is_wake_up;
 
 /// The text of the error that stands for `None`. No server ends with this reason.
 const NO_STATE: &str = "noex.no_state";
 
+/// An encoded reply, or an error.
+pub type Answer = Result<Bytes, CallError>;
+
 /// What is first in the mailbox of an entity without a state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Absent {
+#[expect(clippy::exhaustive_enums, reason = "noex-durable handles each variant")]
+pub enum Absent {
     /// There is no message.
     Empty,
     /// A message that needs `init`.
     Needed,
     /// A call that may have a receipt from before the state was deleted.
-    Lookup { id: RequestId, if_exists: bool },
+    Lookup {
+        /// The id of the call.
+        id: RequestId,
+        /// Whether the call has `if_exists`.
+        if_exists: bool,
+    },
     /// A call with `if_exists`.
     Asked,
     /// A wake-up, which only needs `init` if a durable message is due.
@@ -39,7 +48,8 @@ impl Absent {
     }
 
     /// The answer to a call with `if_exists`.
-    pub(crate) fn error() -> CallError {
+    #[must_use]
+    pub fn error() -> CallError {
         CallError::Exited(ExitReason::ShutdownWith(NO_STATE.into()))
     }
 

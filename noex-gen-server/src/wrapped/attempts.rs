@@ -12,14 +12,12 @@ use noex_core::{CallError, Encoded, LocalNode, ReplyTo, Wire, codec, effects};
 use serde::Serialize;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
-use super::envelope::{Envelope, Origin, PROTOCOL, RequestId, hash_of};
-use super::repeats::{Next, Reach, Repeats};
+use super::envelope::{Envelope, Origin, PROTOCOL, RequestHash, RequestId, hash_of};
+use super::repeats::{Next, OutsideCauses, Reach, Repeats};
 use crate::detailed::{CallFailure, Explain};
 use crate::durable::is_durable;
 use crate::exchange::{CallOptions, Exchange, Parked};
 use crate::request::protocol_of;
-use crate::store::auxiliary::RequestHash;
-use crate::store::backend::due_of;
 use crate::{Address, Dest, GenServer};
 
 /// The time-out of a call with an id that does not set one. It outlasts the move after a crash.
@@ -51,6 +49,8 @@ struct Progress {
     deadline: Instant,
     repeats: Repeats,
     step: Step,
+    /// The node that has sent the last attempt.
+    node: Option<LocalNode>,
     /// The id and the encoded call, from the first attempt that has found an address.
     request: Option<(Option<RequestId>, Payload)>,
 }
@@ -157,6 +157,7 @@ where
             deadline: deadline_after(Instant::now(), options.timeout()),
             repeats: Repeats::new(reach, has_id),
             step: Step::Due,
+            node: None,
             request: None,
         })
     }
@@ -224,6 +225,7 @@ where
         };
         message.payload = progress.wrap(envelope);
         (message.flow.can_wait, message.flow.order) = (true, self.to.order());
+        let node = progress.node.insert(node);
         self.exchange.waiting = node.send_or_wait(&target, message)?;
         Ok(())
     }
@@ -236,7 +238,7 @@ where
                 (hash.clone()?, Origin::Given { digest })
             }
             Naming::Once => {
-                let deadline = due_of(node.wall_clock() + self.exchange.options.timeout());
+                let deadline = millis_of(node.wall_clock() + self.exchange.options.timeout());
                 let is_first = true;
                 (new_id(node), Origin::Once { deadline, is_first })
             }
@@ -270,7 +272,11 @@ where
 impl Progress {
     /// Begins the pause after a failed attempt, or returns the error of the call.
     fn failed(&mut self, error: CallError) -> Result<(), CallError> {
-        let (pause, error) = match self.repeats.failed(error, self.time_left()) {
+        let outside = match &self.node {
+            Some(node) => node.extension().map_or(OutsideCauses::NONE, |known| *known),
+            None => OutsideCauses::NONE,
+        };
+        let (pause, error) = match self.repeats.failed(error, self.time_left(), outside) {
             Next::Repeat { after } => (sleep(after), None),
             Next::FailAtDeadline(error) => (sleep_until(self.deadline), Some(error)),
             Next::Fail(error) => return Err(error),
@@ -305,6 +311,12 @@ fn require_own_handle(message: &Encoded) -> Result<(), CallError> {
     let cause = "a call with an id or `if_exists` must contain its own reply handle, and no other";
     let own = message.own_call().map(drop);
     own.ok_or_else(|| CallError::Codec(cause.into()))
+}
+
+/// Converts a time since 1970 to the unit of an envelope, and rounds it up.
+fn millis_of(time: Duration) -> u64 {
+    let millis = time.as_nanos().div_ceil(1_000_000);
+    i64::try_from(millis).unwrap_or(i64::MAX).unsigned_abs()
 }
 
 /// Returns an id that no other call has. The creation of a node is random.

@@ -6,7 +6,6 @@ use noex_core::{CallError, codec};
 use serde::Serialize;
 
 use crate::request::protocol_id;
-use crate::store::auxiliary::RequestHash;
 
 /// The protocol of wrapped calls. A release that does not know it answers `WrongServer`.
 pub(crate) const PROTOCOL: u64 = protocol_id("noex.wrapped");
@@ -17,6 +16,9 @@ const ONCE: u8 = 4;
 const FIRST: u8 = 8;
 const ALONE: u8 = 16;
 const KNOWN: u8 = IF_EXISTS | GIVEN | ONCE | FIRST | ALONE;
+
+/// The hash of a request id.
+pub(super) type RequestHash = [u8; 16];
 
 /// What the server must know about a call before it decodes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,21 +32,35 @@ pub(crate) struct Envelope {
 
 /// Identifies a call among those of its server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct RequestId {
-    pub(crate) hash: RequestHash,
-    pub(crate) origin: Origin,
+#[expect(
+    clippy::exhaustive_structs,
+    reason = "the tests of noex-durable create it"
+)]
+pub struct RequestId {
+    /// The hash of the id.
+    pub hash: RequestHash,
+    /// Where the id comes from.
+    pub origin: Origin,
     /// Whether the call gets a commit to itself, because an earlier attempt has failed.
-    pub(crate) is_alone: bool,
+    pub is_alone: bool,
 }
 
 /// Where an id comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Origin {
-    /// The user has chosen the id. `digest` detects its reuse with another method or other arguments.
-    Given { digest: u64 },
-    /// From noex. `deadline` is in milliseconds since 1970. `is_first` holds if no earlier attempt
-    /// can have been executed.
-    Once { deadline: u64, is_first: bool },
+#[expect(clippy::exhaustive_enums, reason = "noex-durable handles each variant")]
+pub enum Origin {
+    /// The user has chosen the id.
+    Given {
+        /// Detects the reuse of the id with another method or other arguments.
+        digest: u64,
+    },
+    /// noex has made the id.
+    Once {
+        /// The deadline of the call, in milliseconds since 1970.
+        deadline: u64,
+        /// Whether no earlier attempt can have been executed.
+        is_first: bool,
+    },
 }
 
 impl Envelope {
@@ -108,7 +124,8 @@ impl Envelope {
 
 impl RequestId {
     /// Returns `true` if the store may have a receipt for the call.
-    pub(crate) const fn needs_lookup(&self) -> bool {
+    #[must_use]
+    pub const fn needs_lookup(&self) -> bool {
         !matches!(self.origin, Origin::Once { is_first: true, .. })
     }
 }

@@ -8,20 +8,21 @@
 //!      └───────── the reply, or an error ◄── after the commit, with its receipt ◄───┘
 //! ```
 //!
-//! `durable/receipts.rs` is the shell of a durable server around `receipt.rs`.
+//! The receipts are the business of the [`Keeper`](crate::durable::Keeper) of the server.
 
 mod call_once;
 mod call_if_exists;
 mod attempts;
 mod repeats;
 mod envelope;
-mod receipt;
 mod absent;
 
+pub use absent::{Absent, Answer};
 pub use call_if_exists::CallIfExists;
 pub use call_once::CallOnce;
+pub use envelope::{Origin, RequestId};
+pub use repeats::OutsideCauses;
 
-pub(crate) use absent::{Absent, answer_absent, answer_first};
+pub(crate) use absent::{answer_absent, answer_first};
 pub(crate) use attempts::Attempts;
-pub(crate) use envelope::{Envelope, PROTOCOL, RequestId};
-pub(crate) use receipt::{Answer, Handling, answer_of};
+pub(crate) use envelope::{Envelope, PROTOCOL};

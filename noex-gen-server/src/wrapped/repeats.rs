@@ -3,12 +3,10 @@
 use std::mem;
 use std::time::Duration;
 
-use noex_core::effects::UNCONFIRMED;
 use noex_core::{CallError, ExitReason};
 
 use super::absent::Absent;
 use crate::handover_retry::HELD_MARGIN;
-use crate::store::{StoreError, is_lease_lost};
 
 /// The pause before a repeat. It doubles with each one.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -16,6 +14,25 @@ const PAUSE_MAX: Duration = Duration::from_millis(320);
 
 /// How often a call is repeated after a failure that it may have caused itself.
 const FAILURES_MAX: u8 = 2;
+
+/// Recognizes the errors with which a durable server ends although none of its messages is the
+/// cause. It is an extension of each node, because a caller need not have a store.
+#[derive(Debug, Clone, Copy)]
+#[expect(clippy::exhaustive_structs, reason = "noex-durable creates it")]
+pub struct OutsideCauses(pub fn(&ExitReason) -> bool);
+
+impl OutsideCauses {
+    pub(super) const NONE: Self = Self(|_| false);
+
+    /// Returns `true` if a server has ended for a reason that none of its messages has caused.
+    fn contain(self, reason: &ExitReason) -> bool {
+        match reason {
+            ExitReason::Normal | ExitReason::Panic(_) => false,
+            ExitReason::Error(_) => (self.0)(reason),
+            _ => true,
+        }
+    }
+}
 
 /// What the address of a call leads to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,10 +82,15 @@ impl Repeats {
     }
 
     /// Records that an attempt has failed with `error`, when there was this much time `left`.
-    pub(super) fn failed(&mut self, error: CallError, left: Duration) -> Next {
+    pub(super) fn failed(
+        &mut self,
+        error: CallError,
+        left: Duration,
+        outside: OutsideCauses,
+    ) -> Next {
         let was_executed = self.may_be_executed;
         self.may_be_executed |= !error.is_not_executed();
-        let is_repeated = match self.cause_of(&error) {
+        let is_repeated = match self.cause_of(&error, outside) {
             // Like any call to an entity, it only follows a move.
             _ if !self.has_id => is_move(&error),
             Cause::Passing => true,
@@ -104,13 +126,13 @@ impl Repeats {
         self.failures > 0
     }
 
-    fn cause_of(&self, error: &CallError) -> Cause {
+    fn cause_of(&self, error: &CallError, outside: OutsideCauses) -> Cause {
         match error {
             CallError::Exited(_) if Absent::is_error(error) => Cause::Final,
             CallError::NoProcess | CallError::Exited(_) if self.reach == Reach::Process => {
                 Cause::Final
             }
-            CallError::Exited(reason) if is_from_outside(reason) => Cause::Passing,
+            CallError::Exited(reason) if outside.contain(reason) => Cause::Passing,
             CallError::Exited(_) | CallError::ReplyDropped => Cause::Unclear,
             CallError::Timeout
             | CallError::DeadlineInherited
@@ -133,27 +155,16 @@ const fn is_move(error: &CallError) -> bool {
     )
 }
 
-/// Returns `true` if a server has ended for a reason that none of its messages has caused.
-fn is_from_outside(reason: &ExitReason) -> bool {
-    match reason {
-        ExitReason::Normal | ExitReason::Panic(_) => false,
-        ExitReason::Error(text) => {
-            let unavailable = StoreError::Unavailable(String::new()).to_string();
-            is_lease_lost(reason) || **text == *UNCONFIRMED || text.starts_with(&unavailable)
-        }
-        _ => true,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const LONG: Duration = Duration::from_secs(30);
+    const OUTSIDE: OutsideCauses = OutsideCauses(|reason| *reason == ExitReason::error("outage"));
     const LOST: CallError = CallError::NoConnection { sent: true };
 
     fn repeats_of(mut repeats: Repeats, error: &CallError) -> usize {
-        let outcomes = (0..100).map(|_| repeats.failed(error.clone(), LONG));
+        let outcomes = (0..100).map(|_| repeats.failed(error.clone(), LONG, OUTSIDE));
         outcomes
             .take_while(|it| matches!(it, Next::Repeat { .. }))
             .count()
@@ -170,8 +181,7 @@ mod tests {
             (CallError::Full, [100, 100, 0]),
             (CallError::ReplyQueueFull, [100, 100, 0]),
             (CallError::Exited(ExitReason::Killed), [100, 0, 0]),
-            (exited(UNCONFIRMED), [100, 0, 0]),
-            (exited("store unavailable: closed"), [100, 0, 0]),
+            (exited("outage"), [100, 0, 0]),
             (exited("no such customer"), [2, 0, 0]),
             (CallError::ReplyDropped, [2, 2, 0]),
             (CallError::WrongServer, [0, 0, 0]),
@@ -192,16 +202,16 @@ mod tests {
     #[test]
     fn after_an_attempt_that_may_have_been_executed_no_error_denies_that() {
         let mut repeats = Repeats::new(Reach::Holder, true);
-        let last = repeats.failed(CallError::NoHost, HELD_MARGIN);
+        let last = repeats.failed(CallError::NoHost, HELD_MARGIN, OUTSIDE);
         assert_eq!(last, Next::FailAtDeadline(CallError::NoHost));
         assert!(repeats.is_first());
-        repeats.failed(LOST, LONG);
+        repeats.failed(LOST, LONG, OUTSIDE);
         assert!(!repeats.is_first());
-        let last = repeats.failed(CallError::NoHost, PAUSE_MIN);
+        let last = repeats.failed(CallError::NoHost, PAUSE_MIN, OUTSIDE);
         assert_eq!(last, Next::FailAtDeadline(CallError::Timeout));
         let forwarded = CallError::Forwarded(Box::new(CallError::WrongServer));
         assert_eq!(
-            repeats.failed(CallError::WrongServer, LONG),
+            repeats.failed(CallError::WrongServer, LONG, OUTSIDE),
             Next::Fail(forwarded)
         );
     }

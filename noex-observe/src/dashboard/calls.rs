@@ -41,7 +41,7 @@ impl CallWindow {
         // The calls of the observer itself are not shown.
         totals.retain(|(server, message), _| {
             // A node without a store, or of an earlier release, fails the comparison of stores.
-            let own = ["noex_observe::", "noex_gen_server::store::"];
+            let own = ["noex_observe::", "noex_durable::"];
             !own.iter().any(|prefix| server.starts_with(prefix)) && *message != "WhichChildren"
         });
         while self

@@ -2,11 +2,12 @@
 
 use axum::http::StatusCode;
 use noex_core::{EventKind, LocalNode, report};
-use noex_gen_server::store::auxiliary::{Message, PARKED};
-use noex_gen_server::store::auxiliary_tables::Verdict;
-use noex_gen_server::store::backend::Key;
-use noex_gen_server::store::{MessageRef, ParkedPages};
-use noex_gen_server::{Backlog, ParkedMessage, Store, StoreError};
+use noex_durable::backend::Key;
+use noex_durable::backend::auxiliary::{Message, PARKED};
+use noex_durable::backend::auxiliary_tables::Verdict;
+use noex_durable::{Backlog, ParkedMessage, Store};
+use noex_durable::{MessageRef, ParkedPages};
+use noex_gen_server::StoreError;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use noex_core::{EventKind, NodeId};
-use noex_gen_server::Backlog;
+use noex_durable::Backlog;
 use serde::{Deserialize, Serialize};
 
 use super::calls::CallRow;

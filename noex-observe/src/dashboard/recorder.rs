@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use noex_cluster::ClusterEvent;
 use noex_core::EventKind;
-use noex_gen_server::{Store, call_stats};
+use noex_durable::Store;
+use noex_gen_server::call_stats;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::briefs::{self, Figures};

@@ -1,9 +1,10 @@
 //! Lists and reads the states, alarms, logs and views in the store of the serving node.
 
 use noex_core::id::EncodedKey;
-use noex_gen_server::store::backend::Key;
-use noex_gen_server::store::{Details, Shown, encode_key};
-use noex_gen_server::{StateInfo, Store, StoreError};
+use noex_durable::backend::Key;
+use noex_durable::{Details, Shown, encode_key};
+use noex_durable::{StateInfo, Store};
+use noex_gen_server::StoreError;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};

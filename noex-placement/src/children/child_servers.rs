@@ -7,10 +7,11 @@ use std::sync::Arc;
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report, task};
+use noex_durable::Store;
+use noex_durable::{Blame, Claim, States};
+use noex_gen_server::StartError;
 use noex_gen_server::mail::Mail;
-use noex_gen_server::store::{Claim, States, is_lease_lost};
 use noex_gen_server::task::Task;
-use noex_gen_server::{StartError, Store};
 use noex_supervisor::parts::{FailedStart, PlacedSpec, Tasks, stop_child_with, stop_children};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -192,7 +193,8 @@ impl Children {
             return;
         };
         self.servers.remove(&item);
-        let is_restarted = self.specs[&item].is_restarted(&reason) || is_lease_lost(&reason);
+        let is_restarted =
+            self.specs[&item].is_restarted(&reason) || Blame::of(&reason) == Blame::Eviction;
         let is_moving = self.moving.contains(&item);
         let finished = (!is_restarted && !is_moving).then(|| reason.clone());
         self.ended(item, finished, Some(Cause::Exited(pid, reason)));

@@ -4,9 +4,9 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
+use noex_durable::Claim;
 use noex_gen_server::StartError;
 use noex_gen_server::ending::Seat;
-use noex_gen_server::store::Claim;
 use noex_registry::Item;
 use noex_supervisor::parts::{FailedStart, PlacedSpec};
 use tokio::time::timeout;

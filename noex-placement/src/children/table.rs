@@ -8,7 +8,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{CallError, Creation, LocalNode, Pid, Target, task};
-use noex_gen_server::Store;
+use noex_durable::Store;
 use noex_registry::{Detour, ItemRouter, Registry};
 use parking_lot::Mutex;
 

@@ -10,10 +10,11 @@ use noex_core::LocalNode;
 use noex_core::id::EncodedKey;
 use noex_core::inspect::Status;
 use noex_core::process::Process;
+use noex_durable::Blame;
+use noex_durable::Store;
+use noex_durable::backend::due_of;
+use noex_gen_server::Request;
 use noex_gen_server::entity::protocol_of;
-use noex_gen_server::store::backend::due_of;
-use noex_gen_server::store::is_lease_lost;
-use noex_gen_server::{Request, Store};
 use tokio::time::sleep;
 
 use super::alarm_pacer::{AlarmPacer, Attempt, Progress};
@@ -76,7 +77,9 @@ pub(super) fn progress<M: Send + 'static>(
 ) -> Progress {
     let Some(info) = node.process_info(process.pid()) else {
         return match pin!(process.ended()).poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(reason) if reason.is_orderly() || is_lease_lost(&reason) => Progress::Done,
+            Poll::Ready(reason) if reason.is_orderly() || Blame::of(&reason) == Blame::Eviction => {
+                Progress::Done
+            }
             Poll::Ready(_) => Progress::Failed,
             Poll::Pending => Progress::Loaded,
         };

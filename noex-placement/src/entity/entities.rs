@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid};
-use noex_gen_server::Store;
+use noex_durable::Store;
 use noex_gen_server::moving::State;
 use noex_registry::ItemHolder;
 use parking_lot::{Mutex, MutexGuard, RwLock};

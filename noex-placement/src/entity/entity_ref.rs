@@ -8,15 +8,13 @@ use std::time::Duration;
 use noex_core::id::KeyedId;
 use noex_core::{CallError, LocalNode, Pid, ReplyTo};
 use noex_gen_server::detailed::Addressee;
-use noex_gen_server::durable::{Durable, Recipient, Route};
+use noex_gen_server::durable::{Destination, Durable, Recipient, WakeUp};
 use noex_gen_server::entity::{EntityDest, locate, protocol_of, retry, table_address};
-use noex_gen_server::store::auxiliary::Receiver;
-use noex_gen_server::store::backend::Key;
 use noex_gen_server::{Address, Call, CastError, CastWait, Dest, HolderChange, ServerRef, Stop};
 
 use super::entities::Found;
 use super::table::Table;
-use super::wake_ups::wake;
+use super::wake_ups::entity_slot;
 use super::{AsKey, Entity, key};
 
 /// The time-out of [`EntityRef::locate`]. It equals the default time-out of a call.
@@ -179,13 +177,12 @@ impl<E> EntityDest for EntityRef<E> {}
 impl<E: Entity + Durable> Recipient for EntityRef<E> {
     type Server = E;
 
-    fn to_route(&self) -> Result<Route, CallError> {
-        let KeyedId { slot, key, .. } = self.id()?.clone();
-        let (kind, slot) = (E::protocol().into(), slot.cast_signed());
-        let key = Key { kind, key };
-        Ok(Route {
-            to: Receiver { key, slot },
-            wake: Box::new(wake::<E>),
+    fn destination(&self) -> Result<Destination, CallError> {
+        let id = self.id()?;
+        Ok(Destination {
+            protocol: E::protocol(),
+            key: id.key.clone(),
+            wake_up: WakeUp::Entity(entity_slot::<E>(id.slot)),
         })
     }
 }

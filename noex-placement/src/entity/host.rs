@@ -6,8 +6,9 @@ use std::pin::Pin;
 
 use noex_core::process::Contained;
 use noex_core::{ExitReason, LocalNode, task};
+use noex_durable::Store;
 use noex_gen_server::durable::{format_of, has_history};
-use noex_gen_server::{ServerRef, Start, StartError, Store};
+use noex_gen_server::{ServerRef, Start, StartError};
 
 use super::Entity;
 use super::alarms::start_due;

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, Creation, EventKind, ExitReason, Pid, report};
-use noex_gen_server::Store;
+use noex_durable::Store;
 use noex_gen_server::moving::{State, stop_request};
 
 use super::departure::Urgency;

@@ -8,13 +8,13 @@ use std::time::Duration;
 use noex_core::id::EncodedKey;
 use noex_core::process::{Contained, Unstarted};
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
+use noex_durable::Blame;
 use noex_gen_server::Request;
-use noex_gen_server::durable::{Home, Place, is_durable};
+use noex_gen_server::durable::{Home, StateLocation, is_durable};
 use noex_gen_server::ending::{Cause, Ending, ExitHook, Phase};
 use noex_gen_server::entity::{start, start_durable};
 use noex_gen_server::mail::Mail;
 use noex_gen_server::moving::State;
-use noex_gen_server::store::is_lease_lost;
 
 use super::Entity;
 use super::departure::Urgency;
@@ -23,7 +23,7 @@ use super::failures::Mailbox;
 use super::names::{host_name, slot_name};
 use super::slot::{Parked, Slot, Step};
 use super::table::Table;
-use super::wake_ups::wake;
+use super::wake_ups::entity_slot;
 use crate::clock::now;
 use crate::courier::{Held, Queue, SLOTS};
 use crate::log_target::entity::LIFE as LOG;
@@ -51,14 +51,11 @@ impl<E: Entity> NewEntity<E> {
             init_timeout,
         } = self;
         let place = guard.place().filter(|_| is_durable::<E>());
-        let place = place.map(|(slot, _)| Place {
+        let place = place.map(|(slot, _)| StateLocation {
             item: slot_name(&host_name(E::protocol()), slot),
             key: key.clone(),
             host: Some(host),
-            home: Home {
-                slot: slot.cast_signed(),
-                wake: Some(wake::<E>),
-            },
+            home: Home::Entity(entity_slot::<E>(slot)),
         });
         let args = move || {
             let invalid = |error| ExitReason::error(format_args!("invalid key {key:?}: {error}"));
@@ -113,7 +110,7 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
             ending.process().mailbox().handled() > 0,
         );
         let cause = match ending.reason {
-            Some(reason) if is_lease_lost(reason) => Cause::Killed,
+            Some(reason) if Blame::of(reason) == Blame::Eviction => Cause::Killed,
             _ => ending.cause,
         };
         let mut slot = table.seats.slots[usize::from(number)].lock();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use noex_core::id::EncodedKey;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, ExitReason, Pid};
-use noex_gen_server::Store;
+use noex_durable::Store;
 use noex_gen_server::moving::State;
 
 use super::entities::{Entities, Found, Later};

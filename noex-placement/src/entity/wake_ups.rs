@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{LocalNode, Target};
-use noex_gen_server::Store;
-use noex_gen_server::durable::{has_casts, wake_up};
+use noex_durable::MessageScanner;
+use noex_durable::Store;
+use noex_gen_server::durable::{EntitySlot, has_casts, wake_up};
 use noex_gen_server::entity::protocol_of;
-use noex_gen_server::store::MessageScanner;
-use noex_gen_server::store::auxiliary::Receiver;
 use tokio::time::sleep;
 
 use super::alarm_pacer::{AlarmPacer, Attempt, Progress};
@@ -24,15 +23,23 @@ use crate::courier::{Problem, SLOTS};
 /// The pause between two scans.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Returns the slot with this `number`, through which the store wakes an `E`.
+pub(super) fn entity_slot<E: Entity>(number: u16) -> EntitySlot {
+    EntitySlot {
+        number,
+        send_wake_up: wake::<E>,
+    }
+}
+
 /// Sends a wake-up to an entity. If its slot has no node, the next holder's scan finds the rows.
-pub(super) fn wake<E: Entity>(node: &LocalNode, to: &Receiver) {
+fn wake<E: Entity>(node: &LocalNode, slot: u16, key: &EncodedKey) {
     let Ok(table) = Table::<E>::of(node) else {
         return;
     };
     let id = KeyedId {
         protocol: protocol_of::<E>(),
-        slot: to.slot.cast_unsigned(),
-        key: to.key.key.clone(),
+        slot,
+        key: key.clone(),
     };
     let common = &table.seats.common;
     if common.holder(id.slot).is_some() {

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use noex_core::log::Escaped;
 use noex_core::{Creation, Pid, task};
-use noex_gen_server::{CastError, Context, GenServer, Store};
+use noex_durable::Store;
+use noex_gen_server::{CastError, Context, GenServer};
 
 use super::host_store::HostStore;
 use super::message::{AllSlots, Content, HostMessage};

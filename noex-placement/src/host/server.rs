@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use noex_core::mailbox::Info;
 use noex_core::{Creation, ExitReason, LocalNode, Pid, ReplyTo};
-use noex_gen_server::durable::NewerFormat;
+use noex_durable::NewerFormat;
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, Start};
 use noex_registry::{GroupEvent, ItemEvent, Registry};
 use noex_supervisor::parts::{MachineTimer, Tasks, Tick};
@@ -46,7 +46,7 @@ const LOCAL_NAMES: &str = "noex.distributed/";
 /// - During a network partition, a child can run on both sides. When the partition ends, the one on
 ///   the larger side stays, and the other ends with
 ///   [`ExitReason::NameConflict`](noex_core::ExitReason::NameConflict).
-/// - If the nodes share a [store](noex_gen_server::Store), a child never runs on two nodes. The
+/// - If the nodes share a [store](noex_durable::Store), a child never runs on two nodes. The
 ///   cost is that the child only starts again about 3 s after its node crashes, and that it pauses
 ///   while the store is unavailable.
 ///

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid};
-use noex_gen_server::store::{States, Store};
+use noex_durable::{States, Store};
 
 use crate::plan::ItemId;
 

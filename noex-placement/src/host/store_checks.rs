@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use noex_core::log::Escaped;
 use noex_core::{Creation, ExitReason, task};
+use noex_durable::NewerFormat;
+use noex_durable::Store;
 use noex_gen_server::Context;
-use noex_gen_server::durable::NewerFormat;
-use noex_gen_server::store::Store;
 use tokio::task::JoinHandle;
 
 use super::host_store::HostStore;

@@ -3,7 +3,7 @@
 use noex::prelude::*;
 use noex::store::Store;
 use noex_core::codec::encode_value;
-use noex_gen_server::store::auxiliary::AuxiliaryRows;
+use noex_durable::backend::auxiliary::AuxiliaryRows;
 
 use crate::memory;
 use crate::place::{Place, commit};

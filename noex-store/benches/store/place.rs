@@ -6,8 +6,8 @@ use std::sync::Arc;
 use noex::prelude::*;
 use noex::store::Store;
 use noex_core::codec::encode_value;
-use noex_gen_server::store::auxiliary::AuxiliaryRows;
-use noex_gen_server::store::backend::{Commit, Key, Row};
+use noex_durable::backend::auxiliary::AuxiliaryRows;
+use noex_durable::backend::{Commit, Key, Row};
 use tempfile::TempDir;
 
 use crate::postgres_server::PostgresServer;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use noex::prelude::*;
-use noex_gen_server::store::auxiliary::{AuxiliaryRows, Message, MessageId};
-use noex_gen_server::store::auxiliary_tables::MessageScan;
-use noex_gen_server::store::backend::{Commit, due_of};
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, MessageId};
+use noex_durable::backend::auxiliary_tables::MessageScan;
+use noex_durable::backend::{Commit, due_of};
 use tokio::time::sleep;
 
 use crate::memory;

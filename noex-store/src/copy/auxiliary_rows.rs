@@ -2,8 +2,7 @@
 
 use std::collections::VecDeque;
 
-use noex_gen_server::StoreError;
-use noex_gen_server::store::backend::Answer;
+use noex_durable::backend::{Answer, StoreError};
 
 use super::error::CopyError;
 use crate::portable::{AuxiliaryRow, AuxiliaryTable};

@@ -1,7 +1,6 @@
 //! `CopyError`.
 
-use noex_gen_server::StoreError;
-use noex_gen_server::store::backend::BackendError;
+use noex_durable::backend::{BackendError, StoreError};
 
 /// Why a copy was not finished. No state of the source was changed. If the target has some of the
 /// states, nodes refuse it. Messages never contain a password.

@@ -1,6 +1,6 @@
 //! Pure: `Mark`, the row that the target of a copy has until the copy is finished.
 
-use noex_gen_server::store::backend::{Key, Row, is_state};
+use noex_durable::backend::{Key, Row, is_state};
 
 #[derive(Clone, Copy)]
 pub(super) struct Mark {

@@ -1,8 +1,7 @@
 //! `Reader`: the reads of a copy, and `Batches`, which goes through a store in bounded memory.
 
-use noex_gen_server::StoreError;
-use noex_gen_server::store::backend::{Key, Row};
-use noex_gen_server::store::pages::{Pages, Rows};
+use noex_durable::backend::pages::{Pages, Rows};
+use noex_durable::backend::{Key, Row, StoreError};
 
 use super::error::CopyError;
 

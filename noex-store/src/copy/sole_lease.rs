@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_gen_server::store::backend::{Answer, Backend, BackendError, Beat};
-use noex_gen_server::store::pages::BackendRows;
+use noex_durable::backend::pages::BackendRows;
+use noex_durable::backend::{Answer, Backend, BackendError, Beat};
 use tokio::time::sleep;
 
 use super::auxiliary_rows::Export;

@@ -1,8 +1,7 @@
 //! `Source`: the store that is copied. It is never created, and its states are only read.
 
-use noex_gen_server::StoreError;
-use noex_gen_server::store::backend::{Answer, BackendError};
-use noex_gen_server::store::pages::Rows;
+use noex_durable::backend::pages::Rows;
+use noex_durable::backend::{Answer, BackendError, StoreError};
 
 use super::auxiliary_rows::{AuxiliaryPages, Export};
 use super::error::CopyError;

@@ -4,9 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use noex_gen_server::StoreError;
-use noex_gen_server::store::backend::{Key, Row, is_state};
-use noex_gen_server::store::pages::Rows;
+use noex_durable::backend::pages::Rows;
+use noex_durable::backend::{Key, Row, StoreError, is_state};
 
 use super::auxiliary_rows::AuxiliaryPages;
 use super::error::CopyError;

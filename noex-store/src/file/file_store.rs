@@ -4,10 +4,9 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use noex_gen_server::StoreError;
-use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
-use noex_gen_server::store::backend::{
-    Answer, Backend, Beat, Commit, Key, Replacement, Row, Scan, StateInfo, StoredRow,
+use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
+use noex_durable::backend::{
+    Answer, Backend, Beat, Commit, Key, Replacement, Row, Scan, StateInfo, StoreError, StoredRow,
 };
 
 use super::access;

@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use noex_gen_server::StoreError;
-use noex_gen_server::store::backend::Row;
+use noex_durable::backend::{Row, StoreError};
 use redb::{Database, Error};
 
 use super::access;

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
-use noex_gen_server::StoreError;
-use noex_gen_server::store::backend::{Answer, BackendError, Row};
+use noex_durable::backend::{Answer, BackendError, Row, StoreError};
 use redb::Error;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};

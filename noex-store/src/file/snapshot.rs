@@ -1,17 +1,15 @@
 //! `Snapshot`: reads a file as it was at one moment, and never changes it.
 
 use std::fs::{File, TryLockError};
-use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
-use noex_gen_server::StoreError;
-use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
-use noex_gen_server::store::backend::{Key, Scan, StateInfo, StoredRow};
-use noex_gen_server::store::pages::{Reading, Rows};
+use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
+use noex_durable::backend::pages::{Reading, Rows};
+use noex_durable::backend::{Key, Scan, StateInfo, StoreError, StoredRow};
 use redb::{ConcurrencyMode, Database, DatabaseError, Error, ReadableDatabase};
 
 use super::access;

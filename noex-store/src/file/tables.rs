@@ -4,10 +4,8 @@ use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
 
 use noex_core::id::Creation;
-use noex_gen_server::store::auxiliary::AuxiliaryRows;
-use noex_gen_server::store::backend::{
-    BackendError, Commit, Key, NO_LEASE, Outcome, Replacement, is_state,
-};
+use noex_durable::backend::auxiliary::AuxiliaryRows;
+use noex_durable::backend::{BackendError, Commit, Key, NO_LEASE, Outcome, Replacement, is_state};
 use redb::{Database, Error, ReadableDatabase, Table, TableDefinition, WriteTransaction};
 
 use super::auxiliary::{Editor, Fields, Gate};

@@ -3,7 +3,7 @@
 use std::ops::Bound::{Excluded, Included};
 
 use bytes::Bytes;
-use noex_gen_server::store::backend::{Key, Row, Scan, StateInfo, StoredRow};
+use noex_durable::backend::{Key, Row, Scan, StateInfo, StoredRow};
 use redb::{Error, ReadTransaction, ReadableTable, TableError};
 
 use super::auxiliary::AuxiliaryView;

@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use noex_gen_server::store::backend::BackendError;
+use noex_durable::backend::BackendError;
 use tokio_postgres::Row;
 
 use super::auxiliary_sql;

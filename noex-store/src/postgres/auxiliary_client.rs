@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
-use noex_gen_server::store::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
-use noex_gen_server::store::auxiliary_tables::{
+use noex_durable::backend::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
+use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
     PAGE_ROWS, Verdict, ViewList,
 };
-use noex_gen_server::store::backend::{Answer, BackendError, Key};
+use noex_durable::backend::{Answer, BackendError, Key};
 use tokio_postgres::Row;
 
 use super::auxiliary_access::AuxiliaryAccess;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use noex_gen_server::store::auxiliary::Receiver;
-use noex_gen_server::store::backend::{Answer, BackendError, Key};
+use noex_durable::backend::auxiliary::Receiver;
+use noex_durable::backend::{Answer, BackendError, Key};
 use tokio_postgres::Row;
 
 use super::auxiliary_client::{IfDenied, bytes_of, message_of, receipt_of, view_of};

@@ -3,8 +3,8 @@
 //! The statement only has the parts that its rows need. So it locks no other table, and a server
 //! that plans it for each request has less to do.
 
-use noex_gen_server::store::auxiliary::{AuxiliaryRows, Message, MessageId, Receipt, View};
-use noex_gen_server::store::backend::{Key, Row};
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, MessageId, Receipt, View};
+use noex_durable::backend::{Key, Row};
 use tokio_postgres::types::{ToSql, Type};
 
 use super::sql::Frame;

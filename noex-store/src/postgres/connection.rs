@@ -6,7 +6,7 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use noex_core::task;
-use noex_gen_server::store::backend::BackendError;
+use noex_durable::backend::BackendError;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;

@@ -6,7 +6,7 @@ use std::fmt;
 use std::pin::Pin;
 use std::time::Duration;
 
-use noex_gen_server::store::backend::BackendError;
+use noex_durable::backend::BackendError;
 use tokio::sync::Mutex;
 
 use super::connection::{Connection, within};

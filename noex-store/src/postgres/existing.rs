@@ -1,6 +1,6 @@
 //! Checks that a database has a store, without creating one.
 
-use noex_gen_server::StoreError;
+use noex_durable::backend::StoreError;
 
 use super::address::Address;
 use super::connection::{Connection, within};

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 
-use noex_gen_server::store::backend::BackendError;
+use noex_durable::backend::BackendError;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 

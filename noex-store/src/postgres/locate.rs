@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use noex_core::report;
-use noex_gen_server::StoreError;
+use noex_durable::backend::StoreError;
 
 use super::address::Address;
 use super::dialer::CONNECT_TIMEOUT;

@@ -1,7 +1,7 @@
 //! Creates the tables, and migrates those of an earlier release.
 
 use noex_core::report;
-use noex_gen_server::store::backend::{BackendError, Row};
+use noex_durable::backend::{BackendError, Row};
 
 use super::address::Address;
 use super::auxiliary_access::Obstacle;

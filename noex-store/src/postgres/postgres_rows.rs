@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_gen_server::StoreError;
-use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
-use noex_gen_server::store::backend::{BackendError, Key, Scan, StateInfo, StoredRow};
-use noex_gen_server::store::pages::{Reading, Rows};
+use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
+use noex_durable::backend::pages::{Reading, Rows};
+use noex_durable::backend::{BackendError, Key, Scan, StateInfo, StoreError, StoredRow};
 
 use super::auxiliary_access::{AuxiliaryAccess, READER};
 use super::auxiliary_client::AuxiliaryClient;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use noex_core::id::Creation;
 use noex_core::{report, task};
-use noex_gen_server::StoreError;
-use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
-use noex_gen_server::store::backend::{
-    Answer, Backend, BackendError, Beat, Commit, Key, Replacement, Row, Scan, StateInfo, StoredRow,
+use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
+use noex_durable::backend::{
+    Answer, Backend, BackendError, Beat, Commit, Key, Replacement, Row, Scan, StateInfo,
+    StoreError, StoredRow,
 };
 use tokio::runtime::Handle;
 use tokio::sync::watch;

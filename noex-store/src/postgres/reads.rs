@@ -1,7 +1,7 @@
 //! The reads of a store, for nodes and for programs that only read.
 
 use bytes::Bytes;
-use noex_gen_server::store::backend::{BackendError, Key, Row, Scan, StateInfo, StoredRow};
+use noex_durable::backend::{BackendError, Key, Row, Scan, StateInfo, StoredRow};
 
 use super::channel::Channel;
 use super::connection::Parameters;

@@ -1,6 +1,6 @@
 //! The writes of states, together with their auxiliary rows.
 
-use noex_gen_server::store::backend::{BackendError, Commit, Key, Replacement};
+use noex_durable::backend::{BackendError, Commit, Key, Replacement};
 
 use super::auxiliary_access::AuxiliaryAccess;
 use super::auxiliary_writes::AuxiliaryWrites;

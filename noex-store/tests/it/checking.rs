@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use noex::prelude::*;
-use noex_gen_server::store::backend::Row;
+use noex_durable::backend::Row;
 use serde_json::json;
 use tempfile::TempDir;
 

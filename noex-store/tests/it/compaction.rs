@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::Path;
 use std::time::Duration;
 
-use noex_gen_server::store::backend::{Backend, Key, Row, Scan};
+use noex_durable::backend::{Backend, Key, Row, Scan};
 use tempfile::TempDir;
 
 use crate::checker::check;

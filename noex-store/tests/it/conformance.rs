@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use noex_gen_server::store::backend::{
-    Backend, BackendError, Beat, Key, Replacement, Row, Scan, StateInfo,
-};
+use noex_durable::backend::{Backend, BackendError, Beat, Key, Replacement, Row, Scan, StateInfo};
 use tempfile::TempDir;
 
 use crate::postgres_server::PostgresServer;

@@ -7,7 +7,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use noex_gen_server::store::backend::{Key, Row};
+use noex_durable::backend::{Key, Row};
 use tempfile::TempDir;
 
 use crate::checker::check;

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use noex::prelude::*;
-use noex_gen_server::store::backend::{Answer, BackendError, Scan};
+use noex_durable::backend::{Answer, BackendError, Scan};
 use rustix::process::Signal;
 use tokio::time::Instant;
 

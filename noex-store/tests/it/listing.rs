@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 use noex::prelude::*;
-use noex_gen_server::store::backend::Row;
+use noex_durable::backend::Row;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

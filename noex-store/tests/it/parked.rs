@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use noex::store::{MessageSource, Store, StoreError};
 use noex::testing::cluster;
-use noex_gen_server::store::auxiliary::PARKED;
+use noex_durable::backend::auxiliary::PARKED;
 
 use crate::waiting::{SINCE, account, accounts, commit, message};
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::net::SocketAddr;
 
 use noex::prelude::*;
-use noex_gen_server::store::auxiliary::PARKED;
-use noex_gen_server::store::backend::{Commit, Row};
+use noex_durable::backend::auxiliary::PARKED;
+use noex_durable::backend::{Commit, Row};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

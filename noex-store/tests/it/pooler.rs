@@ -2,7 +2,7 @@
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use noex_gen_server::store::backend::{BackendError, Row};
+use noex_durable::backend::{BackendError, Row};
 use tokio_postgres::Client;
 
 use crate::conformance::{conforms, read, row, write_all};

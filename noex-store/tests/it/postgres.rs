@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
 use noex::prelude::*;
-use noex_gen_server::store::backend::{Beat, Row};
+use noex_durable::backend::{Beat, Row};
 use rustix::process::Signal;
 use tokio::time::Instant;
 

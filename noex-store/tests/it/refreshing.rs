@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use noex::prelude::*;
 use noex::store::RefreshReport;
 use noex::testing::cluster_with_seed;
-use noex_gen_server::store::backend::Row;
+use noex_durable::backend::Row;
 use serde_json::json;
 use tokio::time::sleep;
 

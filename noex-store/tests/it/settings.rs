@@ -1,6 +1,6 @@
 //! Tests that noex sets or checks the settings of PostgreSQL that it relies on.
 
-use noex_gen_server::store::backend::BackendError;
+use noex_durable::backend::BackendError;
 use rustix::process::Signal;
 
 use crate::conformance::{read, row, write_all};

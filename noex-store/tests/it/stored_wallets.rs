@@ -4,8 +4,8 @@ use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
 use noex_core::codec::encode_value;
-use noex_gen_server::store::backend::{Key, Row};
-use noex_gen_server::store::encode_key;
+use noex_durable::backend::{Key, Row};
+use noex_durable::encode_key;
 use tempfile::TempDir;
 
 use crate::cli::file_url;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use noex_core::codec::encode_value;
-use noex_gen_server::store::auxiliary::{AuxiliaryRows, Message, MessageId, PARKED, View};
-use noex_gen_server::store::backend::{Backend, Commit};
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, MessageId, PARKED, View};
+use noex_durable::backend::{Backend, Commit};
 use serde_json::json;
 
 use crate::stored_wallets::state;

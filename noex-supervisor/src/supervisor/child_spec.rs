@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use noex_core::process::{Contained, catch};
 use noex_core::{CallError, ExitReason, LocalNode, Pid};
+use noex_durable::Claim;
 use noex_gen_server::durable::format_of;
 use noex_gen_server::ending::Seat;
 use noex_gen_server::moving::State;
-use noex_gen_server::store::Claim;
 use noex_gen_server::task::Task;
 use noex_gen_server::{GenServer, Name, Start, StartError};
 use noex_registry::Item;

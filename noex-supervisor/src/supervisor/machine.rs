@@ -9,9 +9,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::{ExitReason, Pid};
+use noex_durable::Blame;
 use noex_gen_server::StartError;
-use noex_gen_server::durable::is_message_failure;
-use noex_gen_server::store::is_lease_lost;
 
 use super::child_spec::{ChildId, ChildSpec};
 use super::children::{Child, ChildState, Children};
@@ -273,7 +272,7 @@ impl Machine {
             return;
         }
         // Neither counts as a restart. A failed message has a delay of its own.
-        if is_name_lost(reason) || is_message_failure(reason) {
+        if is_name_lost(reason) || Blame::of(reason) == Blame::Message {
             return self.name_lost(id, now);
         }
         if self.work == Work::Idle && self.rules.restart_delay.first.is_zero() {
@@ -667,5 +666,5 @@ impl Machine {
 /// Returns `true` if `reason` means that a child has lost its name: either in a conflict in the
 /// registry, or because its lease in the store was lost.
 fn is_name_lost(reason: &ExitReason) -> bool {
-    matches!(reason, ExitReason::NameConflict(_)) || is_lease_lost(reason)
+    matches!(reason, ExitReason::NameConflict(_)) || Blame::of(reason) == Blame::Eviction
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use noex::prelude::*;
 use noex::store::Store;
-use noex_gen_server::store::auxiliary_tables::MessageList;
+use noex_durable::backend::auxiliary_tables::MessageList;
 use tokio::time::{Instant, sleep};
 
 use super::account::Account;

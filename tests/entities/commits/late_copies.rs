@@ -2,7 +2,7 @@
 
 use noex::prelude::*;
 use noex::testing::{Fate, Interceptor, cluster};
-use noex_gen_server::store::backend::{Commit, is_state};
+use noex_durable::backend::{Commit, is_state};
 use tokio::time::sleep;
 
 use crate::support::{millis, secs};

@@ -11,7 +11,7 @@ use noex::prelude::*;
 use noex_core::call::ReplyFuture;
 use noex_core::codec::{Payload, encode_into};
 use noex_core::{Encoded, LocalNode, Target};
-use noex_gen_server::store::backend::due_of;
+use noex_durable::backend::due_of;
 use tokio::time::sleep;
 
 use super::account::{Account, AccountCall, Reply};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use noex::testing::{Fate, Interceptor};
-use noex_gen_server::store::auxiliary::{AuxiliaryRows, PARKED};
-use noex_gen_server::store::backend::{Commit, is_state};
+use noex_durable::backend::auxiliary::{AuxiliaryRows, PARKED};
+use noex_durable::backend::{Commit, is_state};
 use tokio::time::Instant;
 
 use super::account::{Account, Balance};

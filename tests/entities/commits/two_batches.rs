@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use noex::prelude::*;
 use noex::testing::{Fate, Interceptor, cluster_with_seed, delivered};
-use noex_gen_server::store::backend::{Commit, Key};
+use noex_durable::backend::{Commit, Key};
 use tokio::time::sleep;
 
 use crate::seeds::seeds;

@@ -8,14 +8,14 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
 use noex_core::id::EncodedKey;
-use noex_gen_server::store::auxiliary::{
+use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, MessageId, Receipt, Receiver, RequestHash, View,
 };
-use noex_gen_server::store::auxiliary_tables::{
+use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Verdict,
     ViewList,
 };
-use noex_gen_server::store::backend::{
+use noex_durable::backend::{
     Answer, Backend, BackendError, Beat, Commit, Key, Replacement, Scan, StateInfo, StoredRow,
 };
 

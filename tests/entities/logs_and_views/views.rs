@@ -6,7 +6,7 @@ use std::ops::Bound;
 use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
-use noex_gen_server::store::auxiliary_tables::ViewList;
+use noex_durable::backend::auxiliary_tables::ViewList;
 use serde_json::Value;
 
 use super::chat::{

@@ -9,7 +9,7 @@ use noex::gen_server::NodeLocal;
 use noex::prelude::*;
 use noex::testing::{Fate, Interceptor, TestCluster, cluster, delivered};
 use noex_core::{EventKind, TraceParent};
-use noex_gen_server::store::backend::{Commit, is_state};
+use noex_durable::backend::{Commit, is_state};
 use serde::Deserializer;
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 
 use noex::prelude::*;
 use noex::store::Store;
-use noex_gen_server::store::backend::{Commit, Row};
+use noex_durable::backend::{Commit, Row};
 use tokio::time::{Instant, sleep};
 
 use super::desk::{

@@ -8,7 +8,7 @@ use noex::prelude::*;
 use noex::store::Store;
 use noex_core::codec::encode_value;
 use noex_core::id::EncodedKey;
-use noex_gen_server::store::backend::{Key, Row};
+use noex_durable::backend::{Key, Row};
 use serde_json::Value;
 use tokio::time::sleep;
 

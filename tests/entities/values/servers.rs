@@ -9,7 +9,7 @@ use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
 use noex_core::id::EncodedKey;
-use noex_gen_server::store::backend::{Key, Row};
+use noex_durable::backend::{Key, Row};
 
 use super::codec::{Field, Filter, Flattened, Tagged, filter, flattened};
 use super::model::Value;

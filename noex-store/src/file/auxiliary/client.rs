@@ -4,12 +4,12 @@ use std::future::ready;
 use std::sync::Arc;
 
 use noex_core::id::EncodedKey;
-use noex_gen_server::store::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
-use noex_gen_server::store::auxiliary_tables::{
+use noex_durable::backend::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
+use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Verdict,
     ViewList,
 };
-use noex_gen_server::store::backend::{Answer, BackendError, Key};
+use noex_durable::backend::{Answer, BackendError, Key};
 use redb::Error;
 
 use super::editor::Editor;

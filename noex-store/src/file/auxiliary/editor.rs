@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use noex_gen_server::store::auxiliary::{AuxiliaryRows, Receipt, Receiver};
-use noex_gen_server::store::backend::{Key, Row, due_of};
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Receipt, Receiver};
+use noex_durable::backend::{Key, Row, due_of};
 use redb::{Error, ReadableTable, Table, WriteTransaction};
 
 use super::layout::{Fields, Record, Section, receipt_name, receipt_value, view_value};

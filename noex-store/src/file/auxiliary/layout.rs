@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use noex_gen_server::store::auxiliary::{Message, MessageId, PARKED, Receipt, Receiver, View};
-use noex_gen_server::store::backend::Key;
+use noex_durable::backend::Key;
+use noex_durable::backend::auxiliary::{Message, MessageId, PARKED, Receipt, Receiver, View};
 use redb::Error;
 
 /// A part of the table. The comments give the fields of the name, and then those of the value. A

@@ -5,13 +5,13 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use noex_core::id::EncodedKey;
-use noex_gen_server::store::auxiliary::{
+use noex_durable::backend::Key;
+use noex_durable::backend::auxiliary::{
     Message, MessageId, PARKED, Receipt, Receiver, RequestHash, View,
 };
-use noex_gen_server::store::auxiliary_tables::{
+use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, ViewList,
 };
-use noex_gen_server::store::backend::Key;
 use redb::{Error, ReadOnlyTable, ReadTransaction, TableError};
 
 use super::layout::{Fields, Parser, Record, Section, ready_name};

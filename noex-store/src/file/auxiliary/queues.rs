@@ -3,9 +3,9 @@
 //! Only ready messages are in the indexes that servers and scans read, so a blocked lane costs them
 //! nothing. In exchange, a lane is indexed again when it becomes blocked or free.
 
-use noex_gen_server::store::auxiliary::{Message, MessageId, PARKED, Receiver};
-use noex_gen_server::store::auxiliary_tables::Verdict;
-use noex_gen_server::store::backend::Key;
+use noex_durable::backend::Key;
+use noex_durable::backend::auxiliary::{Message, MessageId, PARKED, Receiver};
+use noex_durable::backend::auxiliary_tables::Verdict;
 use redb::Error;
 
 use super::editor::Editor;

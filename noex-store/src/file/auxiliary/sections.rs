@@ -1,8 +1,8 @@
 //! `Sections`: finds auxiliary rows by their names, in a read or a write transaction.
 
 use bytes::Bytes;
-use noex_gen_server::store::auxiliary_tables::page_of;
-use noex_gen_server::store::backend::Key;
+use noex_durable::backend::Key;
+use noex_durable::backend::auxiliary_tables::page_of;
 use redb::{Error, ReadableTable, TableDefinition};
 
 use super::layout::{Fields, Record, Section, verified};

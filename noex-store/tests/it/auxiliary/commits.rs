@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use noex_gen_server::store::auxiliary::AuxiliaryRows;
-use noex_gen_server::store::backend::{BackendError, Key, NO_LEASE, Replacement, Row};
+use noex_durable::backend::auxiliary::AuxiliaryRows;
+use noex_durable::backend::{BackendError, Key, NO_LEASE, Replacement, Row};
 
 use super::writer::{
     FAR, Reader, Writer, all_rows, commit, deleted, entries, key, receipt, receipts, to, trim, view,

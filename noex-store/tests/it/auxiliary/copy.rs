@@ -5,8 +5,8 @@ use std::fs::File;
 use std::ops::Bound::Unbounded;
 use std::pin::pin;
 
-use noex_gen_server::store::auxiliary::{AuxiliaryRows, PARKED, Receipt};
-use noex_gen_server::store::backend::NO_LEASE;
+use noex_durable::backend::NO_LEASE;
+use noex_durable::backend::auxiliary::{AuxiliaryRows, PARKED, Receipt};
 use noex_store::{CopyError, Progress, Step};
 use tempfile::TempDir;
 

@@ -4,9 +4,9 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use noex_gen_server::store::auxiliary::{AuxiliaryRows, Receipt};
-use noex_gen_server::store::auxiliary_tables::LogPosition;
-use noex_gen_server::store::backend::{BackendError, NO_LEASE};
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Receipt};
+use noex_durable::backend::auxiliary_tables::LogPosition;
+use noex_durable::backend::{BackendError, NO_LEASE};
 use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition};
 use tempfile::TempDir;
 
@@ -202,7 +202,7 @@ async fn a_file_that_is_only_read_has_the_auxiliary_rows_of_one_moment() {
         writer.commit(&key, all_rows(&key, 1)).await;
     })
     .await;
-    let assert_reads = async |rows: &dyn noex_store::Rows| {
+    let assert_reads = async |rows: &dyn noex_durable::backend::pages::Rows| {
         let (tables, lease) = (rows.auxiliary(), NO_LEASE);
         assert_has(Reader { tables, lease }, &key, &[1]).await;
         assert!(matches!(

@@ -1,8 +1,8 @@
 //! How logs are read and trimmed.
 
-use noex_gen_server::store::auxiliary::AuxiliaryRows;
-use noex_gen_server::store::auxiliary_tables::LogPosition::{After, Before};
-use noex_gen_server::store::auxiliary_tables::{LogPage, LogRead, PAGE_BYTES, PAGE_ROWS};
+use noex_durable::backend::auxiliary::AuxiliaryRows;
+use noex_durable::backend::auxiliary_tables::LogPosition::{After, Before};
+use noex_durable::backend::auxiliary_tables::{LogPage, LogRead, PAGE_BYTES, PAGE_ROWS};
 
 use super::writer::{Writer, entries, entry, key, trim};
 

@@ -1,7 +1,7 @@
 //! How messages and timers are stored, read, scanned, listed and settled.
 
-use noex_gen_server::store::auxiliary::{AuxiliaryRows, Message, NO_SLOT, PARKED, Receiver};
-use noex_gen_server::store::auxiliary_tables::{
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, NO_SLOT, PARKED, Receiver};
+use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, MessageList, PAGE_BYTES, PAGE_ROWS, Verdict,
 };
 

@@ -1,8 +1,8 @@
 //! Makes the same random changes to messages in a backend and in the simulated store.
 
-use noex_gen_server::store::auxiliary::{AuxiliaryRows, Message, PARKED};
-use noex_gen_server::store::auxiliary_tables::Verdict;
-use noex_gen_server::store::backend::{Backend, Key};
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, PARKED};
+use noex_durable::backend::auxiliary_tables::Verdict;
+use noex_durable::backend::{Backend, Key};
 use rand::prelude::*;
 use tempfile::TempDir;
 use tokio::runtime::Builder;

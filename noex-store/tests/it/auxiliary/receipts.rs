@@ -1,6 +1,6 @@
 //! How receipts are found and purged.
 
-use noex_gen_server::store::auxiliary::Receipt;
+use noex_durable::backend::auxiliary::Receipt;
 
 use super::writer::{FAR, Writer, key, receipt, receipts};
 

@@ -1,6 +1,6 @@
 //! The cases that every backend must pass for auxiliary rows.
 
-use noex_gen_server::store::backend::Backend;
+use noex_durable::backend::Backend;
 
 use super::writer::Writer;
 use super::{commits, logs, messages, receipts, views};

@@ -2,8 +2,8 @@
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
-use noex_gen_server::store::auxiliary::AuxiliaryRows;
-use noex_gen_server::store::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
+use noex_durable::backend::auxiliary::AuxiliaryRows;
+use noex_durable::backend::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
 use serde_json::json;
 
 use super::writer::{Writer, commit, key, view};

@@ -4,14 +4,14 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use noex_gen_server::store::auxiliary::{
+use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, MessageId, Receipt, Receiver, View,
 };
-use noex_gen_server::store::auxiliary_tables::{
+use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
     ViewList,
 };
-use noex_gen_server::store::backend::{Backend, BackendError, Commit, Key, Row};
+use noex_durable::backend::{Backend, BackendError, Commit, Key, Row};
 
 use crate::conformance::{read, row};
 

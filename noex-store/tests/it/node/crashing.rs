@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use noex_gen_server::store::auxiliary_tables::AuxiliaryTables;
-use noex_gen_server::store::backend::{
+use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
+use noex_durable::backend::{
     Answer, Backend, Beat, Commit, Key, Replacement, Scan, StateInfo, StoredRow,
 };
 use parking_lot::Mutex;

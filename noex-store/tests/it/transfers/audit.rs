@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use noex_core::codec::decode_value;
-use noex_gen_server::store::auxiliary_tables::{LogPosition, LogRead, MessageList, ViewList};
-use noex_gen_server::store::backend::{Key, NO_LEASE};
-use noex_store::{Pages, Rows};
+use noex_durable::backend::auxiliary_tables::{LogPosition, LogRead, MessageList, ViewList};
+use noex_durable::backend::pages::{Pages, Rows};
+use noex_durable::backend::{Key, NO_LEASE};
 
 use super::tellers::{Outcome, Tellers};
 use crate::ledger::{Balance, Entry, OPENING_CENTS, Transfer};

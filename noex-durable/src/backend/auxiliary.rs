@@ -1,0 +1,170 @@
+//! Pure: `AuxiliaryRows`, the rows that a commit stores together with a state: receipts, messages, entries
+//! of the log, and the view. This is not part of the public API.
+//!
+//! All times are in milliseconds since 1970, and at most `i64::MAX`.
+#![expect(clippy::exhaustive_structs, reason = "only noex-store uses them")]
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::interface::Key;
+
+pub use noex_gen_server::durable::View;
+
+/// The slot of a server that is not an entity.
+pub const NO_SLOT: i16 = -1;
+
+/// The `due` of a message that is not tried again until an operator says so.
+pub const PARKED: u64 = i64::MAX.unsigned_abs();
+
+/// What a commit changes besides the state. All rows except `sent` belong to the state's key.
+///
+/// If the commit deletes the state, the store also removes the key's timers and its view. `own` then
+/// sets no timer, and `view` sets no view.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AuxiliaryRows {
+    /// If one of them is already stored, the commit is bad data.
+    pub receipts: Vec<Receipt>,
+    /// New messages and their receivers. The store gives them rising numbers in this order, which are
+    /// higher than those of earlier commits.
+    pub sent: Vec<(Receiver, Message)>,
+    /// The messages and timers for this server that are stored or replaced (`Some`), or removed.
+    pub own: BTreeMap<MessageId, Option<Message>>,
+    /// The slot of this server, for the rows in `own`.
+    pub slot: i16,
+    /// New entries of the log, with their numbers.
+    pub entries: Vec<(u64, Bytes)>,
+    /// The number below which the log is trimmed. It is higher than the stored one.
+    pub first: Option<u64>,
+    /// The new view.
+    pub view: Option<View>,
+}
+
+impl AuxiliaryRows {
+    /// Adds the rows of a `later` commit of the same server.
+    pub fn append(&mut self, later: &Self) {
+        self.receipts.extend_from_slice(&later.receipts);
+        self.sent.extend_from_slice(&later.sent);
+        if !later.own.is_empty() {
+            self.own.extend(later.own.clone());
+            self.slot = later.slot;
+        }
+        self.entries.extend_from_slice(&later.entries);
+        self.first = later.first.or(self.first);
+        self.view = later.view.clone().or_else(|| self.view.take());
+    }
+
+    /// Drops what goes with a deleted state.
+    pub fn delete_state(&mut self) {
+        self.own.retain(|id, _| !id.is_timer());
+        self.view = None;
+    }
+
+    /// Returns the number of rows, and their size in bytes.
+    #[must_use]
+    pub fn load(&self) -> Load {
+        let mut load = Load::default();
+        for it in &self.receipts {
+            load.add(it.reply.as_ref().map_or(0, Bytes::len));
+        }
+        for (to, message) in &self.sent {
+            load.add(to.key.key.0.len() + message.id.lane.len() + message.data.len());
+        }
+        for (id, message) in &self.own {
+            load.add(id.lane.len() + message.as_ref().map_or(0, |it| it.data.len()));
+        }
+        for (_, data) in &self.entries {
+            load.add(data.len());
+        }
+        if self.first.is_some() {
+            load.add(0);
+        }
+        if let Some(view) = &self.view {
+            load.add(view.json.len());
+        }
+        load
+    }
+}
+
+/// An amount of auxiliary rows.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Load {
+    /// Their number.
+    pub rows: usize,
+    /// The total size of their values.
+    pub bytes: usize,
+}
+
+impl Load {
+    /// Counts a row of this size.
+    pub const fn add(&mut self, bytes: usize) {
+        self.rows += 1;
+        self.bytes += bytes;
+    }
+}
+
+/// The hash of a request id.
+pub type RequestHash = [u8; 16];
+
+/// The proof that a call with an id was handled.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Receipt {
+    /// Identifies the call among those of its server.
+    pub id: RequestHash,
+    /// 0, or 1 for the reply of a handler that has committed before its end.
+    pub part: u8,
+    /// The digest of the method and the arguments.
+    pub digest: u64,
+    /// The encoded reply.
+    pub reply: Option<Bytes>,
+    /// From when the receipt may be purged. It counts until it is.
+    pub expires: u64,
+}
+
+/// The server that a message is for.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Receiver {
+    /// The key of its state.
+    pub key: Key,
+    /// The slot of the entity, or [`NO_SLOT`].
+    pub slot: i16,
+}
+
+/// Identifies a message among those for one server.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MessageId {
+    /// Stands for the sender of a message, or for the name of a timer.
+    pub lane: Bytes,
+    /// Orders the messages of a lane. 0 for a timer, and for a message that is not stored yet.
+    pub number: u64,
+}
+
+impl MessageId {
+    /// Returns `true` if this stored row is a timer.
+    #[must_use]
+    pub const fn is_timer(&self) -> bool {
+        self.number == 0
+    }
+}
+
+/// A durable message or a timer.
+///
+/// It is *ready* unless an earlier message of its lane has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Message {
+    /// Identifies it.
+    pub id: MessageId,
+    /// When it is tried next: 0 for a message that has not failed, at least 1 for a timer, or
+    /// [`PARKED`].
+    pub due: u64,
+    /// When the message was sent, or the time for which the timer was set.
+    pub since: u64,
+    /// How often its handling has failed.
+    pub failures: u32,
+    /// The cause of the last failure.
+    pub error: Option<Arc<str>>,
+    /// The encoded cast.
+    pub data: Bytes,
+}

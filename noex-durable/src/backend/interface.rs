@@ -1,0 +1,343 @@
+//! `Backend`: the interface that a file or a database implements to serve as a store. This is not
+//! part of the public API.
+#![expect(
+    clippy::exhaustive_structs,
+    clippy::exhaustive_enums,
+    reason = "only noex-store uses them"
+)]
+
+use std::cmp::Ordering;
+use std::fmt::Debug;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use noex_core::CallError;
+use noex_core::codec::decode_value;
+use noex_core::id::EncodedKey;
+use serde::de::DeserializeOwned;
+use thiserror::Error;
+use tokio::runtime::Handle;
+
+use super::auxiliary::AuxiliaryRows;
+use super::auxiliary_tables::AuxiliaryTables;
+
+/// The `Key::kind` of the rows that store claims.
+pub(crate) const CLAIMS: &str = "noex.claim";
+
+/// The answer of a backend. If the future is dropped, the request may still take effect.
+pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, BackendError>> + Send + 'a>>;
+
+/// The storage behind a store: a file or a database. A backend does not retry requests, and fails
+/// those that time out.
+pub trait Backend: Debug + Send + Sync + 'static {
+    /// Returns the id of the store: a random number that was chosen when the store was created.
+    fn id(&self) -> u64;
+
+    /// Returns `true` if several nodes can use the store. Otherwise there is only one lease at a
+    /// time, which needs no renewal and has a higher number than all earlier ones.
+    fn is_shared(&self) -> bool;
+
+    /// Returns a runtime that runs no code of the application, if the backend has one. Then
+    /// `begin_lease` and `renew` are called on it, and must not depend on any other runtime.
+    fn lease_runtime(&self) -> Option<&Handle> {
+        None
+    }
+
+    /// Creates a lease with a number that was never used before.
+    fn begin_lease(&self) -> Answer<'_, u64>;
+
+    /// Increments the beat (renewal counter) of `lease`, and removes the `expired` leases unless
+    /// they have been renewed in the meantime. Returns all leases that are left. This must not wait
+    /// for reads or writes.
+    ///
+    /// Like `write`, it fails with [`BackendError::LeaseLost`] if `lease` does not exist.
+    fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>>;
+
+    /// Removes `lease`, and closes the file or the connections. Closing a file a second time is
+    /// allowed.
+    fn close(&self, lease: u64) -> Answer<'_, ()>;
+
+    /// Writes commits in one transaction, provided that `lease` exists for its whole duration. The
+    /// keys are distinct and sorted. Returns the keys of the commits that are
+    /// [refused](Commit::outcome).
+    fn write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>>;
+
+    /// Replaces the rows that are still as they were read, in one transaction, provided that `lease`
+    /// exists for its whole duration. The keys are distinct. Returns the keys of the other rows, and
+    /// of those that another transaction is writing.
+    fn replace(&self, lease: u64, replacements: Arc<[Replacement]>) -> Answer<'_, Vec<Key>>;
+
+    /// Returns the row of each key. A deleted state is returned either as `None` or as a row
+    /// without data.
+    fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>>;
+
+    /// Lists states that are not deleted.
+    fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>>;
+
+    /// Returns the distinct values of `Key::kind` among all rows, sorted.
+    fn kinds(&self) -> Answer<'_, Vec<String>>;
+
+    /// Returns the tables of the rows that commits store together with states.
+    fn auxiliary(&self) -> &dyn AuxiliaryTables;
+}
+
+/// Why a request has failed.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum BackendError {
+    /// The request had no effect.
+    #[error("the lease of this node no longer exists")]
+    LeaseLost,
+    /// The request may have taken effect, or may still do so.
+    #[error("{0}")]
+    Unavailable(String),
+    /// One of the rows can never be written. The request had no effect.
+    #[error("{0}")]
+    BadData(String),
+}
+
+/// Identifies a row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Key {
+    /// The protocol name of the server.
+    pub kind: Arc<str>,
+    /// The key of the entity, or the name of the server.
+    pub key: EncodedKey,
+}
+
+/// By kind, and then by key. All releases lock the rows of a batch in this order.
+impl Ord for Key {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        if Arc::ptr_eq(&self.kind, &other.kind) {
+            return self.key.cmp(&other.key);
+        }
+        (&self.kind, &self.key).cmp(&(&other.kind, &other.key))
+    }
+}
+
+impl PartialOrd for Key {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Key {
+    /// Returns the key of a row that a copied store has. The version of this row is the highest
+    /// epoch of the original, and all epochs in the copy are higher.
+    #[must_use]
+    pub fn epoch_floor() -> Self {
+        // This is not UTF-8, so it is not the name of an item.
+        Self::claim(b"\xfdepoch")
+    }
+
+    /// Returns a key of the kind of claims, which are not states.
+    #[must_use]
+    pub fn claim(item: &[u8]) -> Self {
+        Self {
+            kind: CLAIMS.into(),
+            key: item.into(),
+        }
+    }
+}
+
+/// Returns `true` if the rows of this kind are states, and not claims.
+#[must_use]
+pub fn is_state(kind: &str) -> bool {
+    kind != CLAIMS
+}
+
+/// The number that no lease has.
+pub const NO_LEASE: u64 = 0;
+
+/// A row of the store. It contains the state of a server, or a node's claim on an item.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Row {
+    /// Identifies the row.
+    pub key: Key,
+    /// Counts the writes of the row.
+    pub version: u64,
+    /// The state's format number, as set by the program that wrote it.
+    pub format: u32,
+    /// The time of the alarm, in milliseconds since 1970. At most `i64::MAX`.
+    pub due: Option<u64>,
+    /// The encoded state, or `None` if the state is deleted. A shared store keeps such a row for a
+    /// day, so that a delayed copy of an earlier write does not create the state again.
+    pub data: Option<Bytes>,
+}
+
+impl Row {
+    /// Returns the row of a state that is deleted.
+    #[must_use]
+    pub const fn deleted(key: Key, version: u64) -> Self {
+        Self {
+            key,
+            version,
+            format: 0,
+            due: None,
+            data: None,
+        }
+    }
+
+    /// Returns the entry of this row in a list.
+    #[must_use]
+    pub fn info(&self) -> StateInfo {
+        StateInfo {
+            key: self.key.key.clone(),
+            version: self.version,
+            format: self.format,
+            size: self.data.as_ref().map_or(0, Bytes::len),
+            due: self.due,
+        }
+    }
+
+    /// Returns `true` if this row may replace the stored one: either it has the next version, or
+    /// both were written under the same lease and this row is not older. Any row may replace a
+    /// missing one.
+    #[must_use]
+    pub const fn replaces(&self, stored_version: u64, is_same_lease: bool) -> bool {
+        self.version == stored_version + 1 || is_same_lease && self.version >= stored_version
+    }
+}
+
+/// What one server writes in a transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Commit {
+    /// The state.
+    pub row: Row,
+    /// The auxiliary rows. Once a server has written some, all its commits have this, even if it is
+    /// empty. If such a commit deletes a state, every store keeps the version for a day.
+    pub auxiliary: Option<Arc<AuxiliaryRows>>,
+}
+
+impl Commit {
+    /// Returns what a store does with this commit, if its key has a row with the `stored` version.
+    #[must_use]
+    pub const fn outcome(&self, stored: Option<u64>, is_same_lease: bool) -> Outcome {
+        let Some(stored) = stored else {
+            return Outcome::Written;
+        };
+        match self.auxiliary {
+            None if self.row.replaces(stored, is_same_lease) => Outcome::Written,
+            Some(_) if self.row.version == stored + 1 => Outcome::Written,
+            Some(_) if self.row.version == stored && is_same_lease => Outcome::Repeated,
+            None | Some(_) => Outcome::Refused,
+        }
+    }
+}
+
+impl From<Row> for Commit {
+    fn from(row: Row) -> Self {
+        Self {
+            row,
+            auxiliary: None,
+        }
+    }
+}
+
+/// What a store does with a [`Commit`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// It writes the state and the auxiliary rows.
+    Written,
+    /// It has written this commit before. It changes nothing, and confirms the commit.
+    Repeated,
+    /// It changes nothing.
+    Refused,
+}
+
+/// A change of a state that is not made by its server, and needs no claim.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Replacement {
+    /// The row as it was read. It has data.
+    pub old: Row,
+    /// The row that takes its place.
+    pub new: Row,
+    /// Rows that are written with it, as in a commit. Only `first` and `view` are used.
+    pub auxiliary: Option<Arc<AuxiliaryRows>>,
+}
+
+impl Replacement {
+    /// Returns `true` if the row keeps its version and its lease, so that a running server can go on
+    /// writing it. Otherwise it belongs to no lease, and the next write of that server is refused.
+    #[must_use]
+    pub const fn is_unnoticed(&self) -> bool {
+        self.new.version == self.old.version
+    }
+}
+
+/// A row that was read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredRow {
+    /// The row.
+    pub row: Row,
+    /// The lease that has written the row, if it still existed when the row was read.
+    pub lease: Option<u64>,
+}
+
+/// A lease, and how often it was renewed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Beat {
+    /// The number of the lease.
+    pub lease: u64,
+    /// The number of its renewals.
+    pub beat: u64,
+}
+
+/// Selects states of one kind.
+#[derive(Debug, Clone)]
+pub struct Scan {
+    /// The protocol name of the server.
+    pub kind: Arc<str>,
+    /// Only states with an alarm at or before this time, ordered by alarm and key. If this is
+    /// `None`, all states, ordered by key.
+    pub due_by: Option<u64>,
+    /// The last state of the previous page.
+    pub after: Option<StateInfo>,
+    /// The maximum number of states.
+    pub limit: usize,
+}
+
+/// An entry in a list of stored states.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StateInfo {
+    #[doc(hidden)]
+    pub key: EncodedKey,
+    /// How often the state was written.
+    pub version: u64,
+    /// The state's format number, as set by the program that wrote it.
+    pub format: u32,
+    /// The size of the encoded state, in bytes.
+    pub size: usize,
+    #[doc(hidden)]
+    pub due: Option<u64>,
+}
+
+impl StateInfo {
+    /// Returns the key of the entity, or the name of the server.
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] if the key is not a `K`.
+    pub fn key<K: DeserializeOwned>(&self) -> Result<K, CallError> {
+        decode_value(&self.key.0)
+    }
+
+    /// Returns the time of the alarm, if one is set.
+    #[must_use]
+    pub fn alarm(&self) -> Option<SystemTime> {
+        self.due.and_then(time_of)
+    }
+}
+
+/// Converts a time since 1970 to the unit of [`Row::due`]. Rounds up, so that no alarm is early.
+#[must_use]
+pub fn due_of(time: Duration) -> u64 {
+    let millis = time.as_nanos().div_ceil(1_000_000);
+    i64::try_from(millis).unwrap_or(i64::MAX).unsigned_abs()
+}
+
+pub(crate) fn time_of(due: u64) -> Option<SystemTime> {
+    SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(due))
+}

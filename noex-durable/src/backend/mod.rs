@@ -1,0 +1,19 @@
+//! What a store must do. This is all that `noex-store` knows of this crate, and is not part of the
+//! public API.
+//!
+//! A store keeps a [`Row`] for each state and each claim, and the [`auxiliary`] rows that a
+//! [`Commit`] writes together with a state. It only executes requests: batches, retries and the
+//! expiry of leases are not its business.
+
+mod interface;
+pub mod auxiliary;
+pub mod auxiliary_tables;
+pub mod pages;
+
+pub use interface::{
+    Answer, Backend, BackendError, Beat, Commit, Key, NO_LEASE, Outcome, Replacement, Row, Scan,
+    StateInfo, StoredRow, due_of, is_state,
+};
+pub use noex_gen_server::StoreError;
+
+pub(crate) use interface::{CLAIMS, time_of};

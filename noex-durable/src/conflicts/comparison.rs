@@ -1,0 +1,513 @@
+//! Compares this node's store with those of other nodes.
+//!
+//! Nodes may have different stores, as long as they run different durable servers. If they have a
+//! [`Subject`] in common, their [`Standing`]s decide which of them refuse to run it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::{
+    CallError, Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, Target, report, task,
+};
+use noex_gen_server::{Address, Context, Dest, Flow, GenServer};
+use noex_registry::HolderCheck;
+use parking_lot::{Mutex, RwLock};
+use serde::{Deserialize, Serialize};
+use tokio::time::{sleep, timeout};
+
+use super::standing::{Refusal, Standing};
+use super::subjects::{States, Subject, Subjects};
+use crate::backend::{Backend, BackendError, Key, Row, Scan, is_state};
+use crate::log::News;
+use crate::store::encode_key;
+use crate::{Eviction, Store, StoreError};
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::store::comparison";
+
+/// The local name of the [`StoreServer`].
+const NAME: &str = "noex.store";
+
+/// How long a start waits for a comparison. The comparison continues after that, and calls to the
+/// other node wait for it.
+const START_DELAY_MAX: Duration = Duration::from_secs(2);
+
+const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// Keeps the calls to a durable server away from a node with another store.
+pub(crate) const HOLDER_CHECK: HolderCheck =
+    HolderCheck(|node, name, holder| match node.extension::<Store>() {
+        Some(store) => store.check_holder(node, name, holder),
+        None => Ok(()),
+    });
+
+/// The data that a node needs to compare its store with others.
+#[derive(Debug)]
+pub(crate) struct Comparisons {
+    opened: Duration,
+    /// The kinds of the states that the store had when it was opened.
+    found: BTreeSet<String>,
+    pub(crate) subjects: RwLock<Subjects>,
+    others: Mutex<BTreeMap<Creation, OtherStore>>,
+}
+
+/// What is known about the store of another node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum OtherStore {
+    Asked,
+    Id(u64),
+    /// The node does not answer such questions, because it runs an older release.
+    Unknown,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Compare {
+    from: Creation,
+    id: u64,
+    /// `None` if the caller only asks for the id of the store.
+    contest: Option<(Subject, Standing)>,
+    reply: ReplyTo<Compared>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Compared {
+    id: u64,
+    /// `None` unless this node has the subject too.
+    standing: Option<Standing>,
+}
+
+/// A subject of this node that the node `other` may have too.
+struct Contest {
+    store: Store,
+    node: LocalNode,
+    other: Creation,
+    subject: Subject,
+    states: Arc<[States]>,
+}
+
+impl Comparisons {
+    pub(crate) async fn new(node: &LocalNode, backend: &dyn Backend) -> Result<Self, BackendError> {
+        let mut found = BTreeSet::new();
+        for kind in backend.kinds().await? {
+            // `kinds` also lists the kinds that have only deleted states.
+            if is_state(&kind) && has_kind(backend, kind.as_str().into()).await? {
+                found.insert(kind);
+            }
+        }
+        Ok(Self {
+            opened: node.wall_clock(),
+            found,
+            subjects: RwLock::default(),
+            others: Mutex::default(),
+        })
+    }
+
+    fn note(&self, node: &LocalNode, other: Creation, store: OtherStore) {
+        let mut others = self.others.lock();
+        others.retain(|other, _| node.node_of(*other).is_some());
+        let known = others.entry(other).or_insert(store);
+        if !matches!(known, OtherStore::Id(_)) {
+            *known = store;
+        }
+    }
+}
+
+/// These methods are for the other crates of noex.
+#[doc(hidden)]
+impl Store {
+    /// Returns `true` if the store had states of this kind when it was opened.
+    #[must_use]
+    pub fn had_states_of(&self, kind: &str) -> bool {
+        self.comparisons.found.contains(kind)
+    }
+
+    /// Returns `true` if this node neither runs nor calls the entities of this kind.
+    #[must_use]
+    pub fn refuses_entities(&self, kind: &str) -> bool {
+        let is_kind = |it: &States| it.name.is_none() && &*it.kind == kind;
+        self.comparisons.subjects.read().refusal(is_kind).is_some()
+    }
+
+    /// Records that the node `other` has the store `id`.
+    pub fn note_other(&self, node: &LocalNode, other: Creation, id: u64) {
+        self.comparisons.note(node, other, OtherStore::Id(id));
+    }
+
+    /// Returns `true` if the node `other` has this store too. If that is not known yet, asks the
+    /// node in the background, and returns `false`.
+    #[must_use]
+    pub fn is_used_by(&self, node: &LocalNode, other: Creation) -> bool {
+        self.store_of(node, other) == OtherStore::Id(self.backend().id())
+    }
+
+    /// Returns `true` if the store of `other` is not known, because that node does not tell it.
+    #[must_use]
+    pub fn is_silent(&self, other: Creation) -> bool {
+        self.comparisons.others.lock().get(&other) == Some(&OtherStore::Unknown)
+    }
+
+    /// Fails if this node runs, or wants to run, a durable server with the cluster-wide `name`, and
+    /// refuses it, or does not know that `holder` has the same store. [`CallError::Draining`] means
+    /// "not yet".
+    pub fn check_holder(
+        &self,
+        node: &LocalNode,
+        name: &str,
+        holder: Option<Pid>,
+    ) -> Result<(), CallError> {
+        let is_refused = self.comparisons.subjects.read().refuses_name(name);
+        let holder = match (is_refused, holder) {
+            (Some(true), _) => return Err(CallError::NoHost),
+            (Some(false), Some(holder)) => holder,
+            (None, _) | (Some(false), None) => return Ok(()),
+        };
+        match self.is_same(node, holder.creation()) {
+            Some(true) => Ok(()),
+            Some(false) => Err(CallError::NoHost),
+            None => Err(CallError::Draining),
+        }
+    }
+
+    /// Decides which store stays in use, if `other` also has the host `name`.
+    pub async fn compare_hosts(&self, node: &LocalNode, other: Creation, name: Arc<str>) {
+        self.contest(node, other, Subject::Host(name)).await;
+    }
+
+    /// Records that the process `pid` runs a durable server with a cluster-wide name.
+    pub(crate) fn add_name(&self, node: &LocalNode, pid: Pid, name: &str, states: States) {
+        let (subject, ended) = (Subject::Name(name.into()), node.ended(pid));
+        let comparisons = Arc::clone(&self.comparisons);
+        let states = [states].into();
+        comparisons.subjects.write().add(&subject, &states);
+        drop(task::spawn(node, async move {
+            // The process that has won a conflict may have another store.
+            if !matches!(ended.await, ExitReason::NameConflict(_)) {
+                comparisons.subjects.write().remove(&subject, &states);
+            }
+        }));
+    }
+
+    /// Records that a server of this node stands by for a name, after [`add_name`](Self::add_name).
+    pub(crate) fn keep_name(&self, name: &str) {
+        self.comparisons.subjects.write().keep(name);
+    }
+
+    /// Records the `row` with the state from `init`, if the server `name` is a subject.
+    pub(crate) fn note_initial(&self, name: &str, row: impl FnOnce() -> Option<Row>) {
+        let subjects = &self.comparisons.subjects;
+        let is_subject = subjects.read().refuses_name(name).is_some();
+        if is_subject && let Some(row) = row() {
+            subjects.write().set_initial(name, row);
+        }
+    }
+
+    /// Returns why this node does not run the server with the state `key`.
+    pub(crate) fn refusal(&self, key: &Key) -> Option<Refusal> {
+        let subjects = self.comparisons.subjects.read();
+        subjects.refusal(|it| it.kind == key.kind && key_of(it).is_none_or(|it| it == *key))
+    }
+
+    /// Decides which store stays in use, if `other` also has the `subject`.
+    pub(crate) async fn contest(&self, node: &LocalNode, other: Creation, subject: Subject) {
+        let Some(contest) = Contest::new(self, node, other, subject) else {
+            return;
+        };
+        let decided = task::spawn(node, async move {
+            while contest.ask().await.is_none() && contest.is_open() {
+                sleep(RETRY_DELAY).await;
+            }
+        });
+        let _continues = timeout(START_DELAY_MAX, decided).await;
+    }
+
+    /// Starts the server that answers the comparisons of other nodes.
+    pub(crate) async fn answer_comparisons(&self, node: &LocalNode) -> Result<(), StoreError> {
+        let started = StoreServer::start(self.clone()).on(node).name(NAME).await;
+        started
+            .map(drop)
+            .map_err(|error| StoreError::Invalid(format!("`{NAME}` did not start: {error}")))
+    }
+
+    /// Returns `true` if `other` has this store too, or can't tell, and `None` while it is asked.
+    fn is_same(&self, node: &LocalNode, other: Creation) -> Option<bool> {
+        match self.store_of(node, other) {
+            OtherStore::Id(id) => Some(id == self.backend().id()),
+            OtherStore::Unknown => Some(true),
+            OtherStore::Asked => None,
+        }
+    }
+
+    /// Returns the store of `other`. If it is not known, asks that node in the background.
+    fn store_of(&self, node: &LocalNode, other: Creation) -> OtherStore {
+        let known = self.comparisons.others.lock().get(&other).copied();
+        known.unwrap_or_else(|| {
+            self.comparisons.note(node, other, OtherStore::Asked);
+            let (store, asking) = (self.clone(), node.clone());
+            // The task ends with the time-out of its call, at the latest.
+            drop(task::spawn(node, async move {
+                let _asked_again_later = store.call(&asking, other, None).await;
+            }));
+            OtherStore::Asked
+        })
+    }
+
+    /// Calls the [`StoreServer`] of `other`, and notes its store. Returns its standing, if it has
+    /// the subject.
+    async fn call(
+        &self,
+        node: &LocalNode,
+        other: Creation,
+        contest: Option<(Subject, Standing)>,
+    ) -> Result<Option<Standing>, CallError> {
+        let call = StoreServer::call(ServerOf(node.clone(), other), |reply| Compare {
+            from: node.creation(),
+            id: self.backend().id(),
+            contest,
+            reply,
+        });
+        let (store, standing) = match call.timeout(REPLY_TIMEOUT).await {
+            Ok(answer) => (OtherStore::Id(answer.id), answer.standing),
+            Err(CallError::NoProcess) => (OtherStore::Unknown, None),
+            Err(error) => {
+                let mut others = self.comparisons.others.lock();
+                others.retain(|it, known| *it != other || *known != OtherStore::Asked);
+                return Err(error);
+            }
+        };
+        self.comparisons.note(node, other, store);
+        Ok(standing)
+    }
+}
+
+impl Contest {
+    /// Returns `None` if this node does not have the subject. Otherwise it keeps the subject for as
+    /// long as the contest exists.
+    fn new(store: &Store, node: &LocalNode, other: Creation, subject: Subject) -> Option<Self> {
+        let mut subjects = store.comparisons.subjects.write();
+        let states = subjects.states(&subject)?;
+        subjects.add(&subject, &states);
+        Some(Self {
+            store: store.clone(),
+            node: node.clone(),
+            other,
+            subject,
+            states,
+        })
+    }
+
+    fn is_open(&self) -> bool {
+        self.node.node_of(self.other).is_some() && !self.store.is_closed()
+    }
+
+    /// Exchanges the standings, and acts on them. Returns `None` if that has to be repeated.
+    async fn ask(&self) -> Option<()> {
+        let (store, node) = (&self.store, &self.node);
+        let known = || store.comparisons.others.lock().get(&self.other).copied();
+        if !matches!(known(), Some(OtherStore::Id(_))) {
+            store.call(node, self.other, None).await.ok()?;
+        }
+        if store.is_same(node, self.other)? {
+            return Some(());
+        }
+        let sent = self.standing().await.ok()?;
+        let contest = Some((self.subject.clone(), sent));
+        let Some(other) = store.call(node, self.other, contest).await.ok()? else {
+            return Some(());
+        };
+        // If the first state was stored meanwhile, the other node has decided without it.
+        (self.decide(&other).await?.has_states == sent.has_states).then_some(())
+    }
+
+    /// Acts on the standing of the other node. Returns the standing of this node after that, or
+    /// `None` if the store does not answer.
+    async fn decide(&self, other: &Standing) -> Option<Standing> {
+        let mut own = self.standing().await.ok()?;
+        if own.against(other) == Some(Refusal::Lost) {
+            for pid in self.refuse(Refusal::Lost) {
+                self.node.ended(pid).await;
+            }
+            // The probe is written after the last states of these servers.
+            self.store.probe().await.then_some(())?;
+            own = self.standing().await.ok()?;
+        }
+        match own.against(other) {
+            Some(refusal) => drop(self.refuse(refusal)),
+            None => self.report(None),
+        }
+        Some(own)
+    }
+
+    async fn standing(&self) -> Result<Standing, BackendError> {
+        let (backend, comparisons) = (self.store.backend(), &self.store.comparisons);
+        let has_states = has_any(&self.store, &self.states).await?;
+        Ok(Standing {
+            id: backend.id(),
+            is_shared: backend.is_shared(),
+            opened: comparisons.opened,
+            has_states,
+            has_lost: comparisons.subjects.read().has_lost(&self.states),
+        })
+    }
+
+    /// Ends the servers of the subject, and refuses them until the node restarts. Returns their pids.
+    fn refuse(&self, refusal: Refusal) -> Vec<Pid> {
+        let subjects = &self.store.comparisons.subjects;
+        let is_new = subjects
+            .write()
+            .refuse(&self.subject, &self.states, refusal);
+        if is_new {
+            self.report(Some(refusal));
+        }
+        // A server locks its key before it looks for a refusal, so none is missed.
+        let keys: BTreeSet<_> = self.states.iter().filter_map(key_of).collect();
+        let kinds = self.states.iter().filter(|it| it.name.is_none());
+        let kinds: BTreeSet<_> = kinds.map(|it| &it.kind).collect();
+        let is_refused = |key: &Key| keys.contains(key) || kinds.contains(&key.kind);
+        let pids = self.store.lease().map(|it| it.servers(is_refused));
+        let pids = pids.unwrap_or_default();
+        for pid in &pids {
+            self.node.end_process(*pid, Eviction::WrongStore.into());
+        }
+        pids
+    }
+
+    fn report(&self, refusal: Option<Refusal>) {
+        let (node, other) = (&self.node, self.node.node_of(self.other));
+        let (Subject::Host(name) | Subject::Name(name)) = &self.subject;
+        match refusal {
+            None => report!(
+                target: LOG, error, node, EventKind::WrongStore, %name, other?,
+                "another node runs the same durable servers with another store: that node stops \
+                 running them; give all nodes the same PostgreSQL database"
+            ),
+            Some(Refusal::Lost) => report!(
+                target: LOG, error, node, EventKind::WrongStore, %name, other?,
+                "another node runs the same durable servers with another store: this node neither \
+                 runs nor calls them any more; give all nodes the same PostgreSQL database, and \
+                 restart this one"
+            ),
+            Some(Refusal::Disputed) => report!(
+                target: LOG, error, node, EventKind::WrongStore, %name, other?,
+                "another node runs the same durable servers with another store, and both stores \
+                 have states of them, or that node is too old to tell: this node neither runs nor \
+                 calls them any more; stop the nodes with the wrong store, and then restart the \
+                 others"
+            ),
+        }
+    }
+}
+
+impl Drop for Contest {
+    fn drop(&mut self) {
+        self.store
+            .comparisons
+            .subjects
+            .write()
+            .remove(&self.subject, &self.states);
+    }
+}
+
+/// Returns the key of the one state that `states` selects, or `None` if it selects a whole kind.
+fn key_of(states: &States) -> Option<Key> {
+    Some(Key {
+        key: encode_key(states.name.as_ref()?).expect("a text can be encoded"),
+        kind: Arc::clone(&states.kind),
+    })
+}
+
+/// Returns `true` if the store has one of these states, apart from those that this node has only
+/// initialized. A node starts its named servers by itself, so these do not show that a store is used.
+async fn has_any(store: &Store, states: &[States]) -> Result<bool, BackendError> {
+    let (backend, subjects) = (store.backend(), &store.comparisons.subjects);
+    for states in states {
+        let has_state = match key_of(states).zip(states.name.as_ref()) {
+            Some((key, name)) => {
+                let stored = backend.read(&[key]).await?.pop().flatten();
+                let row = stored.map(|it| it.row).filter(|it| it.data.is_some());
+                row.is_some_and(|it| !subjects.read().is_initial(name, &it))
+            }
+            None => has_kind(backend, Arc::clone(&states.kind)).await?,
+        };
+        if has_state {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn has_kind(backend: &dyn Backend, kind: Arc<str>) -> Result<bool, BackendError> {
+    let first = Scan {
+        kind,
+        due_by: None,
+        after: None,
+        limit: 1,
+    };
+    Ok(!backend.scan(&first).await?.is_empty())
+}
+
+/// Answers the comparisons of other nodes, and receives the entries of the logs that this node
+/// follows. Each node with a store has one.
+pub(crate) struct StoreServer(Store);
+
+impl StoreServer {
+    pub(crate) fn of(node: &LocalNode) -> Option<Pid> {
+        node.whereis(NAME)
+    }
+}
+
+impl GenServer for StoreServer {
+    type Args = Store;
+    type Call = Compare;
+    type Cast = News;
+
+    async fn init(store: Store, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        Ok(Self(store))
+    }
+
+    async fn handle_call(&mut self, call: Compare, cx: &mut Context<Self>) -> Flow {
+        let (store, node, id) = (&self.0, cx.node(), self.0.backend().id());
+        store.note_other(node, call.from, call.id);
+        let contest = call.contest.and_then(|(subject, other)| {
+            Contest::new(store, node, call.from, subject).zip(Some(other))
+        });
+        let reply = call.reply;
+        match contest {
+            None => reply.send(Compared { id, standing: None }),
+            // The store may be slow, so other calls do not wait for it.
+            Some((contest, other)) => drop(task::spawn(node, async move {
+                match contest.decide(&other).await {
+                    None => reply.fail(CallError::Timeout),
+                    standing => reply.send(Compared { id, standing }),
+                }
+            })),
+        }
+        Flow::Continue
+    }
+
+    async fn handle_cast(&mut self, news: News, _cx: &mut Context<Self>) -> Flow {
+        self.0.followers.handle_news(news, self.0.backend().id());
+        Flow::Continue
+    }
+
+    fn protocol() -> &'static str {
+        NAME
+    }
+}
+
+/// The address of the [`StoreServer`] of another node, for calls from this one.
+#[derive(Debug)]
+struct ServerOf(LocalNode, Creation);
+
+impl Dest<StoreServer> for ServerOf {
+    fn resolve(&self) -> Result<Address<StoreServer>, CallError> {
+        Ok(Address::Remote {
+            node: self.0.clone(),
+            target: Target::Named {
+                node: self.1,
+                name: NAME.into(),
+            },
+        })
+    }
+}

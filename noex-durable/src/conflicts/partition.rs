@@ -1,0 +1,230 @@
+//! `Partition`: leaves the items of a host to a better [`Side`] of a network partition.
+//!
+//! The claims keep an item from running twice, but each side would take those that it asks for
+//! first, and neither could serve all keys. So the worse side ends the servers of its hosts, and
+//! takes no claims for them until the partition is over or the other side has lost its leases.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::log::Escaped;
+use noex_core::{Creation, EventKind, LocalNode, Pid, report, task};
+use noex_gen_server::entity::protocol_id;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::roster;
+use super::roster::Entry;
+use super::side::{Leases, Side};
+use crate::backend::{BackendError, Key};
+use crate::leases::Lease;
+use crate::{Eviction, Store};
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::store::partition";
+
+/// How often the sides are compared. This needs no request while all nodes with a lease are up.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Debug, Default)]
+pub(crate) struct Partition {
+    hosts: Mutex<BTreeMap<Pid, Arc<Host>>>,
+    /// The hosts that leave their items to another side.
+    yielding: watch::Sender<Vec<Arc<Host>>>,
+}
+
+#[derive(Debug)]
+struct Host {
+    name: Arc<str>,
+    items: BTreeSet<Arc<str>>,
+    /// The hash of `items`. A host only yields to one that can run all of them.
+    hash: u64,
+}
+
+/// These methods are for the other crates of noex.
+#[doc(hidden)]
+impl Store {
+    /// Records that the process `pid` is the host `name`, which runs these `items` unless a better
+    /// side of a network partition does.
+    pub fn add_items(&self, node: &LocalNode, pid: Pid, name: Arc<str>, items: BTreeSet<Arc<str>>) {
+        if items.is_empty() || !self.backend().is_shared() {
+            return;
+        }
+        let names = Vec::from_iter(items.iter().map(|it| &**it));
+        let hash = protocol_id(&names.join("\0"));
+        let (partition, ended) = (Arc::clone(&self.partition), node.ended(pid));
+        let host = Arc::new(Host { name, items, hash });
+        partition.hosts.lock().insert(pid, host);
+        drop(task::spawn(node, async move {
+            ended.await;
+            partition.hosts.lock().remove(&pid);
+        }));
+    }
+}
+
+impl Partition {
+    /// Waits until this node leaves `item` to another side.
+    pub(crate) async fn yields(&self, item: &str) {
+        let mut hosts = self.yielding.subscribe();
+        drop(hosts.wait_for(|hosts| has_item(hosts, item)).await);
+    }
+
+    /// Waits while this node leaves `item` to another side.
+    pub(crate) async fn resumes(&self, item: &str) {
+        let mut hosts = self.yielding.subscribe();
+        drop(hosts.wait_for(|hosts| !has_item(hosts, item)).await);
+    }
+
+    /// Compares the sides for as long as `lease` lasts.
+    pub(crate) async fn keep(&self, lease: &Lease) -> Infallible {
+        if let Some(own) = Entry::own(lease) {
+            let _lease_has_ended = self.compare_forever(lease, own).await;
+        }
+        pending().await
+    }
+
+    async fn compare_forever(&self, lease: &Lease, own: Entry) -> Result<Infallible, BackendError> {
+        let mut rows = Rows {
+            lease,
+            nodes: [(lease.number, own.member_of(&own))].into(),
+            own,
+            written: None,
+            version: 0,
+        };
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let mut hosts = Vec::from_iter(self.hosts.lock().values().cloned());
+            let lost = rows
+                .compare(hosts.iter().map(|it| it.hash).collect())
+                .await?;
+            hosts.retain(|it| lost.contains(&it.hash));
+            self.set_yielding(lease, &hosts);
+        }
+    }
+
+    fn set_yielding(&self, lease: &Lease, hosts: &[Arc<Host>]) {
+        let names = |hosts: &[Arc<Host>]| {
+            BTreeSet::from_iter(hosts.iter().map(|it| (Arc::clone(&it.name), it.hash)))
+        };
+        let (before, now) = (names(&self.yielding.borrow()), names(hosts));
+        for (host, _) in now.difference(&before) {
+            report!(
+                target: LOG, warn, lease.node, EventKind::ClaimTaken, %host,
+                "network partition: ending the servers of this host, because a larger or older \
+                 side runs them; messages on this side wait; repair the network, or give each \
+                 cluster its own database or schema"
+            );
+        }
+        for (host, _) in before.difference(&now) {
+            tracing::info!(
+                target: LOG, host = %Escaped(&host), "no other side runs the servers of this host: resuming them"
+            );
+        }
+        if before != now {
+            self.yielding.send_replace(hosts.to_vec());
+        }
+        // This is repeated, because a server may have got its claim just before the change.
+        if !hosts.is_empty() {
+            end_trees(&lease.node, lease.fenced(|item| has_item(hosts, item)));
+        }
+    }
+}
+
+fn has_item(hosts: &[Arc<Host>], item: &str) -> bool {
+    hosts.iter().any(|it| it.items.contains(item))
+}
+
+/// Ends processes, and those that they have started with a link, without `terminate`. The claim of
+/// a process is released when it has ended, so its children must not outlast it.
+fn end_trees(node: &LocalNode, mut pids: Vec<Pid>) {
+    while let Some(pid) = pids.pop() {
+        let links = node.process_info(pid).into_iter().flat_map(|it| it.links);
+        let links = links.filter_map(|it| node.process_info(it));
+        let children = links.filter(|it| it.started_linked && it.parent == Some(pid));
+        pids.extend(children.map(|it| it.pid));
+        node.end_process(pid, Eviction::WorseSide.into());
+    }
+}
+
+/// The rows that a lease has read and written to compare the sides.
+struct Rows<'a> {
+    lease: &'a Lease,
+    own: Entry,
+    /// The node of each lease, and when the lease began. `None` for a node of another cluster.
+    nodes: BTreeMap<u64, Option<(Creation, Duration)>>,
+    written: Option<Side>,
+    version: u64,
+}
+
+impl Rows<'_> {
+    /// Returns the hashes of the hosts on better sides. `hosts` has those of this node.
+    async fn compare(&mut self, hosts: BTreeSet<u64>) -> Result<BTreeSet<u64>, BackendError> {
+        if !hosts.is_empty() {
+            self.read_nodes().await?;
+        }
+        let (mut nodes, mut leases, mut down) = (BTreeSet::new(), Leases::new(), Vec::new());
+        for (number, node) in &self.nodes {
+            let Some((node, since)) = *node else { continue };
+            leases.insert(node, since);
+            if self.lease.node.node_of(node).is_some() {
+                nodes.insert(node);
+            } else {
+                down.push(side_key(*number));
+            }
+        }
+        let mut lost = BTreeSet::new();
+        if hosts.is_empty() || down.is_empty() {
+            self.write(None).await;
+            return Ok(lost);
+        }
+        let own = Side { nodes, hosts };
+        self.write(Some(&own)).await;
+        for stored in self.lease.read_all(down).await? {
+            let other = stored.filter(|it| it.lease.is_some());
+            let other = other.as_ref().and_then(roster::value_of::<Side>);
+            let better = other.filter(|it| own.yields_to(it, &leases));
+            lost.extend(better.into_iter().flat_map(|it| it.hosts));
+        }
+        Ok(lost)
+    }
+
+    /// Looks up the nodes of new leases in the roster, and forgets the leases that have ended.
+    async fn read_nodes(&mut self) -> Result<(), BackendError> {
+        let (lease, Some(beats)) = (self.lease, self.lease.beats()) else {
+            return Ok(());
+        };
+        self.nodes.retain(|number, _| beats.contains_key(number));
+        let new = beats.into_keys().filter(|it| !self.nodes.contains_key(it));
+        let new = Vec::from_iter(new);
+        let keys = new.iter().map(|it| roster::key_below(*it, &[])).collect();
+        let stored = lease.read_all(keys).await?;
+        for (number, stored) in new.into_iter().zip(stored) {
+            if let Some(entry) = stored.as_ref().and_then(roster::value_of::<Entry>) {
+                self.nodes.insert(number, entry.member_of(&self.own));
+            }
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, side: Option<&Side>) {
+        if self.written.as_ref() == side {
+            return;
+        }
+        self.version += 1;
+        let key = side_key(self.lease.number);
+        let row = roster::row(key, self.version, side.and_then(roster::encode));
+        if self.lease.write_and_wait(row).await == Some(true) {
+            self.written = side.cloned();
+        }
+    }
+}
+
+/// The key begins with that of the node's row in the roster, so it is removed with that row. Its
+/// last byte is not valid UTF-8, so it is not the name of a host.
+fn side_key(lease: u64) -> Key {
+    roster::key_below(lease, &[0xff])
+}

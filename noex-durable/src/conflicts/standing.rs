@@ -1,0 +1,86 @@
+//! Pure: `Standing`, which decides between two nodes that run the same durable servers with
+//! different stores.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// What a node knows about its store, with respect to the servers that both nodes run.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Standing {
+    pub(crate) id: u64,
+    pub(crate) is_shared: bool,
+    /// When the node opened the store, by its wall clock.
+    pub(crate) opened: Duration,
+    pub(crate) has_states: bool,
+    /// Whether the node has already left these servers to another store.
+    pub(crate) has_lost: bool,
+}
+
+/// Why a node does not run some durable servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// The store of this node has none of their states. The other node runs them.
+    Lost,
+    /// Both stores have some of their states. No fact shows which one is right: new states can be
+    /// the first calls to a mistyped store, and old ones a stale copy. So neither node runs them.
+    Disputed,
+}
+
+impl Standing {
+    /// Returns why this node stops running the servers, or `None` if it continues.
+    pub(crate) fn against(&self, other: &Self) -> Option<Refusal> {
+        // Between two empty stores, any order is safe.
+        let rank = |it: &Self| (!it.has_states, it.has_lost, !it.is_shared, it.opened, it.id);
+        if self.id == other.id {
+            None
+        } else if self.has_states && other.has_states {
+            Some(Refusal::Disputed)
+        } else {
+            (rank(other) < rank(self)).then_some(Refusal::Lost)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn all(id: u64) -> impl Iterator<Item = Standing> {
+        (0..24).map(move |bits| Standing {
+            id,
+            is_shared: bits & 1 != 0,
+            has_states: bits & 2 != 0,
+            has_lost: bits & 4 != 0,
+            opened: Duration::from_hours(bits / 8),
+        })
+    }
+
+    #[test]
+    fn only_states_decide_unless_both_stores_are_empty() {
+        use Refusal::{Disputed, Lost};
+        for (one, other) in all(1).flat_map(|one| all(2).map(move |other| (one, other))) {
+            let refusals = [one.against(&other), other.against(&one)];
+            match (one.has_states, other.has_states) {
+                (true, true) => assert_eq!(refusals, [Some(Disputed); 2]),
+                (true, false) => assert_eq!(refusals, [None, Some(Lost)]),
+                (false, true) => assert_eq!(refusals, [Some(Lost), None]),
+                (false, false) => {
+                    assert!(refusals.contains(&None) && refusals.contains(&Some(Lost)));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn nodes_with_the_same_store_both_continue() {
+        assert!(all(1).all(|one| all(1).all(|same| one.against(&same).is_none())));
+    }
+
+    #[test]
+    fn an_empty_store_that_has_lost_displaces_no_other() {
+        for lost in all(1).filter(|it| it.has_lost && !it.has_states) {
+            assert!(all(2).all(|other| other.has_lost || other.against(&lost).is_none()));
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! Pure: `Subjects`, the durable servers that this node wants to run, and those that it refuses to
+//! run because another node has another store for them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::standing::Refusal;
+use crate::backend::Row;
+
+/// What two nodes can both run.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Subject {
+    /// The distributed supervisor or the entity host with this name.
+    Host(Arc<str>),
+    /// The server with this cluster-wide name.
+    Name(Arc<str>),
+}
+
+/// Selects stored states.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs, reason = "only hosts create it")]
+pub struct States {
+    /// The protocol name of the servers.
+    pub kind: Arc<str>,
+    /// The name of one server, or `None` for all entities of the kind.
+    pub name: Option<Arc<str>>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Subjects {
+    hosts: BTreeMap<Arc<str>, Entry>,
+    names: BTreeMap<Arc<str>, Entry>,
+    /// A refusal lasts until the node ends. Otherwise a node would take over with the wrong store
+    /// as soon as the other one stops.
+    refused: BTreeMap<States, Refusal>,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    states: Arc<[States]>,
+    users: usize,
+    /// The row that this node has written after `init`, if the store had no state for this name.
+    initial: Option<Row>,
+}
+
+impl Subjects {
+    /// Adds a subject, until [`remove`](Self::remove) is called as often as this method. The names
+    /// of a host's children are subjects too.
+    pub(crate) fn add(&mut self, subject: &Subject, states: &Arc<[States]>) {
+        for (name, child) in children(subject, states) {
+            self.add(&name, &[child.clone()].into());
+        }
+        let (entries, name) = self.entries(subject);
+        let entry = entries.entry(name).or_default();
+        (entry.states, entry.users) = (Arc::clone(states), entry.users + 1);
+    }
+
+    /// Undoes an [`add`](Self::add) with the same arguments.
+    pub(crate) fn remove(&mut self, subject: &Subject, states: &[States]) {
+        for (name, _) in children(subject, states) {
+            self.remove(&name, &[]);
+        }
+        let (entries, name) = self.entries(subject);
+        let entry = entries.get_mut(&name).expect("it was added");
+        entry.users -= 1;
+        if entry.users == 0 {
+            entries.remove(&name);
+        }
+    }
+
+    /// Keeps a name that is a subject now until the node ends.
+    pub(crate) fn keep(&mut self, name: &str) {
+        if let Some(entry) = self.names.get_mut(name) {
+            entry.users += 1;
+        }
+    }
+
+    pub(crate) fn set_initial(&mut self, name: &str, row: Row) {
+        if let Some(entry) = self.names.get_mut(name) {
+            entry.initial = Some(row);
+        }
+    }
+
+    /// Refuses the states of a subject, and keeps the subject. Returns `false` if they are all
+    /// refused already.
+    pub(crate) fn refuse(
+        &mut self,
+        subject: &Subject,
+        states: &Arc<[States]>,
+        why: Refusal,
+    ) -> bool {
+        self.add(subject, states);
+        let before = self.refused.len();
+        for states in states.iter() {
+            self.refused.entry(states.clone()).or_insert(why);
+        }
+        self.refused.len() > before
+    }
+
+    pub(crate) fn states(&self, subject: &Subject) -> Option<Arc<[States]>> {
+        let entry = match subject {
+            Subject::Host(name) => self.hosts.get(name),
+            Subject::Name(name) => self.names.get(name),
+        };
+        entry.map(|it| Arc::clone(&it.states))
+    }
+
+    /// Returns `true` if `row` has only what `init` has returned on this node. The version alone
+    /// does not show that, because a change replaces a row that is still queued.
+    pub(crate) fn is_initial(&self, name: &str, row: &Row) -> bool {
+        self.names.get(name).and_then(|it| it.initial.as_ref()) == Some(row)
+    }
+
+    /// Returns `None` if the name is not a subject of this node.
+    pub(crate) fn refuses_name(&self, name: &str) -> Option<bool> {
+        let states = &self.names.get(name)?.states;
+        Some(states.iter().any(|it| self.refused.contains_key(it)))
+    }
+
+    pub(crate) fn has_lost(&self, states: &[States]) -> bool {
+        let is_lost = |it| self.refused.get(it) == Some(&Refusal::Lost);
+        states.iter().any(is_lost)
+    }
+
+    /// Returns the refusal of the first states that `is_wanted` selects.
+    pub(crate) fn refusal(&self, is_wanted: impl Fn(&States) -> bool) -> Option<Refusal> {
+        let found = self.refused.iter().find(|(states, _)| is_wanted(states));
+        found.map(|(_, refusal)| *refusal)
+    }
+
+    fn entries(&mut self, subject: &Subject) -> (&mut BTreeMap<Arc<str>, Entry>, Arc<str>) {
+        match subject {
+            Subject::Host(name) => (&mut self.hosts, Arc::clone(name)),
+            Subject::Name(name) => (&mut self.names, Arc::clone(name)),
+        }
+    }
+}
+
+/// Returns the names of the children, each with its state, if `subject` is a host.
+fn children<'a>(
+    subject: &Subject,
+    states: &'a [States],
+) -> impl Iterator<Item = (Subject, &'a States)> + use<'a> {
+    let states = match subject {
+        Subject::Host(_) => states,
+        Subject::Name(_) => &[],
+    };
+    let named = |it: &'a States| Some((Subject::Name(it.name.clone()?), it));
+    states.iter().filter_map(named)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backend::Key;
+
+    fn host() -> (Subject, Arc<[States]>) {
+        let (kind, name) = ("k".into(), Some("s/x".into()));
+        (Subject::Host("s".into()), [States { kind, name }].into())
+    }
+
+    #[test]
+    fn the_children_of_a_removed_host_stay_subjects_only_if_they_are_refused() {
+        let (mut subjects, (host, states)) = (Subjects::default(), host());
+        subjects.add(&host, &states);
+        subjects.remove(&host, &states);
+        assert_eq!(subjects.refuses_name("s/x"), None);
+        subjects.add(&host, &states);
+        subjects.refuse(&host, &states, Refusal::Lost);
+        subjects.remove(&host, &states);
+        assert_eq!(subjects.refuses_name("s/x"), Some(true));
+    }
+
+    #[test]
+    fn a_change_with_the_first_version_is_not_the_initial_state() {
+        let row = |data: &'static str| Row {
+            key: Key::claim(b"x"),
+            version: 1,
+            format: 0,
+            due: None,
+            data: Some(data.into()),
+        };
+        let (mut subjects, (host, states)) = (Subjects::default(), host());
+        subjects.add(&host, &states);
+        assert!(!subjects.is_initial("s/x", &row("0")));
+        subjects.set_initial("s/x", row("0"));
+        assert!(subjects.is_initial("s/x", &row("0")));
+        assert!(!subjects.is_initial("s/x", &row("7")));
+    }
+}

@@ -1,0 +1,173 @@
+//! `AuxiliaryReads`: the reads of auxiliary rows under one lease. The questions that arrive while the
+//! store answers others form the next request.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::sleep;
+
+use super::lease::Lease;
+use crate::backend::auxiliary::{Message, Receipt, Receiver, RequestHash};
+use crate::backend::auxiliary_tables::{LogPage, LogRead};
+use crate::backend::{Answer, BackendError, Key, Replacement, due_of};
+use crate::view::{Replaced, replace_all};
+
+/// How far ahead timers are read.
+pub const LEAD_TIME: Duration = Duration::from_millis(1_500);
+
+/// The maximum number of questions in one request: if an answer can be a page, and otherwise.
+const PAGES_MAX: usize = 64;
+const ROWS_MAX: usize = 256;
+
+/// The pause after a purge that has left nothing, and after one that has.
+const PURGE_INTERVAL: Duration = Duration::from_secs(10);
+const PURGE_PAUSE: Duration = Duration::from_millis(20);
+
+#[derive(Default)]
+pub(crate) struct AuxiliaryReads {
+    pub(crate) receipts: Questions<(Key, RequestHash), Vec<Receipt>>,
+    /// A page includes the rows that are due within [`LEAD_TIME`].
+    pub(crate) messages: Questions<Receiver, Vec<Message>>,
+    pub(crate) entries: Questions<LogRead, LogPage>,
+    pub(crate) view_digests: Questions<Key, Option<u64>>,
+    /// Stores the views that starting servers have found to be outdated.
+    pub(crate) new_views: Questions<Replacement, Replaced>,
+}
+
+impl AuxiliaryReads {
+    /// Answers the questions, and purges old rows. Returns when the lease is lost.
+    pub(crate) async fn run(&self, lease: &Arc<Lease>) {
+        let due_by = |lease: &Lease| due_of(lease.node.wall_clock() + LEAD_TIME);
+        let receipts = self
+            .receipts
+            .serve(lease, ROWS_MAX, |it, all| it.auxiliary().receipts(all));
+        let messages = self.messages.serve(lease, PAGES_MAX, |it, all| {
+            it.auxiliary().messages(it.number, all, due_by(it))
+        });
+        let entries = self.entries.serve(lease, PAGES_MAX, |it, all| {
+            it.auxiliary().entries(it.number, all)
+        });
+        let digests = self
+            .view_digests
+            .serve(lease, ROWS_MAX, |it, all| it.auxiliary().view_digests(all));
+        let new_views = self.new_views.serve(lease, PAGES_MAX, |it, all| {
+            Box::pin(replace_all(it.backend(), it.number, all))
+        });
+        tokio::select! {
+            biased;
+            _lost = receipts => {}
+            _lost = messages => {}
+            _lost = entries => {}
+            _lost = digests => {}
+            _lost = new_views => {}
+            never = purge(lease) => match never {},
+        }
+    }
+
+    /// Fails all questions, now and later.
+    pub(crate) fn close(&self) {
+        self.receipts.close();
+        self.messages.close();
+        self.entries.close();
+        self.view_digests.close();
+        self.new_views.close();
+    }
+}
+
+/// Questions of one type that wait for the store.
+pub(crate) struct Questions<Q, A> {
+    /// `None` after the lease has ended.
+    waiting: Mutex<Option<Waiting<Q, A>>>,
+    has_some: Notify,
+}
+
+type Waiting<Q, A> = VecDeque<(Q, oneshot::Sender<A>)>;
+
+impl<Q: Send + Sync, A: Send> Questions<Q, A> {
+    /// Queues a question at once. The request that answers it is sent after this call, and is
+    /// repeated for as long as the store is unavailable.
+    pub(crate) fn ask(
+        &self,
+        question: Q,
+    ) -> impl Future<Output = Result<A, BackendError>> + use<Q, A> {
+        let (tx, rx) = oneshot::channel();
+        if let Some(waiting) = &mut *self.waiting.lock() {
+            waiting.push_back((question, tx));
+        }
+        self.has_some.notify_one();
+        async { rx.await.map_err(|_dropped| BackendError::LeaseLost) }
+    }
+
+    async fn serve(
+        &self,
+        lease: &Lease,
+        count_max: usize,
+        request: impl for<'a> Fn(&'a Lease, &'a [Q]) -> Answer<'a, Vec<A>> + Sync,
+    ) -> Option<Infallible> {
+        loop {
+            let (questions, askers): (Vec<_>, Vec<_>) = self.take(count_max)?.into_iter().unzip();
+            if questions.is_empty() {
+                self.has_some.notified().await;
+                continue;
+            }
+            let attempt = || async {
+                let all = request(lease, &questions).await;
+                if all.is_ok() || questions.len() == 1 {
+                    return all;
+                }
+                // All answers together may be too large for the time-out of one request.
+                let mut answers = Vec::new();
+                for one in questions.chunks(1) {
+                    answers.extend(request(lease, one).await?);
+                }
+                Ok(answers)
+            };
+            let answers = lease.until_known(attempt).await.ok()?;
+            for (asker, answer) in askers.into_iter().zip(answers) {
+                let _asker_has_ended = asker.send(answer);
+            }
+        }
+    }
+
+    /// Removes up to `count_max` questions from the front of the queue. Skips cancelled ones.
+    fn take(&self, count_max: usize) -> Option<Vec<(Q, oneshot::Sender<A>)>> {
+        let mut waiting = self.waiting.lock();
+        let waiting = waiting.as_mut()?;
+        let oldest = std::iter::from_fn(|| waiting.pop_front());
+        let wanted = oldest.filter(|(_, asker)| !asker.is_closed());
+        Some(wanted.take(count_max).collect())
+    }
+
+    fn close(&self) {
+        let waiting = self.waiting.lock().take();
+        drop(waiting);
+    }
+}
+
+impl<Q, A> Default for Questions<Q, A> {
+    fn default() -> Self {
+        Self {
+            waiting: Mutex::new(Some(VecDeque::new())),
+            has_some: Notify::new(),
+        }
+    }
+}
+
+async fn purge(lease: &Lease) -> Infallible {
+    loop {
+        sleep(PURGE_INTERVAL).await;
+        // After an error, the next purge finds the same rows.
+        while lease
+            .auxiliary()
+            .purge(due_of(lease.node.wall_clock()))
+            .await
+            == Ok(true)
+        {
+            sleep(PURGE_PAUSE).await;
+        }
+    }
+}

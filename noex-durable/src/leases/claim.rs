@@ -1,0 +1,367 @@
+//! `Claim`: the exclusive right of a node to run an item, recorded in the store. An item is a slot of
+//! entities, or a named server.
+//!
+//! The claim in the registry says where an item should run. The claim in the store is the lock that
+//! keeps it from running on two nodes. It is a row, and its version is the epoch (a fencing token).
+//! A node takes the claim when the first server of the item starts, and releases it when the last
+//! one has ended, or has taken [a claim of its own key](super::key_claim).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use noex_core::{EventKind, LocalNode, NameError, Pid, report, task};
+use noex_gen_server::Name;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep};
+
+use super::key_claim;
+use super::key_claim::{KeyClaimant, TakenKey};
+use super::lease::{Lease, State, Writer};
+use crate::backend::{BackendError, CLAIMS, Key, Row, StoredRow};
+use crate::conflicts::{Relation, Renewals};
+use crate::{Eviction, StoreError};
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::store::claim";
+
+/// The first bytes of the keys of other rows of the kind of claims. No name of an item starts with them,
+/// because they are not valid UTF-8.
+pub(crate) const KEY_CLAIM: u8 = 0xfc;
+pub(crate) const PROBE: u8 = 0xfe;
+pub(crate) const ROSTER: u8 = 0xff;
+
+/// The limits of the delay between two attempts to take a claim that another node has.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
+pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
+
+/// How long a node waits for a claim before it logs a warning. The lease of a crashed owner has
+/// expired by then.
+pub(crate) const REPORT_DELAY: Duration = Duration::from_secs(5);
+
+/// Returns the delay before the next attempt to take a claim that is wanted `since` this time.
+pub(crate) fn retry_delay(since: Instant) -> Duration {
+    (since.elapsed() / 4).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX)
+}
+
+/// Returns the key of a row that belongs to a lease. `prefix` is [`PROBE`] or [`ROSTER`].
+pub(crate) fn reserved_key(prefix: u8, lease: u64) -> Key {
+    Key {
+        kind: CLAIMS.into(),
+        key: [&[prefix][..], &lease.to_be_bytes()].concat()[..].into(),
+    }
+}
+
+/// The epoch of a claim that this node has, or the error if another cluster has the claim.
+type ClaimOutcome = Result<u64, StoreError>;
+
+/// The node keeps the claim of an item for as long as one of these exists.
+pub(crate) type Wanted = watch::Receiver<Option<ClaimOutcome>>;
+
+/// What a lease knows about the claim of an item that its servers need.
+pub(crate) struct ItemClaim {
+    outcome: watch::Sender<Option<ClaimOutcome>>,
+    /// The durable servers that run under this claim, by their keys.
+    servers: BTreeMap<Key, Wanted>,
+    /// Whether a server that is still loading claims its own key when it has loaded.
+    is_releasing: bool,
+}
+
+/// The exclusive right of this node to run an item (a slot of entities, or a named server). It
+/// lasts until all clones are dropped, or the node loses its lease.
+#[derive(Debug, Clone)]
+pub struct Claim {
+    pub(crate) lease: Arc<Lease>,
+    pub(crate) epoch: u64,
+    /// `None` in a store that is not shared.
+    item: Option<Arc<str>>,
+    wanted: Option<Wanted>,
+}
+
+impl Claim {
+    /// Waits until the node has the claim on `item`. Returns `None` if the lease ends first.
+    pub(crate) async fn acquire(
+        lease: Arc<Lease>,
+        item: &Arc<str>,
+    ) -> Option<Result<Self, StoreError>> {
+        if !lease.is_shared() {
+            // A file store has only one lease, which covers all items, so no claim row is needed.
+            let epoch = lease.number;
+            return Some(Ok(Self {
+                lease,
+                epoch,
+                item: None,
+                wanted: None,
+            }));
+        }
+        let mut wanted = lease.with(|state| {
+            let claim = state.claims.entry(Arc::clone(item)).or_insert_with(|| {
+                let epoch = watch::Sender::new(None);
+                let claimant = Claimant {
+                    lease: Arc::clone(&lease),
+                    item: Arc::clone(item),
+                    epoch: epoch.clone(),
+                };
+                drop(task::spawn(&lease.node, claimant.run()));
+                ItemClaim {
+                    outcome: epoch,
+                    servers: BTreeMap::new(),
+                    is_releasing: false,
+                }
+            });
+            claim.is_releasing = false;
+            claim.outcome.subscribe()
+        })?;
+        let epoch = wanted.wait_for(Option::is_some).await.ok()?.clone()?;
+        Some(epoch.map(|epoch| Self {
+            lease,
+            epoch,
+            item: Some(Arc::clone(item)),
+            wanted: Some(wanted),
+        }))
+    }
+
+    /// Lets the durable servers under the claim of `item` claim their own keys instead.
+    pub(crate) fn release(lease: &Arc<Lease>, item: &str) {
+        lease.with(|state| {
+            let claim = state.claims.get_mut(item)?;
+            claim.is_releasing = true;
+            for (key, wanted) in std::mem::take(&mut claim.servers) {
+                claim_key(lease, state, &key, wanted);
+            }
+            Some(())
+        });
+    }
+
+    /// Binds a process to this claim: the process may only run while the claim is valid, and the
+    /// claim is kept until the process has ended.
+    pub fn bind(self, pid: Pid) {
+        let node = self.lease.node.clone();
+        let (ended, fenced) = (node.ended(pid), self.fence(pid));
+        drop(task::spawn(&node, async move {
+            ended.await;
+            drop(fenced);
+        }));
+    }
+
+    pub(crate) fn fence(self, pid: Pid) -> Fenced {
+        let node = &self.lease.node;
+        let fenced = self.lease.with(|state| {
+            state.fenced.extend(self.item.clone().map(|it| (pid, it)));
+            node.fence(pid);
+        });
+        if fenced.is_none() {
+            node.end_process(pid, Eviction::LeaseLost.into());
+        }
+        Fenced { claim: self, pid }
+    }
+}
+
+/// Binds a server to the claim before its `init` runs.
+impl Name for Claim {
+    fn register(&self, _node: &LocalNode, pid: Pid) -> Result<(), NameError> {
+        self.clone().bind(pid);
+        Ok(())
+    }
+}
+
+/// A claim and a process that is bound to it. The process pauses while the renewal of the lease is
+/// overdue, and ends if the lease is lost.
+#[derive(Debug)]
+pub(crate) struct Fenced {
+    pub(crate) claim: Claim,
+    pub(crate) pid: Pid,
+}
+
+impl Fenced {
+    /// Waits until the previous server of `key` on this node is gone, and reads the state. Fails
+    /// with a [`TakenKey`] if another node has claimed the key.
+    pub(crate) async fn open(
+        self,
+        key: Key,
+    ) -> Result<Result<(OpenKey, Option<Row>), TakenKey>, BackendError> {
+        let lease = Arc::clone(&self.claim.lease);
+        lease.lock_key(&key, self.pid).await?;
+        let mut open = OpenKey { fenced: self, key };
+        let (claim, key) = (&mut open.fenced.claim, open.key.clone());
+        let (Some(item), Some(wanted)) = (&claim.item, claim.wanted.take()) else {
+            let row = lease.read(key).await?.map(|it| it.row);
+            return Ok(Ok((open, row)));
+        };
+        // The claim is read first: if it is free, the last write of its owner has an outcome.
+        let keys = vec![key_claim::row_key(&key), key.clone()];
+        let mut rows = lease.read_all(keys).await?.into_iter();
+        let (key_claim, stored) = (rows.next().flatten(), rows.next().flatten());
+        if key_claim::is_taken(key_claim.as_ref(), &lease) {
+            return Ok(Err(TakenKey { lease, key }));
+        }
+        let entered = lease.with(|state| {
+            let claim = state.claims.get_mut(item).expect("the claim is wanted");
+            if claim.is_releasing {
+                claim_key(&lease, state, &key, wanted);
+            } else {
+                claim.servers.insert(key, wanted);
+            }
+        });
+        entered.ok_or(BackendError::LeaseLost)?;
+        Ok(Ok((open, stored.map(|it| it.row))))
+    }
+}
+
+impl Drop for Fenced {
+    fn drop(&mut self) {
+        let Claim { lease, item, .. } = &self.claim;
+        if let Some(item) = item.clone() {
+            lease.with(|state| state.fenced.remove(&(self.pid, item)));
+        }
+        lease.node.unfence(self.pid);
+    }
+}
+
+/// The exclusive right of a server to use the state with this key. Until it is dropped, the node
+/// has either the claim of the item or that of the key.
+#[derive(Debug)]
+pub(crate) struct OpenKey {
+    pub(crate) fenced: Fenced,
+    pub(crate) key: Key,
+}
+
+impl Drop for OpenKey {
+    fn drop(&mut self) {
+        let Claim { lease, item, .. } = &self.fenced.claim;
+        if let Some(item) = item {
+            lease.with(|state| state.claims.get_mut(item)?.servers.remove(&self.key));
+        }
+        lease.unlock_key(&self.key);
+    }
+}
+
+/// Starts the task that claims the key of a running server, and then drops `item`.
+fn claim_key(lease: &Arc<Lease>, state: &mut State, key: &Key, item: Wanted) {
+    let (pid, ended) = state.user_of(key).expect("an open key is locked");
+    let claimant = KeyClaimant {
+        lease: Arc::clone(lease),
+        key: key_claim::row_key(key),
+        pid,
+        item: Some(item),
+        ended,
+    };
+    drop(task::spawn(&lease.node, claimant.run()));
+}
+
+/// The task that takes and releases one claim. It ends when no server wants the claim.
+struct Claimant {
+    lease: Arc<Lease>,
+    item: Arc<str>,
+    epoch: watch::Sender<Option<ClaimOutcome>>,
+}
+
+impl Claimant {
+    async fn run(self) -> Option<()> {
+        let (mut since, mut is_reported) = (Instant::now(), false);
+        let (mut renewals, mut relation) = (Renewals::default(), Relation::Unknown);
+        while !self.remove_if_unwanted()? {
+            let stored = self.lease.read(self.key()).await.ok()?;
+            let last = match stored.clone() {
+                None => self.lease.read(Key::epoch_floor()).await.ok()?,
+                stored => stored,
+            };
+            let epoch = last.map_or(0, |it| it.row.version) + 1;
+            let name = Bytes::from(self.lease.node.id().to_string());
+            if let Some((other, owner)) = stored.and_then(|it| self.other_owner(it)) {
+                let is_renewed = renewals.is_renewed(other, &self.lease);
+                if is_renewed {
+                    relation = Relation::to(other, &self.lease).await.ok()?;
+                }
+                if is_renewed && let Relation::OtherCluster(entry) = &relation {
+                    self.publish(Err(entry.refusal(&self.item))).await?;
+                    continue;
+                }
+                if !is_reported && since.elapsed() >= REPORT_DELAY {
+                    is_reported = true;
+                    self.report_taken(&owner, &relation);
+                }
+                sleep(retry_delay(since)).await;
+            } else if self.write(epoch, name).await? {
+                self.publish(Ok(epoch)).await?;
+                self.write(epoch + 1, Bytes::new()).await?;
+                since = Instant::now();
+            }
+        }
+        Some(())
+    }
+
+    /// Gives `outcome` to the servers, until none of them wants the claim.
+    async fn publish(&self, outcome: ClaimOutcome) -> Option<()> {
+        self.epoch.send_replace(Some(outcome));
+        while !self.withdraw_if_unwanted()? {
+            self.epoch.closed().await;
+        }
+        Some(())
+    }
+
+    /// Returns the lease and the name of the node that has the claim, if that is another node.
+    fn other_owner(&self, stored: StoredRow) -> Option<(u64, Bytes)> {
+        let lease = stored.lease.filter(|lease| *lease != self.lease.number);
+        lease.zip(stored.row.data.filter(|name| !name.is_empty()))
+    }
+
+    /// Writes the claim row with the name of the owner, or with an empty name to release the
+    /// claim. Returns `false` if another node has written this version first.
+    async fn write(&self, version: u64, owner: Bytes) -> Option<bool> {
+        let row = Row {
+            key: self.key(),
+            version,
+            format: 0,
+            due: None,
+            data: Some(owner),
+        };
+        self.lease.write_and_wait(row).await
+    }
+
+    // The next two methods take the lock of the lease, because servers subscribe to `epoch` under
+    // that lock.
+
+    fn remove_if_unwanted(&self) -> Option<bool> {
+        self.lease
+            .with(|state| self.epoch.is_closed() && state.claims.remove(&self.item).is_some())
+    }
+
+    fn withdraw_if_unwanted(&self) -> Option<bool> {
+        self.lease
+            .with(|_| self.epoch.is_closed() && self.epoch.send_replace(None).is_some())
+    }
+
+    fn key(&self) -> Key {
+        Key::claim(self.item.as_bytes())
+    }
+
+    fn report_taken(&self, owner: &[u8], relation: &Relation) {
+        let (item, holder) = (&self.item, String::from_utf8_lossy(owner));
+        if matches!(relation, Relation::Stranger(_)) {
+            report!(
+                target: LOG, warn, self.lease.node, EventKind::ClaimTaken, %item, %holder,
+                "server not started yet: a node outside of this cluster runs this item, with the \
+                 same cluster name; if it should be a member, check its seeds, its secret and the \
+                 network; otherwise give each cluster its own database or schema"
+            );
+        } else {
+            report!(
+                target: LOG, warn, self.lease.node, EventKind::ClaimTaken, %item, %holder,
+                "server not started yet: another node still runs this item; check for a long \
+                 handler, a network partition, or a second cluster with the same store"
+            );
+        }
+    }
+}
+
+impl Writer for mpsc::Sender<bool> {
+    fn stored(&self, _version: u64) {
+        let _claimant_has_ended = self.try_send(true);
+    }
+
+    fn refused(&self, _reason: &str) {
+        let _claimant_has_ended = self.try_send(false);
+    }
+}

@@ -1,0 +1,141 @@
+//! `Connection`: retries the requests to a backend, and logs its outages.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use noex_core::{EventKind, LocalNode, report, task};
+use parking_lot::Mutex;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep};
+
+use crate::backend::{Backend, BackendError};
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::store::connection";
+
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// The minimum time between two log lines about the same outage.
+const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Statistics of a node's writes to its store.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StoreStats {
+    /// The number of transactions.
+    pub commits: u64,
+    /// The number of rows that the transactions have written.
+    pub rows: u64,
+    /// The total duration of the transactions, including retries. Two of them can overlap.
+    pub commit_time: Duration,
+    /// Whether the node has a lease, and no request is being retried.
+    pub is_available: bool,
+}
+
+/// A backend, with the statistics and the outage state that are kept from one lease to the next.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub(crate) backend: Arc<dyn Backend>,
+    /// Whether the tables of auxiliary rows were found.
+    pub(crate) has_tables: AtomicBool,
+    stats: Mutex<StoreStats>,
+    /// When the current outage was last logged.
+    reported: Mutex<Option<Instant>>,
+    /// Counts the requests that are being retried: each of them has a clone of this `Arc`.
+    retrying: Arc<()>,
+}
+
+struct AbortOnDrop(AbortHandle);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Connection {
+    pub(crate) fn new(backend: Arc<dyn Backend>) -> Self {
+        Self {
+            backend,
+            has_tables: AtomicBool::new(false),
+            stats: Mutex::default(),
+            reported: Mutex::default(),
+            retrying: Arc::default(),
+        }
+    }
+
+    /// Runs `work` on the backend's runtime for leases, or in the current task if there is none.
+    /// Dropping the future stops the work.
+    pub(crate) async fn on_lease_runtime<T: Send + 'static>(
+        &self,
+        node: &LocalNode,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        let Some(runtime) = self.backend.lease_runtime() else {
+            return work.await;
+        };
+        let running = task::spawn_on(runtime, task::within(node, work));
+        let _abort = AbortOnDrop(running.abort_handle());
+        running.await.expect("the backend keeps its runtime")
+    }
+
+    /// Repeats a request until its outcome is known.
+    pub(crate) async fn retry<T, F>(
+        &self,
+        node: &LocalNode,
+        mut request: impl FnMut() -> F,
+    ) -> Result<T, BackendError>
+    where
+        F: Future<Output = Result<T, BackendError>>,
+    {
+        let mut retrying = None;
+        let outcome = loop {
+            match request().await {
+                Err(BackendError::Unavailable(error)) => {
+                    retrying = Some(Arc::clone(&self.retrying));
+                    self.report_outage(node, &error);
+                }
+                outcome => break outcome,
+            }
+            sleep(RETRY_DELAY).await;
+        };
+        drop(retrying);
+        if self.is_available() && self.reported.lock().take().is_some() {
+            tracing::info!(target: LOG, "store available again");
+        }
+        outcome
+    }
+
+    pub(crate) fn count_commit(&self, rows: usize, time: Duration) {
+        let mut stats = self.stats.lock();
+        stats.commits += 1;
+        stats.rows += rows as u64;
+        stats.commit_time += time;
+    }
+
+    pub(crate) fn stats(&self) -> StoreStats {
+        StoreStats {
+            is_available: self.is_available(),
+            ..*self.stats.lock()
+        }
+    }
+
+    fn is_available(&self) -> bool {
+        Arc::strong_count(&self.retrying) == 1
+    }
+
+    fn report_outage(&self, node: &LocalNode, error: &str) {
+        let mut reported = self.reported.lock();
+        if reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
+            *reported = Some(Instant::now());
+            report!(
+                target: LOG, error,
+                node,
+                EventKind::StoreUnavailable,
+                error,
+                "store unavailable: retrying; durable servers answer when it is back"
+            );
+        }
+    }
+}

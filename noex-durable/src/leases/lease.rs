@@ -1,0 +1,469 @@
+//! `Lease`: the right of a node to write, and the reads and writes that are made under this lease.
+//!
+//! When a lease ends, its servers end, and its queued requests are dropped.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::convert::Infallible;
+use std::fmt;
+use std::future::pending;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::auxiliary_reads::AuxiliaryReads;
+use super::claim::{ItemClaim, PROBE, reserved_key};
+use super::connection::Connection;
+use super::lease_watch::{LeaseWatch, OWN_LEASE_TIME};
+use super::stall::Stall;
+use super::write_queue::WriteQueue;
+use crate::backend::auxiliary_tables::AuxiliaryTables;
+use crate::backend::{Backend, BackendError, Commit, Key, Row, StoredRow};
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::store::lease";
+
+/// The maximum number of reads in one request. Each has at most one state.
+const READS_MAX: usize = 64;
+
+/// For how long the lease is renewed while the application's runtime runs no tasks. It then expires
+/// after 15 s in all, when other nodes consider this one down by default.
+const BLOCKED_TIME_MAX: Duration = Duration::from_secs(12);
+
+/// How often the application's runtime shows that it runs tasks.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Receives the outcomes of writes.
+pub(crate) trait Writer: Send + Sync {
+    fn stored(&self, version: u64);
+    fn refused(&self, reason: &str);
+
+    /// Returns `true` if an earlier write was refused. Later writes must then be dropped: their
+    /// version could happen to follow the one that another node has stored, and overwrite its
+    /// state.
+    fn has_failed(&self) -> bool {
+        false
+    }
+
+    /// Called when the store may have messages for the writer's key.
+    fn woken(self: Arc<Self>) {}
+}
+
+/// The use of a key by a server.
+struct KeyUse {
+    pid: Pid,
+    /// The processes that wait for the key.
+    waiting: Vec<oneshot::Sender<Infallible>>,
+    writer: Option<Weak<dyn Writer>>,
+}
+
+pub(crate) type Waiter = (Arc<dyn Writer>, watch::Receiver<()>);
+type Read = (Vec<Key>, oneshot::Sender<Vec<Option<StoredRow>>>);
+
+pub(crate) struct Lease {
+    pub(crate) number: u64,
+    /// When the lease began, by the wall clock.
+    pub(crate) since: Duration,
+    pub(crate) node: LocalNode,
+    pub(crate) connection: Arc<Connection>,
+    /// `None` after the lease has ended.
+    state: Mutex<Option<State>>,
+    pub(crate) has_writes: Notify,
+    has_reads: Notify,
+    pub(crate) reads: AuxiliaryReads,
+    /// The kinds of named servers that a task scans for messages.
+    pub(crate) scanned_kinds: Mutex<BTreeSet<Arc<str>>>,
+    /// Used to wait for all pending writes: each write has a receiver of this channel until its
+    /// writer knows the outcome.
+    unconfirmed: watch::Sender<()>,
+    /// When the application's runtime last ran the task of this lease.
+    progress: watch::Sender<Instant>,
+}
+
+/// The mutable state of a lease. Its queues need no size limit, because each server has at most one
+/// entry in them.
+pub(crate) struct State {
+    /// The claim on each item that a server needs.
+    pub(crate) claims: BTreeMap<Arc<str>, ItemClaim>,
+    /// The processes that are bound to the claims of items.
+    pub(crate) fenced: BTreeSet<(Pid, Arc<str>)>,
+    locked: BTreeMap<Key, KeyUse>,
+    /// See [`Lease::settle`].
+    pub(crate) unsettled: BTreeSet<Key>,
+    pub(crate) writes: WriteQueue<Waiter>,
+    reads: VecDeque<Read>,
+    /// The time until which this node may rely on the lease. `None` if the lease needs no renewal.
+    valid_until: Option<Instant>,
+    watch: LeaseWatch,
+    read_stall: Stall,
+    pub(crate) write_stall: Stall,
+}
+
+impl State {
+    /// Returns the server that uses `key`, and a channel that is closed when it no longer does.
+    pub(crate) fn user_of(&mut self, key: &Key) -> Option<(Pid, oneshot::Receiver<Infallible>)> {
+        let KeyUse { pid, waiting, .. } = self.locked.get_mut(key)?;
+        let (tx, rx) = oneshot::channel();
+        waiting.push(tx);
+        Some((*pid, rx))
+    }
+}
+
+impl Lease {
+    pub(crate) async fn begin(
+        node: &LocalNode,
+        connection: &Arc<Connection>,
+    ) -> Result<Arc<Self>, BackendError> {
+        let sent = Instant::now();
+        let backend = Arc::clone(&connection.backend);
+        let begin = async move { backend.begin_lease().await };
+        let number = connection.on_lease_runtime(node, begin).await;
+        let state = State {
+            claims: BTreeMap::new(),
+            fenced: BTreeSet::new(),
+            locked: BTreeMap::new(),
+            unsettled: BTreeSet::new(),
+            writes: WriteQueue::new(),
+            reads: VecDeque::new(),
+            valid_until: None,
+            watch: LeaseWatch::default(),
+            read_stall: Stall::Working,
+            write_stall: Stall::Working,
+        };
+        let lease = Self {
+            number: number.map_err(|error| BackendError::Unavailable(error.to_string()))?,
+            since: node.wall_clock(),
+            node: node.clone(),
+            connection: Arc::clone(connection),
+            state: Mutex::new(Some(state)),
+            has_writes: Notify::new(),
+            has_reads: Notify::new(),
+            reads: AuxiliaryReads::default(),
+            scanned_kinds: Mutex::default(),
+            unconfirmed: watch::Sender::new(()),
+            progress: watch::Sender::new(Instant::now()),
+        };
+        if lease.is_shared() {
+            lease.extend(sent);
+        }
+        Ok(Arc::new(lease))
+    }
+
+    /// Renews the lease, and sends the queued requests. Returns when the lease is lost.
+    pub(crate) async fn run(self: &Arc<Self>) {
+        let lease = Arc::clone(self);
+        let renew = async move { lease.renew_forever().await };
+        tokio::select! {
+            biased;
+            never = self.show_progress() => match never {},
+            _lost = self.connection.on_lease_runtime(&self.node, renew) => {}
+            _lost = self.read_forever() => {}
+            () = Box::pin(self.write_forever()) => {}
+            () = Box::pin(self.reads.run(self)) => {}
+        }
+    }
+
+    /// Ends the servers of this lease, and drops its queued requests.
+    pub(crate) fn end(&self, reason: &ExitReason) {
+        let state = self.state.lock().take();
+        self.node.end_fenced(reason);
+        drop(state);
+        self.reads.close();
+    }
+
+    /// Runs `work` under the lock. Returns `None` if the lease has ended.
+    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> Option<T> {
+        self.state.lock().as_mut().map(work)
+    }
+
+    pub(crate) fn backend(&self) -> &dyn Backend {
+        &*self.connection.backend
+    }
+
+    pub(crate) fn auxiliary(&self) -> &dyn AuxiliaryTables {
+        self.backend().auxiliary()
+    }
+
+    /// Repeats a request until its outcome is known.
+    pub(crate) async fn until_known<T, F>(
+        &self,
+        request: impl FnMut() -> F,
+    ) -> Result<T, BackendError>
+    where
+        F: Future<Output = Result<T, BackendError>>,
+    {
+        self.connection.retry(&self.node, request).await
+    }
+
+    pub(crate) fn is_shared(&self) -> bool {
+        self.connection.backend.is_shared()
+    }
+
+    /// Returns `true` if no other node can have removed the lease yet.
+    pub(crate) fn is_valid(&self) -> bool {
+        self.with(|state| state.valid_until.is_none_or(|end| Instant::now() <= end)) == Some(true)
+    }
+
+    pub(crate) fn is_removed(&self, other: u64) -> bool {
+        self.with(|state| state.watch.is_removed(other, Instant::now().into_std())) == Some(true)
+    }
+
+    /// Waits until no other server uses `key`, and reserves it for the server `pid`.
+    pub(crate) async fn lock_key(&self, key: &Key, pid: Pid) -> Result<(), BackendError> {
+        loop {
+            let user = self.with(|state| {
+                let user = state.user_of(key);
+                if user.is_none() {
+                    let (waiting, writer) = (Vec::new(), None);
+                    state.locked.insert(
+                        key.clone(),
+                        KeyUse {
+                            pid,
+                            waiting,
+                            writer,
+                        },
+                    );
+                }
+                user
+            });
+            match user.ok_or(BackendError::LeaseLost)? {
+                Some((_, unlocked)) => drop(unlocked.await),
+                None => return Ok(()),
+            }
+        }
+    }
+
+    /// Sets the writer of a locked key, which then receives its wake-ups.
+    pub(crate) fn set_writer(&self, key: &Key, writer: Weak<impl Writer + 'static>) {
+        self.with(|state| state.locked.get_mut(key).map(|it| it.writer = Some(writer)));
+    }
+
+    /// Tells the server of `key` to read its messages. Returns `false` if it does not run here.
+    pub(crate) fn wake(&self, key: &Key) -> bool {
+        let writer = self.with(|state| state.locked.get(key)?.writer.as_ref()?.upgrade());
+        writer.flatten().map(Writer::woken).is_some()
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.state.lock().is_none()
+    }
+
+    pub(crate) fn unlock_key(&self, key: &Key) {
+        self.with(|state| state.locked.remove(key));
+    }
+
+    /// Returns the servers that use the selected keys.
+    pub(crate) fn servers(&self, is_selected: impl Fn(&Key) -> bool) -> Vec<Pid> {
+        let pids = self.with(|state| {
+            let locked = state.locked.iter().filter(|(key, _)| is_selected(key));
+            locked.map(|(_, it)| it.pid).collect()
+        });
+        pids.unwrap_or_default()
+    }
+
+    /// Returns the processes that are bound to the claims of the selected items.
+    pub(crate) fn fenced(&self, is_selected: impl Fn(&str) -> bool) -> Vec<Pid> {
+        let pids = self.with(|state| {
+            let fenced = state.fenced.iter().filter(|(_, item)| is_selected(item));
+            fenced.map(|(pid, _)| *pid).collect()
+        });
+        pids.unwrap_or_default()
+    }
+
+    /// See [`LeaseWatch::beats`].
+    pub(crate) fn beats(&self) -> Option<BTreeMap<u64, u64>> {
+        self.with(|state| state.watch.beats())?
+    }
+
+    /// Returns `true` if the last read or the last write has failed.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.with(|state| [state.read_stall, state.write_stall] != [Stall::Working; 2])
+            == Some(true)
+    }
+
+    /// See [`Stall::handle_other_wrote`].
+    pub(crate) fn handle_other_wrote(&self) -> bool {
+        let now = Instant::now().into_std();
+        self.with(|state| {
+            state.read_stall.handle_other_wrote(now) | state.write_stall.handle_other_wrote(now)
+        }) == Some(true)
+    }
+
+    /// Writes and reads a row without data. Returns `false` if the lease has ended, or if an
+    /// earlier probe is still queued.
+    pub(crate) async fn probe(&self) -> bool {
+        let key = reserved_key(PROBE, self.number);
+        let row = Row::deleted(key.clone(), 1);
+        self.write_and_wait(row).await == Some(true) && self.read(key).await.is_ok()
+    }
+
+    /// Writes a row. Returns whether it is stored, or `None` if the lease has ended, or if the row
+    /// has replaced a queued one.
+    pub(crate) async fn write_and_wait(&self, row: impl Into<Commit>) -> Option<bool> {
+        let (tx, mut rx) = mpsc::channel::<bool>(1);
+        self.write(row.into(), Arc::new(tx)).ok()?;
+        rx.recv().await
+    }
+
+    /// Queues a commit, and returns its version. See [`WriteQueue::push`].
+    pub(crate) fn write(
+        &self,
+        commit: Commit,
+        writer: Arc<dyn Writer>,
+    ) -> Result<u64, BackendError> {
+        let waiter = (writer, self.unconfirmed.subscribe());
+        let queued = self.with(|state| (state.writes.push(commit, waiter), state.writes.is_due()));
+        let (version, is_due) = queued.ok_or(BackendError::LeaseLost)?;
+        if is_due {
+            self.has_writes.notify_one();
+        }
+        Ok(version)
+    }
+
+    pub(crate) async fn read(&self, key: Key) -> Result<Option<StoredRow>, BackendError> {
+        Ok(self.read_all(vec![key]).await?.pop().flatten())
+    }
+
+    /// Reads rows in one request. If that fails, they are read in their order.
+    pub(crate) async fn read_all(
+        &self,
+        keys: Vec<Key>,
+    ) -> Result<Vec<Option<StoredRow>>, BackendError> {
+        if keys.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (tx, rx) = oneshot::channel();
+        self.with(|state| state.reads.push_back((keys, tx)));
+        self.has_reads.notify_one();
+        rx.await.map_err(|_dropped| BackendError::LeaseLost)
+    }
+
+    /// Waits until all queued writes have an outcome.
+    pub(crate) async fn flushed(&self) {
+        self.unconfirmed.closed().await;
+    }
+
+    /// Records that a renewal that was `sent` at this time has succeeded.
+    fn extend(&self, sent: Instant) {
+        let end = sent + OWN_LEASE_TIME;
+        // Under the lock, because a lease that has ended must not extend the next one.
+        self.with(|state| {
+            state.valid_until = Some(end);
+            self.node.renew_fence(end - self.node.started());
+        });
+    }
+
+    async fn show_progress(&self) -> Infallible {
+        while self.backend().lease_runtime().is_some() {
+            self.progress.send_replace(Instant::now());
+            sleep(PROGRESS_INTERVAL).await;
+        }
+        pending().await
+    }
+
+    /// Waits while the application's runtime has been blocked for too long.
+    async fn wait_for_progress(&self) {
+        let mut progress = self.progress.subscribe();
+        let waited = progress.borrow_and_update().elapsed();
+        if self.backend().lease_runtime().is_some() && waited > BLOCKED_TIME_MAX {
+            report!(
+                target: LOG, warn,
+                self.node,
+                EventKind::RuntimeBlocked,
+                ?waited,
+                "runtime blocked or paused: the lease in the store is not renewed until it runs \
+                 tasks again, and other nodes may take over the durable servers"
+            );
+            progress.changed().await.expect("`self` has the sender");
+        }
+    }
+
+    /// Repeats a read or a write until its outcome is known, and records its failures in `stall`.
+    pub(crate) async fn retry<T, F>(
+        &self,
+        stall: fn(&mut State) -> &mut Stall,
+        request: impl Fn() -> F,
+    ) -> Result<T, BackendError>
+    where
+        F: Future<Output = Result<T, BackendError>>,
+    {
+        let attempt = || async {
+            let sent = Instant::now().into_std();
+            let outcome = request().await;
+            let has_failed = matches!(outcome, Err(BackendError::Unavailable(_)));
+            self.with(|state| {
+                if has_failed {
+                    stall(state).handle_failure(sent);
+                } else {
+                    stall(state).handle_success();
+                }
+            });
+            outcome
+        };
+        self.connection.retry(&self.node, attempt).await
+    }
+
+    async fn renew_forever(&self) -> Option<Infallible> {
+        if !self.is_shared() {
+            return pending().await;
+        }
+        let renew = || async {
+            self.wait_for_progress().await;
+            let sent = Instant::now();
+            let expired = self.with(|state| state.watch.expired(sent.into_std()));
+            let expired = expired.ok_or(BackendError::LeaseLost)?;
+            let beats = self.connection.backend.renew(self.number, &expired).await?;
+            self.extend(sent);
+            Ok((sent.into_std(), beats))
+        };
+        loop {
+            let (sent, beats) = self.connection.retry(&self.node, renew).await.ok()?;
+            let now = Instant::now().into_std();
+            let next = self.with(|state| state.watch.handle_answer(sent, &beats, now))?;
+            sleep_until(next.into()).await;
+        }
+    }
+
+    async fn read_forever(&self) -> Option<Infallible> {
+        loop {
+            let (keys, readers): (Vec<Vec<Key>>, Vec<_>) = self.with(|state| {
+                let count = state.reads.len().min(READS_MAX);
+                state.reads.drain(..count).unzip()
+            })?;
+            if keys.is_empty() {
+                self.has_reads.notified().await;
+                continue;
+            }
+            let all = keys.concat();
+            let read = || self.read_batch(&all);
+            let rows = self.retry(|it| &mut it.read_stall, read).await.ok()?;
+            let mut rows = rows.into_iter();
+            for (reader, keys) in readers.into_iter().zip(keys) {
+                let _reader_has_ended = reader.send(rows.by_ref().take(keys.len()).collect());
+            }
+        }
+    }
+
+    async fn read_batch(&self, keys: &[Key]) -> Result<Vec<Option<StoredRow>>, BackendError> {
+        let all = self.connection.backend.read(keys).await;
+        if all.is_ok() || keys.len() == 1 {
+            return all;
+        }
+        // Retry the keys one by one: all states together may be too large to read within the
+        // time-out of one request.
+        let mut rows = Vec::new();
+        for key in keys.chunks(1) {
+            rows.extend(self.connection.backend.read(key).await?);
+        }
+        Ok(rows)
+    }
+}
+
+impl fmt::Debug for Lease {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Lease({})", self.number)
+    }
+}

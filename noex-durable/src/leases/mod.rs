@@ -1,0 +1,20 @@
+//! The lease of a node, the requests that are made under it, and its claims on items and keys.
+
+mod connection;
+mod lease;
+mod lease_watch;
+mod stall;
+mod write_queue;
+mod batches;
+mod unsettled;
+mod auxiliary_reads;
+mod claim;
+mod key_claim;
+
+pub use auxiliary_reads::LEAD_TIME;
+pub use claim::Claim;
+pub use connection::StoreStats;
+
+pub(crate) use claim::{OpenKey, ROSTER, reserved_key};
+pub(crate) use connection::Connection;
+pub(crate) use lease::{Lease, Writer};

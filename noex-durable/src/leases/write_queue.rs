@@ -1,0 +1,280 @@
+//! Pure: `WriteQueue`, the commits that wait for the next transaction.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+
+use crate::backend::{Commit, Key, Row};
+
+/// The limits of a batch: it is full when it reaches one of them.
+const BATCH_ROWS: usize = 1_024;
+const BATCH_AUXILIARY_ROWS: usize = 8_192;
+const BATCH_BYTES: usize = 3 << 20;
+
+/// The smallest batch that is sent while another one is being written.
+const SECOND_ROWS_MIN: usize = 16;
+
+/// A second batch is only sent while batches take less than this. It waits for the first, and a
+/// slow store could not write both within the time-out of one request.
+const FAST_TIME: Duration = Duration::from_millis(100);
+
+/// Queued commits, at most one for each key. Each has a writer `W`, which waits for the outcome of
+/// the write.
+///
+/// Up to two batches are open, so that the store need not wait between them. No key is in both: a
+/// commit only gets its place in the order when no open batch has its key.
+#[derive(Debug)]
+pub(crate) struct WriteQueue<W> {
+    rows: BTreeMap<Key, (Commit, W)>,
+    /// The keys that the next batch can have.
+    order: VecDeque<Key>,
+    open: Vec<OpenBatch>,
+    is_fast: bool,
+}
+
+/// A batch that was taken, and has no outcome yet.
+#[derive(Debug)]
+struct OpenBatch {
+    /// Sorted.
+    keys: Vec<Key>,
+    /// Those of the keys that have another commit.
+    waiting: Vec<Key>,
+    since: Instant,
+}
+
+impl<W> WriteQueue<W> {
+    pub(crate) const fn new() -> Self {
+        Self {
+            rows: BTreeMap::new(),
+            order: VecDeque::new(),
+            open: Vec::new(),
+            is_fast: false,
+        }
+    }
+
+    /// Queues a commit, and returns its version. If one with the same key is already queued, it
+    /// takes the new state and the auxiliary rows, but keeps its position, version and writer.
+    pub(crate) fn push(&mut self, commit: Commit, writer: W) -> u64 {
+        match self.rows.entry(commit.row.key.clone()) {
+            Entry::Vacant(entry) => {
+                let (key, mut open) = (commit.row.key.clone(), self.open.iter_mut());
+                match open.find(|it| it.keys.binary_search(&key).is_ok()) {
+                    Some(batch) => batch.waiting.push(key),
+                    None => self.order.push_back(key),
+                }
+                entry.insert((commit, writer)).0.row.version
+            }
+            Entry::Occupied(mut entry) => {
+                let (queued, Commit { row, auxiliary }) = (&mut entry.get_mut().0, commit);
+                if let Some(later) = auxiliary {
+                    let all = Arc::make_mut(queued.auxiliary.get_or_insert_default());
+                    all.append(&later);
+                    if row.data.is_none() {
+                        all.delete_state();
+                    }
+                }
+                let version = queued.row.version;
+                queued.row = Row { version, ..row };
+                version
+            }
+        }
+    }
+
+    /// Returns `true` if a batch should be taken now. A second one must be as large as the first,
+    /// because batches would otherwise get smaller and smaller.
+    pub(crate) fn is_due(&self) -> bool {
+        match &self.open[..] {
+            [] => !self.order.is_empty(),
+            [first] => self.is_fast && self.order.len() >= SECOND_ROWS_MIN.max(first.keys.len()),
+            _ => false,
+        }
+    }
+
+    /// Takes the oldest commits, which are open until they are [closed](Self::close). They are
+    /// sorted by key, so that transactions can't deadlock.
+    pub(crate) fn take_batch(&mut self, now: Instant) -> Vec<(Commit, W)> {
+        let (mut batch, mut auxiliary_rows, mut bytes) = (Vec::new(), 0, 0);
+        while batch.len() < BATCH_ROWS
+            && auxiliary_rows < BATCH_AUXILIARY_ROWS
+            && bytes < BATCH_BYTES
+            && let Some(key) = self.order.pop_front()
+        {
+            let (commit, writer) = self.rows.remove(&key).expect("each queued key has a row");
+            let auxiliary = commit.auxiliary.as_ref().map(|it| it.load());
+            let auxiliary = auxiliary.unwrap_or_default();
+            auxiliary_rows += auxiliary.rows;
+            bytes += commit.row.data.as_ref().map_or(0, Bytes::len) + auxiliary.bytes;
+            batch.push((commit, writer));
+        }
+        batch.sort_unstable_by(|(one, _), (other, _)| one.row.key.cmp(&other.row.key));
+        self.open.push(OpenBatch {
+            keys: batch.iter().map(|(it, _)| it.row.key.clone()).collect(),
+            waiting: Vec::new(),
+            since: now,
+        });
+        batch
+    }
+
+    /// Records that the batch that begins with the key `first` has an outcome.
+    pub(crate) fn close(&mut self, first: &Key, now: Instant) {
+        // The other batch counts too. If it keeps failing, successes must not hide the stall.
+        self.is_fast = self.open.iter().all(|it| now < it.since + FAST_TIME);
+        for batch in self
+            .open
+            .extract_if(.., |it| it.keys.first() == Some(first))
+        {
+            self.order.extend(batch.waiting);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use super::*;
+    use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId};
+
+    fn now() -> Instant {
+        tokio::time::Instant::now().into_std()
+    }
+
+    fn key(key: u8) -> Key {
+        Key {
+            kind: "k".into(),
+            key: [key][..].into(),
+        }
+    }
+
+    fn row(number: u8, version: u64, size: usize) -> Commit {
+        Row {
+            key: key(number),
+            version,
+            format: 0,
+            due: None,
+            data: Some(vec![0; size].into()),
+        }
+        .into()
+    }
+
+    #[test]
+    fn a_newer_state_replaces_one_that_is_still_queued() {
+        let mut queue = WriteQueue::new();
+        assert_eq!(queue.push(row(1, 5, 1), ()), 5);
+        assert_eq!(queue.push(row(1, 6, 2), ()), 5);
+        assert_eq!(queue.take_batch(now()), [(row(1, 5, 2), ())]);
+        assert_eq!(queue.push(row(1, 6, 3), ()), 6);
+    }
+
+    fn push_all(queue: &mut WriteQueue<u8>, keys: Range<u8>) {
+        for key in keys {
+            queue.push(row(key, 1, 1), key);
+        }
+    }
+
+    fn take_keys(queue: &mut WriteQueue<u8>, now: Instant) -> Vec<u8> {
+        assert!(queue.is_due());
+        queue.take_batch(now).iter().map(|it| it.1).collect()
+    }
+
+    /// Returns a queue that has written a batch in no time, and has an open batch of these `keys`.
+    fn busy_queue(keys: Range<u8>, now: Instant) -> WriteQueue<u8> {
+        let mut queue = WriteQueue::new();
+        push_all(&mut queue, 0..1);
+        take_keys(&mut queue, now);
+        queue.close(&key(0), now);
+        push_all(&mut queue, keys);
+        take_keys(&mut queue, now);
+        queue
+    }
+
+    #[test]
+    fn a_key_waits_until_its_open_batch_has_an_outcome() {
+        let now = now();
+        let mut queue = busy_queue(0..4, now);
+        push_all(&mut queue, 2..20);
+        assert_eq!(take_keys(&mut queue, now), Vec::from_iter(4..20));
+        push_all(&mut queue, 4..5);
+        queue.close(&key(4), now);
+        assert!(!queue.is_due());
+        queue.close(&key(0), now);
+        assert_eq!(take_keys(&mut queue, now), [2, 3, 4]);
+    }
+
+    #[test]
+    fn a_second_batch_is_as_large_as_the_first_and_there_is_no_third() {
+        let now = now();
+        for (first, second) in [(1, 16), (30, 30)] {
+            let mut queue = busy_queue(0..first, now);
+            push_all(&mut queue, 101..100 + second);
+            assert!(!queue.is_due());
+            push_all(&mut queue, 100..101);
+            take_keys(&mut queue, now);
+            push_all(&mut queue, 150..250);
+            assert!(!queue.is_due());
+        }
+    }
+
+    #[test]
+    fn there_is_no_second_batch_after_a_slow_one_or_beside_one() {
+        let now = now();
+        let late = now + FAST_TIME;
+        let mut queue = busy_queue(0..1, now);
+        push_all(&mut queue, 10..30);
+        take_keys(&mut queue, late);
+        queue.close(&key(10), late);
+        push_all(&mut queue, 30..50);
+        assert!(!queue.is_due());
+        queue.close(&key(0), late);
+        take_keys(&mut queue, late);
+        push_all(&mut queue, 50..100);
+        assert!(!queue.is_due());
+    }
+
+    #[test]
+    fn auxiliary_rows_add_up_and_the_last_change_of_a_timer_counts() {
+        let id = MessageId {
+            lane: Bytes::from_static(b"timer"),
+            number: 0,
+        };
+        let timer = Message {
+            id: id.clone(),
+            due: 1,
+            since: 1,
+            failures: 0,
+            error: None,
+            data: Bytes::new(),
+        };
+        let mut queue = WriteQueue::new();
+        for (number, timer) in [(1, Some(timer)), (2, None)] {
+            let auxiliary = Some(Arc::new(AuxiliaryRows {
+                entries: vec![(number, Bytes::new())],
+                own: [(id.clone(), timer)].into(),
+                ..AuxiliaryRows::default()
+            }));
+            queue.push(
+                Commit {
+                    auxiliary,
+                    ..row(1, number, 1)
+                },
+                (),
+            );
+        }
+        let (commit, ()) = queue.take_batch(now()).remove(0);
+        let auxiliary = commit.auxiliary.unwrap();
+        assert_eq!(auxiliary.entries, [(1, Bytes::new()), (2, Bytes::new())]);
+        assert_eq!(auxiliary.own, [(id, None)].into());
+    }
+
+    #[test]
+    fn a_full_batch_has_the_oldest_rows_sorted_by_key() {
+        let mut queue = WriteQueue::new();
+        for key in [9, 7, 8, 1] {
+            queue.push(row(key, 1, 1 << 20), key);
+        }
+        assert_eq!(take_keys(&mut queue, now()), [7, 8, 9]);
+    }
+}

@@ -1,0 +1,48 @@
+//! Durable servers: everything between the loop of a server and the store that has its state.
+//!
+//! This crate is a part of `noex`. Programs depend on `noex`, not on this crate. `noex::store` has
+//! the documentation for users, and `docs/design/durable-state.md` explains the design.
+//!
+//! ```text
+//!   server ──► Record ──► Claim ──► Lease ──► Backend
+//!              its row    its slot  its node  a file, or PostgreSQL
+//!                         or name
+//! ```
+//!
+//! A *lease* is the right of a node to write to the store. A *claim* in the store is the right of a
+//! node to run an item or a key, and lasts at most as long as its lease. Each of these keeps the next
+//! one alive, and a queued write keeps its record alive. So a key is only loaded again, and a claim
+//! is only released, after all earlier writes have an outcome.
+//!
+//! This crate may know servers, through the traits of `noex_gen_server::durable`, and the groups of
+//! the registry. It does not know files or databases, which implement [`backend`], nor supervisors,
+//! placement or the cluster.
+
+#[doc(hidden)]
+pub mod backend;
+mod store;
+mod leases;
+mod records;
+mod receipts;
+mod messages;
+mod log;
+mod view;
+mod conflicts;
+mod blame;
+mod tools;
+
+pub use backend::StateInfo;
+pub use leases::StoreStats;
+pub use noex_gen_server::StoreError;
+pub use store::Store;
+pub use tools::{Backlog, CheckReport, FailedState, MessageSource, ParkedMessage};
+pub use tools::{RefreshReport, Repair, ServerId, StateKey};
+
+// These are for the other crates of noex.
+pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
+pub use conflicts::{ClusterName, States};
+pub use leases::{Claim, LEAD_TIME};
+pub use messages::MessageScanner;
+pub use records::NewerFormat;
+pub use store::encode_key;
+pub use tools::{Details, MessageRef, ParkedPages, Shown, StateType};

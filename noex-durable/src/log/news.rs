@@ -1,0 +1,106 @@
+//! `News`: the message that brings the entries of a commit to the nodes that follow the log.
+//!
+//! Each followed log has a group. Its members are the store servers of those nodes.
+
+use bytes::Bytes;
+use noex_core::{CallError, LocalNode, Pid};
+use noex_gen_server::{Address, Dest, GenServer};
+use noex_registry::Registry;
+use serde::{Deserialize, Serialize};
+
+use crate::backend::Key;
+use crate::backend::auxiliary_tables::page_of;
+use crate::conflicts::StoreServer;
+use crate::leases::Lease;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct News {
+    /// The id of the sender's store.
+    store: u64,
+    kind: String,
+    key: Bytes,
+    /// The first entries of the commit, within the limits of a page.
+    entries: Vec<(u64, Bytes)>,
+    /// The number after the last entry of the commit.
+    next: u64,
+}
+
+/// The key of a log, entries, and the next number.
+type Opened = (Key, Vec<(u64, Bytes)>, u64);
+
+impl News {
+    /// Sends `entries`, which are stored, to the members of `group`.
+    pub(crate) fn publish<'a>(
+        lease: &Lease,
+        key: &Key,
+        group: &str,
+        entries: impl Iterator<Item = &'a (u64, Bytes)> + Clone,
+    ) {
+        let node = &lease.node;
+        let Some((last, _)) = entries.clone().last() else {
+            return;
+        };
+        let Some(registry) = Registry::of(node) else {
+            return;
+        };
+        let members = registry.members(group);
+        if members.is_empty() {
+            return;
+        }
+        let news = Self {
+            store: lease.backend().id(),
+            kind: key.kind.to_string(),
+            key: Bytes::copy_from_slice(&key.key.0),
+            entries: page_of(entries.cloned(), |it| it.1.len()),
+            next: last + 1,
+        };
+        for member in members {
+            let _read_from_the_store_otherwise =
+                StoreServer::cast(Member(node, member), news.clone());
+        }
+    }
+
+    /// Returns `None` if the message is not about the store `store_id`, or is not well-formed.
+    pub(super) fn open(self, store_id: u64) -> Option<Opened> {
+        let follows = |one: &(u64, Bytes), next: &(u64, Bytes)| one.0 < next.0;
+        let is_valid = self.entries.is_sorted_by(follows) && self.store == store_id;
+        let key = Key {
+            kind: self.kind.into(),
+            key: self.key[..].into(),
+        };
+        is_valid.then_some((key, self.entries, self.next))
+    }
+}
+
+/// Returns the name of the group of a log. Two logs may share it, because a message has the key.
+pub(crate) fn group_of(key: &Key) -> Box<str> {
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(key.kind.as_bytes()).update(&[0xff]);
+    let hash = hasher.update(&key.key.0).finalize().to_hex();
+    format!("noex.log:{}", &hash[..16]).into()
+}
+
+pub(super) fn join(node: &LocalNode, key: &Key) {
+    if let Some(registry) = Registry::of(node)
+        && let Some(pid) = StoreServer::of(node)
+    {
+        let _process_has_ended = registry.join(&group_of(key), pid);
+    }
+}
+
+pub(super) fn leave(node: &LocalNode, key: &Key) {
+    if let Some(registry) = Registry::of(node)
+        && let Some(pid) = StoreServer::of(node)
+    {
+        let _was_member = registry.leave(&group_of(key), pid);
+    }
+}
+
+/// The address of a member, for casts from this node.
+struct Member<'a>(&'a LocalNode, Pid);
+
+impl Dest<StoreServer> for Member<'_> {
+    fn resolve(&self) -> Result<Address<StoreServer>, CallError> {
+        Address::of_pid(self.0.clone(), self.1)
+    }
+}

@@ -1,0 +1,125 @@
+//! `Aftermath`: what is left to do when a server has ended, and all its writes have an outcome.
+
+use std::sync::Arc;
+
+use noex_core::{EventKind, LocalNode, report, task};
+use noex_gen_server::durable::{Home, WakeUp, trace_of};
+
+use super::Post;
+use super::failure::after_failure;
+use super::post_shell::slot_of;
+use crate::MessageSource;
+use crate::backend::auxiliary::{AuxiliaryRows, Message, PARKED};
+use crate::backend::{Commit, Key, Row, due_of};
+use crate::leases::OpenKey;
+use crate::records::Remains;
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::durable::messages::aftermath";
+
+/// The cause of a failure if the server had no chance to name one.
+const INTERRUPTED: &str = "its server was killed before the commit, or its state has panicked";
+
+pub(crate) struct Aftermath {
+    /// Keeps the next server of the key from loading.
+    open: Arc<OpenKey>,
+    home: Home,
+    remains: Remains,
+}
+
+impl Aftermath {
+    /// Starts a task if there is something to do. This may be called under any lock.
+    pub(crate) fn begin(open: Arc<OpenKey>, home: Home, remains: Remains, post: Option<Box<Post>>) {
+        let mut failed = Vec::new();
+        let mut is_woken = false;
+        if let Some(mut post) = post {
+            failed = post.intake.take_failed();
+            // A server that ends before it gets to its rows would start again without a pause.
+            let is_stuck = post.is_summoned && !post.intake.has_progressed();
+            is_woken = post.intake.has_work() && !is_stuck;
+        }
+        let lease = &open.fenced.claim.lease;
+        if (remains.is_refused || is_woken || !failed.is_empty()) && !lease.has_ended() {
+            let node = lease.node.clone();
+            let aftermath = Self {
+                open,
+                home,
+                remains,
+            };
+            // The task ends when its write has an outcome, or with the lease.
+            drop(task::spawn(&node, aftermath.run(failed, is_woken)));
+        }
+    }
+
+    async fn run(self, failed: Vec<Message>, mut is_woken: bool) {
+        let has_failed = !failed.is_empty();
+        if self.remains.is_refused || has_failed {
+            is_woken = self.write_again(failed).await.is_some() && has_failed;
+        }
+        let node = self.open.fenced.claim.lease.node.clone();
+        let key = self.open.key.key.clone();
+        let home = self.home;
+        drop(self);
+        if let Home::Entity(slot) = home
+            && is_woken
+            && !node.is_draining()
+        {
+            WakeUp::Entity(slot).send(&node, &key);
+        }
+    }
+
+    /// Writes the stored state again, together with the `failed` rows. This uses up the version of
+    /// a refused commit, so that a delayed copy of it can't succeed under the next server.
+    async fn write_again(&self, failed: Vec<Message>) -> Option<()> {
+        let (lease, key) = (&self.open.fenced.claim.lease, &self.open.key);
+        let stored = lease.read(key.clone()).await.ok()?.map(|it| it.row);
+        let mut row = stored.unwrap_or_else(|| Row::deleted(key.clone(), self.remains.stored));
+        // With another version, the rows may be handled already, and must not be stored again.
+        if row.version != self.remains.stored {
+            return None;
+        }
+        row.version += 1;
+        let (cause, now) = (
+            self.remains.cause.as_deref(),
+            due_of(lease.node.wall_clock()),
+        );
+        let failed = failed.into_iter();
+        let failed = failed.map(|it| after_failure(it, cause.unwrap_or(INTERRUPTED), now));
+        let rows = Arc::new(AuxiliaryRows {
+            own: failed.map(|it| (it.id.clone(), Some(it))).collect(),
+            slot: slot_of(self.home),
+            ..AuxiliaryRows::default()
+        });
+        let auxiliary = Some(Arc::clone(&rows));
+        let is_stored = lease.write_and_wait(Commit { row, auxiliary }).await?;
+        if !is_stored {
+            lease.set_unsettled(key);
+        }
+        for row in rows.own.values().flatten() {
+            report_failure(&lease.node, key, row);
+        }
+        is_stored.then_some(())
+    }
+}
+
+/// Reports a `row` that has just failed.
+pub(super) fn report_failure(node: &LocalNode, Key { kind, key }: &Key, row: &Message) {
+    let (from, failures) = (MessageSource::of_lane(&row.id.lane), row.failures);
+    let reason = row.error.as_deref().unwrap_or_default();
+    let trace = trace_of(&row.data).unwrap_or_default();
+    let (trace_id, baggage) = (trace.trace_id(), trace.baggage_text());
+    if row.due == PARKED {
+        report!(
+            target: LOG, error, node, EventKind::MessageParked, %kind, ?key, %from, failures, reason,
+            trace_id, baggage,
+            "durable message parked: it has failed too often, and later messages of its sender \
+             wait; fix the cause, then retry or discard it"
+        );
+    } else {
+        report!(
+            target: LOG, warn, node, EventKind::MessageFailed, %kind, ?key, %from, failures, reason,
+            trace_id, baggage,
+            "durable message failed: retrying it after a delay; later messages of its sender wait"
+        );
+    }
+}

@@ -1,0 +1,26 @@
+//! Durable messages and timers: casts that are rows of the store.
+//!
+//! ```text
+//!   sender's commit ── inserts ──► row ◄── deletes ── first commit of the receiver's handler
+//!         └── wake-up, or the scan of a host ──► the receiver reads a page of its rows
+//! ```
+//!
+//! The rows alone decide what is handled. A wake-up only says that it is time to read, so it may be
+//! lost or repeated.
+
+mod lanes;
+mod outflow;
+mod intake;
+mod failure;
+mod post;
+mod post_shell;
+mod aftermath;
+mod message_scanner;
+mod named_scan;
+
+pub use message_scanner::MessageScanner;
+
+pub(crate) use aftermath::Aftermath;
+pub(crate) use named_scan::scan_for_names;
+pub(crate) use post::Post;
+pub(crate) use post_shell::{PostShell, Prompt};

@@ -1,0 +1,66 @@
+//! Pure: `Post`, the messages and timers of one running server, in both directions.
+
+use std::task::{Context, Poll, Waker};
+
+use noex_gen_server::durable::WakeUp;
+
+use super::intake::Intake;
+use super::outflow::Outflow;
+use crate::backend::auxiliary::AuxiliaryRows;
+
+/// A server has this from its first message, timer or wake-up on.
+pub(crate) struct Post {
+    pub(super) intake: Intake,
+    pub(super) outflow: Outflow<WakeUp>,
+    /// Wakes the server at the end of its pause.
+    pub(super) paused: Option<Waker>,
+    /// Whether the server was started for rows that are due.
+    pub(super) is_summoned: bool,
+}
+
+impl Post {
+    /// Creates the post of a server that has `queued` and `stored` these versions last.
+    pub(crate) const fn new(queued: u64, stored: u64) -> Self {
+        Self {
+            intake: Intake::new(queued, stored),
+            outflow: Outflow::new(),
+            paused: None,
+            is_summoned: false,
+        }
+    }
+
+    /// Records that the running handler has queued a commit with these `rows`.
+    pub(crate) fn handle_queued(&mut self, version: u64, rows: Option<&AuxiliaryRows>) {
+        self.intake.handle_queued(version, rows);
+        self.outflow.handle_queued(version);
+    }
+
+    /// Waits while the server pauses for a receiver.
+    pub(crate) fn poll_unpaused(&mut self, cx: &Context<'_>) -> Poll<()> {
+        if self.outflow.is_paused() {
+            self.paused = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        Poll::Ready(())
+    }
+
+    /// Returns `true` if the server must wait for its commits before it takes any message.
+    pub(crate) const fn is_retrying(&self) -> bool {
+        self.intake.is_retrying()
+    }
+
+    /// See [`Intake::is_handling`].
+    pub(crate) const fn is_handling(&self) -> bool {
+        self.intake.is_handling()
+    }
+
+    /// See [`Intake::is_committing`].
+    pub(crate) fn is_committing(&self) -> bool {
+        self.intake.is_committing()
+    }
+
+    /// Returns `true` if rows of a page wait for their turn.
+    pub(crate) const fn has_page(&self) -> bool {
+        self.intake.has_page()
+    }
+}

@@ -1,0 +1,133 @@
+//! Pure: `Collected`, the auxiliary rows of one server that are not stored yet.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::history::History;
+use crate::backend::auxiliary::{AuxiliaryRows, Load, Receipt};
+
+/// The maximum size of a message, an entry, a stored reply or a view.
+const ROW_BYTES_MAX: usize = 256 << 10;
+
+/// The limits of the rows in one commit of a handler.
+const HANDLER_MAX: Load = Load {
+    rows: 8_192,
+    bytes: 4 << 20,
+};
+
+/// A server takes no message while this much waits for the store.
+const QUEUED_MAX: Load = Load {
+    rows: 1_024,
+    bytes: 1 << 20,
+};
+
+/// A server has this from its first auxiliary row on.
+#[derive(Debug, Default)]
+pub(crate) struct Collected {
+    /// The rows of the running handler.
+    pub(super) current: AuxiliaryRows,
+    load: Load,
+    /// A receipt that is only stored if there is a commit anyway.
+    pub(crate) incidental: Option<Receipt>,
+    /// Why the commit of the running handler must fail.
+    error: Option<String>,
+    /// The rows of earlier handlers, each with the version that they are written with.
+    queued: VecDeque<(u64, Arc<AuxiliaryRows>, Load)>,
+    queued_load: Load,
+    pub(super) history: History,
+}
+
+impl Collected {
+    /// Lets `add` put a row with a value of `size` bytes into the next commit. If a limit forbids
+    /// that, the commit fails instead. `what` is the subject of the error: "a message".
+    pub(crate) fn add(&mut self, what: &str, size: usize, add: impl FnOnce(&mut AuxiliaryRows)) {
+        self.load.add(size);
+        let Load { rows, bytes } = HANDLER_MAX;
+        if size > ROW_BYTES_MAX {
+            self.refuse(format!(
+                "{what} of {size} bytes is over the limit of {ROW_BYTES_MAX}"
+            ));
+        } else if self.error.is_some() {
+            // The rows are dropped anyway.
+        } else if self.load.rows > rows || self.load.bytes > bytes {
+            self.refuse(format!(
+                "one commit can't have more than {rows} messages, timers and entries, or more than \
+                 {bytes} bytes of them; call `cx.commit` in between"
+            ));
+        } else {
+            add(&mut self.current);
+        }
+    }
+
+    /// Like [`add`](Self::add), for a receipt with a reply of `size` bytes. If it `is_incidental` and
+    /// has a reply, it causes no commit.
+    pub(crate) fn add_receipt(&mut self, receipt: Receipt, size: usize, is_incidental: bool) {
+        if is_incidental && receipt.reply.is_some() && size <= ROW_BYTES_MAX {
+            self.incidental = Some(receipt);
+        } else {
+            self.add("a stored reply", size, |it| it.receipts.push(receipt));
+        }
+    }
+
+    /// Fails the next commit. The first cause is the one that is reported.
+    pub(crate) fn refuse(&mut self, cause: String) {
+        self.error.get_or_insert(cause);
+    }
+
+    /// Returns `true` if there must be a commit, even if the state has not changed.
+    pub(super) const fn has_changes(&self) -> bool {
+        self.load.rows > 0 || self.error.is_some()
+    }
+
+    /// Takes the rows of the running handler, for its commit.
+    pub(super) fn take(&mut self) -> Result<(AuxiliaryRows, Load), String> {
+        if let Some(receipt) = self.incidental.take() {
+            self.load
+                .add(receipt.reply.as_ref().map_or(0, |it| it.len()));
+            self.current.receipts.push(receipt);
+        }
+        match &self.error {
+            Some(cause) => Err(cause.clone()),
+            None => Ok((
+                std::mem::take(&mut self.current),
+                std::mem::take(&mut self.load),
+            )),
+        }
+    }
+
+    /// Records that the rows from [`take`](Self::take) are written with `version`.
+    pub(super) fn queue(&mut self, version: u64, rows: Arc<AuxiliaryRows>, load: Load) {
+        if load.rows > 0 {
+            self.queued_load.rows += load.rows;
+            self.queued_load.bytes += load.bytes;
+            self.queued.push_back((version, rows, load));
+        }
+    }
+
+    /// Forgets the rows that are stored with `version` or before it.
+    pub(super) fn stored(&mut self, version: u64) {
+        while let Some((_, _, load)) = self.queued.pop_front_if(|it| it.0 <= version) {
+            self.queued_load.rows -= load.rows;
+            self.queued_load.bytes -= load.bytes;
+        }
+    }
+
+    /// Returns the rows of earlier handlers that are not confirmed yet, the oldest first.
+    pub(crate) fn queued(&self) -> impl DoubleEndedIterator<Item = &AuxiliaryRows> {
+        self.queued.iter().map(|(_, rows, _)| &**rows)
+    }
+
+    /// Like [`queued`](Self::queued), for the rows that are written with `version` or before it.
+    pub(super) fn queued_until(
+        &self,
+        version: u64,
+    ) -> impl Iterator<Item = &AuxiliaryRows> + Clone {
+        let until = self.queued.iter().take_while(move |it| it.0 <= version);
+        until.map(|(_, rows, _)| &**rows)
+    }
+
+    /// Returns `true` if the server may take its next message.
+    pub(super) const fn has_room(&self) -> bool {
+        self.queued_load.rows < QUEUED_MAX.rows && self.queued_load.bytes < QUEUED_MAX.bytes
+    }
+}

@@ -1,0 +1,115 @@
+//! What the start of a server with a log or a view reads and writes besides its state.
+
+use noex_core::{ExitReason, report};
+use noex_gen_server::durable::ServerType;
+
+use super::Record;
+use crate::Store;
+use crate::backend::auxiliary::View;
+use crate::backend::auxiliary_tables::LogRead;
+use crate::backend::{BackendError, Key, Replacement, Row};
+use crate::log::group_of;
+use crate::view::Replaced;
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::durable::history_start";
+
+/// What a start has found in the store.
+pub(super) enum Found {
+    NoState,
+    /// A state, and its view if its type has one.
+    State(Row, Option<Result<View, String>>),
+}
+
+/// Reads where the log of a server goes on, and brings its stored view up to date, if it has them.
+pub(super) async fn open_history(
+    record: &Record,
+    server: ServerType,
+    found: Found,
+) -> Result<(), ExitReason> {
+    if !server.has_log && !server.has_view {
+        return Ok(());
+    }
+    // Boxed, so that the start of other servers does not grow.
+    Box::pin(open_log_and_view(record, server, found)).await
+}
+
+async fn open_log_and_view(
+    record: &Record,
+    server: ServerType,
+    found: Found,
+) -> Result<(), ExitReason> {
+    let store = Store::of(record.node()).map_err(ExitReason::error)?;
+    store.check_tables().await.map_err(ExitReason::error)?;
+    // From here on each commit has auxiliary rows, so that a deletion removes the view.
+    record.with_collected(|_| {});
+    let has_state = matches!(found, Found::State(..));
+    let log = async {
+        if server.has_log {
+            open_log(record, has_state).await?;
+        }
+        Ok(())
+    };
+    let view = async {
+        match found {
+            Found::State(row, Some(view)) => open_view(record, row, view).await,
+            Found::State(_, None) | Found::NoState => Ok(()),
+        }
+    };
+    tokio::try_join!(biased; log, view).map_err(ExitReason::error)?;
+    Ok(())
+}
+
+async fn open_log(record: &Record, has_state: bool) -> Result<(), BackendError> {
+    let read = LogRead::bounds(record.key().clone());
+    let page = record.lease().reads.entries.ask(read).await?;
+    let group = group_of(record.key());
+    record.with_collected(|collected| {
+        collected.history.first = page.first;
+        collected.history.next = page.next;
+        collected.history.group = group;
+        // A program that knows no log leaves it behind when it deletes a state.
+        if !has_state {
+            collected.trim(page.next);
+        }
+    });
+    Ok(())
+}
+
+/// The view is not written by a commit: if an index refused it, the server could never start.
+async fn open_view(
+    record: &Record,
+    row: Row,
+    view: Result<View, String>,
+) -> Result<(), BackendError> {
+    let reads = &record.lease().reads;
+    let is_excused = view.is_err();
+    let view = view.unwrap_or_else(|cause| {
+        report_bad_view(record.key(), &cause);
+        View::null()
+    });
+    let mut digest = Some(view.digest);
+    if reads.view_digests.ask(record.key().clone()).await? != digest {
+        let replacement = Replacement::with_view(row.clone(), row, Some(view));
+        match reads.new_views.ask(replacement).await? {
+            Replaced::Done => {}
+            Replaced::Changed => digest = None,
+            Replaced::WithoutView(cause) | Replaced::Refused(cause) => {
+                report_bad_view(record.key(), &cause);
+            }
+        }
+    }
+    record.with_collected(|collected| {
+        collected.history.digest = digest;
+        collected.history.is_excused = is_excused;
+    });
+    Ok(())
+}
+
+fn report_bad_view(Key { kind, key }: &Key, cause: &str) {
+    report!(
+        target: LOG, warn, EventKind::ViewFailed, %kind, ?key, cause,
+        "bad view of a stored state: starting the server with the view `null`, so queries miss \
+         it until a change gives it a good view"
+    );
+}

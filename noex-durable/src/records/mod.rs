@@ -1,0 +1,19 @@
+//! The record of a running server: what its last commit has stored, and what its next one will.
+//!
+//! `RecordState` decides, and `Record` is its shell. `opening` creates a record.
+
+mod state;
+mod last_row;
+mod alarm;
+mod collected;
+mod history;
+mod record;
+mod names;
+mod opening;
+mod history_start;
+mod newer_format;
+
+pub use newer_format::NewerFormat;
+
+pub(crate) use record::Record;
+pub(crate) use state::Remains;

@@ -1,0 +1,225 @@
+//! The start of a durable server: its claim, its row, and the first page of its messages.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::Arc;
+
+use noex_core::effects::Effects;
+use noex_core::process::Contained;
+use noex_core::{CallError, ExitReason, Pid};
+use noex_gen_server::Name;
+use noex_gen_server::durable::{
+    Absent, BoxFuture, Durability, Home, Opened, Registration, StartingServer, StateLocation,
+    wake_up,
+};
+use noex_gen_server::moving::cause_of;
+use noex_gen_server::versions::EncodedState;
+use parking_lot::Mutex;
+
+use super::history_start::{Found, open_history};
+use super::newer_format::pass_on;
+use super::{Record, names};
+use crate::backend::{Key, Row, due_of};
+use crate::leases::OpenKey;
+use crate::messages::{PostShell, scan_for_names};
+use crate::receipts::answer_of;
+use crate::{Eviction, Store};
+
+impl Durability for Store {
+    fn register(
+        &self,
+        server: &dyn StartingServer,
+        location: &StateLocation,
+        names: Vec<Box<dyn Name>>,
+    ) -> BoxFuture<'static, Registration> {
+        names::register(self, server, location, names)
+    }
+
+    fn open<'a>(
+        &'a self,
+        server: &'a dyn StartingServer,
+        location: StateLocation,
+        effects: &'a Arc<Effects>,
+    ) -> BoxFuture<'a, Result<Opened, ExitReason>> {
+        Box::pin(open(self, server, location, effects))
+    }
+}
+
+/// Returns the key of a state. Keys share their kind, which saves memory and speeds up comparisons.
+pub(super) fn key_of(kind: &'static str, location: &StateLocation) -> Key {
+    static KINDS: Mutex<BTreeMap<&str, Arc<str>>> = Mutex::new(BTreeMap::new());
+    Key {
+        kind: Arc::clone(KINDS.lock().entry(kind).or_insert_with(|| kind.into())),
+        key: location.key.clone(),
+    }
+}
+
+async fn open(
+    store: &Store,
+    server: &dyn StartingServer,
+    location: StateLocation,
+    effects: &Arc<Effects>,
+) -> Result<Opened, ExitReason> {
+    let server_type = server.server_type();
+    let key = key_of(server_type.protocol, &location);
+    let (open_key, row) = claim_and_read(store, server.pid(), &location.item, key).await?;
+    let version = row.as_ref().map_or(0, |row| row.version);
+    let record = Record::new(open_key, location.home, version, Arc::clone(effects));
+    if store.refusal(record.key()).is_some() {
+        return Err(Eviction::WrongStore.into());
+    }
+    let row = row.filter(|row| row.data.is_some());
+    if let Some(Row { format, .. }) = row
+        && format > server_type.format
+    {
+        let reason = format!("{record} {}", (server_type.describe_formats)(format));
+        // The next host needs the claim.
+        drop(record);
+        if let Some(host) = location.host
+            && pass_on(server.node(), host, location.item, format).await
+        {
+            return Err(ExitReason::Moved);
+        }
+        return Err(ExitReason::error(reason));
+    }
+    server.attach(Arc::<Record>::clone(&record));
+    match location.home {
+        Home::Entity(_) => read_first_page(&record, server, row.is_some()).await?,
+        // A named server is not started by its messages, and so can't know whether it has some.
+        Home::Named if server_type.has_casts => {
+            PostShell(&record).accept_wake_ups();
+            scan_for_names(record.lease(), &record.key().kind);
+            PostShell(&record).wake();
+        }
+        Home::Named => {}
+    }
+    if let Some(row) = row {
+        return load(&record, server, row).await;
+    }
+    open_history(&record, server_type, Found::NoState).await?;
+    if let Home::Entity(_) = location.home
+        && answer_without_state(&record, server).await?
+    {
+        return Ok(Opened::NotNeeded);
+    }
+    Ok(Opened::NoState)
+}
+
+/// Waits until the server `pid` is the only one with this `key`, and reads its row.
+async fn claim_and_read(
+    store: &Store,
+    pid: Pid,
+    item: &Arc<str>,
+    key: Key,
+) -> Result<(OpenKey, Option<Row>), ExitReason> {
+    let (open_key, row) = loop {
+        let claim = store.claim(item).await.map_err(ExitReason::error)?;
+        let opened = claim.fence(pid).open(key.clone()).await;
+        match opened.map_err(ExitReason::error)? {
+            Ok(opened) => break opened,
+            // The claim of the item is not kept meanwhile, so that the item can move on.
+            Err(taken) => taken.released().await,
+        }
+    };
+    let lease = &open_key.fenced.claim.lease;
+    let row = lease.settle(&key, row).await.map_err(ExitReason::error)?;
+    Ok((open_key, row))
+}
+
+/// Decodes a `row` that has data.
+async fn load(
+    record: &Record,
+    server: &dyn StartingServer,
+    row: Row,
+) -> Result<Opened, ExitReason> {
+    let server_type = server.server_type();
+    let stored = EncodedState {
+        format: row.format,
+        data: row.data.clone().unwrap_or_default(),
+    };
+    let loaded = server.load(&stored).map_err(|error| {
+        let name = server_type.name;
+        let cause = cause_of(&error);
+        ExitReason::error(format_args!(
+            "{record} can't be loaded as `{name}`: {cause}"
+        ))
+    })?;
+    record.loaded(&stored, &loaded, row.due);
+    let state = Contained::new(loaded.state);
+    open_history(record, server_type, Found::State(row, state.stored_view())).await?;
+    Ok(Opened::State(state.into_inner()))
+}
+
+/// Reads the first page of messages of an entity, if it was started by a wake-up.
+async fn read_first_page(
+    record: &Record,
+    server: &dyn StartingServer,
+    has_state: bool,
+) -> Result<(), ExitReason> {
+    let post = PostShell(record);
+    if !server.take_wake_up() {
+        post.accept_wake_ups();
+        return Ok(());
+    }
+    let mut page = post.read_first_page().await.map_err(ExitReason::error)?;
+    if !has_state && page.iter().any(|row| row.id.is_timer()) {
+        // An older release has deleted the state, and left its timers.
+        page.retain(|row| !row.id.is_timer());
+        record.delete_again()?;
+        poll_fn(|cx| record.effects.poll_released(cx)).await;
+    }
+    post.take_first_page(page);
+    if post.is_summoned() && !has_state {
+        // `init` runs for a message in the mailbox. It also needs one to get a delay after a
+        // failure, and more time if it is slow.
+        let _has_other_messages = record.node().try_deliver(record.pid(), wake_up());
+    }
+    Ok(())
+}
+
+/// Answers the calls that are first in the mailbox of an entity without a state, and need none.
+/// Returns `true` if there were some, or a wake-up that has found no row, and no other message
+/// waits.
+async fn answer_without_state(
+    record: &Record,
+    server: &dyn StartingServer,
+) -> Result<bool, ExitReason> {
+    let mut has_answered = record.has_post();
+    loop {
+        // A deleted state keeps its version for as long as its receipts are kept.
+        let may_have_receipts = record.version() > 0;
+        let answer = match server.first_message(may_have_receipts) {
+            Absent::Empty => return Ok(has_answered),
+            Absent::Needed => return Ok(false),
+            Absent::Woken if PostShell(record).is_summoned() => return Ok(false),
+            Absent::Woken => {
+                // This wake-up is newer than the first page. If the entity ends, it is sent again.
+                server.take_wake_up();
+                PostShell(record).wake();
+                has_answered = true;
+                continue;
+            }
+            Absent::Asked => Err(Absent::error()),
+            Absent::Lookup { id, if_exists } => {
+                let lookup = record
+                    .lease()
+                    .reads
+                    .receipts
+                    .ask((record.key().clone(), id.hash));
+                let receipts = lookup.await.map_err(ExitReason::error)?;
+                match answer_of(&id, &receipts, due_of(record.node().wall_clock())) {
+                    Some(answer) => answer,
+                    None if if_exists => Err(Absent::error()),
+                    None => return Ok(false),
+                }
+            }
+        };
+        if record.lease().is_valid() {
+            server.answer_first(answer);
+        } else {
+            // The node was paused, so another node may have created the state.
+            server.answer_first(Err(CallError::NoProcess));
+        }
+        has_answered = true;
+    }
+}

@@ -1,0 +1,488 @@
+//! `Record`: the keeper of one running server, and the shell of its [`RecordState`].
+
+use std::any::Any;
+use std::fmt;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use noex_core::call::{Inbound, ReplyAddress};
+use noex_core::effects::{self, Effects};
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, TimerRef, report, task};
+use noex_gen_server::Flow;
+use noex_gen_server::durable::{Change, Home, Keeper, LogSource, Prompted, RequestId};
+use noex_gen_server::moving::cause_of;
+use noex_gen_server::versions::{EncodedState, Loaded, Storable, check_size};
+use parking_lot::Mutex;
+
+use super::collected::Collected;
+use super::last_row::LastRow;
+use super::state::{RecordState, Snapshot, Wait};
+use crate::backend::{Key, Row, due_of, time_of};
+use crate::blame::blame_message;
+use crate::leases::{Lease, OpenKey, Writer};
+use crate::log::{News, StoredLog};
+use crate::messages::{Aftermath, Post, PostShell, Prompt};
+use crate::receipts::Calls;
+use crate::{Store, StoreError};
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::store::record";
+
+/// How often an alarm that is far in the future is checked against the wall clock, which can jump.
+const ALARM_CHECK_INTERVAL: Duration = Duration::from_mins(1);
+
+/// Posted to a server when its alarm may be due.
+struct AlarmTimer;
+
+/// Stores the state of one running server. On each node, only one record of a key exists at a time.
+pub(crate) struct Record {
+    pub(crate) effects: Arc<Effects>,
+    /// Hashes the encoded state to detect changes. Its key is random, so that an attacker can't
+    /// craft two states with the same hash.
+    hasher: RandomState,
+    state: Mutex<RecordState>,
+    alarm_timer: Mutex<Option<TimerRef>>,
+    /// Repeats a fact of the state, for the task that writes for all servers. A slow view holds the
+    /// lock of the state, and must not delay that task.
+    is_refused: AtomicBool,
+    calls: Calls,
+    open: Arc<OpenKey>,
+    pub(crate) home: Home,
+    pub(crate) this: Weak<Self>,
+}
+
+impl Record {
+    /// Creates the record of a key that has a row with this `version`, or 0 if it has none.
+    pub(super) fn new(open: OpenKey, home: Home, version: u64, effects: Arc<Effects>) -> Arc<Self> {
+        effects.release(version);
+        Arc::new_cyclic(|this| Self {
+            effects,
+            hasher: RandomState::new(),
+            state: Mutex::new(RecordState::new(version)),
+            alarm_timer: Mutex::new(None),
+            is_refused: AtomicBool::new(false),
+            calls: Calls::default(),
+            open: Arc::new(open),
+            home,
+            this: Weak::clone(this),
+        })
+    }
+
+    /// Records the state that was loaded from the `stored` row, and the alarm of that row.
+    pub(super) fn loaded(
+        &self,
+        stored: &EncodedState,
+        loaded: &Loaded<dyn Storable>,
+        alarm: Option<u64>,
+    ) {
+        let last_row = LastRow::loaded(stored, loaded, self.hasher.hash_one(&loaded.own));
+        self.state.lock().handle_loaded(last_row, alarm);
+        self.start_alarm_timer(alarm);
+    }
+
+    /// Queues the deletion of a state that is not stored, so that the store removes what goes with it.
+    pub(super) fn delete_again(&self) -> Result<(), ExitReason> {
+        let mut state = self.state.lock();
+        state.collected();
+        self.queue(&mut state, None)?;
+        drop(state);
+        self.seal();
+        Ok(())
+    }
+
+    /// Gives `work` the [auxiliary rows](RecordState::collected) that are not stored yet.
+    pub(crate) fn with_collected<T>(&self, work: impl FnOnce(&mut Collected) -> T) -> T {
+        work(self.state.lock().collected())
+    }
+
+    /// Gives `work` what the server knows of its messages and timers.
+    pub(crate) fn with_post<T>(&self, work: impl FnOnce(&mut Post) -> T) -> T {
+        work(self.state.lock().post())
+    }
+
+    /// Returns `true` if the server has had a message, a timer or a wake-up.
+    pub(super) fn has_post(&self) -> bool {
+        self.state.lock().existing_post().is_some()
+    }
+
+    /// Returns the version of the last row that was read or queued, or 0.
+    pub(super) fn version(&self) -> u64 {
+        self.state.lock().version()
+    }
+
+    pub(crate) fn key(&self) -> &Key {
+        &self.open.key
+    }
+
+    pub(crate) fn pid(&self) -> Pid {
+        self.open.fenced.pid
+    }
+
+    pub(crate) fn lease(&self) -> &Arc<Lease> {
+        &self.open.fenced.claim.lease
+    }
+
+    pub(crate) fn node(&self) -> &LocalNode {
+        &self.lease().node
+    }
+
+    /// Returns the time in the unit of the store. It is rounded down, so that no timer is early.
+    pub(crate) fn now(&self) -> u64 {
+        u64::try_from(self.node().wall_clock().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Like [`save`](Self::save), at the end of a handler.
+    fn save_at_end(&self, value: &dyn Storable) -> Result<(), ExitReason> {
+        let may_have_changed = self.state.lock().end_handler();
+        if may_have_changed || !self.lease().is_valid() {
+            return self.save(value);
+        }
+        self.seal();
+        Ok(())
+    }
+
+    /// Queues the state for writing if it has changed. The effects held so far (such as replies and
+    /// casts) are sent once the state is stored.
+    fn save(&self, value: &dyn Storable) -> Result<(), ExitReason> {
+        let snapshot = if self.is_deleted() {
+            None
+        } else {
+            Some(
+                self.snapshot(value)
+                    .map_err(|cause| self.not_stored(&cause))?,
+            )
+        };
+        let mut state = self.state.lock();
+        // If the node was paused during the handler, another node may have a newer state. So if the
+        // lease is overdue, write even an unchanged state, and reply only after the store has
+        // accepted it.
+        if state.needs_commit(snapshot.as_ref()) || !self.lease().is_valid() {
+            self.queue(&mut state, snapshot)?;
+        }
+        drop(state);
+        self.seal();
+        Ok(())
+    }
+
+    fn snapshot<'a>(&self, value: &'a dyn Storable) -> Result<Snapshot<'a>, String> {
+        let data = value.encode().map_err(|error| cause_of(&error))?;
+        check_size(&data)?;
+        let hash = self.hasher.hash_one(&data);
+        Ok(Snapshot { value, data, hash })
+    }
+
+    /// Queues the commit of a state, or of its deletion.
+    fn queue(
+        &self,
+        state: &mut RecordState,
+        snapshot: Option<Snapshot<'_>>,
+    ) -> Result<(), ExitReason> {
+        let (commit, drafted) = state
+            .draft(self.key(), snapshot)
+            .map_err(|cause| self.not_stored(&cause))?;
+        let writer = self.this.upgrade().expect("the server has its record");
+        let version = self
+            .lease()
+            .write(commit, writer)
+            .map_err(ExitReason::error)?;
+        state.handle_queued(version, drafted);
+        Ok(())
+    }
+
+    /// Sends the effects held so far as soon as the last queued state is stored.
+    fn seal(&self) {
+        self.effects.seal(self.version());
+    }
+
+    fn is_deleted(&self) -> bool {
+        self.state.lock().is_deleted()
+    }
+
+    fn set_read_only(&self) {
+        self.state.lock().set_read_only();
+    }
+
+    /// Replaces the timer that tells the server to look at its alarm.
+    fn start_alarm_timer(&self, due: Option<u64>) {
+        let node = self.node();
+        let pid = self.pid();
+        let mut timer = self.alarm_timer.lock();
+        if let Some(earlier) = timer.take() {
+            node.cancel_timer(pid, earlier);
+        }
+        if let Some(due) = due {
+            let delay = Duration::from_millis(due).saturating_sub(node.wall_clock());
+            let delay = delay.min(ALARM_CHECK_INTERVAL);
+            let post = || node.post_after(pid, pid, delay, Box::new(AlarmTimer));
+            *timer = Some(effects::immediately(post));
+        }
+    }
+
+    /// Handles an [`AlarmTimer`].
+    fn ring(&self) -> Prompted {
+        let now = self.now();
+        let mut state = self.state.lock();
+        if state.ring(now) {
+            return Prompted::Alarm;
+        }
+        let due = state.alarm();
+        drop(state);
+        self.start_alarm_timer(due);
+        Prompted::Nothing
+    }
+
+    /// Returns the exit reason of a server that a message has ended for this `reason`. Only a named
+    /// server has a supervisor that must be told.
+    fn blame_message(&self, reason: ExitReason) -> ExitReason {
+        match self.home {
+            Home::Named => blame_message(&reason),
+            Home::Entity(_) => reason,
+        }
+    }
+
+    /// Logs that the state was not stored, and returns the exit reason of the server.
+    fn not_stored(&self, reason: &str) -> ExitReason {
+        let Key { kind, key } = self.key();
+        report!(
+            target: LOG, error, self.node(), EventKind::StateNotStored, %kind, ?key, reason,
+            "state not stored: ending the server; the store keeps the previous state"
+        );
+        ExitReason::error(format_args!("{self} was not stored: {reason}"))
+    }
+}
+
+impl Keeper for Record {
+    fn effects(&self) -> &Arc<Effects> {
+        &self.effects
+    }
+
+    fn poll_room(&self, cx: &Context<'_>) -> Poll<()> {
+        let mut state = self.state.lock();
+        let mut has_page = false;
+        if let Some(post) = state.existing_post() {
+            ready!(post.poll_unpaused(cx));
+            has_page = post.has_page();
+        }
+        let wait = state.wait();
+        drop(state);
+        if has_page {
+            PostShell(self).queue_turn();
+        }
+        if wait == Wait::Commits {
+            ready!(self.effects.poll_released(cx));
+        }
+        self.effects.poll_room(cx)
+    }
+
+    fn poll_kept_call(&self, cx: &mut Context<'_>) -> Poll<Option<Box<Inbound>>> {
+        self.calls.poll_kept(self, cx)
+    }
+
+    fn took_request(&self) {
+        let has_page = self
+            .state
+            .lock()
+            .existing_post()
+            .is_some_and(|post| post.has_page());
+        if has_page {
+            PostShell(self).take_turn_next();
+        }
+    }
+
+    fn took_wake_up(&self) {
+        self.set_read_only();
+        PostShell(self).wake();
+    }
+
+    fn took_posted(
+        &self,
+        posted: &dyn Any,
+        decode: &mut dyn FnMut(&[u8]) -> Result<(), String>,
+    ) -> Option<Prompted> {
+        let prompted = if posted.is::<AlarmTimer>() {
+            self.ring()
+        } else {
+            PostShell(self).take_row(*posted.downcast_ref::<Prompt>()?, decode)
+        };
+        if prompted == Prompted::Nothing {
+            self.set_read_only();
+        }
+        Some(prompted)
+    }
+
+    fn admit(&self, call: Inbound, id: &RequestId) -> Option<Inbound> {
+        self.calls.admit(self, call, id)
+    }
+
+    fn begin_call(&self, id: RequestId, reply: ReplyAddress) {
+        self.calls.begin(self, id, reply);
+    }
+
+    fn change(&self, change: Change<'_>) {
+        match change {
+            Change::ReadOnly => self.set_read_only(),
+            Change::Alarm(time) => {
+                let due = time.map(due_of);
+                self.state.lock().set_alarm(due);
+                self.start_alarm_timer(due);
+            }
+            Change::Message(to, cast) => PostShell(self).send(to, cast),
+            Change::Timer { name, due, cast } => PostShell(self).set_timer(name, due, cast),
+            Change::CancelTimer(name) => PostShell(self).cancel_timer(name),
+            Change::TrimLog(first) => self.with_collected(|collected| collected.trim(first)),
+            Change::Delete { has_casts } => {
+                let mut state = self.state.lock();
+                if has_casts {
+                    // The store only removes the timers if the commit has auxiliary rows, even if none.
+                    state.collected();
+                }
+                state.delete();
+            }
+            Change::Invalid(cause) => self.with_collected(|collected| collected.refuse(cause)),
+        }
+    }
+
+    fn append(&self, entry: Result<Bytes, String>) -> u64 {
+        self.with_collected(|collected| collected.append(entry))
+    }
+
+    fn log(&self) -> Result<Arc<dyn LogSource>, StoreError> {
+        let store = Store::of(self.node())?;
+        Ok(Arc::new(StoredLog::new(store, self.key().clone())))
+    }
+
+    fn alarm(&self) -> Option<SystemTime> {
+        self.state.lock().alarm().and_then(time_of)
+    }
+
+    fn epoch(&self) -> u64 {
+        self.open.fenced.claim.epoch
+    }
+
+    fn commit(&self, state: &dyn Storable) -> Result<(), ExitReason> {
+        self.calls.add_receipt(self);
+        self.save(state)
+    }
+
+    fn poll_committed(&self, cx: &Context<'_>) -> Poll<()> {
+        ready!(self.effects.poll_sent(cx));
+        match self.state.lock().existing_post() {
+            Some(post) => post.poll_unpaused(cx),
+            None => Poll::Ready(()),
+        }
+    }
+
+    fn initialized(&self, state: &dyn Storable) {
+        // Only the stores of named servers are compared by their initial states.
+        if let Home::Named = self.home
+            && let Ok(store) = Store::of(self.node())
+            && let Ok(name) = self.key().key.decode::<String>()
+        {
+            store.note_initial(&name, || {
+                let EncodedState { format, data } = state.in_written_format().ok()?;
+                Some(Row {
+                    key: self.key().clone(),
+                    version: 1,
+                    format,
+                    due: self.state.lock().alarm(),
+                    data: Some(data),
+                })
+            });
+        }
+    }
+
+    fn end_handler(
+        &self,
+        state: &dyn Storable,
+        continues: &dyn Fn() -> bool,
+    ) -> Result<Flow, ExitReason> {
+        self.calls
+            .with_receipt(self, continues, || self.save_at_end(state))?;
+        if self.is_deleted() {
+            Ok(Flow::Stop(ExitReason::Normal))
+        } else {
+            Ok(Flow::Continue)
+        }
+    }
+
+    fn dropped_state(&self) {
+        self.seal();
+    }
+
+    fn refuse_kept_call(&self) {
+        self.calls.refuse_kept();
+    }
+
+    fn ended(&self, reason: ExitReason) -> ExitReason {
+        if !reason.is_orderly() && self.state.lock().handle_failed(&reason) {
+            return self.blame_message(reason);
+        }
+        reason
+    }
+}
+
+impl Writer for Record {
+    fn stored(&self, version: u64) {
+        let mut state = self.state.lock();
+        if let Some(collected) = state.existing_collected() {
+            let entries = collected
+                .queued_until(version)
+                .flat_map(|rows| &rows.entries);
+            News::publish(self.lease(), self.key(), &collected.history.group, entries);
+        }
+        state.handle_stored(version);
+        let has_post = state.existing_post().is_some();
+        drop(state);
+        if has_post {
+            PostShell(self).stored(version);
+        }
+        self.effects.release(version);
+    }
+
+    fn refused(&self, reason: &str) {
+        self.is_refused.store(true, Ordering::Relaxed);
+        let has_message = self.state.lock().handle_refused(reason);
+        let mut reason = self.not_stored(reason);
+        self.effects.refused(reason.clone());
+        if has_message {
+            reason = self.blame_message(reason);
+        }
+        self.node().end_process(self.pid(), reason);
+    }
+
+    fn has_failed(&self) -> bool {
+        self.is_refused.load(Ordering::Relaxed)
+    }
+
+    fn woken(self: Arc<Self>) {
+        PostShell(&self).wake();
+        // The caller may hold a lock, under which the destructors of messages must not run.
+        if let Some(last) = Arc::into_inner(self) {
+            drop(task::spawn(&last.node().clone(), async { drop(last) }));
+        }
+    }
+}
+
+/// A record is dropped when its server has ended, and all its writes have an outcome.
+impl Drop for Record {
+    fn drop(&mut self) {
+        let state = self.state.get_mut();
+        let remains = state.take_remains();
+        Aftermath::begin(
+            Arc::clone(&self.open),
+            self.home,
+            remains,
+            state.take_post(),
+        );
+    }
+}
+
+impl fmt::Display for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the state of {} {:?}", self.key().kind, self.key().key)
+    }
+}

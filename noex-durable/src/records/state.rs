@@ -1,0 +1,337 @@
+//! Pure: `RecordState`, which decides whether a handler needs a commit, and what is in it.
+//!
+//! ```text
+//!   end_handler ──► needs_commit ──► draft ──► handle_queued ──► handle_stored
+//!        │               │                                  └──► handle_refused
+//!        └───────────────┴──► nothing has changed
+//! ```
+//!
+//! A server goes on to its next handler after `handle_queued`, so several versions can be on their
+//! way. Times are in milliseconds since 1970.
+
+use std::mem;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use noex_gen_server::moving::cause_of;
+use noex_gen_server::versions::{EncodedState, Storable};
+
+use super::alarm::Alarm;
+use super::collected::Collected;
+use super::last_row::LastRow;
+use crate::backend::auxiliary::{AuxiliaryRows, Load};
+use crate::backend::{Commit, Key, Row};
+use crate::messages::Post;
+
+/// What one running server has stored, and what it has yet to store.
+pub(super) struct RecordState {
+    /// The version of the last row that was read or queued, or 0.
+    queued: u64,
+    /// The last version that the store has confirmed.
+    stored: u64,
+    last_row: LastRow,
+    /// The time of the alarm in the last row.
+    last_alarm: Option<u64>,
+    alarm: Alarm,
+    access: Access,
+    fate: Fate,
+    /// Exists from the first auxiliary row on.
+    collected: Option<Box<Collected>>,
+    /// Exists from the first message, timer or wake-up on.
+    post: Option<Box<Post>>,
+}
+
+/// What the running handler does to the state.
+///
+/// | from | `set_read_only` | `delete` | `end_handler` |
+/// |---|---|---|---|
+/// | `Write` | `Read` | `Delete` | |
+/// | `Read` | | `Delete` | `Write` |
+/// | `Delete` | | | |
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Write,
+    Read,
+    Delete,
+}
+
+/// How a server has ended, with the cause that is stored for a message that it has failed on.
+///
+/// | from | `handle_failed` | `handle_refused` |
+/// |---|---|---|
+/// | `Healthy` | `Failed` | `Refused` |
+/// | `Failed` | | `Refused` |
+/// | `Refused` | | `Refused` |
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Fate {
+    /// It runs, has stopped in an orderly way, or was killed.
+    Healthy,
+    Failed(Box<str>),
+    /// The store has refused a commit.
+    Refused(Box<str>),
+}
+
+/// The state of a server at the time of a commit.
+pub(super) struct Snapshot<'a> {
+    pub(super) value: &'a dyn Storable,
+    /// The value in its own format.
+    pub(super) data: Bytes,
+    pub(super) hash: u64,
+}
+
+/// What must be remembered of a commit once it is queued.
+pub(super) struct Drafted {
+    hash: Option<u64>,
+    alarm: Option<u64>,
+    rows: Option<(Arc<AuxiliaryRows>, Load)>,
+}
+
+/// What a server waits for before its next handler, besides room for its effects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wait {
+    Nothing,
+    /// All its commits must be stored.
+    Commits,
+}
+
+/// What is left when a server has ended, and all its writes have an outcome.
+pub(crate) struct Remains {
+    /// The last version that the store has confirmed.
+    pub(crate) stored: u64,
+    /// Whether the store has refused a commit with auxiliary rows.
+    pub(crate) is_refused: bool,
+    /// Why the server has ended.
+    pub(crate) cause: Option<Box<str>>,
+}
+
+impl RecordState {
+    /// Creates the record of a key that has a row with this `version`, or 0 if it has none.
+    pub(super) const fn new(version: u64) -> Self {
+        Self {
+            queued: version,
+            stored: version,
+            last_row: LastRow::NoState,
+            last_alarm: None,
+            alarm: Alarm::Off,
+            access: Access::Write,
+            fate: Fate::Healthy,
+            collected: None,
+            post: None,
+        }
+    }
+
+    /// Records the state and the alarm of that row.
+    pub(super) fn handle_loaded(&mut self, last_row: LastRow, alarm: Option<u64>) {
+        self.last_row = last_row;
+        self.last_alarm = alarm;
+        self.alarm = Alarm::new(alarm);
+    }
+
+    pub(super) const fn set_alarm(&mut self, due: Option<u64>) {
+        self.alarm = Alarm::new(due);
+    }
+
+    /// Returns `true` if the server has to handle its alarm `now`.
+    pub(super) const fn ring(&mut self, now: u64) -> bool {
+        self.alarm.ring(now)
+    }
+
+    pub(super) const fn set_read_only(&mut self) {
+        if let Access::Write = self.access {
+            self.access = Access::Read;
+        }
+    }
+
+    pub(super) const fn delete(&mut self) {
+        self.access = Access::Delete;
+    }
+
+    /// Returns the auxiliary rows that are not stored yet. From then on, the commits of this server
+    /// must follow the stored version exactly.
+    pub(super) fn collected(&mut self) -> &mut Collected {
+        self.collected.get_or_insert_default()
+    }
+
+    /// Returns what the server knows of its messages and timers.
+    pub(super) fn post(&mut self) -> &mut Post {
+        self.post
+            .get_or_insert_with(|| Box::new(Post::new(self.queued, self.stored)))
+    }
+
+    /// Like [`post`](Self::post), if the server has had a message, a timer or a wake-up.
+    pub(super) fn existing_post(&mut self) -> Option<&mut Post> {
+        self.post.as_deref_mut()
+    }
+
+    /// Ends the running handler. Returns `false` if it is known without a [`Snapshot`] that nothing
+    /// has changed.
+    pub(super) fn end_handler(&mut self) -> bool {
+        self.alarm.end_handler();
+        match self.access {
+            Access::Write | Access::Delete => true,
+            Access::Read => {
+                self.access = Access::Write;
+                self.alarm.to_store() != self.last_alarm || self.is_outdated()
+            }
+        }
+    }
+
+    /// Returns the commit of a state, or of its deletion.
+    ///
+    /// # Errors
+    /// Why the commit can't be stored.
+    pub(super) fn draft(
+        &mut self,
+        key: &Key,
+        snapshot: Option<Snapshot<'_>>,
+    ) -> Result<(Commit, Drafted), String> {
+        let hash = snapshot.as_ref().map(|snapshot| snapshot.hash);
+        if let Some(collected) = &mut self.collected {
+            let value = snapshot.as_ref().map(|snapshot| snapshot.value);
+            collected.complete_history(value, hash != self.last_row.hash());
+        }
+        let mut row = Row::deleted(key.clone(), self.queued + 1);
+        if let Some(snapshot) = snapshot {
+            let EncodedState { format, data } = self.to_store(snapshot)?;
+            row.format = format;
+            row.data = Some(data);
+            row.due = self.alarm.to_store();
+        }
+        let mut drafted = Drafted {
+            hash,
+            alarm: row.due,
+            rows: None,
+        };
+        let mut commit = Commit::from(row);
+        if let Some(collected) = &mut self.collected {
+            let (mut rows, load) = collected.take()?;
+            if commit.row.data.is_none() {
+                rows.delete_state();
+            }
+            let rows = Arc::new(rows);
+            commit.auxiliary = Some(Arc::clone(&rows));
+            drafted.rows = Some((rows, load));
+        }
+        Ok((commit, drafted))
+    }
+
+    /// Records that a commit is queued. If it has replaced one in the queue, it has its `version`.
+    pub(super) fn handle_queued(&mut self, version: u64, drafted: Drafted) {
+        self.queued = version;
+        self.last_row.handle_commit(drafted.hash);
+        self.last_alarm = drafted.alarm;
+        if let Some(post) = &mut self.post {
+            let rows = drafted.rows.as_ref().map(|(rows, _)| &**rows);
+            post.handle_queued(version, rows);
+        }
+        if let Some((rows, load)) = drafted.rows {
+            self.collected().queue(version, rows, load);
+        }
+    }
+
+    /// Records that the store has confirmed `version`. The post is told separately.
+    pub(super) fn handle_stored(&mut self, version: u64) {
+        self.stored = version;
+        if let Some(collected) = &mut self.collected {
+            collected.stored(version);
+        }
+    }
+
+    /// Records that the store has refused a commit. Returns `true` if that has a message in it.
+    pub(super) fn handle_refused(&mut self, reason: &str) -> bool {
+        self.fate = Fate::Refused(format!("its commit was refused: {reason}").into());
+        self.post.as_deref().is_some_and(Post::is_committing)
+    }
+
+    /// Records that the server has failed. Returns `true` if it was handling a message.
+    pub(super) fn handle_failed(&mut self, cause: &impl ToString) -> bool {
+        let Some(post) = &self.post else {
+            return false;
+        };
+        if self.fate == Fate::Healthy {
+            self.fate = Fate::Failed(cause.to_string().into());
+        }
+        post.is_handling()
+    }
+
+    pub(super) fn take_remains(&mut self) -> Remains {
+        let (is_refused, cause) = match mem::replace(&mut self.fate, Fate::Healthy) {
+            Fate::Healthy => (false, None),
+            Fate::Failed(cause) => (false, Some(cause)),
+            Fate::Refused(cause) => (self.collected.is_some(), Some(cause)),
+        };
+        Remains {
+            stored: self.stored,
+            is_refused,
+            cause,
+        }
+    }
+
+    pub(super) const fn take_post(&mut self) -> Option<Box<Post>> {
+        self.post.take()
+    }
+
+    /// Returns `true` if this state, or its deletion, differs from the last row.
+    pub(super) fn needs_commit(&self, snapshot: Option<&Snapshot<'_>>) -> bool {
+        let is_changed = match snapshot {
+            Some(snapshot) => {
+                Some(snapshot.hash) != self.last_row.hash()
+                    || self.alarm.to_store() != self.last_alarm
+            }
+            None => self.last_row != LastRow::NoState,
+        };
+        is_changed || self.is_outdated()
+    }
+
+    pub(super) fn wait(&self) -> Wait {
+        let is_retrying = self.post.as_deref().is_some_and(Post::is_retrying);
+        let has_room = self.collected.as_deref().is_none_or(Collected::has_room);
+        if is_retrying || !has_room {
+            Wait::Commits
+        } else {
+            Wait::Nothing
+        }
+    }
+
+    /// Like [`collected`](Self::collected), if the server has had an auxiliary row.
+    pub(super) fn existing_collected(&self) -> Option<&Collected> {
+        self.collected.as_deref()
+    }
+
+    /// Returns the version of the last row that was read or queued, or 0.
+    pub(super) const fn version(&self) -> u64 {
+        self.queued
+    }
+
+    /// Returns the time of an alarm that has yet to ring.
+    pub(super) const fn alarm(&self) -> Option<u64> {
+        self.alarm.pending()
+    }
+
+    pub(super) const fn is_deleted(&self) -> bool {
+        matches!(self.access, Access::Delete)
+    }
+
+    /// Returns `true` if there must be a commit, even if the state has not changed.
+    fn is_outdated(&self) -> bool {
+        self.last_row.is_outdated()
+            || self
+                .collected
+                .as_deref()
+                .is_some_and(Collected::has_changes)
+    }
+
+    fn to_store(&self, snapshot: Snapshot<'_>) -> Result<EncodedState, String> {
+        if let Some(preserved) = self.last_row.preserved(snapshot.hash) {
+            return Ok(preserved.clone());
+        }
+        snapshot
+            .value
+            .to_store(snapshot.data)
+            .map_err(|error| format!("it could not be loaded again: {}", cause_of(&error)))
+    }
+}
+
+#[cfg(test)]
+#[path = "state_tests.rs"]
+mod tests;

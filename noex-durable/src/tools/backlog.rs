@@ -1,0 +1,42 @@
+//! `Backlog`: how many durable messages wait in the store.
+
+use std::time::Duration;
+
+use crate::backend::{BackendError, due_of};
+use crate::{Store, StoreError};
+
+/// The durable messages and timers that wait for the servers of one kind, on all nodes. A timer
+/// counts from the time for which it was set.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Backlog {
+    /// The protocol name of the receivers.
+    pub kind: String,
+    /// The number of those that are not parked. It includes those that have failed and will be
+    /// tried again, and those that wait for an earlier message of their sender.
+    pub waiting: u64,
+    /// How long the oldest of these has been waiting. It is zero if there is none.
+    pub oldest: Duration,
+    /// The number of [parked](Store::parked) ones.
+    pub parked: u64,
+}
+
+impl Store {
+    /// Returns the backlog of each kind that has one, sorted by kind. The store counts the messages,
+    /// so this takes longer with a large backlog.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the store does not answer, or this node has no lease.
+    pub async fn backlog(&self) -> Result<Vec<Backlog>, StoreError> {
+        let now = self.lease().map(|it| due_of(it.node.wall_clock()));
+        let now = now.ok_or(BackendError::LeaseLost)?;
+        let kinds = self.backend().auxiliary().backlog(now).await?;
+        let kinds = kinds.into_iter().map(|it| Backlog {
+            kind: (*it.kind).into(),
+            waiting: it.waiting,
+            oldest: Duration::from_millis(now.saturating_sub(it.oldest.unwrap_or(now))),
+            parked: it.parked,
+        });
+        Ok(kinds.collect())
+    }
+}

@@ -1,0 +1,251 @@
+//! `Store::check`: loads all stored states of a type, and reports what it finds.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use noex_gen_server::GenServer;
+use tokio::task::coop::consume_budget;
+
+use super::state_type::{Examined, StateType};
+use crate::backend::pages::{BackendRows, Pages, Rows};
+use crate::backend::{Key, Row, StateInfo};
+use crate::{Store, StoreError};
+
+/// The limits of a report: its failures, its paths, and the characters of each error and path.
+const FAILURES_MAX: usize = 1_000;
+const PATHS_MAX: usize = 1_000;
+const TEXT_LEN_MAX: usize = 500;
+
+/// The number of failures, and of paths, that the text of a report shows.
+const LINES_MAX: usize = 20;
+
+/// What [`Store::check`] has found. Its `Display` is a summary of several lines.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CheckReport {
+    /// The number of stored states.
+    pub states: u64,
+    /// The number of states with each format number, including those that fail.
+    pub formats: BTreeMap<u32, u64>,
+    /// The number of states that this program can't load.
+    pub failed: u64,
+    /// The first 1,000 of these states.
+    pub failures: Vec<FailedState>,
+    /// The number of states with values that this program does not know, and would drop when it
+    /// changes the state.
+    pub dropping: u64,
+    /// The paths of these values, such as `items[].note`, each with its number of states. It has the
+    /// 1,000 that are least deeply nested.
+    pub dropped: BTreeMap<String, u64>,
+    /// The number of states of an entity type that have a name instead of a key. They load. Either
+    /// the type also runs as a named server or as a child, or its keys were strings before, and no
+    /// call reaches these states.
+    pub named: u64,
+    /// The number of entries in the logs of the states.
+    pub entries: u64,
+    /// The number of messages and timers that wait for servers of this type.
+    pub messages: u64,
+    /// The number of entries, messages and timers that this program can't decode, and of states for
+    /// which it has a bad view. It does not know which views an index would refuse.
+    pub unusable: u64,
+    /// The errors of the first 1,000 of these. Each names the key.
+    pub unusable_errors: Vec<String>,
+}
+
+/// A stored state that this program can't load.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FailedState {
+    /// The key and the format of the state. [`Store::repair`] takes it in place of a key.
+    pub state: StateInfo,
+    /// The reason.
+    pub error: String,
+}
+
+impl Store {
+    /// Loads each stored state of `S` as its server would, including its migration. This starts no
+    /// server and changes nothing, and the servers can run meanwhile.
+    ///
+    /// A state fails if it can't be decoded, if it has a newer format, or if its code panics. The
+    /// state of an entity also fails if its key is neither a value of the key type nor a
+    /// [name](CheckReport::named).
+    ///
+    /// This also computes each view, and decodes each entry of a log, and each message and timer that
+    /// waits; see [`CheckReport::unusable`].
+    ///
+    /// With `NOEX_CHECK_STORE=1`, a program under `#[noex::main]` does this for all its durable
+    /// types instead of running.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the store does not answer.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::store::{Store, StoreError};
+    /// # #[derive(serde::Serialize, serde::Deserialize)]
+    /// # struct Cart { items: Vec<String> }
+    /// # #[noex::server(entity, durable, protocol = "cart", format = 1)]
+    /// # impl Cart {
+    /// #     fn init(_customer: String) -> Self { Self { items: Vec::new() } }
+    /// # }
+    ///
+    /// async fn is_format_0_gone() -> Result<bool, StoreError> {
+    ///     let report = Store::current()?.check::<Cart>().await?;
+    ///     Ok(!report.formats.contains_key(&0))
+    /// }
+    /// ```
+    pub async fn check<S: GenServer>(&self) -> Result<CheckReport, StoreError> {
+        StateType::of::<S>().check(&self.rows(), &|_| {}).await
+    }
+
+    pub(crate) fn rows(&self) -> BackendRows {
+        BackendRows(Arc::clone(&self.connection.backend))
+    }
+}
+
+impl StateType {
+    /// Like [`Store::check`], for any store. Calls `progress` with the number of states so far.
+    ///
+    /// # Errors
+    /// Those of `rows`.
+    pub async fn check(
+        self,
+        rows: &dyn Rows,
+        progress: &(dyn Fn(u64) + Sync),
+    ) -> Result<CheckReport, StoreError> {
+        let (mut pages, mut report) = (Pages::new(self.kind()), CheckReport::default());
+        while let Some(page) = pages.next(rows).await? {
+            for row in &page {
+                report.add(row, self.examine(row, &|_| true));
+                progress(report.states);
+                consume_budget().await;
+            }
+            self.check_logs(rows, &page, &mut report).await?;
+        }
+        self.check_messages(rows, &mut report).await?;
+        report.limit_paths();
+        Ok(report)
+    }
+}
+
+impl CheckReport {
+    pub(crate) fn add_unusable(&mut self, key: &Key, error: &str) {
+        self.unusable += 1;
+        if self.unusable_errors.len() < FAILURES_MAX {
+            let error = format!("{:?}: {}", key.key, shortened(error));
+            self.unusable_errors.push(error);
+        }
+    }
+
+    /// Adds a row, with the outcome of loading it.
+    fn add(&mut self, row: &Row, outcome: Result<Examined, String>) {
+        self.states += 1;
+        *self.formats.entry(row.format).or_default() += 1;
+        match outcome {
+            Ok(Examined {
+                dropped,
+                is_named,
+                view,
+                ..
+            }) => {
+                if let Some(Err(error)) = view {
+                    self.add_unusable(&row.key, &error);
+                }
+                self.named += u64::from(is_named);
+                self.dropping += u64::from(!dropped.is_empty());
+                for path in &dropped {
+                    *self.dropped.entry(shortened(path)).or_default() += 1;
+                }
+                if self.dropped.len() > 2 * PATHS_MAX {
+                    self.limit_paths();
+                }
+            }
+            Err(error) => {
+                self.failed += 1;
+                if self.failures.len() < FAILURES_MAX {
+                    let (state, error) = (row.info(), shortened(&error));
+                    self.failures.push(FailedState { state, error });
+                }
+            }
+        }
+    }
+
+    fn fmt_auxiliary(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let counts = [
+            ("entries of logs", self.entries),
+            ("waiting messages and timers", self.messages),
+            ("bad views, entries and messages", self.unusable),
+        ];
+        for (what, count) in counts.into_iter().filter(|it| it.1 > 0) {
+            write!(f, "\n  {what}: {count}")?;
+        }
+        let mut errors = self.unusable_errors.iter().take(LINES_MAX);
+        errors.try_for_each(|error| write!(f, "\n    {}", printable(error)))
+    }
+
+    fn limit_paths(&mut self) {
+        let kept = self.paths_by_depth().take(PATHS_MAX);
+        self.dropped = kept.map(|(path, count)| (path.clone(), *count)).collect();
+    }
+
+    /// The keys of a map are part of a path, so one field of its values could hide all other fields.
+    fn paths_by_depth(&self) -> impl Iterator<Item = (&String, &u64)> {
+        let mut paths = Vec::from_iter(&self.dropped);
+        paths.sort_by_cached_key(|(path, _)| path.matches(['.', '[']).count());
+        paths.into_iter()
+    }
+}
+
+impl fmt::Display for CheckReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} states", self.states)?;
+        for (format, count) in &self.formats {
+            write!(f, "\n  format {format}: {count}")?;
+        }
+        if self.failed > 0 {
+            write!(f, "\n  can't be loaded: {}", self.failed)?;
+        }
+        for FailedState { state, error } in self.failures.iter().take(LINES_MAX) {
+            let StateInfo { key, format, .. } = state;
+            write!(f, "\n    {key:?} (format {format}): {}", printable(error))?;
+        }
+        if self.failures.len() > LINES_MAX {
+            write!(
+                f,
+                "\n    and {} more",
+                self.failed.saturating_sub(LINES_MAX as u64)
+            )?;
+        }
+        self.fmt_auxiliary(f)?;
+        if self.named > 0 {
+            write!(f, "\n  have a name instead of a key: {}", self.named)?;
+        }
+        if self.dropping > 0 {
+            write!(f, "\n  would drop stored fields: {}", self.dropping)?;
+        }
+        for (path, count) in self.paths_by_depth().take(LINES_MAX) {
+            write!(f, "\n    `{}`: {count}", printable(path))?;
+        }
+        if self.dropped.len() > LINES_MAX {
+            f.write_str("\n    and more fields")?;
+        }
+        Ok(())
+    }
+}
+
+fn shortened(text: &str) -> String {
+    match text.char_indices().nth(TEXT_LEN_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.into(),
+    }
+}
+
+/// Escapes what could control a terminal, because an error can quote stored text.
+fn printable(text: &str) -> String {
+    let escaped = |character: char| match character {
+        ' '..='~' => character.to_string(),
+        _ => character.escape_debug().to_string(),
+    };
+    text.chars().map(escaped).collect()
+}

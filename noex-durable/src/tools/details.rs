@@ -1,0 +1,95 @@
+//! `Details`: what the store has for one server besides its state, as the dashboard and
+//! `noex store` show it. This is not part of the public API.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::message_ref::MessageRef;
+use crate::backend::auxiliary::{Message, View};
+use crate::backend::auxiliary_tables::{
+    AuxiliaryTables, LogPage, LogPosition, LogRead, MessageList, ViewList,
+};
+use crate::backend::{BackendError, Key, NO_LEASE};
+
+/// The number of entries of the log.
+const ENTRIES_MAX: usize = 20;
+
+/// The view of a server, a page of its log, and what waits for it.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Details {
+    /// The view, if there is one.
+    pub view: Option<View>,
+    /// The highest number is first.
+    pub log: LogPage,
+    /// The first page of its timers and messages.
+    pub waiting: Vec<Message>,
+    /// Whether there are more of them.
+    pub has_more_waiting: bool,
+}
+
+impl Details {
+    /// Reads the details, with the entries just `before` a number, or else the newest ones.
+    ///
+    /// # Errors
+    /// Those of `tables`.
+    pub async fn read(
+        tables: &dyn AuxiliaryTables,
+        key: &Key,
+        before: Option<u64>,
+    ) -> Result<Self, BackendError> {
+        let views = ViewList {
+            kind: Arc::clone(&key.kind),
+            from: Bound::Included(key.key.clone()),
+            limit: 1,
+        };
+        let view = tables.views(&views).await?.pop();
+        let end = i64::MAX.unsigned_abs();
+        let log = [LogRead {
+            key: key.clone(),
+            from: LogPosition::Before(before.map_or(end, |it| it.min(end))),
+            limit: ENTRIES_MAX,
+        }];
+        let log = tables.entries(NO_LEASE, &log).await?.pop();
+        let waiting = messages(tables, key, MessageRef::before(key.key.clone())).await?;
+        let mut has_more_waiting = false;
+        if let Some(last) = waiting.last() {
+            let last = MessageRef(key.key.clone(), last.id.clone());
+            has_more_waiting = !messages(tables, key, last).await?.is_empty();
+        }
+        Ok(Self {
+            view: view.filter(|it| it.0 == key.key).map(|it| it.1),
+            log: log.ok_or_else(|| BackendError::Unavailable("no page of the log".into()))?,
+            waiting,
+            has_more_waiting,
+        })
+    }
+
+    /// Returns `true` if the server has ever appended to its log.
+    #[must_use]
+    pub const fn has_log(&self) -> bool {
+        self.log.next > 1
+    }
+
+    /// Returns `true` if there is nothing to show.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.view.is_none() && !self.has_log() && self.waiting.is_empty()
+    }
+}
+
+async fn messages(
+    tables: &dyn AuxiliaryTables,
+    key: &Key,
+    after: MessageRef,
+) -> Result<Vec<Message>, BackendError> {
+    let list = MessageList {
+        kind: Arc::clone(&key.kind),
+        is_parked_only: false,
+        after: Some(after.into()),
+    };
+    let rows = tables.list_messages(&list).await?.into_iter();
+    Ok(Vec::from_iter(
+        rows.filter(|it| it.0.key == *key).map(|it| it.1),
+    ))
+}

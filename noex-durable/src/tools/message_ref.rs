@@ -1,0 +1,56 @@
+//! Pure: `MessageRef`, the id by which the dashboard and `noex store` name a stored message. This is
+//! not part of the public API.
+
+use std::fmt;
+
+use noex_core::id::EncodedKey;
+
+use crate::backend::auxiliary::MessageId;
+
+/// Identifies a message among those of one kind. Its text is the key of the receiver and the lane in
+/// hexadecimal, and the number, separated by dots.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs, reason = "only the tools of noex use it")]
+pub struct MessageRef(pub EncodedKey, pub MessageId);
+
+impl MessageRef {
+    /// Returns `None` if the text is not such an id.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.splitn(3, '.');
+        let (key, lane) = (bytes_of(parts.next()?)?, bytes_of(parts.next()?)?.into());
+        let number: i64 = parts.next()?.parse().ok()?;
+        let number = number.try_into().ok()?;
+        Some(Self(key[..].into(), MessageId { lane, number }))
+    }
+
+    /// Returns the position in a list that is just before the messages for the server `key`.
+    #[must_use]
+    pub const fn before(key: EncodedKey) -> Self {
+        let lane = bytes::Bytes::new();
+        Self(key, MessageId { lane, number: 0 })
+    }
+}
+
+impl From<MessageRef> for (EncodedKey, MessageId) {
+    fn from(MessageRef(key, id): MessageRef) -> Self {
+        (key, id)
+    }
+}
+
+impl fmt::Display for MessageRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(key, id) = self;
+        for bytes in [&key.0[..], &id.lane[..]] {
+            bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
+            f.write_str(".")?;
+        }
+        write!(f, "{}", id.number)
+    }
+}
+
+fn bytes_of(hex: &str) -> Option<Vec<u8>> {
+    let digit = |it: u8| char::from(it).to_digit(16);
+    let byte = |pair: &[u8]| u8::try_from(digit(pair[0])? * 16 + digit(*pair.get(1)?)?).ok();
+    hex.as_bytes().chunks(2).map(byte).collect()
+}

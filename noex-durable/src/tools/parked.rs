@@ -1,0 +1,204 @@
+//! `ParkedMessage`: a durable message or a timer that has failed too often, and waits for an
+//! operator.
+
+use std::fmt;
+use std::time::SystemTime;
+
+use noex_core::CallError;
+use noex_core::codec::decode_value;
+use noex_core::id::EncodedKey;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::shown::Shown;
+use crate::backend::auxiliary::{Message, MessageId};
+use crate::backend::auxiliary_tables::{MessageList, Verdict};
+use crate::backend::{Key, time_of};
+use crate::{Store, StoreError};
+
+/// The size in bytes after which the text of a cast is cut.
+const CAST_SIZE_MAX: usize = 4 << 10;
+
+/// A durable message or a timer that is not tried again until [`Store::retry`] is called. The later
+/// messages from the same sender to the same receiver wait for it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ParkedMessage {
+    /// The server that has failed to handle it.
+    pub receiver: ServerId,
+    /// Its sender, or the name of the timer.
+    pub source: MessageSource,
+    /// How often its handling has failed.
+    pub failures: u32,
+    /// The cause of the last failure.
+    pub error: String,
+    /// When the message was sent, or the time for which the timer was set.
+    pub since: SystemTime,
+    /// The cast and its arguments, as text for people. It is cut after 4 KiB.
+    pub cast: String,
+    #[doc(hidden)]
+    pub id: MessageId,
+}
+
+/// Where a [`ParkedMessage`] comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MessageSource {
+    /// This server has delivered it.
+    Sender(ServerId),
+    /// The receiver has scheduled it under this name.
+    Timer(String),
+}
+
+/// Identifies a durable server in the store. It is displayed like `account 7`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ServerId {
+    /// The protocol name of the server.
+    pub kind: String,
+    #[doc(hidden)]
+    pub key: EncodedKey,
+}
+
+impl Store {
+    /// Lists up to 256 parked messages and timers for the servers with the protocol name `kind`,
+    /// ordered by receiver. To get the next ones, pass the last entry as `after`. An empty list is
+    /// the end. [`backlog`](Self::backlog) tells which kinds have some.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the store does not answer.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::store::{Store, StoreError};
+    ///
+    /// async fn retry_all(store: &Store) -> Result<(), StoreError> {
+    ///     let mut page = store.parked("account", None).await?;
+    ///     while !page.is_empty() {
+    ///         for message in &page {
+    ///             println!("{} to {}: {}", message.cast, message.receiver, message.error);
+    ///             store.retry(message).await?;
+    ///         }
+    ///         page = store.parked("account", page.last()).await?;
+    ///     }
+    ///     Ok(())
+    /// }
+    /// ```
+    pub async fn parked(
+        &self,
+        kind: &str,
+        after: Option<&ParkedMessage>,
+    ) -> Result<Vec<ParkedMessage>, StoreError> {
+        let list = MessageList {
+            kind: kind.into(),
+            is_parked_only: true,
+            after: after.map(|it| (it.receiver.key.clone(), it.id.clone())),
+        };
+        let rows = self.backend().auxiliary().list_messages(&list).await?;
+        let rows = rows.iter().map(|(to, it)| ParkedMessage::new(&to.key, it));
+        Ok(rows.collect())
+    }
+
+    /// Lets the receiver try a parked message again, within about a second. If it keeps failing, it
+    /// backs off and is parked again.
+    ///
+    /// Returns `false`, and changes nothing, if the message is no longer parked.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the store does not answer. The request may have taken effect.
+    pub async fn retry(&self, message: &ParkedMessage) -> Result<bool, StoreError> {
+        self.settle(message, Verdict::Retry).await
+    }
+
+    /// Removes a parked message, so that the later ones of its sender are handled. The
+    /// sender is not told.
+    ///
+    /// Returns `false`, and changes nothing, if the message is no longer parked.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the store does not answer. The request may have taken effect.
+    pub async fn discard(&self, message: &ParkedMessage) -> Result<bool, StoreError> {
+        self.settle(message, Verdict::Discard).await
+    }
+
+    async fn settle(&self, message: &ParkedMessage, verdict: Verdict) -> Result<bool, StoreError> {
+        let key = Key {
+            kind: message.receiver.kind.as_str().into(),
+            key: message.receiver.key.clone(),
+        };
+        let tables = self.backend().auxiliary();
+        Ok(tables.settle(&key, &message.id, verdict).await?)
+    }
+}
+
+impl ParkedMessage {
+    /// Describes a stored row, whether or not it is parked.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(receiver: &Key, message: &Message) -> Self {
+        Self {
+            receiver: ServerId {
+                kind: (*receiver.kind).into(),
+                key: receiver.key.clone(),
+            },
+            source: MessageSource::of_lane(&message.id.lane),
+            failures: message.failures,
+            error: message.error.as_deref().unwrap_or_default().into(),
+            since: time_of(message.since).unwrap_or(SystemTime::UNIX_EPOCH),
+            cast: cast_of(&message.data).line(CAST_SIZE_MAX),
+            id: message.id.clone(),
+        }
+    }
+}
+
+impl MessageSource {
+    /// Accepts any bytes, so that an operator can also see and discard a damaged row.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_lane(lane: &[u8]) -> Self {
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        if let [0, name @ ..] = lane {
+            return Self::Timer(text(name));
+        }
+        let sender = lane.get(1..).unwrap_or_default();
+        let mut parts = sender.splitn(2, |byte| *byte == 0xff);
+        Self::Sender(ServerId {
+            kind: text(parts.next().unwrap_or_default()),
+            key: parts.next().unwrap_or_default().into(),
+        })
+    }
+}
+
+impl fmt::Display for MessageSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Sender(sender) => write!(f, "{sender}"),
+            Self::Timer(name) => write!(f, "timer {name:?}"),
+        }
+    }
+}
+
+impl ServerId {
+    /// Returns the key of the entity, or the name of the server.
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] if the key is not a `K`.
+    pub fn key<K: DeserializeOwned>(&self) -> Result<K, CallError> {
+        decode_value(&self.key.0)
+    }
+}
+
+impl fmt::Display for ServerId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {:?}", self.kind, self.key)
+    }
+}
+
+/// Returns the cast in the data of a message, or else the bytes.
+fn cast_of(data: &[u8]) -> Shown {
+    #[derive(Deserialize)]
+    struct Data {
+        cast: Shown,
+    }
+    decode_value(data).map_or_else(|_invalid| Shown::of(data), |Data { cast }| cast)
+}

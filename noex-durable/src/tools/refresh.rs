@@ -1,0 +1,208 @@
+//! `Store::refresh`: rewrites the stored states of a type, without starting their servers.
+//!
+//! A row keeps its version, so a server that runs with this state does not notice, on any node.
+
+use noex_core::report;
+use noex_gen_server::GenServer;
+use tokio::task::coop::consume_budget;
+
+use super::state_type::StateType;
+use crate::backend::auxiliary::View;
+use crate::backend::pages::{PAGE_BYTES, Pages, Rows};
+use crate::backend::{BackendError, Key, Replacement, Row};
+use crate::view::{Replaced, replace_all};
+use crate::{Store, StoreError};
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::store::refresh";
+
+/// How often a row is tried that another program keeps writing.
+const ATTEMPTS: usize = 5;
+
+/// What [`Store::refresh`] has done. Each state is counted once.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RefreshReport {
+    /// The number of states that were written again, or have got a new view.
+    pub rewritten: u64,
+    /// The number of states that were already as this program writes them.
+    pub unchanged: u64,
+    /// The number of states that this program can't load or write. [`Store::check`] lists the former.
+    pub failed: u64,
+    /// The number of states that another version of the program has changed at each attempt.
+    pub busy: u64,
+    /// The number of states with a [bad view](crate::HasView). They have the view `null`, and are also
+    /// counted as rewritten or unchanged.
+    pub bad_views: u64,
+}
+
+impl Store {
+    /// Rewrites each stored state of `S` in the format that this program writes. Run it when all
+    /// nodes have this program. Once [`check`](Self::check) counts no state of an old format, the
+    /// migration from that format can be removed. This also stores each [view](crate::HasView) that
+    /// is missing or outdated.
+    ///
+    /// It works on any node, also while the servers run. It starts no server, fails no call, and
+    /// keeps the alarms. It writes one batch of up to 256 states at a time. Stored fields that this
+    /// program does not know are kept, until [`drop_fields`](Self::drop_fields) or a change of the
+    /// state drops them.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the store does not answer. Some states may be rewritten.
+    /// [`StoreError::Invalid`] if `S` has a view, and the store has no table for it.
+    ///
+    /// # Cancel safety
+    /// Each state is rewritten or unchanged. Another call does the rest.
+    pub async fn refresh<S: GenServer>(&self) -> Result<RefreshReport, StoreError> {
+        self.drop_fields::<S>(&[]).await
+    }
+
+    /// Like [`refresh`](Self::refresh), and removes stored values that this program does not know.
+    /// `paths` are as [`check`](Self::check) reports them. A state that has any other such value
+    /// keeps all of them.
+    ///
+    /// A server that was started before still has these values. If it sets or handles an alarm
+    /// before its state changes, it writes them back. So check again afterwards.
+    ///
+    /// # Errors
+    /// The same as [`refresh`](Self::refresh).
+    pub async fn drop_fields<S: GenServer>(
+        &self,
+        paths: &[&str],
+    ) -> Result<RefreshReport, StoreError> {
+        let refresh = Refresh {
+            store: self,
+            state_type: StateType::of::<S>(),
+            paths,
+            report: RefreshReport::default(),
+        };
+        refresh.run().await
+    }
+
+    pub(crate) fn lease_number(&self) -> Result<u64, BackendError> {
+        Ok(self.lease().ok_or(BackendError::LeaseLost)?.number)
+    }
+}
+
+struct Refresh<'a> {
+    store: &'a Store,
+    state_type: StateType,
+    /// The stored values that may be dropped.
+    paths: &'a [&'a str],
+    report: RefreshReport,
+}
+
+impl Refresh<'_> {
+    async fn run(mut self) -> Result<RefreshReport, StoreError> {
+        if self.state_type.has_view {
+            self.store.check_tables().await?;
+        }
+        let (rows, mut pages) = (self.store.rows(), Pages::new(self.state_type.kind()));
+        while let Some(page) = pages.next(&rows).await? {
+            let mut changed = self.rewrite(page).await?;
+            for _ in 1..ATTEMPTS {
+                if changed.is_empty() {
+                    break;
+                }
+                let page = rows.read_existing(&changed).await?;
+                changed = self.rewrite(page).await?;
+            }
+            self.report.busy += changed.len() as u64;
+        }
+        Ok(self.report)
+    }
+
+    /// Returns the keys of the rows that have changed since they were read.
+    async fn rewrite(&mut self, page: Vec<Row>) -> Result<Vec<Key>, StoreError> {
+        let digests = self.view_digests(&page).await?;
+        let (mut page, mut changed) = (page.into_iter().zip(digests), Vec::new());
+        while page.len() > 0 {
+            // A migration can make the states of a page much larger.
+            let (mut batch, mut bytes) = (Vec::new(), 0);
+            while bytes < PAGE_BYTES
+                && let Some((row, digest)) = page.next()
+            {
+                if let Some(it) = self.replacement(row, digest) {
+                    let view_size = it.auxiliary.as_ref().map_or(0, |it| it.load().bytes);
+                    bytes += it.new.info().size + view_size;
+                    batch.push(it);
+                }
+                consume_budget().await;
+            }
+            if !batch.is_empty() {
+                changed.extend(self.replace(batch).await?);
+            }
+        }
+        Ok(changed)
+    }
+
+    /// Counts the rows that are replaced, and returns the keys of the others.
+    async fn replace(&mut self, batch: Vec<Replacement>) -> Result<Vec<Key>, StoreError> {
+        let (backend, lease) = (self.store.backend(), self.store.lease_number()?);
+        let outcomes = replace_all(backend, lease, &batch).await?;
+        let mut changed = Vec::new();
+        for (Replacement { old, auxiliary, .. }, outcome) in batch.into_iter().zip(outcomes) {
+            let is_bad = match outcome {
+                Replaced::Done => auxiliary.is_some_and(|it| it.view == Some(View::null())),
+                Replaced::WithoutView(cause) => {
+                    let Key { kind, key } = old.key;
+                    report!(
+                        target: LOG, warn, EventKind::ViewFailed,
+                        #[unfolded] %kind, ?key, cause, "view refused by the store: storing `null`"
+                    );
+                    true
+                }
+                Replaced::Refused(cause) => {
+                    let Key { kind, key } = old.key;
+                    report!(
+                        target: LOG, warn, EventKind::ViewFailed,
+                        #[unfolded] %kind, ?key, cause, "state not refreshed: the store refuses it"
+                    );
+                    self.report.failed += 1;
+                    continue;
+                }
+                Replaced::Changed => {
+                    changed.push(old.key);
+                    continue;
+                }
+            };
+            self.report.rewritten += 1;
+            self.report.bad_views += u64::from(is_bad);
+        }
+        Ok(changed)
+    }
+
+    /// Counts a row that stays as it is, and returns the replacement of any other one. `digest` is
+    /// that of its stored view.
+    fn replacement(&mut self, old: Row, digest: Option<u64>) -> Option<Replacement> {
+        let keeps = |dropped: &[String]| !dropped.iter().all(|it| self.paths.contains(&&**it));
+        let Ok(examined) = self.state_type.examine(&old, &keeps) else {
+            self.report.failed += 1;
+            return None;
+        };
+        let (is_same, is_bad) = (
+            examined.is_same_as(&old),
+            matches!(examined.view, Some(Err(_))),
+        );
+        let view = examined.view.map(|it| it.unwrap_or_else(|_| View::null()));
+        if is_same && view.as_ref().map(|it| it.digest) == digest {
+            self.report.unchanged += 1;
+            self.report.bad_views += u64::from(is_bad);
+            return None;
+        }
+        let new = Row {
+            format: examined.written.format,
+            data: Some(examined.written.data),
+            ..old.clone()
+        };
+        Some(Replacement::with_view(old, new, view))
+    }
+
+    async fn view_digests(&self, page: &[Row]) -> Result<Vec<Option<u64>>, StoreError> {
+        if !self.state_type.has_view || page.is_empty() {
+            return Ok(vec![None; page.len()]);
+        }
+        let keys = Vec::from_iter(page.iter().map(|it| it.key.clone()));
+        Ok(self.store.backend().auxiliary().view_digests(&keys).await?)
+    }
+}

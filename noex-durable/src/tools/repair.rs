@@ -1,0 +1,202 @@
+//! `Store::repair`: replaces or deletes a state that this program can't load.
+//!
+//! No server of this program runs with such a state, so this needs no claim. A start reads the row
+//! either before its replacement and fails, or after it.
+
+use std::any::type_name;
+use std::sync::Arc;
+
+use noex_core::codec::decode_value;
+use noex_core::id::EncodedKey;
+use noex_core::key::KeyCodec;
+use noex_gen_server::GenServer;
+use noex_gen_server::moving::cause_of;
+use noex_gen_server::versions::EncodedState;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::state_type::{StateType, contained, storable};
+use crate::backend::auxiliary::AuxiliaryRows;
+use crate::backend::auxiliary_tables::LogRead;
+use crate::backend::pages::Rows;
+use crate::backend::{BackendError, Key, Replacement, Row, StateInfo};
+use crate::{Store, StoreError};
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::store::repair";
+
+/// What [`Store::repair`] has done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+#[must_use]
+pub enum Repair {
+    /// The new state is stored.
+    Replaced,
+    /// The state is deleted, with its alarm, its timers, its log and its view.
+    Deleted,
+    /// Nothing was changed, because this program can load the state.
+    NotBroken,
+    /// Nothing was changed, because there is no such state.
+    Missing,
+    /// Nothing was changed, because another program or another repair has written the state after
+    /// it was read, or is writing it.
+    Conflict,
+}
+
+/// Identifies a stored state: the key of an entity, the name of a server, or a `&StateInfo`. The
+/// latter also works for a key that no longer decodes.
+pub trait StateKey {
+    /// Returns the stored bytes of the key.
+    #[doc(hidden)]
+    fn encoded(&self, codec: KeyCodec) -> Result<EncodedKey, StoreError>;
+}
+
+impl<K: Serialize> StateKey for K {
+    fn encoded(&self, codec: KeyCodec) -> Result<EncodedKey, StoreError> {
+        let key = codec.encode(self);
+        key.map_err(|error| StoreError::Codec(cause_of(&error)))
+    }
+}
+
+impl StateKey for &StateInfo {
+    fn encoded(&self, _codec: KeyCodec) -> Result<EncodedKey, StoreError> {
+        Ok(self.key.clone())
+    }
+}
+
+impl Store {
+    /// Replaces or deletes a state of `S` that this program can't load. `repair` gets the state as
+    /// an `Old`, and returns the new state, or `None` to delete it. A new state keeps the alarm,
+    /// the timers and the log, and gets its view.
+    ///
+    /// It works on any node, also while calls try to start the server. It never changes a state that
+    /// loads, or one that has changed since it was read. A server of another program that still runs
+    /// with the old state answers from it until its next write, which is refused.
+    ///
+    /// # Errors
+    /// - [`StoreError::Codec`] if the state has a newer format or is not an `Old`, if the new state
+    ///   or its view can't be stored, or if it would get a key that no call reaches. Nothing was
+    ///   changed.
+    /// - [`StoreError::Unavailable`] if the store does not answer. The repair may take effect, and
+    ///   it is safe to call this again.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::store::{Repair, Store, StoreError};
+    /// # #[derive(serde::Serialize, serde::Deserialize)]
+    /// # struct Wallet { cents: u64 }
+    /// # #[noex::server(entity, durable, protocol = "wallet")]
+    /// # impl Wallet {
+    /// #     fn init(_customer: String) -> Self { Self { cents: 0 } }
+    /// # }
+    ///
+    /// #[derive(serde::Deserialize)]
+    /// struct Overdrawn {
+    ///     cents: i64,
+    /// }
+    ///
+    /// async fn forgive(customer: &str) -> Result<Repair, StoreError> {
+    ///     let repair = |old: Overdrawn| Some(Wallet { cents: old.cents.try_into().unwrap_or(0) });
+    ///     Store::current()?.repair::<Wallet, Overdrawn>(customer, repair).await
+    /// }
+    /// ```
+    pub async fn repair<S: GenServer, Old: DeserializeOwned>(
+        &self,
+        key: impl StateKey,
+        repair: impl FnOnce(Old) -> Option<S>,
+    ) -> Result<Repair, StoreError> {
+        let repaired = |row: &Row| {
+            let old = decode_value(row.data.as_deref().unwrap_or_default()).map_err(|error| {
+                format!("it is not a `{}`: {}", type_name::<Old>(), cause_of(&error))
+            })?;
+            let new = repair(old).map(|state| contained(move || storable(&state)));
+            new.transpose()
+        };
+        let key = key.encoded(S::KEY_CODEC)?;
+        self.repair_with(StateType::of::<S>(), key, repaired).await
+    }
+
+    /// Like [`repair`](Self::repair), but deletes the state without decoding it.
+    ///
+    /// # Errors
+    /// The same as [`repair`](Self::repair).
+    pub async fn delete_broken<S: GenServer>(
+        &self,
+        key: impl StateKey,
+    ) -> Result<Repair, StoreError> {
+        let (state_type, key) = (StateType::of::<S>(), key.encoded(S::KEY_CODEC)?);
+        self.repair_with(state_type, key, |_| Ok(None)).await
+    }
+
+    async fn repair_with(
+        &self,
+        state_type: StateType,
+        key: EncodedKey,
+        repaired: impl FnOnce(&Row) -> Result<Option<EncodedState>, String>,
+    ) -> Result<Repair, StoreError> {
+        let kind = state_type.kind();
+        let keys = [Key {
+            kind: kind.into(),
+            key,
+        }];
+        let refusal = |cause: String| {
+            let key = &keys[0].key;
+            StoreError::Codec(format!(
+                "the state of {kind} {key:?} was not repaired: {cause}"
+            ))
+        };
+        let Some(old) = self.rows().read_existing(&keys).await?.pop() else {
+            return Ok(Repair::Missing);
+        };
+        if old.format > state_type.format {
+            let formats = (state_type.describe_formats)(old.format);
+            return Err(refusal(format!("it {formats}")));
+        }
+        if state_type.examine(&old, &|_| true).is_ok() {
+            return Ok(Repair::NotBroken);
+        }
+        let (format, due, data, done) = match repaired(&old).map_err(refusal)? {
+            Some(new) => (new.format, old.due, Some(new.data), Repair::Replaced),
+            None => (0, None, None, Repair::Deleted),
+        };
+        let new = Row {
+            key: old.key.clone(),
+            version: old.version + 1,
+            format,
+            due,
+            data,
+        };
+        let replacement = if new.data.is_some() {
+            let view = state_type.examine(&new, &|_| true).map_err(refusal)?.view;
+            Replacement::with_view(old, new, view.transpose().map_err(refusal)?)
+        } else {
+            let auxiliary = Some(Arc::new(self.rows_of_deletion(&old.key).await?));
+            Replacement {
+                old,
+                new,
+                auxiliary,
+            }
+        };
+        let replaced = self
+            .backend()
+            .replace(self.lease_number()?, [replacement].into());
+        let refused = match replaced.await {
+            Err(BackendError::BadData(cause)) => return Err(refusal(cause)),
+            replaced => replaced?,
+        };
+        if !refused.is_empty() {
+            return Ok(Repair::Conflict);
+        }
+        tracing::info!(target: LOG, kind, key = ?keys[0].key, outcome = ?done, "state repaired");
+        Ok(done)
+    }
+
+    /// The state was read before this. So if a server has appended since, the deletion is refused.
+    async fn rows_of_deletion(&self, key: &Key) -> Result<AuxiliaryRows, BackendError> {
+        let log = self.entries(&[LogRead::bounds(key.clone())]).await?.pop();
+        Ok(AuxiliaryRows {
+            first: log.filter(|it| it.first < it.next).map(|it| it.next),
+            ..AuxiliaryRows::default()
+        })
+    }
+}

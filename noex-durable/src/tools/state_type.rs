@@ -1,0 +1,124 @@
+//! `StateType`: what the start of a durable server would do with a row, without starting it.
+
+use std::any::type_name;
+
+use noex_gen_server::durable::{check_cast, entry_check, has_view, is_durable};
+use noex_gen_server::moving::cause_of;
+use noex_gen_server::versions::{
+    CheckEntry, EncodedState, Storable, check_size, describe_formats, own_format,
+};
+use noex_gen_server::{GenServer, versions};
+
+use crate::backend::Row;
+use crate::backend::auxiliary::View;
+
+/// The state of a durable server, independent of its type. This is not part of the public API.
+#[derive(Debug, Clone, Copy)]
+pub struct StateType {
+    kind: fn() -> &'static str,
+    name: fn() -> &'static str,
+    pub(crate) format: u32,
+    /// Returns the part of an error message that names a stored format, and that of the program.
+    pub(crate) describe_formats: fn(u32) -> String,
+    load: fn(&Row, &Keeps<'_>) -> Result<Examined, String>,
+    pub(crate) check_entry: Option<CheckEntry>,
+    pub(crate) has_view: bool,
+    /// Fails if the data of a message or a timer is not a cast of the server.
+    pub(crate) check_cast: fn(&[u8]) -> Result<(), String>,
+}
+
+/// Says whether a row keeps these values, which its state lacks.
+pub(crate) type Keeps<'a> = dyn Fn(&[String]) -> bool + 'a;
+
+/// A row that loads.
+pub(crate) struct Examined {
+    /// The row in the format that this program writes.
+    pub(crate) written: EncodedState,
+    /// The paths of the stored values that the state lacks.
+    pub(crate) dropped: Vec<String>,
+    /// Whether it belongs to an entity type, and has a name that is not a key.
+    pub(crate) is_named: bool,
+    /// Its view, or why that is bad, if the type has one.
+    pub(crate) view: Option<Result<View, String>>,
+}
+
+impl StateType {
+    /// Returns the type of the states of `S`. It is a compile error if `S` is not durable.
+    #[must_use]
+    pub const fn of<S: GenServer>() -> Self {
+        const {
+            assert!(is_durable::<S>(), "this needs a #[noex::server(durable)]");
+        }
+        Self {
+            check_entry: entry_check::<S>(),
+            has_view: has_view::<S>(),
+            check_cast: check_cast::<S>,
+            kind: S::protocol,
+            name: type_name::<S>,
+            format: own_format::<S>(),
+            describe_formats: describe_formats::<S>,
+            load: load::<S>,
+        }
+    }
+
+    /// Returns the protocol name, under which the states are stored.
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        (self.kind)()
+    }
+
+    /// Returns the name of the Rust type.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        (self.name)()
+    }
+
+    /// Loads a row that has data. Fails if its server could not start, or if no call could reach it.
+    pub(crate) fn examine(&self, row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> {
+        contained(|| (self.load)(row, keeps))
+    }
+}
+
+impl Examined {
+    /// Returns `true` if the row is already as this program writes it.
+    pub(crate) fn is_same_as(&self, row: &Row) -> bool {
+        self.written.format == row.format && Some(&self.written.data) == row.data.as_ref()
+    }
+}
+
+/// Encodes a state as its server would, and makes sure that it loads again.
+pub(crate) fn storable(state: &dyn Storable) -> Result<EncodedState, String> {
+    let stored = state.encode().and_then(|own| state.to_store(own));
+    stored.map_err(|error| cause_of(&error))
+}
+
+/// Runs code of the user, and turns its panic into an error.
+pub(crate) fn contained<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    versions::contained(work).map_err(|panic| panic.to_string())?
+}
+
+fn load<S: GenServer>(row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> {
+    let key = S::KEY_CODEC.check(&row.key.key);
+    // An entity type can also run as a named server or as a child. Its name is the key of its row.
+    let is_named = key.is_err() && row.info().key::<String>().is_ok();
+    if !is_named {
+        key.map_err(|error| cause_of(&error))?;
+    }
+    let stored = EncodedState {
+        format: row.format,
+        data: row.data.clone().unwrap_or_default(),
+    };
+    let loaded = versions::load::<S>(&stored).map_err(|error| cause_of(&error))?;
+    check_size(&loaded.own)?;
+    let written = if loaded.is_exact || keeps(&loaded.dropped) {
+        loaded.row
+    } else {
+        storable(&*loaded.state)?
+    };
+    Ok(Examined {
+        written,
+        dropped: loaded.dropped,
+        is_named,
+        view: Storable::stored_view(&*loaded.state),
+    })
+}

@@ -1,0 +1,157 @@
+//! `Store::views` and `Store::view`: read the stored views in code.
+
+use std::ops::Bound;
+
+use noex_core::id::EncodedKey;
+use noex_core::report;
+use noex_gen_server::HasView;
+use noex_gen_server::moving::cause_of;
+use noex_gen_server::versions::decode_known;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::backend::Key;
+use crate::backend::auxiliary::View;
+use crate::backend::auxiliary_tables::{PAGE_ROWS, ViewList};
+use crate::backend::pages::Rows;
+use crate::tools::{StateKey, contained};
+use crate::{Store, StoreError};
+
+/// The released log target, on which users filter.
+const LOG: &str = "noex_gen_server::store::view::reading";
+
+/// The maximum number of states in one request.
+const STATES_MAX: usize = 16;
+
+impl Store {
+    /// Returns up to 256 [views](HasView) of `S` with their keys, without starting any server. To get
+    /// the next ones, pass the last key as `after`. An empty page is the end.
+    ///
+    /// The order is that of the encoded keys: unsigned numbers rise, and shorter strings come first.
+    /// A view that would not come back from its JSON as this program computes it, for example that
+    /// of an older program, is computed from the stored state. If neither is possible, it is logged
+    /// and left out.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`], or [`StoreError::Codec`] if `after` can't be encoded.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::store::{Store, StoreError};
+    /// # #[derive(serde::Serialize, serde::Deserialize)]
+    /// # struct Wallet { cents: u64 }
+    /// # #[noex::server(entity, durable, protocol = "wallet")]
+    /// # impl Wallet {
+    /// #     fn init(_customer: u64) -> Self { Self { cents: 0 } }
+    /// #     #[view] fn cents(&self) -> u64 { self.cents }
+    /// # }
+    ///
+    /// async fn total(store: &Store) -> Result<u64, StoreError> {
+    ///     let (mut total, mut page) = (0, store.views::<Wallet>(None).await?);
+    ///     while let Some(&(last, _)) = page.last() {
+    ///         total += page.iter().map(|(_, cents)| cents).sum::<u64>();
+    ///         page = store.views::<Wallet>(Some(last)).await?;
+    ///     }
+    ///     Ok(total)
+    /// }
+    /// ```
+    pub async fn views<S: HasView<View: DeserializeOwned>>(
+        &self,
+        after: Option<S::Key>,
+    ) -> Result<Vec<(S::Key, S::View)>, StoreError> {
+        let after = after.map(|it| it.encoded(S::KEY_CODEC)).transpose()?;
+        let mut from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        loop {
+            let page = self.list_views::<S>(from, PAGE_ROWS).await?;
+            let Some((last, _)) = page.last() else {
+                return Ok(Vec::new());
+            };
+            from = Bound::Excluded(last.clone());
+            let views = self.decode_views::<S>(page).await?.into_iter();
+            let views = Vec::from_iter(views.filter_map(|(key, view)| {
+                let view = view.inspect_err(|error| {
+                    report!(target: LOG, warn, EventKind::ViewFailed, %error, "view left out");
+                });
+                // An entity type can also run as a named server, which has no such key.
+                key.decode().ok().zip(view.ok()?)
+            }));
+            if !views.is_empty() {
+                return Ok(views);
+            }
+        }
+    }
+
+    /// Returns the [view](HasView) of the entity with this key, or of the server with this name, or
+    /// `None` if none is stored. See [`views`](Self::views).
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`], or [`StoreError::Codec`] if this program can neither decode nor
+    /// compute the view.
+    pub async fn view<S: HasView<View: DeserializeOwned>>(
+        &self,
+        key: impl StateKey,
+    ) -> Result<Option<S::View>, StoreError> {
+        let key = key.encoded(S::KEY_CODEC)?;
+        let mut page = self
+            .list_views::<S>(Bound::Included(key.clone()), 1)
+            .await?;
+        page.retain(|it| it.0 == key);
+        let view = self.decode_views::<S>(page).await?.pop();
+        view.map_or(Ok(None), |it| it.1)
+    }
+
+    async fn list_views<S: HasView>(
+        &self,
+        from: Bound<EncodedKey>,
+        limit: usize,
+    ) -> Result<Vec<(EncodedKey, View)>, StoreError> {
+        let kind = S::protocol().into();
+        let list = ViewList { kind, from, limit };
+        Ok(self.backend().auxiliary().views(&list).await?)
+    }
+
+    async fn decode_views<S: HasView<View: DeserializeOwned>>(
+        &self,
+        page: Vec<(EncodedKey, View)>,
+    ) -> Result<Vec<(EncodedKey, Decoded<S>)>, StoreError> {
+        let (mut views, mut inexact) = (Vec::new(), Vec::new());
+        for (key, stored) in page {
+            let (view, is_exact) = parse(&stored).unzip();
+            if is_exact != Some(true) {
+                let (kind, key) = (S::protocol().into(), key.clone());
+                inexact.push(Key { kind, key });
+            }
+            views.push((key, Ok(view)));
+        }
+        for keys in inexact.chunks(STATES_MAX) {
+            for row in self.rows().read_existing(keys).await? {
+                let view = contained(|| {
+                    let state = decode_known::<S>(row.format, &row.data.unwrap_or_default());
+                    Ok(Some(state.map_err(|error| cause_of(&error))?.view()))
+                });
+                let Key { kind, key } = row.key;
+                let at = views.partition_point(|it| it.0 < key);
+                // The state may have a newer format. Then the JSON is the best that there is.
+                if view.is_ok() || matches!(views[at].1, Ok(None)) {
+                    let error = |cause| format!("the state of {kind} {key:?} has no view: {cause}");
+                    views[at].1 = view.map_err(error).map_err(StoreError::Codec);
+                }
+            }
+        }
+        Ok(views)
+    }
+}
+
+/// A view, or `None` if its state is gone.
+type Decoded<S> = Result<Option<<S as HasView>::View>, StoreError>;
+
+/// Decodes a view, and returns whether it is the one that was stored. JSON loses a NUL and a NaN,
+/// the parser may change the last digit of a float, and another program may have other fields.
+fn parse<V: Serialize + DeserializeOwned>(stored: &View) -> Option<(V, bool)> {
+    let decoded = contained(|| {
+        let view: V = serde_json::from_str(&stored.json).map_err(|it| it.to_string())?;
+        let is_exact = View::of(&view)?.digest == stored.digest;
+        Ok((view, is_exact))
+    });
+    decoded.ok()
+}

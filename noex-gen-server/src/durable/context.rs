@@ -1,0 +1,154 @@
+//! The methods with which a durable server commits, sets its alarm and deletes its state.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use noex_core::ExitReason;
+
+use super::{Change, Keeper, has_casts, is_durable};
+use crate::{Context, Flow, GenServer};
+
+/// The message that a durable server receives when its [alarm](Context::alarm_at) is due. Handle it
+/// with `#[info] fn ring(&mut self, _alarm: Alarm)`.
+///
+/// # Examples
+/// A trial that ends after two weeks, even if all nodes restart in between:
+/// ```
+/// use std::time::Duration;
+///
+/// use noex::prelude::*;
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Trial {
+///     is_active: bool,
+/// }
+///
+/// #[noex::server(entity, durable, protocol = "trial")]
+/// impl Trial {
+///     fn init(_customer: u64) -> Self {
+///         Self { is_active: false }
+///     }
+///
+///     #[call]
+///     fn begin(&mut self, cx: &mut Context<Self>) {
+///         self.is_active = true;
+///         cx.alarm_after(Duration::from_hours(14 * 24));
+///     }
+///
+///     #[info]
+///     fn expire(&mut self, _alarm: Alarm) {
+///         self.is_active = false;
+///     }
+/// }
+/// ```
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Alarm;
+
+/// Methods of durable servers. Calling them in a server that is not durable is a compile error.
+impl<S: GenServer> Context<S> {
+    /// Stores the state in the middle of a handler, and sends the replies and casts that were held
+    /// until now. Use it before something that can't be taken back, such as a call:
+    /// `cx.commit(self).await`.
+    ///
+    /// This waits for as long as the store is unavailable. If the store refuses the state, the
+    /// server ends, and the rest of the handler does not run.
+    ///
+    /// # Panics
+    /// Panics if the state can't be encoded, could not be loaded again, or is larger than 1 MiB.
+    #[expect(clippy::panic, reason = "the handler must not continue")]
+    pub fn commit(&self, state: &S) -> impl Future<Output = ()> + Send + use<'_, S> {
+        let keeper = self.checked_keeper();
+        if let Err(reason) = keeper.commit(state) {
+            panic!("{reason}");
+        }
+        poll_fn(|cx| keeper.poll_committed(cx))
+    }
+
+    /// Delivers an [`Alarm`] at `time`, or as soon after it as possible. A server has one alarm, so
+    /// this replaces an earlier one.
+    ///
+    /// The alarm is stored with the state, and starts the entity if it is not running. The alarm is
+    /// cleared in the same write that stores the changes of its handler, so these changes happen
+    /// exactly once. If the handler fails, or its node crashes before that write, the handler runs
+    /// again from the start, including any part before a [`commit`](Self::commit).
+    pub fn alarm_at(&self, time: SystemTime) {
+        let time = time
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
+        self.checked_keeper().change(Change::Alarm(Some(time)));
+    }
+
+    /// Like [`alarm_at`](Self::alarm_at), for the time that is `delay` from now. In the clusters of
+    /// `noex::testing`, this follows the paused clock.
+    pub fn alarm_after(&self, delay: Duration) {
+        let time = self.node().wall_clock().saturating_add(delay);
+        self.checked_keeper().change(Change::Alarm(Some(time)));
+    }
+
+    /// Removes the alarm.
+    pub fn cancel_alarm(&self) {
+        self.checked_keeper().change(Change::Alarm(None));
+    }
+
+    /// Returns the time of the alarm, if one is set.
+    #[must_use]
+    pub fn alarm(&self) -> Option<SystemTime> {
+        self.checked_keeper().alarm()
+    }
+
+    /// Removes the state, the alarm and the timers from the store with the next commit, and stops
+    /// the server after the handler. Its next start runs `init`.
+    ///
+    /// The durable messages that it has sent still arrive, and those that wait for it start an
+    /// entity again.
+    pub fn delete_state(&self) {
+        let has_casts = has_casts::<S>();
+        self.checked_keeper().change(Change::Delete { has_casts });
+    }
+
+    /// Returns the epoch: a number that is higher than the epoch of any earlier instance of this
+    /// server on another node.
+    ///
+    /// Pass it to other systems as a fencing token. If they refuse numbers below the highest one that
+    /// they have seen, a handler that continues after its node was paused can do no harm there.
+    #[must_use]
+    pub fn epoch(&self) -> u64 {
+        self.checked_keeper().epoch()
+    }
+
+    /// Marks the current handler as read-only, so that the state is not encoded after it. Used for
+    /// handlers that take `&self`.
+    #[doc(hidden)]
+    pub fn set_read_only(&self) {
+        self.checked_keeper().change(Change::ReadOnly);
+    }
+
+    /// Queues the state for writing after a callback. Returns what the server does next.
+    pub(crate) fn save(&self, state: &S, flow: Flow) -> Result<Flow, ExitReason> {
+        let continues = || self.pending_work().has_continuation();
+        let flow_of_keeper = self.keeper().end_handler(state, &continues)?;
+        Ok(match flow {
+            Flow::Continue => flow_of_keeper,
+            Flow::Stop(reason) => Flow::Stop(reason),
+        })
+    }
+
+    pub(crate) fn keeper(&self) -> &Arc<dyn Keeper> {
+        self.pending_work()
+            .keeper
+            .get()
+            .expect("a durable server has a keeper")
+    }
+
+    pub(super) fn checked_keeper(&self) -> &Arc<dyn Keeper> {
+        const {
+            assert!(
+                is_durable::<S>(),
+                "this method needs #[noex::server(durable)]"
+            );
+        }
+        self.keeper()
+    }
+}

@@ -1,0 +1,362 @@
+//! `Delivery`: how a handler adds a message or a timer to its commit.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::{Duration, SystemTime};
+
+use noex_core::{CallError, TraceContext};
+
+use super::location::key_of_name;
+use super::stored_cast::encode_cast;
+use super::{Change, Destination, Keeper, WakeUp, is_durable, wake_up};
+use crate::moving::cause_of;
+use crate::{Address, At, Context, Dest, GenServer, Name};
+
+/// Durable messages and timers. Calling these methods in a server that is not durable is a compile
+/// error.
+impl<S: GenServer> Context<S> {
+    /// Sends a cast to a durable server as a part of this handler's commit. The result has a method
+    /// for each `#[cast]` of the receiver.
+    ///
+    /// `to` is an entity such as `Account::of(7)`, or a named server such as
+    /// `Ledger::at(Global("ledger"))`. An entity is started by the message. A named server gets it
+    /// when it runs.
+    ///
+    /// # Delivery
+    /// The message is stored if and only if the sender's state is, and it changes the receiver's
+    /// state exactly once. Messages from one server to another keep their order. They have no order
+    /// with calls and plain casts. See "Delivery guarantees" in `noex::guide`.
+    ///
+    /// The receiver's handler runs again if its node crashes before its first commit. If it panics,
+    /// or the message can't be decoded, the message is retried after a delay that doubles from 1 s
+    /// to 5 minutes, and later messages of the same sender wait. After 20 failures it is parked until
+    /// an operator retries or discards it.
+    ///
+    /// While more than 1,024 of its messages wait for one receiver, the sender pauses after its
+    /// handlers and in [`commit`](Self::commit), for at most 1 s at a time.
+    ///
+    /// # Errors
+    /// If the cast can't be stored, the server ends instead of committing. That happens if the cast
+    /// contains a reply handle or a node-local value, if it is larger than 256 KiB, or if its own
+    /// type can't decode it.
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::prelude::*;
+    ///
+    /// #[derive(Serialize, Deserialize)]
+    /// struct Account {
+    ///     cents: u64,
+    /// }
+    ///
+    /// #[noex::server(entity, durable, protocol = "account")]
+    /// impl Account {
+    ///     fn init(_number: u64) -> Self {
+    ///         Self { cents: 0 }
+    ///     }
+    ///
+    ///     #[call]
+    ///     fn transfer(&mut self, to: u64, cents: u64, cx: &mut Context<Self>) -> Option<u64> {
+    ///         self.cents = self.cents.checked_sub(cents)?;
+    ///         cx.deliver(Account::of(to)).deposit(cents);
+    ///         Some(self.cents)
+    ///     }
+    ///
+    ///     #[cast]
+    ///     fn deposit(&mut self, cents: u64) {
+    ///         self.cents += cents;
+    ///     }
+    /// }
+    /// ```
+    pub fn deliver<R: Recipient>(&self, to: R) -> <R::Server as Durable>::Casts<'_> {
+        const {
+            assert!(
+                is_durable::<R::Server>(),
+                "the receiver of `deliver` needs #[noex::server(durable)]"
+            );
+        }
+        let target = Target::Server(to.destination());
+        R::Server::casts(Delivery::new(&**self.checked_keeper(), target))
+    }
+
+    /// Sets the timer `name` as a part of this handler's commit. The result has a method for each
+    /// `#[cast]` of this server, which is handled at `due`, or as soon after it as possible.
+    ///
+    /// `due` is a [`Duration`] from now, or a [`SystemTime`]. A server can have any number of timers.
+    /// This replaces the one with the same name, even if that is due already.
+    /// [`delete_state`](Self::delete_state) removes all of them.
+    ///
+    /// # Delivery
+    /// A timer starts its entity, and takes no memory until then. It changes the state exactly once.
+    /// If its handler fails, it is retried like a [message](Self::deliver), and delays nothing else.
+    ///
+    /// # Errors
+    /// As with [`deliver`](Self::deliver), and if `name` is longer than 256 bytes.
+    ///
+    /// # Examples
+    /// ```
+    /// use std::collections::BTreeSet;
+    /// use std::time::Duration;
+    ///
+    /// use noex::prelude::*;
+    ///
+    /// #[derive(Serialize, Deserialize)]
+    /// struct Show {
+    ///     held: BTreeSet<u32>,
+    /// }
+    ///
+    /// #[noex::server(entity, durable, protocol = "show")]
+    /// impl Show {
+    ///     fn init(_name: String) -> Self {
+    ///         Self { held: BTreeSet::new() }
+    ///     }
+    ///
+    ///     #[call]
+    ///     fn hold(&mut self, seat: u32, cx: &mut Context<Self>) {
+    ///         self.held.insert(seat);
+    ///         cx.schedule(format!("hold/{seat}"), Duration::from_mins(10)).expire(seat);
+    ///     }
+    ///
+    ///     #[cast]
+    ///     fn expire(&mut self, seat: u32) {
+    ///         self.held.remove(&seat);
+    ///     }
+    /// }
+    /// ```
+    pub fn schedule(&self, name: impl AsRef<str>, due: impl Into<Due>) -> S::Casts<'_>
+    where
+        S: Durable,
+    {
+        let due = match due.into() {
+            Due::After(delay) => self.node().wall_clock().saturating_add(delay),
+            Due::At(time) => time
+                .duration_since(SystemTime::UNIX_EPOCH)
+                .unwrap_or_default(),
+        };
+        let name = name.as_ref().into();
+        let target = Target::Timer { name, due };
+        S::casts(Delivery::new(&**self.checked_keeper(), target))
+    }
+
+    /// Removes the [timer](Self::schedule) `name` as a part of this handler's commit. The timer is
+    /// not handled after that, even if it is due already. There need not be such a timer.
+    ///
+    /// # Errors
+    /// If `name` is longer than 256 bytes, the server ends instead of committing.
+    ///
+    /// # Examples
+    /// ```
+    /// # use noex::prelude::*;
+    /// # #[derive(Serialize, Deserialize)]
+    /// # struct Show { sold: Vec<u32> }
+    /// #[noex::server(entity, durable, protocol = "show")]
+    /// impl Show {
+    /// #   fn init(_name: String) -> Self { Self { sold: Vec::new() } }
+    ///     #[call]
+    ///     fn pay(&mut self, seat: u32, cx: &mut Context<Self>) {
+    ///         self.sold.push(seat);
+    ///         cx.unschedule(format!("hold/{seat}"));
+    ///     }
+    /// }
+    /// ```
+    pub fn unschedule(&self, name: impl AsRef<str>) {
+        self.checked_keeper()
+            .change(Change::CancelTimer(name.as_ref()));
+    }
+}
+
+/// When a [timer](Context::schedule) is due.
+///
+/// # Examples
+/// ```
+/// use std::time::Duration;
+///
+/// use noex::store::Due;
+///
+/// let hour = Duration::from_hours(1);
+/// assert_eq!(Due::from(hour), Due::After(hour));
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Due {
+    /// This long after [`Context::now`].
+    After(Duration),
+    /// At this time, by the wall clock of the node that then runs the server.
+    At(SystemTime),
+}
+
+impl From<Duration> for Due {
+    fn from(delay: Duration) -> Self {
+        Self::After(delay)
+    }
+}
+
+impl From<SystemTime> for Due {
+    fn from(time: SystemTime) -> Self {
+        Self::At(time)
+    }
+}
+
+/// A durable server that takes [messages](Context::deliver) and [timers](Context::schedule).
+/// `#[noex::server(durable)]` implements it.
+///
+/// # Examples
+/// A server that is written without the macro uses [`Delivery`] itself:
+/// ```
+/// use std::time::Duration;
+///
+/// use noex::gen_server::StateCodec;
+/// use noex::prelude::*;
+/// use noex::store::{Delivery, Durable};
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Clock(u64);
+///
+/// impl Durable for Clock {
+///     type Casts<'a> = Delivery<'a, Self>;
+///
+///     fn casts(delivery: Delivery<'_, Self>) -> Self::Casts<'_> {
+///         delivery
+///     }
+/// }
+///
+/// impl GenServer for Clock {
+///     type Args = ();
+///     type Call = ();
+///     type Cast = u64;
+///     const STATE_CODEC: Option<StateCodec<Self>> = Some(StateCodec::durable(0));
+///
+///     async fn handle_cast(&mut self, ticks: u64, cx: &mut Context<Self>) -> Flow {
+///         self.0 += ticks;
+///         cx.schedule("tick", Duration::from_secs(1)).cast(1);
+///         Flow::Continue
+///     }
+/// #   async fn init((): (), _: &mut Context<Self>) -> Result<Self, ExitReason> { Ok(Self(0)) }
+/// #   async fn handle_call(&mut self, (): (), _: &mut Context<Self>) -> Flow { Flow::Continue }
+/// }
+/// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` does not take durable messages or timers",
+    note = "add `durable` to its #[noex::server(…)]"
+)]
+pub trait Durable: GenServer {
+    /// The result of [`Context::deliver`] and [`Context::schedule`].
+    type Casts<'a>;
+
+    /// Gives `delivery` the methods of this server's casts.
+    fn casts(delivery: Delivery<'_, Self>) -> Self::Casts<'_>;
+}
+
+/// A durable message or a timer for an `S` that still lacks its cast. [`Durable`] has an example.
+#[must_use = "nothing is stored until a cast is chosen"]
+pub struct Delivery<'a, S> {
+    keeper: &'a dyn Keeper,
+    target: Target,
+    server: PhantomData<fn(S)>,
+}
+
+enum Target {
+    Server(Result<Destination, CallError>),
+    Timer { name: Box<str>, due: Duration },
+}
+
+impl<'a, S: GenServer> Delivery<'a, S> {
+    const fn new(keeper: &'a dyn Keeper, target: Target) -> Self {
+        Self {
+            keeper,
+            target,
+            server: PhantomData,
+        }
+    }
+
+    /// Adds the message or the timer to the commit of the running handler.
+    pub fn cast(self, cast: S::Cast) {
+        let encoded = encode_cast::<S>(cast, TraceContext::current().as_ref());
+        let invalid_message = |cause: String| {
+            let kind = S::protocol();
+            Change::Invalid(format!("a message for {kind} can't be stored: {cause}"))
+        };
+        match self.target {
+            Target::Server(destination) => self.keeper.change(match (destination, encoded) {
+                (Ok(destination), Ok(cast)) => Change::Message(destination, cast),
+                (Ok(_), Err(cause)) => invalid_message(cause),
+                (Err(error), _) => invalid_message(cause_of(&error)),
+            }),
+            Target::Timer { name, due } => self.keeper.change(match encoded {
+                Ok(cast) => Change::Timer {
+                    name: &name,
+                    due,
+                    cast,
+                },
+                Err(cause) => Change::Invalid(format!("a timer can't be stored: {cause}")),
+            }),
+        }
+    }
+}
+
+impl<S> fmt::Debug for Delivery<'_, S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Delivery")
+    }
+}
+
+/// An address for [`Context::deliver`], which stays valid when its server restarts.
+///
+/// # Examples
+/// ```
+/// # use noex::prelude::*;
+/// # #[derive(Serialize, Deserialize)]
+/// # struct Ledger(u64);
+/// # #[noex::server(durable, protocol = "ledger")]
+/// # impl Ledger {
+/// #     fn init() -> Self { Self(0) }
+/// #     #[cast] fn book(&mut self, cents: u64) { self.0 += cents; }
+/// # }
+/// fn ledger() -> impl noex::store::Recipient<Server = Ledger> {
+///     Ledger::at(Global("ledger"))
+/// }
+/// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not the address of a durable server",
+    note = "use an entity such as `Account::of(7)`, or a name such as `Ledger::at(Global(\"ledger\"))`"
+)]
+pub trait Recipient {
+    /// The type of the receiver.
+    type Server: Durable;
+
+    #[doc(hidden)]
+    fn destination(&self) -> Result<Destination, CallError>;
+}
+
+impl<R: Recipient> Recipient for &R {
+    type Server = R::Server;
+
+    fn destination(&self) -> Result<Destination, CallError> {
+        (**self).destination()
+    }
+}
+
+impl<S: Durable, D: Dest<S> + Name> Recipient for At<S, D> {
+    type Server = S;
+
+    fn destination(&self) -> Result<Destination, CallError> {
+        let Some(name) = self.address().as_key() else {
+            return Err(CallError::Codec(
+                "its name is not the key of a state".into(),
+            ));
+        };
+        let address = self.to_boxed();
+        let send_wake_up = move || {
+            if let Some(address) = address
+                && let Ok(Address::Remote { node, target }) = address.resolve()
+            {
+                let _found_by_the_scan = node.send_message(&target, wake_up());
+            }
+        };
+        Ok(Destination {
+            protocol: S::protocol(),
+            key: key_of_name(name),
+            wake_up: WakeUp::Named(Box::new(send_wake_up)),
+        })
+    }
+}

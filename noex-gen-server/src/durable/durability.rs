@@ -1,0 +1,131 @@
+//! `Durability`: what a node needs to start durable servers.
+#![expect(
+    clippy::exhaustive_enums,
+    reason = "noex-durable and this crate handle each variant"
+)]
+
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use noex_core::effects::Effects;
+use noex_core::{CallError, ExitReason, LocalNode, NameError, Pid};
+use tokio::sync::watch;
+
+use super::{Keeper, ServerType, StateLocation};
+use crate::Name;
+use crate::versions::{EncodedState, Loaded, Storable};
+use crate::wrapped::{Absent, Answer};
+
+/// The future that a method of a trait object returns.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// Gives the durable servers of a node their states.
+pub trait Durability: Send + Sync + 'static {
+    /// Registers the names of a server at once. The future only reports the outcome.
+    fn register(
+        &self,
+        server: &dyn StartingServer,
+        location: &StateLocation,
+        names: Vec<Box<dyn Name>>,
+    ) -> BoxFuture<'static, Registration>;
+
+    /// Waits until `server` is the only one for its state, [attaches](StartingServer::attach) its
+    /// keeper, and loads the state. The keeper sends `effects` when their commits are stored.
+    ///
+    /// Fails with [`ExitReason::Moved`] if the state is left to another node.
+    fn open<'a>(
+        &'a self,
+        server: &'a dyn StartingServer,
+        location: StateLocation,
+        effects: &'a Arc<Effects>,
+    ) -> BoxFuture<'a, Result<Opened, ExitReason>>;
+}
+
+/// The outcome of [`Durability::register`].
+#[derive(Debug)]
+pub enum Registration {
+    /// The server has its names.
+    Done,
+    /// This name was refused.
+    Refused(NameError, Box<dyn Name>),
+    /// This node must not run the server, for this reason.
+    Barred(ExitReason),
+}
+
+/// The outcome of [`Durability::open`].
+pub enum Opened {
+    /// The state that [`StartingServer::load`] has decoded.
+    State(Box<dyn Storable>),
+    /// There is no state, so `init` must run.
+    NoState,
+    /// The entity has no state, and none of its messages has needed one.
+    NotNeeded,
+}
+
+/// A durable server that does not have its state yet, independent of its type.
+pub trait StartingServer: Sync {
+    /// Returns what the server declares.
+    fn server_type(&self) -> ServerType;
+
+    /// Returns its node.
+    fn node(&self) -> &LocalNode;
+
+    /// Returns its pid.
+    fn pid(&self) -> Pid;
+
+    /// Returns `true` if it was linked to a process when it started.
+    fn has_parent(&self) -> bool;
+
+    /// Gives the server its keeper, which it drops after it has ended.
+    fn attach(&self, keeper: Arc<dyn Keeper>);
+
+    /// Decodes its stored state.
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] if the state has a newer format, or can't be decoded.
+    fn load(&self, stored: &EncodedState) -> Result<Loaded<dyn Storable>, CallError>;
+
+    /// Looks at the first message in its mailbox.
+    fn first_message(&self, may_have_receipts: bool) -> Absent;
+
+    /// Answers the first message, which is a call.
+    fn answer_first(&self, answer: Answer);
+
+    /// Takes the first wake-up out of its mailbox. Returns `false` if there is none.
+    fn take_wake_up(&self) -> bool;
+}
+
+/// The extension of a node that can run durable servers.
+pub(super) struct Installed {
+    pub(super) durability: Box<dyn Durability>,
+    /// Counts the held casts that have not been sent yet: each has a receiver of this channel.
+    pub(super) held_casts: watch::Sender<()>,
+}
+
+/// Lets `node` run durable servers.
+pub fn install(node: &LocalNode, durability: impl Durability) {
+    node.extend(Arc::new(Installed {
+        durability: Box::new(durability),
+        held_casts: watch::Sender::new(()),
+    }));
+}
+
+/// Returns `true` if a cast of a durable server of `node` is not sent yet.
+#[must_use]
+pub fn has_held_casts(node: &LocalNode) -> bool {
+    match node.extension::<Installed>() {
+        Some(installed) => !installed.held_casts.is_closed(),
+        None => false,
+    }
+}
+
+impl fmt::Debug for Opened {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::State(_) => "State",
+            Self::NoState => "NoState",
+            Self::NotNeeded => "NotNeeded",
+        })
+    }
+}

@@ -1,0 +1,87 @@
+//! The methods with which a handler writes and reads its log.
+
+use noex_core::codec::{check_state, encode_state};
+
+use super::{HasLog, Log};
+use crate::Context;
+use crate::durable::server_type::has_log;
+use crate::durable::{Change, Keeper};
+use crate::moving::cause_of;
+
+/// Methods of durable servers with a [log](HasLog).
+impl<S: HasLog> Context<S> {
+    /// Adds an entry to the log, and returns its number. It is stored in the same commit as the
+    /// state, so not at all if the handler panics. This also works in a handler that takes `&self`.
+    ///
+    /// The commit fails, and the server ends, if the entry has more than 256 KiB, or can't be decoded
+    /// again, or if one commit has more than 8,192 entries and messages, or 4 MiB of them.
+    ///
+    /// # Examples
+    /// ```
+    /// # use noex::prelude::*;
+    /// # #[derive(Serialize, Deserialize)]
+    /// # struct Chat;
+    /// #[noex::server(entity, durable, protocol = "chat", log = String)]
+    /// impl Chat {
+    /// #   fn init(_room: u64) -> Self { Self }
+    ///     /// Keeps the last 1,000 lines.
+    ///     #[call]
+    ///     fn say(&self, text: String, cx: &mut Context<Self>) {
+    ///         let number = cx.append(text);
+    ///         cx.trim_log(number.saturating_sub(999));
+    ///     }
+    /// }
+    /// ```
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "handlers build an entry for this call"
+    )]
+    pub fn append(&self, entry: S::Entry) -> u64 {
+        let encode = || {
+            let data = encode_state(&entry)?;
+            check_state::<S::Entry>(&data)?;
+            Ok(data)
+        };
+        let encoded =
+            encode().map_err(|error| format!("an entry can't be stored: {}", cause_of(&error)));
+        self.keeper_of_log().append(encoded)
+    }
+
+    /// Removes the entries with a number below `first`, with the next commit. The numbers go on,
+    /// also if no entry is left. See [`append`](Self::append) for an example.
+    pub fn trim_log(&self, first: u64) {
+        self.keeper_of_log().change(Change::TrimLog(first));
+    }
+
+    /// Returns the log of this server. A page has the entries of all earlier handlers. It has those
+    /// of the running handler only after a [`commit`](Self::commit).
+    ///
+    /// # Examples
+    /// ```
+    /// # use noex::prelude::*;
+    /// # #[derive(Serialize, Deserialize)]
+    /// # struct Chat;
+    /// #[noex::server(entity, durable, protocol = "chat", log = String)]
+    /// impl Chat {
+    /// #   fn init(_room: u64) -> Self { Self }
+    ///     #[call]
+    ///     async fn last_line(&self, cx: &mut Context<Self>) -> Option<(u64, String)> {
+    ///         cx.log().before(u64::MAX, 1).await.ok()?.pop()
+    ///     }
+    /// }
+    /// ```
+    #[must_use]
+    pub fn log(&self) -> Log<S> {
+        Log::new(self.keeper_of_log().log())
+    }
+
+    fn keeper_of_log(&self) -> &dyn Keeper {
+        const {
+            assert!(
+                has_log::<S>(),
+                "the STATE_CODEC of this server needs `.with_log()`"
+            );
+        }
+        &**self.keeper()
+    }
+}

@@ -1,0 +1,152 @@
+//! `Follow`: the entries of a log as a stream.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use futures_core::Stream;
+use noex_core::effects;
+
+use super::reader::decode;
+use super::{HasLog, LogError, LogSource};
+use crate::durable::StoreError;
+
+/// A [`Stream`] of the entries of a log, with their numbers. Created by
+/// [`Log::follow`](super::Log::follow).
+///
+/// It waits while the store is unavailable, and for a server that does not exist yet. It ends when
+/// its node stops. A follower that is not polled holds about one page of 256 entries or 1 MiB, and
+/// slows neither the server nor other followers.
+///
+/// # Delivery
+/// Each entry once and in order, and only after it is stored, also if the server moves or crashes.
+/// A new entry arrives right after its commit, or within about a second if that message is lost.
+///
+/// # Errors
+/// The stream goes on after [`LogError::Trimmed`] and [`LogError::Undecodable`]. If the key can't be
+/// encoded, [`LogError::Store`] is its only item.
+///
+/// # Examples
+/// ```
+/// use noex::store::{Store, StoreError};
+/// # use noex::prelude::*;
+/// # #[derive(Serialize, Deserialize)]
+/// # struct Chat;
+/// # #[noex::server(entity, durable, protocol = "chat", log = String)]
+/// # impl Chat {
+/// #     fn init(_room: u64) -> Self { Self }
+/// # }
+///
+/// async fn print_forever(room: u64) -> Result<(), StoreError> {
+///     let mut lines = Store::current()?.log::<Chat>(room).follow(0);
+///     while let Some(line) = lines.recv().await {
+///         match line {
+///             Ok((number, text)) => println!("{number}: {text}"),
+///             Err(error) => println!("({error})"),
+///         }
+///     }
+///     Ok(())
+/// }
+/// ```
+#[must_use = "a stream does nothing unless it is polled"]
+pub struct Follow<S> {
+    phase: Phase,
+    server: PhantomData<fn() -> S>,
+}
+
+/// ```text
+///   Unregistered ── first poll ──► Following        Invalid ── first poll ──► Ended
+/// ```
+enum Phase {
+    /// A follower that is made in a handler. Until the handler's commit is stored, its number could
+    /// look like one beyond the end of the log.
+    Unregistered {
+        source: Arc<dyn LogSource>,
+        after: u64,
+    },
+    Following {
+        source: Arc<dyn LogSource>,
+        id: u64,
+    },
+    Invalid(StoreError),
+    Ended,
+}
+
+impl Phase {
+    fn following(source: Arc<dyn LogSource>, after: u64) -> Self {
+        let id = source.add_follower(after);
+        Self::Following { source, id }
+    }
+}
+
+impl<S: HasLog> Follow<S> {
+    pub(super) fn new(source: Result<Arc<dyn LogSource>, StoreError>, after: u64) -> Self {
+        let phase = match source {
+            Ok(source) if effects::are_held() => Phase::Unregistered { source, after },
+            Ok(source) => Phase::following(source, after),
+            Err(error) => Phase::Invalid(error),
+        };
+        Self {
+            phase,
+            server: PhantomData,
+        }
+    }
+
+    /// Waits for the next entry. Returns `None` at the end of the stream.
+    ///
+    /// # Cancel safety
+    /// No entry is lost if the future is dropped.
+    pub async fn recv(&mut self) -> Option<Result<(u64, S::Entry), LogError>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+}
+
+impl<S: HasLog> Stream for Follow<S> {
+    type Item = Result<(u64, S::Entry), LogError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        loop {
+            match &self.phase {
+                Phase::Unregistered { source, after } => {
+                    ready!(effects::poll_earlier(cx));
+                    self.phase = Phase::following(Arc::clone(source), *after);
+                }
+                Phase::Following { source, id } => {
+                    return Poll::Ready(match ready!(source.poll_follower(*id, cx.waker())) {
+                        Some(Ok((number, data))) => Some(decode::<S>(&**source, number, &data)),
+                        Some(Err(error)) => Some(Err(error)),
+                        None => None,
+                    });
+                }
+                Phase::Invalid(error) => {
+                    let error = LogError::Store(error.clone());
+                    self.phase = Phase::Ended;
+                    return Poll::Ready(Some(Err(error)));
+                }
+                Phase::Ended => return Poll::Ready(None),
+            }
+        }
+    }
+}
+
+impl<S> Drop for Follow<S> {
+    fn drop(&mut self) {
+        if let Phase::Following { source, id } = &self.phase {
+            source.remove_follower(*id);
+        }
+    }
+}
+
+impl<S> fmt::Debug for Follow<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.phase {
+            Phase::Unregistered { source, .. } | Phase::Following { source, .. } => {
+                write!(f, "Follow({source})")
+            }
+            Phase::Invalid(_) | Phase::Ended => f.write_str("Follow(invalid key)"),
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! `Log`: reads the log of one server.
+
+use std::any::type_name;
+use std::fmt;
+use std::marker::PhantomData;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use noex_core::codec::decode_state;
+use thiserror::Error;
+
+use super::{Follow, HasLog, LogSource};
+use crate::durable::StoreError;
+use crate::moving::cause_of;
+
+/// The log of one durable server. Created by `Store::log` and
+/// [`Context::log`](crate::Context::log).
+///
+/// It reads the store, so it works on any node, and starts no server. The first entry has the
+/// number 1, and each later one the next number. A key without a state has an empty log.
+///
+/// # Examples
+/// ```
+/// use noex::store::{LogError, Store};
+/// # use noex::prelude::*;
+/// # #[derive(Serialize, Deserialize)]
+/// # struct Chat;
+/// # #[noex::server(entity, durable, protocol = "chat", log = String)]
+/// # impl Chat {
+/// #     fn init(_room: u64) -> Self { Self }
+/// # }
+///
+/// /// Returns the last 20 lines, the newest one first.
+/// async fn latest(room: u64) -> Result<Vec<(u64, String)>, LogError> {
+///     Store::current()?.log::<Chat>(room).before(u64::MAX, 20).await
+/// }
+/// ```
+pub struct Log<S> {
+    source: Result<Arc<dyn LogSource>, StoreError>,
+    server: PhantomData<fn() -> S>,
+}
+
+/// Why a [`Log`] or a [`Follow`] did not return an entry.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum LogError {
+    /// The log does not go on where the follower is: the next entries were trimmed or deleted, or
+    /// the follower has asked for those after a number that does not exist yet.
+    #[error("the log goes on at entry {first}")]
+    Trimmed {
+        /// The number of the entry that the follower gets next.
+        first: u64,
+    },
+    /// This program can't decode an entry. Those before and after it can still be read.
+    #[error("{message}")]
+    Undecodable {
+        /// The number of the entry.
+        number: u64,
+        /// Names the server, the key, the number and the cause.
+        message: String,
+    },
+    /// The store does not answer, or the key can't be encoded.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+impl<S: HasLog> Log<S> {
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn new(source: Result<Arc<dyn LogSource>, StoreError>) -> Self {
+        let server = PhantomData;
+        Self { source, server }
+    }
+
+    /// Returns the `count` entries before `number` with their numbers, the newest one first. There
+    /// are fewer only at the beginning of the log. Pass `u64::MAX` for the last page, and the number
+    /// of the last entry in the result for the page before it.
+    ///
+    /// # Errors
+    /// [`LogError::Store`], or [`LogError::Undecodable`] for the first such entry.
+    pub async fn before(
+        &self,
+        number: u64,
+        count: usize,
+    ) -> Result<Vec<(u64, S::Entry)>, LogError> {
+        let source = self.source()?;
+        decode_all::<S>(source, source.before(number, count).await?)
+    }
+
+    /// Returns the `count` entries after `number` with their numbers, the oldest one first. There
+    /// are fewer only at the end of the log. Pass 0 for the first page. Trimmed entries are left out.
+    ///
+    /// # Errors
+    /// The same as [`before`](Self::before).
+    ///
+    /// # Examples
+    /// ```
+    /// use noex::store::{Log, LogError};
+    /// # use noex::prelude::*;
+    /// # #[derive(Serialize, Deserialize)]
+    /// # struct Chat;
+    /// # #[noex::server(entity, durable, protocol = "chat", log = String)]
+    /// # impl Chat {
+    /// #     fn init(_room: u64) -> Self { Self }
+    /// # }
+    ///
+    /// async fn print_all(log: Log<Chat>) -> Result<(), LogError> {
+    ///     let mut page = log.after(0, 100).await?;
+    ///     while let Some(&(last, _)) = page.last() {
+    ///         println!("{page:?}");
+    ///         page = log.after(last, 100).await?;
+    ///     }
+    ///     Ok(())
+    /// }
+    /// ```
+    pub async fn after(&self, number: u64, count: usize) -> Result<Vec<(u64, S::Entry)>, LogError> {
+        let source = self.source()?;
+        decode_all::<S>(source, source.after(number, count).await?)
+    }
+
+    /// Returns the numbers of the stored entries. The end of the range is the number of the next
+    /// entry, so `log.follow(numbers.end - 1)` yields only new ones.
+    ///
+    /// # Errors
+    /// [`LogError::Store`].
+    pub async fn numbers(&self) -> Result<Range<u64>, LogError> {
+        Ok(self.source()?.numbers().await?)
+    }
+
+    /// Returns a stream of the entries after `number`: the stored ones, and then each new one. Pass
+    /// 0 for all entries. See [`Follow`].
+    pub fn follow(&self, number: u64) -> Follow<S> {
+        Follow::new(self.source.clone(), number)
+    }
+
+    fn source(&self) -> Result<&dyn LogSource, StoreError> {
+        self.source.as_deref().map_err(StoreError::clone)
+    }
+}
+
+impl<S> Clone for Log<S> {
+    fn clone(&self) -> Self {
+        Self {
+            source: self.source.clone(),
+            server: PhantomData,
+        }
+    }
+}
+
+impl<S> fmt::Debug for Log<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.source {
+            Ok(source) => write!(f, "Log({source})"),
+            Err(error) => write!(f, "Log({error})"),
+        }
+    }
+}
+
+fn decode_all<S: HasLog>(
+    source: &dyn LogSource,
+    entries: Vec<(u64, Bytes)>,
+) -> Result<Vec<(u64, S::Entry)>, LogError> {
+    entries
+        .into_iter()
+        .map(|(number, data)| decode::<S>(source, number, &data))
+        .collect()
+}
+
+pub(super) fn decode<S: HasLog>(
+    source: &dyn LogSource,
+    number: u64,
+    data: &[u8],
+) -> Result<(u64, S::Entry), LogError> {
+    match decode_state(data) {
+        Ok(entry) => Ok((number, entry)),
+        Err(error) => {
+            let name = type_name::<S::Entry>();
+            let cause = cause_of(&error);
+            let message = format!("entry {number} of {source} is not a `{name}`: {cause}");
+            Err(LogError::Undecodable { number, message })
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! `StoreError`, which [`LogError`](super::LogError) contains.
+
+use thiserror::Error;
+
+/// Why a store could not be opened or read.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum StoreError {
+    /// The node has no store.
+    #[error(
+        "this node has no store: set NOEX_STORE=file:data.redb, or call Node::open_store; both \
+         need the feature `store` or `postgres` of noex"
+    )]
+    NoStore,
+    /// The address of the store is not valid, the store has the schema of a newer release of noex,
+    /// another cluster runs the same servers with it, it lacks tables that this node may not create,
+    /// or the node already has a store.
+    #[error("invalid store: {0}")]
+    Invalid(String),
+    /// The store can't be used at the moment.
+    #[error("store unavailable: {0}")]
+    Unavailable(String),
+    /// The file is damaged, or is not a store. It was not changed.
+    #[error("store damaged: {0}")]
+    Damaged(String),
+    /// A key can't be encoded, or a state can't be decoded.
+    #[error("{0}")]
+    Codec(String),
+}

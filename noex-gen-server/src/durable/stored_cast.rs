@@ -1,0 +1,94 @@
+//! Pure: how a cast is stored in a row.
+
+use bytes::Bytes;
+use noex_core::TraceContext;
+use noex_core::codec::{check_state, decode_state, encode_state};
+use noex_core::effects::discarding;
+use noex_core::process::catch;
+use serde::{Deserialize, Serialize};
+
+use super::has_casts;
+use crate::GenServer;
+use crate::moving::cause_of;
+
+#[derive(Serialize, Deserialize)]
+struct StoredCast<C> {
+    cast: C,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    trace: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    trace_rest: Option<String>,
+}
+
+/// A [`StoredCast`] without its cast, which may be what can't be decoded.
+#[derive(Serialize, Deserialize)]
+struct StoredTrace {
+    trace: Option<String>,
+    trace_rest: Option<String>,
+}
+
+/// Checks that an `S` could handle the row with this `data`.
+///
+/// # Errors
+/// The cause, if the cast can't be decoded.
+pub fn check_cast<S: GenServer>(data: &[u8]) -> Result<(), String> {
+    let checked = discarding(|| catch(|| decode_cast::<S>(data).map(drop)));
+    checked.map_err(|panic| format!("its destructor {panic}"))?
+}
+
+pub(super) fn encode_cast<S: GenServer>(
+    cast: S::Cast,
+    trace: Option<&TraceContext>,
+) -> Result<Bytes, String> {
+    if !has_casts::<S>() {
+        return Err("its receiver has no casts".into());
+    }
+    let stored = StoredCast {
+        cast,
+        trace: trace.and_then(|it| Some(it.parent()?.to_string())),
+        trace_rest: trace.and_then(TraceContext::rest),
+    };
+    let data = encode_state(&stored).map_err(|it| cause_of(&it))?;
+    check_state::<StoredCast<S::Cast>>(&data)
+        .map_err(|error| format!("it could not be decoded again: {}", cause_of(&error)))?;
+    Ok(data)
+}
+
+pub(super) fn decode_cast<S: GenServer>(
+    data: &[u8],
+) -> Result<(S::Cast, Option<TraceContext>), String> {
+    let decoded = catch(|| decode_state::<StoredCast<S::Cast>>(data));
+    let decoded = decoded.map_err(|panic| format!("its decoder {panic}"))?;
+    let StoredCast {
+        cast,
+        trace,
+        trace_rest,
+    } = decoded.map_err(|error| format!("it can't be decoded: {}", cause_of(&error)))?;
+    let trace = trace.and_then(|it| TraceContext::from_parts(&it, trace_rest.as_deref()));
+    Ok((cast, trace))
+}
+
+/// Returns the trace of the row with this `data`.
+#[must_use]
+pub fn trace_of(data: &[u8]) -> Option<TraceContext> {
+    let StoredTrace { trace, trace_rest } = decode_state(data).ok()?;
+    TraceContext::from_parts(&trace?, trace_rest.as_deref())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_trace_of_a_row_is_read_with_or_without_its_rest() {
+        let parent = format!("00-{:032}-{:016}-01", 1, 2);
+        let read = |row| trace_of(&encode_state(&row).unwrap());
+        let plain = read(json!({ "cast": { "Add": [1] }, "trace": parent }));
+        assert_eq!(plain.unwrap().parent(), parent.parse().ok());
+        let whole = read(json!({ "cast": 1, "trace": parent, "trace_rest": "0\n\na=1" }));
+        assert_eq!(whole.unwrap().baggage("a").as_deref(), Some("1"));
+        assert_eq!(read(json!({ "cast": 1 })), None);
+    }
+}

@@ -1,0 +1,38 @@
+//! The wake-up: an empty cast that tells a server to read its messages.
+//!
+//! It has a protocol of its own, which a node of an older release drops.
+
+use noex_core::Encoded;
+use noex_core::codec::Payload;
+use noex_core::flow::Order;
+use noex_core::mailbox::Incoming;
+use noex_core::process::Process;
+
+use crate::request::protocol_id;
+
+const PROTOCOL: u64 = protocol_id("noex.wake");
+
+/// MessagePack's nil.
+const PAYLOAD: &[u8] = &[0xc0];
+
+/// Returns a wake-up.
+#[must_use]
+pub fn wake_up() -> Encoded {
+    let payload = Payload::copy_from_slice(PAYLOAD);
+    let mut message = Encoded::new(None, PROTOCOL, None, Vec::new(), payload);
+    message.flow.order = Order::ToMovable;
+    message
+}
+
+/// Returns `true` if a message of this protocol is a wake-up.
+#[must_use]
+pub const fn is_wake_up(protocol: u64) -> bool {
+    protocol == PROTOCOL
+}
+
+/// Takes the first wake-up out of a mailbox. Returns `false` if there is none.
+pub(super) fn take_wake_up<M: Send + 'static>(process: &Process<M>) -> bool {
+    let is_wanted =
+        |item: &_| matches!(item, Incoming::Encoded(inbound) if is_wake_up(inbound.protocol()));
+    process.mailbox().take_first(is_wanted).is_some()
+}
