@@ -266,8 +266,9 @@ build() (
         printf '%s\n' "$@" | cut -f3 | sort -u | sed 's/^/--test=/; s/^--test=lib$/--lib/'
     )
     cargo test "${cargo[@]}" --no-run "${selected[@]}" >"$log/artifacts" || exit 1
-    if grep -Eqx 'noex|noex-store' < <(printf '%s\n' "$@" | cut -f2); then
-        cargo build "${cargo[@]}" --examples >/dev/null || exit 1
+    mapfile -t selected < <(examples_of "$@" | sort -u | sed 's/^/--example=/')
+    if [[ ${#selected[@]} -gt 0 ]]; then
+        cargo build "${cargo[@]}" "${selected[@]}" >/dev/null || exit 1
     fi
     local artifact='.*"manifest_path":"([^"]*)/Cargo.toml","target":\{"kind":\["(lib|test)"\]'
     artifact+='[^}]*"name":"([^"]*)".*"executable":"([^"]*)".*'
@@ -277,6 +278,20 @@ build() (
         ln -sf "$program" "$programs/${folder##*/}.$name"
     done < <(sed -En "s#$artifact#\1\t\2\t\3\t\4#p" "$log/artifacts")
 )
+
+# Prints the examples that the first tests of these rows start. If one is missing here, its test
+# fails without a change.
+examples_of() {
+    local row package target
+    for row in "$@"; do
+        IFS=$'\t' read -r _ package target _ <<<"$row"
+        case $package/$target in
+            noex/processes) printf '%s\n' test_node service ;;
+            noex/hosts) echo test_node ;;
+            noex-store/it) echo test_store_node ;;
+        esac
+    done
+}
 
 # Runs the row's test as cargo does, but from links in a folder with the given name. The test finds
 # the examples next to itself.
