@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::NodeId;
-use noex_core::{EventKind, report};
+use noex_core::{EventKind, NodeId, Peer, report};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -17,6 +16,7 @@ use super::happy_eyeballs::first_success;
 use super::identity::Identity;
 use super::key_memory::KeyMemory;
 use super::rate_limiter::RateLimiter;
+use super::release_check::{Finding, ReleaseCheck};
 use super::stream::{Origin, PlainStream, SecureStream, StreamError};
 use crate::proto::handshake::{
     Dialled, Dialling, HandshakeError, InvalidSecondMessage, Purpose, SupportedVersions,
@@ -39,6 +39,7 @@ pub(super) struct Dialer {
     /// Rate-limits warnings about sessions that broke. Shared with the acceptor.
     pub(super) broken: Arc<RateLimiter<NodeId>>,
     pub(super) key_memory: KeyMemory,
+    pub(super) release_check: Arc<ReleaseCheck>,
     /// The time-out for the answer to the first handshake message.
     pub(super) answer_timeout: Duration,
     /// The time-out for the rest of a handshake.
@@ -129,6 +130,14 @@ impl Dialer {
         };
         let answered = self.first_answer(&addresses).await?;
         let greeting = greeting_of(&answered.dialled);
+        let address = answered.address;
+        if self
+            .release_check
+            .refusal(&greeting.peer, address)
+            .is_some()
+        {
+            return Err(DialFailure::Reset);
+        }
         let (proceed, may_proceed) = oneshot::channel();
         self.report(DriverEvent::Identified {
             dial,
@@ -139,10 +148,14 @@ impl Dialer {
         if may_proceed.await.is_err() {
             return Ok(None);
         }
-        let address = answered.address;
+        let needs_release_check = answered.dialled.peer.needs_release_check();
         let rest = async {
-            let (control, session) = self.ask(answered, CONTROL_FRAME_SIZE_MAX).await?;
+            let (mut control, session) = self.ask(answered, CONTROL_FRAME_SIZE_MAX).await?;
             let lane = self.open_lane(address, session, &greeting).await?;
+            if needs_release_check {
+                self.check_release(&mut control, &greeting.peer, address)
+                    .await?;
+            }
             Ok::<_, DialFailure>((control, lane))
         };
         let (control, lane) = match timeout(self.handshake_timeout, Box::pin(rest)).await {
@@ -352,6 +365,23 @@ impl Dialer {
         Ok(lane)
     }
 
+    async fn check_release(
+        &self,
+        control: &mut SecureStream,
+        peer: &Peer,
+        address: SocketAddr,
+    ) -> Result<(), DialFailure> {
+        let ends = self.identity.ends(peer.creation);
+        match self.release_check.ask(control, ends, peer, address).await {
+            Ok(Finding::Supported) => Ok(()),
+            Ok(Finding::TooOld) => Err(DialFailure::Reset),
+            Err(error) => {
+                tracing::debug!(%address, %error, "handshake failed");
+                Err(DialFailure::Lost)
+            }
+        }
+    }
+
     fn failure_of(&self, address: SocketAddr, error: &StreamError) -> DialFailure {
         match error {
             StreamError::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -418,7 +448,7 @@ fn is_reset(error: &io::Error) -> bool {
 }
 
 fn greeting_of(dialled: &Dialled) -> Greeting {
-    let peer = noex_core::Peer::new(dialled.peer.node.clone(), dialled.peer.creation);
+    let peer = Peer::new(dialled.peer.node.clone(), dialled.peer.creation);
     Greeting {
         peer,
         key: dialled.peer_key,

@@ -7,7 +7,7 @@ use rmp_serde::Deserializer;
 use serde::{Deserialize, Serialize};
 
 use super::error::HandshakeError;
-use super::supported_versions::{FLOW_CONTROL, SupportedVersions};
+use super::supported_versions::{FLOW_CONTROL, SINCE_0_1_2, SupportedVersions};
 
 /// The maximum nesting depth of a hello. This version needs less, but later ones may add fields
 /// that are nested more deeply.
@@ -76,6 +76,11 @@ impl Hello {
         let mut decoder = Deserializer::from_read_ref(bytes);
         decoder.set_max_depth(DEPTH_MAX);
         Self::deserialize(&mut decoder).map_err(|_details_are_noise| HandshakeError::BadMessage)
+    }
+
+    /// Returns `true` if the node may run release 0.1.0, whose hello is the same as that of 0.1.1.
+    pub(crate) const fn needs_release_check(&self) -> bool {
+        self.capabilities & SINCE_0_1_2 == 0
     }
 
     /// The version of the wire format to use with `peer`, after a handshake of version `handshake`.

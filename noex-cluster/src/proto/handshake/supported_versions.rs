@@ -14,6 +14,9 @@ const WIRES: (u16, u16) = (1, 1);
 /// A peer without it is refused.
 pub(super) const FLOW_CONTROL: u64 = 1;
 
+/// The capability bit of release 0.1.2 and later ones. A peer without it runs 0.1.1 or 0.1.0.
+pub(super) const SINCE_0_1_2: u64 = 2;
+
 /// The protocol versions and features that a node supports. A range consists of its lowest and its
 /// highest version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,30 +55,42 @@ impl SupportedVersions {
     pub(crate) const CURRENT: Self = Self {
         handshakes: HANDSHAKES,
         wires: WIRES,
-        capabilities: FLOW_CONTROL,
+        capabilities: FLOW_CONTROL | SINCE_0_1_2,
         unknown_frame_kind: None,
     };
 
     /// Returns the versions and features of a simulated next version, for upgrade tests.
     pub(crate) const fn next(next: NextVersion) -> Self {
-        let (handshake, wire) = (HANDSHAKES.1 + 1, WIRES.1 + 1);
-        let (handshakes, wires, unknown_frame_kind) = match next {
-            NextVersion::Compatible => ((HANDSHAKES.0, handshake), (WIRES.0, wire), u8::MAX),
-            NextVersion::Demanding => ((HANDSHAKES.0, handshake), (WIRES.0, wire), 0x7f),
-            NextVersion::Alone => ((handshake, handshake), (wire, wire), u8::MAX),
-            NextVersion::AloneByWire => (HANDSHAKES, (wire, wire), u8::MAX),
-            NextVersion::WithoutCapabilities => {
-                return Self {
-                    capabilities: 0,
-                    ..Self::CURRENT
-                };
-            }
-        };
-        Self {
-            handshakes,
-            wires,
+        let (lowest_handshake, highest_handshake) = HANDSHAKES;
+        let (lowest_wire, highest_wire) = WIRES;
+        let next_handshake = highest_handshake + 1;
+        let next_wire = highest_wire + 1;
+        let compatible = Self {
+            handshakes: (lowest_handshake, next_handshake),
+            wires: (lowest_wire, next_wire),
             capabilities: u64::MAX,
-            unknown_frame_kind: Some(unknown_frame_kind),
+            unknown_frame_kind: Some(u8::MAX),
+        };
+        match next {
+            NextVersion::Compatible => compatible,
+            NextVersion::Demanding => Self {
+                unknown_frame_kind: Some(0x7f),
+                ..compatible
+            },
+            NextVersion::Alone => Self {
+                handshakes: (next_handshake, next_handshake),
+                wires: (next_wire, next_wire),
+                ..compatible
+            },
+            NextVersion::AloneByWire => Self {
+                handshakes: HANDSHAKES,
+                wires: (next_wire, next_wire),
+                ..compatible
+            },
+            NextVersion::WithoutCapabilities => Self {
+                capabilities: 0,
+                ..Self::CURRENT
+            },
         }
     }
 
@@ -97,8 +112,15 @@ impl SupportedVersions {
 }
 
 fn highest_common<V: Ord + Copy>(ours: (V, V), theirs: (V, V)) -> Option<V> {
-    let (lowest, highest) = (max(ours.0, theirs.0), min(ours.1, theirs.1));
-    (lowest <= highest).then_some(highest)
+    let (our_lowest, our_highest) = ours;
+    let (their_lowest, their_highest) = theirs;
+    let lowest = max(our_lowest, their_lowest);
+    let highest = min(our_highest, their_highest);
+    if lowest <= highest {
+        Some(highest)
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
