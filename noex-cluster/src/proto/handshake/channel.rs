@@ -99,7 +99,8 @@ impl Channel {
     /// Creates the channel from this side's state of a finished handshake.
     pub(super) fn new(mut state: HandshakeState, side: Side) -> Self {
         let (dialler, acceptor) = state.dangerously_get_raw_split();
-        let (dialler, acceptor) = (Zeroizing::new(dialler), Zeroizing::new(acceptor));
+        let dialler = Zeroizing::new(dialler);
+        let acceptor = Zeroizing::new(acceptor);
         let (own, peer) = match side {
             Side::Dialler => (dialler, acceptor),
             Side::Acceptor => (acceptor, dialler),
@@ -260,7 +261,8 @@ mod tests {
         let mut snow = RingResolver.resolve_cipher(&CipherChoice::AESGCM).unwrap();
         snow.set(&[7; 32]);
         for number in [0, 1, 300] {
-            let (mut ours, mut theirs) = (*b"text", [0; 4 + TAG_SIZE]);
+            let mut ours = *b"text";
+            let mut theirs = [0; 4 + TAG_SIZE];
             snow.encrypt(number, &[], &ours, &mut theirs);
             let tag = key.encrypt(number, &mut ours);
             assert_eq!([&ours, tag.as_ref()].concat(), theirs);

@@ -22,7 +22,11 @@ impl CryptoResolver for Crypto {
     }
 
     fn resolve_dh(&self, choice: &DHChoice) -> Option<Box<dyn Dh>> {
-        (*choice == DHChoice::Curve25519).then(|| Box::new(X25519::default()) as Box<dyn Dh>)
+        if *choice == DHChoice::Curve25519 {
+            Some(Box::new(X25519::default()))
+        } else {
+            None
+        }
     }
 
     fn resolve_hash(&self, choice: &HashChoice) -> Option<Box<dyn Hash>> {

@@ -139,7 +139,8 @@ mod tests {
             creation: Creation,
             versions: (u16, u16),
         }
-        let (node, creation) = ("a@h:1".parse().unwrap(), Creation::from_bits(7));
+        let node = "a@h:1".parse().unwrap();
+        let creation = Creation::from_bits(7);
         let later = Later {
             added: vec![1, 2],
             node,
@@ -171,7 +172,8 @@ mod tests {
             handshakes,
             ..hello((1, 1))
         };
-        let (one, two) = (speaking((1, 1)), speaking((1, 2)));
+        let one = speaking((1, 1));
+        let two = speaking((1, 2));
         assert_eq!(one.agree(&two, 1), Ok(1));
         assert_eq!(two.agree(&one, 1), Ok(1));
         assert_eq!(two.agree(&two, 2), Ok(1));

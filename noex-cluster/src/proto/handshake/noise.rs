@@ -76,7 +76,8 @@ pub(super) fn forget_key(state: &mut HandshakeState) {
 
 /// Creates the next message, with this payload.
 pub(super) fn write(state: &mut HandshakeState, payload: &[u8]) -> Result<Vec<u8>, HandshakeError> {
-    let (size, limit) = (payload.len(), HANDSHAKE_MESSAGE_SIZE_MAX);
+    let size = payload.len();
+    let limit = HANDSHAKE_MESSAGE_SIZE_MAX;
     let mut message = vec![0; limit];
     let size = state
         .write_message(payload, &mut message)
@@ -97,7 +98,8 @@ pub(super) fn read(state: &mut HandshakeState, message: &[u8]) -> Result<Vec<u8>
 
 /// Checks the size limit of handshake messages.
 pub(super) fn check_size(message: &[u8]) -> Result<(), HandshakeError> {
-    let (size, limit) = (message.len(), HANDSHAKE_MESSAGE_SIZE_MAX);
+    let size = message.len();
+    let limit = HANDSHAKE_MESSAGE_SIZE_MAX;
     if size > limit {
         Err(HandshakeError::TooLarge { size, limit })
     } else {

@@ -148,10 +148,8 @@ fn message_size(wire: &[u8]) -> Result<Option<usize>, HandshakeError> {
     let Some(length) = wire.first_chunk() else {
         return Ok(None);
     };
-    let (size, limit) = (
-        usize::from(u16::from_be_bytes(*length)),
-        HANDSHAKE_MESSAGE_SIZE_MAX,
-    );
+    let size = usize::from(u16::from_be_bytes(*length));
+    let limit = HANDSHAKE_MESSAGE_SIZE_MAX;
     if size > limit {
         Err(HandshakeError::TooLarge { size, limit })
     } else {

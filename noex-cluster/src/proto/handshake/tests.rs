@@ -54,7 +54,8 @@ fn now() -> Instant {
 
 /// Completes a handshake between two compatible nodes.
 fn connect() -> (Dialled, Accepted, [[u8; 32]; 2]) {
-    let (ours, theirs) = (StaticKey::generate(), StaticKey::generate());
+    let ours = StaticKey::generate();
+    let theirs = StaticKey::generate();
     let (dialling, one) = Dialling::start(1, &key("s"), &ours, CLUSTER, &hello(1)).unwrap();
     let (accepting, two) =
         Accepting::read_first(&keyring(&["s"]), &theirs, CLUSTER, &hello(2), &first(&one)).unwrap();
@@ -170,7 +171,8 @@ fn the_longest_names_fit_a_handshake_message() {
         uptime: Duration::MAX,
         process_count: u64::MAX,
     };
-    let (own, keys) = (StaticKey::generate(), keyring(&["s"]));
+    let own = StaticKey::generate();
+    let keys = keyring(&["s"]);
     let (dialling, one) = Dialling::start(1, &key("s"), &own, CLUSTER, &long).unwrap();
     let (accepting, two) =
         Accepting::read_first(&keys, &own, CLUSTER, &long, &first(&one)).unwrap();
@@ -183,7 +185,8 @@ fn the_longest_names_fit_a_handshake_message() {
 
 #[test]
 fn nodes_without_a_common_version_report_it() {
-    let (own, keys) = (StaticKey::generate(), keyring(&["s"]));
+    let own = StaticKey::generate();
+    let keys = keyring(&["s"]);
     let later = Hello {
         versions: (2, 3),
         ..hello(2)
@@ -192,7 +195,8 @@ fn nodes_without_a_common_version_report_it() {
     let (accepting, two) =
         Accepting::read_first(&keys, &own, CLUSTER, &later, &first(&one)).unwrap();
     let unfit = dialling.read_second(&message(&two)).unwrap_err();
-    let (old, new) = ((1, 1), (2, 3));
+    let old = (1, 1);
+    let new = (2, 3);
     let incompatible = |ours, theirs| HandshakeError::Incompatible { ours, theirs };
     assert_eq!(unfit.error, incompatible(old, new));
     // The acceptor reports the incompatibility too, once it has read the third message.
@@ -222,7 +226,8 @@ fn what_is_sealed_at_one_end_opens_at_the_other() {
 fn a_record_opens_only_when_it_is_whole() {
     let (mut dialled, mut accepted, _keys) = connect();
     let whole = seal(&mut dialled.channel.sealer, b"abc");
-    let (mut wire, mut plain) = (BytesMut::new(), BytesMut::new());
+    let mut wire = BytesMut::new();
+    let mut plain = BytesMut::new();
     for byte in &whole[..whole.len() - 1] {
         wire.extend_from_slice(&[*byte]);
         assert_eq!(
@@ -325,7 +330,8 @@ fn contract_c11_what_was_sealed_with_a_former_key_does_not_open() {
     let mut changed = seal(&mut one.sealer, b"two");
     assert_eq!(open(opener, &mut changed).unwrap(), b"two");
     let mut announced = seal(&mut one.sealer, b"three");
-    let (mut announcement, mut rest) = (announced.split_to(18), announced);
+    let mut announcement = announced.split_to(18);
+    let mut rest = announced;
     assert_eq!(open(opener, &mut rest.clone()), Err(RecordError::Forged));
     assert_eq!(open(opener, &mut announcement).unwrap(), b"");
     assert_eq!(open(opener, &mut former), Err(RecordError::Forged));
@@ -352,7 +358,8 @@ fn a_peer_that_never_changes_its_key_is_cut_off() {
 
 #[test]
 fn nodes_that_both_support_a_later_handshake_detect_a_downgrade() {
-    let (own, keys) = (StaticKey::generate(), keyring(&["s"]));
+    let own = StaticKey::generate();
+    let keys = keyring(&["s"]);
     let later = |bits| Hello {
         handshakes: (1, 2),
         ..hello(bits)
@@ -369,7 +376,8 @@ fn nodes_that_both_support_a_later_handshake_detect_a_downgrade() {
 
 #[test]
 fn contract_c11_the_version_of_the_handshake_is_bound_to_it() {
-    let (own, keys) = (StaticKey::generate(), keyring(&["s"]));
+    let own = StaticKey::generate();
+    let keys = keyring(&["s"]);
     let (_dialling, one) = Dialling::start(2, &key("s"), &own, CLUSTER, &hello(1)).unwrap();
     let mut changed = first(&one);
     changed.handshake = 1;
@@ -379,7 +387,9 @@ fn contract_c11_the_version_of_the_handshake_is_bound_to_it() {
 
 /// Reads frames as a connection does, from a stream that was split at arbitrary positions.
 fn receive(opener: &mut Opener, reader: &mut FrameReader, pieces: &[&[u8]]) -> Vec<Frame> {
-    let (mut wire, mut plain, mut frames) = (BytesMut::new(), BytesMut::new(), Vec::new());
+    let mut wire = BytesMut::new();
+    let mut plain = BytesMut::new();
+    let mut frames = Vec::new();
     for piece in pieces {
         wire.extend_from_slice(piece);
         while opener.open(&mut wire, &mut plain).unwrap() {}
@@ -398,7 +408,8 @@ fn frames_arrive_whole_and_in_order_however_the_stream_is_cut() {
     let sent: Vec<_> = sizes
         .map(|size| Frame::Control(Bytes::from(vec![1; size])))
         .into();
-    let (one, two) = (Creation::from_bits(1), Creation::from_bits(2));
+    let one = Creation::from_bits(1);
+    let two = Creation::from_bits(2);
     let mut plain = BytesMut::new();
     for frame in &sent {
         encode_frame(
@@ -433,7 +444,8 @@ proptest! {
 
     #[test]
     fn no_bytes_make_a_handshake_panic(bytes in prop::collection::vec(any::<u8>(), 0..1100)) {
-        let (own, keys) = (StaticKey::generate(), keyring(&["s"]));
+        let own = StaticKey::generate();
+        let keys = keyring(&["s"]);
         let start = || Dialling::start(1, &key("s"), &own, CLUSTER, &hello(1)).unwrap();
         prop_assert!(start().0.read_second(&bytes).is_err());
         let message = Bytes::copy_from_slice(&bytes);

@@ -116,8 +116,10 @@ fn from_acceptor() -> Vec<(&'static str, Frame)> {
 
 /// One of each kind of signal to a process.
 fn signals() -> Vec<(&'static str, Signal)> {
-    let (from, watched) = (Pid::new(DIALLER, 300), Pid::new(DIALLER, 301));
-    let (call, monitor) = (CallRef::from_bits(1 << 33), MonitorRef::from_bits(5));
+    let from = Pid::new(DIALLER, 300);
+    let watched = Pid::new(DIALLER, 301);
+    let call = CallRef::from_bits(1 << 33);
+    let monitor = MonitorRef::from_bits(5);
     let reason = ExitReason::Error(Arc::from("why"));
     let message = Encoded::new(
         Some(from),
@@ -189,7 +191,8 @@ fn from_dialler() -> Vec<(&'static str, Frame)> {
         (name, Frame::Signal { to, signal })
     };
     let mut frames: Vec<_> = signals().into_iter().map(to_process).collect();
-    let (node, name) = (ACCEPTOR, Arc::from("noex.registry"));
+    let node = ACCEPTOR;
+    let name = Arc::from("noex.registry");
     let flood = Signal::Flood {
         from: DIALLER,
         payload: Bytes::from_static(b"news"),
@@ -230,7 +233,8 @@ fn write_frames(
 ) {
     let now = tokio::time::Instant::now().into_std();
     for (name, frame) in frames {
-        let (mut plain, mut sealed) = (BytesMut::new(), BytesMut::new());
+        let mut plain = BytesMut::new();
+        let mut sealed = BytesMut::new();
         encode_frame(frame, ends, &mut plain).unwrap();
         sealer.seal(&*plain, now, &mut sealed);
         writeln!(transcript, "{side}.{name}.frame {}", hex(&plain)).unwrap();
