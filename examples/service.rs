@@ -59,7 +59,7 @@ async fn add(Path(number): Path<u32>) -> (StatusCode, String) {
     }
 }
 
-/// Status 503 means that the call has not run. After any other status, a retry may count twice.
+/// Status 503 means that the call has not run. After other errors, a retry may count twice.
 fn status(error: &CallError) -> StatusCode {
     match error.retry() {
         Retry::Safe => StatusCode::SERVICE_UNAVAILABLE,

@@ -95,11 +95,8 @@ async fn open_store(node: &Node) -> Result<Store, StoreError> {
 
 /// With `once`, a crash of the session's node neither loses the prompt nor doubles it.
 async fn ask(Path(id): Path<u64>, Json(prompt): Json<String>) -> Result<(), Failure> {
-    Session::of(id)
-        .ask(prompt)
-        .once()
-        .await
-        .map_err(|error| failure(&error))
+    let asked = Session::of(id).ask(prompt).once().await;
+    asked.map_err(|error| failure(&error))
 }
 
 async fn cancel(Path(id): Path<u64>) -> Result<(), Failure> {
@@ -139,7 +136,7 @@ fn last_event_id(headers: &HeaderMap) -> Option<u64> {
     header.to_str().ok()?.parse().ok()
 }
 
-/// Status 503 means that the call has not run. After any other status, it may have run.
+/// Status 503 means that the call has not run. After other errors, it may have run.
 fn failure(error: &CallError) -> Failure {
     let status = match error.retry() {
         Retry::Safe => StatusCode::SERVICE_UNAVAILABLE,

@@ -124,7 +124,7 @@ async fn ready() -> StatusCode {
     }
 }
 
-/// Status 503 means that the call has not run. After any other status, it may have run.
+/// Status 503 means that the call has not run. After other errors, it may have run.
 fn failure(error: &CallError) -> Failure {
     let status = match error.retry() {
         Retry::Safe => StatusCode::SERVICE_UNAVAILABLE,

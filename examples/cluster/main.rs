@@ -67,14 +67,20 @@ fn main() -> ExitCode {
 
 fn run(stays: bool) -> Result<()> {
     let folder = Folder::create()?;
-    let result = deploy_and_crash(&folder.path).and_then(|(bidders, mut nodes)| {
-        if stays {
-            return stay(&mut nodes, &bidders);
-        }
-        println!("\nDone. To look at the pages, run this again with `-- --stay`.");
-        Ok(())
-    });
-    result.inspect_err(|_| node::print_logs(&folder.path))
+    let result = run_in(&folder.path, stays);
+    if result.is_err() {
+        node::print_logs(&folder.path);
+    }
+    result
+}
+
+fn run_in(folder: &Path, stays: bool) -> Result<()> {
+    let (bidders, mut nodes) = deploy_and_crash(folder)?;
+    if stays {
+        return stay(&mut nodes, &bidders);
+    }
+    println!("\nDone. To look at the pages, run this again with `-- --stay`.");
+    Ok(())
 }
 
 fn deploy_and_crash(folder: &Path) -> Result<(Bidders, Vec<NodeProcess>)> {
@@ -87,11 +93,12 @@ fn deploy_and_crash(folder: &Path) -> Result<(Bidders, Vec<NodeProcess>)> {
         Ok::<_, Error>((bidders, nodes))
     };
     let has_database = matches!(store, Storage::Database(_));
-    let (mut bidders, mut nodes) = start(if has_database {
+    let first_storage = if has_database {
         &store
     } else {
         &Storage::Memory
-    })?;
+    };
+    let (mut bidders, mut nodes) = start(first_storage)?;
     let count = ROOMS.len();
     println!("Three nodes run an auction house, and clients bid in {count} rooms.");
     println!("   auction:   http://localhost:{}", ports.auction[0]);
@@ -196,7 +203,9 @@ fn report(tally: &Tally) -> Result<()> {
 /// Restarts the nodes that the user ends.
 fn stay(nodes: &mut [NodeProcess], bidders: &Bidders) -> Result<()> {
     println!("\nThe cluster runs until Ctrl+C. Place a bid, and `kill -9` a node:");
-    nodes.iter().for_each(|node| println!("   {node}"));
+    for node in &*nodes {
+        println!("   {node}");
+    }
     loop {
         thread::sleep(node::INTERVAL);
         for node in &mut *nodes {
