@@ -62,16 +62,15 @@ fn every_crate_takes_the_lints_of_the_workspace() {
 }
 
 #[test]
-fn each_log_line_of_placement_has_a_released_target() {
+fn each_log_line_of_a_crate_that_has_moved_has_a_released_target() {
     let files = Files::read();
-    let files = files
-        .rust()
-        .filter(|it| it.0.starts_with("noex-placement/"));
-    for (path, text) in files {
+    let has_moved =
+        |path: &str| path.starts_with("noex-placement/") || path.starts_with("noex-durable/");
+    for (path, text) in files.rust().filter(|(path, _)| has_moved(path)) {
         for name in ["report", "error", "warn", "info", "debug", "trace"] {
             for arguments in text.split(&format!("{name}!(")).skip(1) {
                 let has_target = arguments.trim_start().starts_with("target: ");
-                assert!(has_target, "{path}: use a target of `log_target.rs`");
+                assert!(has_target, "{path}: name the target that users filter on");
             }
         }
     }

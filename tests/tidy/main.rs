@@ -3,5 +3,6 @@
 mod files;
 
 mod code;
+mod layers;
 mod docs;
 mod events;
