@@ -13,7 +13,7 @@ use noex_core::{CallError, LocalNode, ReplyTo, Target, TraceContext, Wire, effec
 use tokio::time::Instant;
 
 use crate::detailed::{CallFailure, Detailed, Explain};
-use crate::exchange::{self, CallOptions, Exchange, Parked};
+use crate::exchange::{self, CallOptions, Exchange, Unqueued};
 use crate::handover_retry::HandoverRetry;
 use crate::request::Plain;
 use crate::unplaced::Unplaced;
@@ -38,7 +38,7 @@ pub struct Call<S: GenServer, R: Send + 'static, D, F> {
     to: D,
     /// Builds the request from the reply handle. `None` after the request was built.
     make: Option<F>,
-    exchange: Exchange<R, Parked<S>>,
+    exchange: Exchange<R, Unqueued<S>>,
     /// The state for retrying the call. Only used if the address is a name that can move to another
     /// node.
     handover: Option<Box<HandoverRetry<R>>>,
@@ -145,7 +145,7 @@ where
             if let Err(error) = self.send(cx) {
                 return Poll::Ready(Err(error));
             }
-            if self.exchange.parked.is_none() && self.handover.is_none() {
+            if self.exchange.unqueued.is_none() && self.handover.is_none() {
                 // No need to poll the reply yet: if it has already arrived, it has woken the task,
                 // which will poll again.
                 return Poll::Pending;
@@ -155,7 +155,7 @@ where
             return self.poll_handover(cx);
         }
         match self.exchange.poll(cx) {
-            Poll::Ready(Err(error)) if self.exchange.parked.is_some() => {
+            Poll::Ready(Err(error)) if self.exchange.unqueued.is_some() => {
                 self.wait(error, cx)?;
                 self.poll_handover(cx)
             }
@@ -165,7 +165,8 @@ where
 
     /// Builds the request and sends it. The reply will wake the task of `cx`.
     fn send(&mut self, cx: &Context<'_>) -> Result<(), CallError> {
-        let (exchange, caller) = (&mut self.exchange, cx.waker());
+        let exchange = &mut self.exchange;
+        let caller = cx.waker();
         exchange.options.begin()?;
         let make = self.make.take().expect("the request is not built yet");
         if let Some(process) = self.to.as_local() {
@@ -180,7 +181,8 @@ where
                 self.send_encoded(&node, &target, &call, cx)
             }
             Ok(Address::Unplaced(entity)) => {
-                let (edge, node) = (CallEdge::remote(), &entity.node);
+                let edge = CallEdge::remote();
+                let node = &entity.node;
                 let (call, guard) =
                     exchange.open::<S, _>(edge, node, make, S::call_name, caller)?;
                 self.hold(&entity, Request::call(call, guard, TraceContext::current()))
@@ -228,8 +230,11 @@ where
 
     /// Whether this call still has its request, so that it can be sent again if it was not handled.
     fn can_send_again(&self) -> bool {
-        let is_sent = self.handover.as_ref().is_some_and(|it| it.is_sent());
-        is_sent || self.exchange.parked.is_some()
+        let is_sent = self
+            .handover
+            .as_ref()
+            .is_some_and(|handover| handover.is_sent());
+        is_sent || self.exchange.unqueued.is_some()
     }
 
     /// Starts to wait for the next holder of the name, if the call was not handled because the
@@ -244,9 +249,12 @@ where
         if !is_unavailable || !self.to.can_move() {
             return Err(error);
         }
-        let refused_by = match &self.exchange.parked {
-            Some(parked) => Some(parked.process.pid()),
-            None => self.handover.as_ref().and_then(|it| it.sent_to()),
+        let refused_by = match &self.exchange.unqueued {
+            Some(unqueued) => Some(unqueued.process.pid()),
+            None => self
+                .handover
+                .as_ref()
+                .and_then(|handover| handover.sent_to()),
         };
         let Some(holder_change) = self.to.holder_change(&error, refused_by) else {
             return Err(error);
@@ -274,16 +282,17 @@ where
                 self.send(cx)?;
                 continue;
             }
-            let sent = match (self.to.route(), self.exchange.parked.take()) {
+            let sent = match (self.to.route(), self.exchange.unqueued.take()) {
                 (Ok(address), None) => {
                     let sent = handover.send_again(channel, &address, &self.exchange.options);
                     sent.map(|(reply, waiting)| {
-                        (self.exchange.reply, self.exchange.waiting) = (Some(reply), waiting);
+                        self.exchange.reply = Some(reply);
+                        self.exchange.waiting = waiting;
                     })
                 }
-                (Ok(address), Some(parked)) => self.send_parked(address, *parked, cx),
-                (Err(error), parked) => {
-                    self.exchange.parked = parked;
+                (Ok(address), Some(unqueued)) => self.send_unqueued(address, *unqueued, cx),
+                (Err(error), unqueued) => {
+                    self.exchange.unqueued = unqueued;
                     Err(error)
                 }
             };
@@ -296,15 +305,15 @@ where
 
     /// Sends a request to the next holder of the name, after the previous holder, a process of this
     /// node, did not accept it.
-    fn send_parked(
+    fn send_unqueued(
         &mut self,
         address: Address<S>,
-        parked: Parked<S>,
+        unqueued: Unqueued<S>,
         cx: &Context<'_>,
     ) -> Result<(), CallError> {
-        match (address, parked.request.expect("it is not queued")) {
+        match (address, unqueued.request.expect("it is not queued")) {
             (Address::Local(process), request) => {
-                self.exchange.parked = Some(Parked::new(process, request));
+                self.exchange.unqueued = Some(Unqueued::new(process, request));
                 Ok(())
             }
             (Address::Unplaced(entity), request) => self.hold(&entity, request),
@@ -318,15 +327,16 @@ where
 
 /// Queues a call to a process of this node, or parks it if the mailbox is full or closed.
 fn push<S: GenServer, R: Wire>(
-    exchange: &mut Exchange<R, Parked<S>>,
+    exchange: &mut Exchange<R, Unqueued<S>>,
     process: &Arc<Process<Request<S>>>,
     make: impl FnOnce(ReplyTo<R>) -> S::Call,
     caller: &Waker,
 ) -> Result<(), CallError> {
-    let (edge, node) = (CallEdge::to(&**process), process.node());
+    let edge = CallEdge::to(&**process);
+    let node = process.node();
     let (call, guard) = exchange.open::<S, _>(edge, node, make, S::call_name, caller)?;
     if let Some(request) = exchange::push(process, call, guard) {
-        exchange.parked = Some(Parked::new(Arc::clone(process), request));
+        exchange.unqueued = Some(Unqueued::new(Arc::clone(process), request));
     }
     Ok(())
 }
@@ -362,7 +372,8 @@ where
     }
 
     fn explain(&mut self, error: CallError) -> CallFailure {
-        let (to, unsent) = (self.to.addressee(), self.make.take());
+        let to = self.to.addressee();
+        let unsent = self.make.take();
         self.exchange
             .explain::<S, _>(error, to, unsent, S::call_name)
     }

@@ -73,7 +73,8 @@ pub(crate) fn send_to<S: GenServer, D: Dest<S>>(
         }
         // Encode the cast now, while its sender can still be told if that fails.
         Ok(Address::Unplaced(entity)) => {
-            let (target, node) = (entity.target(), entity.node);
+            let target = entity.target();
+            let node = entity.node;
             send_to(to, Ok(Address::Remote { node, target }), message)
         }
         Ok(Address::Remote { node, target }) => {
@@ -120,7 +121,8 @@ fn send_encoded<S: GenServer>(
     order: Order,
 ) -> Result<(), CallError> {
     let mut encoded = Encoded::empty(protocol_of::<S>(), None);
-    (encoded.flow.order, encoded.trace) = (order, TraceContext::current());
+    encoded.flow.order = order;
+    encoded.trace = TraceContext::current();
     codec::encode_into(&mut encoded, node, target.creation(), message)?;
     node.send_message(target, encoded)
 }
@@ -324,8 +326,10 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
     /// Leaves the message with the table of its entity, which has no room to start it yet.
     #[cold]
     fn send_to_table(&mut self) -> Result<Wait<S>, CallError> {
-        let (node, id) = (LocalNode::current(), self.to.as_entity());
-        let address = node.zip(id).map(|(node, id)| table_address::<S>(node, id));
+        let address = match (LocalNode::current(), self.to.as_entity()) {
+            (Some(node), Some(id)) => Some(table_address::<S>(node, id)),
+            (None, _) | (_, None) => None,
+        };
         let Some(Address::Remote { node, target }) = address else {
             return Err(CallError::TooManyEntities);
         };
@@ -357,7 +361,8 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
     fn send(&mut self, node: &LocalNode, target: &Target) -> Result<Wait<S>, CallError> {
         let message = self.message.as_ref().expect("the cast is not finished");
         let mut encoded = Encoded::empty(protocol_of::<S>(), None);
-        (encoded.flow.can_wait, encoded.flow.order) = (true, self.to.order());
+        encoded.flow.can_wait = true;
+        encoded.flow.order = self.to.order();
         encoded.trace = TraceContext::current();
         codec::encode_into(&mut encoded, node, target.creation(), message)?;
         // A message that contains reply handles can't be retried, because the handles fail when the

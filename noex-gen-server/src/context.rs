@@ -120,7 +120,7 @@ impl<S: GenServer> Context<S> {
 
     pub(crate) fn is_asked_to_stop(&self) -> bool {
         let pending_work = self.pending_work.get();
-        pending_work.is_some_and(|it| it.is_asked_to_stop())
+        pending_work.is_some_and(|work| work.is_asked_to_stop())
     }
 
     pub(crate) fn seat(&self) -> Option<Seat> {
@@ -244,7 +244,8 @@ impl<S: GenServer> Context<S> {
     /// Asks `pid` to exit with this `reason`. [`ExitReason::Killed`] can't be
     /// [trapped](Self::trap_exit). [`ExitReason::Normal`] has no effect unless it is trapped.
     pub fn exit(&self, pid: Pid, reason: ExitReason) {
-        let (node, from) = (self.node().clone(), self.pid());
+        let node = self.node().clone();
+        let from = self.pid();
         let exit = move || {
             if let Err(error) = node.exit(from, pid, reason) {
                 tracing::debug!(process = %pid, %error, "could not send an exit signal");

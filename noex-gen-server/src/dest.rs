@@ -243,7 +243,7 @@ impl<S: GenServer> Dest<S> for str {
     }
 
     fn addressee(&self) -> Addressee {
-        Addressee::new(self, LocalNode::current().map(|it| it.id().clone()))
+        Addressee::new(self, LocalNode::current().map(|node| node.id().clone()))
     }
 }
 

@@ -87,13 +87,13 @@ impl<'a, S: GenServer> Ending<'a, S> {
     /// the number of calls and casts among them.
     pub fn take(&mut self) -> usize {
         self.items = self.inbox.take_all(self.cx.process());
-        self.items.iter().filter(|it| is_message(it)).count()
+        self.items.iter().filter(|item| is_message(item)).count()
     }
 
     /// Returns `true` if a request to stop was queued after a message.
     #[must_use]
     pub fn has_work_before_stop(&self) -> bool {
-        let mut items = self.items.iter().skip_while(|it| !is_message(it));
+        let mut items = self.items.iter().skip_while(|item| !is_message(item));
         items.any(is_stop_request)
     }
 
@@ -122,8 +122,7 @@ impl<'a, S: GenServer> Ending<'a, S> {
     /// could not tell the panic of another message from their own.
     fn refuse_wrapped_calls(&mut self) {
         self.take();
-        let is_wrapped =
-            |item: &mut _| matches!(item, Incoming::Encoded(it) if Envelope::of(it).is_some());
+        let is_wrapped = |item: &mut _| matches!(item, Incoming::Encoded(inbound) if Envelope::of(inbound).is_some());
         for item in self.items.extract_if(.., is_wrapped) {
             if let Incoming::Encoded(call) = item {
                 call.fail(&CallError::NoProcess);
@@ -211,7 +210,7 @@ impl<S: GenServer> ExitHook<S> for () {
         if let Some(seat) = ending
             .cx
             .take_seat()
-            .filter(|it| Arc::strong_count(&it.0) > 1)
+            .filter(|seat| Arc::strong_count(&seat.0) > 1)
         {
             let has_progressed = ending.process().mailbox().handled() > 0;
             ending.take();

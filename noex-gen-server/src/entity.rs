@@ -57,11 +57,12 @@ pub fn start<S: GenServer, O: ExitHook<S>>(
             if O::IDLE_TIMEOUT.is_some() {
                 server.cx.set_idle_timeout(O::IDLE_TIMEOUT);
             }
-            let state = match state.and_then(|it| it.into_value(&server.cx)) {
+            let state = match state.and_then(|state| state.into_value(&server.cx)) {
                 Some(state) => Ok(server.resume(state)),
                 None if answer_absent(server.cx.process()) => Err(NotStarted::NOT_NEEDED),
                 None => {
-                    let (process, cx) = (Arc::clone(server.cx.process()), &mut server.cx);
+                    let process = Arc::clone(server.cx.process());
+                    let cx = &mut server.cx;
                     let init = async { S::init(args()?, cx).await };
                     watch(&process, &server.hook, Phase::Init, Some(limit), init).await
                 }

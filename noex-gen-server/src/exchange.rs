@@ -25,7 +25,7 @@ pub(crate) struct Exchange<R, Q: ?Sized> {
     /// Waits for the reply. `None` until the request was built.
     pub(crate) reply: Option<ReplyFuture<R>>,
     /// The request, while it waits for room in the mailbox or for the next holder of the name.
-    pub(crate) parked: Option<Box<Q>>,
+    pub(crate) unqueued: Option<Box<Q>>,
     /// Tracks a request to another node that had to wait for flow-control credit.
     pub(crate) waiting: Option<Waiting>,
     pub(crate) meter: Meter,
@@ -34,14 +34,14 @@ pub(crate) struct Exchange<R, Q: ?Sized> {
 }
 
 /// A request that the mailbox of a process has refused.
-pub(crate) struct Parked<S: GenServer> {
+pub(crate) struct Unqueued<S: GenServer> {
     pub(crate) process: Arc<Process<Request<S>>>,
     /// `None` after it was queued.
     pub(crate) request: Option<Request<S>>,
 }
 
-/// A [`Parked`] request, independent of the type of its server.
-pub(crate) trait AnyParked: Send {
+/// An [`Unqueued`] request, independent of the type of its server.
+pub(crate) trait AnyUnqueued: Send {
     /// Tries again to queue the request. Keeps the request unless that succeeds.
     fn poll_queued(&mut self, cx: &Context<'_>) -> Poll<Result<(), CallError>>;
 }
@@ -51,7 +51,7 @@ impl<R, Q: ?Sized> Exchange<R, Q> {
         Self {
             options: CallOptions::DEFAULT,
             reply: None,
-            parked: None,
+            unqueued: None,
             waiting: None,
             meter: Meter::OFF,
             notes: None,
@@ -80,7 +80,7 @@ impl<R, Q: ?Sized> Exchange<R, Q> {
     }
 }
 
-impl<R: Wire, Q: AnyParked + ?Sized> Exchange<R, Q> {
+impl<R: Wire, Q: AnyUnqueued + ?Sized> Exchange<R, Q> {
     /// Builds the request, and counts it for the server or protocol `T`. The reply wakes `caller`.
     #[inline(always)]
     pub(crate) fn open<T: ?Sized + 'static, C>(
@@ -116,30 +116,31 @@ impl<R: Wire, Q: AnyParked + ?Sized> Exchange<R, Q> {
         order: Order,
     ) -> Result<Encoded, CallError> {
         let mut message = Encoded::empty(protocol_of::<S>(), Some(self.options.timeout()));
-        (message.flow.can_wait, message.flow.order) = (true, order);
+        message.flow.can_wait = true;
+        message.flow.order = order;
         codec::encode_into(&mut message, node, target.creation(), call)?;
         Ok(message)
     }
 
-    /// Queues the request if it is parked, and waits for the reply. If the process has ended, the
-    /// request stays parked.
+    /// Queues the request if it is not queued yet, and waits for the reply. If the process has ended, the
+    /// request is kept.
     #[inline]
     pub(crate) fn poll(&mut self, cx: &Context<'_>) -> Poll<Result<R, CallError>> {
-        if self.parked.is_some() {
-            return self.poll_parked(cx);
+        if self.unqueued.is_some() {
+            return self.poll_unqueued(cx);
         }
         self.poll_reply(cx)
     }
 
     #[cold]
-    fn poll_parked(&mut self, cx: &Context<'_>) -> Poll<Result<R, CallError>> {
-        let parked = self.parked.as_mut().expect("the request is parked");
-        if parked.poll_queued(cx)?.is_ready() {
-            self.parked = None;
+    fn poll_unqueued(&mut self, cx: &Context<'_>) -> Poll<Result<R, CallError>> {
+        let unqueued = self.unqueued.as_mut().expect("the request is not queued");
+        if unqueued.poll_queued(cx)?.is_ready() {
+            self.unqueued = None;
             return self.poll_reply(cx);
         }
         self.poll_reply(cx).map(|_timed_out| {
-            self.parked = None;
+            self.unqueued = None;
             Err(CallError::Full)
         })
     }
@@ -168,7 +169,7 @@ impl<R: Wire, Q: AnyParked + ?Sized> Exchange<R, Q> {
     }
 }
 
-impl<S: GenServer> Parked<S> {
+impl<S: GenServer> Unqueued<S> {
     #[cold]
     pub(crate) fn new(process: Arc<Process<Request<S>>>, request: Request<S>) -> Box<Self> {
         let request = Some(request);
@@ -176,7 +177,7 @@ impl<S: GenServer> Parked<S> {
     }
 }
 
-impl<S: GenServer> AnyParked for Parked<S> {
+impl<S: GenServer> AnyUnqueued for Unqueued<S> {
     fn poll_queued(&mut self, cx: &Context<'_>) -> Poll<Result<(), CallError>> {
         let request = self.request.take().expect("it is not queued yet");
         let (request, outcome) = match self.process.mailbox().poll_push(request, cx) {
@@ -230,7 +231,8 @@ impl CallOptions {
     };
 
     pub(crate) const fn set_timeout(&mut self, timeout: Duration) {
-        (self.timeout, self.has_own_timeout) = (timeout, true);
+        self.timeout = timeout;
+        self.has_own_timeout = true;
     }
 
     pub(crate) const fn inherit(&mut self, deadline: Option<Instant>) {

@@ -67,7 +67,11 @@ impl<R: Wire> HandoverRetry<R> {
     /// addition to the one for their own reply are not stored: they can't be sent again, because
     /// the additional handles fail with the first attempt.
     pub(crate) fn record_sent(&mut self, node: &LocalNode, to: &Target, message: &Encoded) {
-        self.sent = (message.replies.len() == 1).then(|| Sent {
+        if message.replies.len() != 1 {
+            self.sent = None;
+            return;
+        }
+        self.sent = Some(Sent {
             node: node.clone(),
             to: to.clone(),
             message: message.clone(),
@@ -76,8 +80,11 @@ impl<R: Wire> HandoverRetry<R> {
 
     /// Like [`record_sent`](Self::record_sent), for a request that was not encoded yet.
     pub(crate) fn record_held(&mut self, to: &Unplaced, message: EncodedLater) {
-        let (node, to) = (to.node.clone(), to.target());
-        self.held = Some(Box::new(Sent { node, to, message }));
+        self.held = Some(Box::new(Sent {
+            node: to.node.clone(),
+            to: to.target(),
+            message,
+        }));
     }
 
     /// Whether a request was sent and is stored for a retry.
@@ -191,7 +198,8 @@ impl<R: Wire> HandoverRetry<R> {
         // handle.
         let (_place, replies) = codec::encode(&sent.node, target.creation(), &reply_to)?;
         let mut message = sent.message.clone();
-        (message.remaining, message.replies) = (Some(options.timeout()), replies.into());
+        message.remaining = Some(options.timeout());
+        message.replies = replies.into();
         Ok((reply, sent.node.send_or_wait(&target, message)?))
     }
 }

@@ -136,5 +136,5 @@ fn name_of<S: GenServer>(message: &dyn Any) -> Option<&'static str> {
         Plain::Call(call, _) => variant_name(call),
         Plain::Cast(cast) => variant_name(cast),
     };
-    (name != UNNAMED).then_some(name)
+    if name == UNNAMED { None } else { Some(name) }
 }

@@ -129,7 +129,8 @@ impl Mail {
                     Some(at) => at.saturating_duration_since(mail.since),
                     None => Duration::ZERO,
                 };
-                (mail.message.remaining, mail.message.from) = (mail.guard().map(remaining), None);
+                mail.message.remaining = mail.guard().map(remaining);
+                mail.message.from = None;
                 mail
             }
         };
@@ -166,10 +167,13 @@ impl Mail {
             refuse(unencoded, self.is_call(), &error);
             return Err(error);
         }
-        // A call with further reply handles can't be sent again.
-        if let (Some(later), [_]) = (&unencoded.encoded, &*self.message.replies) {
+        // A call with other reply handles can't be sent again.
+        if let Some(later) = &unencoded.encoded
+            && self.message.replies.len() == 1
+        {
             let mut copy = self.message.clone();
-            (copy.flow.can_wait, copy.flow.is_accepted) = (true, false);
+            copy.flow.can_wait = true;
+            copy.flow.is_accepted = false;
             later.get_or_init(|| copy);
         }
         Ok(self)
@@ -213,11 +217,12 @@ impl Mail {
     /// Like [`into_message`](Self::into_message). Returns `None` if the request is not encoded.
     #[must_use]
     pub fn to_message(&self) -> Option<Encoded> {
-        self.is_encoded().then(|| {
-            let mut message = self.message.clone();
-            message.remaining = self.remaining();
-            message
-        })
+        if !self.is_encoded() {
+            return None;
+        }
+        let mut message = self.message.clone();
+        message.remaining = self.remaining();
+        Some(message)
     }
 
     /// Returns `true` if the message can be sent to another node as it is.
@@ -262,8 +267,10 @@ impl Mail {
     /// Returns the number of bytes that the message counts for in a queue.
     #[must_use]
     pub fn size(&self) -> usize {
-        let unencoded = self.request.as_ref();
-        unencoded.map_or_else(|| self.message.payload.size(), |it| it.size)
+        match &self.request {
+            Some(unencoded) => unencoded.size,
+            None => self.message.payload.size(),
+        }
     }
 
     /// Returns the number of bytes that its baggage and `tracestate` count for in addition.

@@ -96,14 +96,18 @@ impl State {
                 .downcast::<Bytes>()
                 .expect("a state stays with its type"),
         };
-        let (server, pid) = (S::protocol(), cx.pid());
-        let decoded = decode_state(&bytes).map_err(|error| {
-            report!(
-                error, cx.node(), EventKind::StateLost, server, %pid, %error,
-                "state can't be decoded: the server starts again without it"
-            );
-        });
-        decoded.ok().map(|state| *state)
+        match decode_state(&bytes) {
+            Ok(state) => Some(*state),
+            Err(error) => {
+                let server = S::protocol();
+                let pid = cx.pid();
+                report!(
+                    error, cx.node(), EventKind::StateLost, server, %pid, %error,
+                    "state can't be decoded: the server starts again without it"
+                );
+                None
+            }
+        }
     }
 }
 

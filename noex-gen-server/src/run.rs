@@ -192,7 +192,8 @@ impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
     /// Does the work that is due between two messages. Returns `true` if a continuation is queued.
     #[cold]
     fn do_pending_work(&mut self) -> bool {
-        let (node, pid) = (self.cx.node(), self.cx.pid());
+        let node = self.cx.node();
+        let pid = self.cx.pid();
         if self.cx.pending_work().before_receive(node, pid) {
             self.inbox.shrink(self.cx.process());
         }
@@ -465,7 +466,8 @@ fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
     {
         return skip(inbound, why, cx);
     }
-    let (from, trace) = (inbound.from(), inbound.trace());
+    let from = inbound.from();
+    let trace = inbound.trace();
     let decoded = if inbound.is_call() {
         cx.set_deadline(Deadline::new(inbound.deadline(), cx.node()));
         decoder.call(inbound).map(|call| match trace {
@@ -491,26 +493,30 @@ fn skip<S: GenServer>(call: Inbound, why: SkipReason, cx: &Context<S>) -> Action
 
 /// Decodes a call with an id or `if_exists`, unless its receipt answers it.
 fn decode_wrapped<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
-    let is_own =
-        |it: &Envelope| it.protocol == protocol_of::<S>() && (is_durable::<S>() || it.id.is_none());
-    let Some((envelope, reply)) = Envelope::of(&inbound)
-        .filter(is_own)
-        .zip(inbound.own_call())
-    else {
-        inbound.fail(&CallError::WrongServer);
-        return Action::Nothing;
+    let is_own = |envelope: &Envelope| {
+        envelope.protocol == protocol_of::<S>() && (is_durable::<S>() || envelope.id.is_none())
     };
-    let unwrapped = |it: Inbound| it.unwrapped(envelope.protocol, envelope.size());
-    let Some(id) = envelope.id.filter(|_| is_durable::<S>()) else {
-        return decode(unwrapped(inbound), cx);
+    let (envelope, reply) = match (Envelope::of(&inbound), inbound.own_call()) {
+        (Some(envelope), Some(reply)) if is_own(&envelope) => (envelope, reply),
+        _ => {
+            inbound.fail(&CallError::WrongServer);
+            return Action::Nothing;
+        }
+    };
+    let unwrap = |call: Inbound| call.unwrapped(envelope.protocol, envelope.size());
+    let id = match envelope.id {
+        Some(id) if is_durable::<S>() => id,
+        Some(_) | None => return decode(unwrap(inbound), cx),
     };
     // A server that has fallen behind could not catch up if each skipped call needed a lookup.
     if let Some(why) = inbound.skip_reason(Instant::now()) {
         cx.keeper().change(Change::ReadOnly);
         return skip(inbound, why, cx);
     }
-    let admitted = cx.keeper().admit(inbound, &id);
-    let action = admitted.map_or(Action::Nothing, |it| decode(unwrapped(it), cx));
+    let action = match cx.keeper().admit(inbound, &id) {
+        Some(call) => decode(unwrap(call), cx),
+        None => Action::Nothing,
+    };
     match action {
         Action::Nothing => cx.keeper().change(Change::ReadOnly),
         _ => cx.keeper().begin_call(id, reply),

@@ -127,7 +127,7 @@ impl<S: GenServer> ServerRef<S> {
     /// Returns the process, if the running code may send to it directly.
     pub(crate) fn process(&self) -> Option<&Arc<Process<Request<S>>>> {
         self.known_process()
-            .filter(|it| S::IS_LOCAL || !is_across_test_network(|| it.node()))
+            .filter(|process| S::IS_LOCAL || !is_across_test_network(|| process.node()))
     }
 
     pub(crate) const fn known_process(&self) -> Option<&Arc<Process<Request<S>>>> {

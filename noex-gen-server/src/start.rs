@@ -243,7 +243,8 @@ impl<S: GenServer> StartOptions<S> {
 impl<S: GenServer> Starting<S> {
     /// Kills the process. Removes the link first, so that the starter does not end too.
     fn kill(&self) {
-        let (node, pid) = (self.process.node(), self.process.pid());
+        let node = self.process.node();
+        let pid = self.process.pid();
         if let Some(parent) = self.parent {
             node.unlink(pid, parent);
         }

@@ -2,13 +2,13 @@
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
-use std::task::Poll;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use noex_core::call::Inbound;
 use noex_core::mailbox::Incoming;
 use noex_core::process::{Process, catch_future};
-use noex_core::{ExitReason, codec, effects};
+use noex_core::{ExitReason, LocalNode, codec, effects};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tokio::time::{Instant, Sleep, sleep};
@@ -52,32 +52,62 @@ pub(crate) async fn watch<S: GenServer, T>(
     work: impl Future<Output = Result<T, ExitReason>>,
 ) -> Result<T, NotStarted> {
     let mut work = pin!(catch_future(work));
-    let mut timer: Option<(Instant, Pin<Box<Sleep>>)> = None;
+    let mut patience = limit.map(Patience::new);
     poll_fn(|cx| {
-        if let Poll::Ready(done) = work.as_mut().poll(cx) {
-            return Poll::Ready(Ok(done.map_err(ExitReason::Panic)??));
+        match work.as_mut().poll(cx) {
+            Poll::Ready(Ok(Ok(done))) => return Poll::Ready(Ok(done)),
+            Poll::Ready(Ok(Err(reason))) => return Poll::Ready(Err(reason.into())),
+            Poll::Ready(Err(panic)) => return Poll::Ready(Err(ExitReason::Panic(panic).into())),
+            Poll::Pending => {}
         }
         if hook.interrupts(phase) {
             return Poll::Ready(Err(NotStarted::new(Cause::Asked, ExitReason::Moved)));
         }
-        let Some(limit) = limit else {
-            return Poll::Pending;
-        };
-        let start_timer = || (Instant::now(), Box::pin(sleep(CHECK_INTERVAL)));
-        let (began, timer) = timer.get_or_insert_with(start_timer);
-        while timer.as_mut().poll(cx).is_ready() {
-            if began.elapsed() >= limit {
-                let reason = ExitReason::error(format_args!("init took longer than {limit:?}"));
-                return Poll::Ready(Err(NotStarted::new(Cause::SlowInit, reason)));
-            }
-            if let Some(reason) = take_stop(process) {
-                return Poll::Ready(Err(NotStarted::new(Cause::Asked, reason)));
-            }
-            timer.as_mut().reset(Instant::now() + CHECK_INTERVAL);
+        match &mut patience {
+            Some(patience) => patience.poll_ended(process, cx).map(Err),
+            None => Poll::Pending,
         }
-        Poll::Pending
     })
     .await
+}
+
+/// Limits the wait for a slow `init`.
+struct Patience {
+    limit: Duration,
+    /// When the wait began, and the timer of the next check. An `init` that does not wait needs none.
+    waiting: Option<(Instant, Pin<Box<Sleep>>)>,
+}
+
+impl Patience {
+    const fn new(limit: Duration) -> Self {
+        Self {
+            limit,
+            waiting: None,
+        }
+    }
+
+    /// Waits until the limit is reached, or `process` is asked to stop.
+    fn poll_ended<S: GenServer>(
+        &mut self,
+        process: &Process<Request<S>>,
+        cx: &mut Context<'_>,
+    ) -> Poll<NotStarted> {
+        let limit = self.limit;
+        let (began, next_check) = self
+            .waiting
+            .get_or_insert_with(|| (Instant::now(), Box::pin(sleep(CHECK_INTERVAL))));
+        loop {
+            ready!(next_check.as_mut().poll(cx));
+            if began.elapsed() >= limit {
+                let reason = ExitReason::error(format_args!("init took longer than {limit:?}"));
+                return Poll::Ready(NotStarted::new(Cause::SlowInit, reason));
+            }
+            if let Some(reason) = take_stop(process) {
+                return Poll::Ready(NotStarted::new(Cause::Asked, reason));
+            }
+            next_check.as_mut().reset(Instant::now() + CHECK_INTERVAL);
+        }
+    }
 }
 
 /// A `Locate` without its reply handle.
@@ -91,29 +121,44 @@ struct Locate {
 /// Answers a request to stop the entity, and returns the exit reason. A request behind other
 /// messages only overtakes them when it would otherwise time out. They then go to the next process.
 fn take_stop<S: GenServer>(process: &Process<Request<S>>) -> Option<ExitReason> {
-    let (node, now, mut is_behind) = (process.node(), Instant::now(), false);
+    let now = Instant::now();
+    let mut is_behind_message = false;
     let taken = process.mailbox().take_first(|item| {
-        is_behind |= match item {
-            Incoming::Info(_) => false,
-            Incoming::Message(it) => it.guard().is_none_or(|it| it.skip_reason(node).is_none()),
-            Incoming::Encoded(inbound) if inbound.skip_reason(now).is_some() => false,
-            Incoming::Encoded(inbound) if is_stop(inbound) => {
-                return !is_behind || inbound.skip_reason(now + 2 * CHECK_INTERVAL).is_some();
-            }
-            Incoming::Encoded(_) => true,
-        };
+        if !is_wanted(item, process.node(), now) {
+            return false;
+        }
+        if let Incoming::Encoded(inbound) = item
+            && is_stop(inbound)
+        {
+            let times_out_soon = inbound.skip_reason(now + 2 * CHECK_INTERVAL).is_some();
+            return !is_behind_message || times_out_soon;
+        }
+        is_behind_message = true;
         false
     });
-    match taken? {
-        // A durable server would hold the reply until it has a state to store.
-        Incoming::Encoded(inbound) => {
-            effects::immediately(|| answer_locate(*inbound, process.pid()))
-        }
-        Incoming::Message(_) | Incoming::Info(_) => None,
+    let Some(Incoming::Encoded(request)) = taken else {
+        return None;
+    };
+    // A durable server would hold the reply until it has a state to store.
+    effects::immediately(|| answer_locate(*request, process.pid()))
+}
+
+/// Returns `true` for a cast, and for a call that its caller still waits for.
+fn is_wanted<S: GenServer>(item: &Incoming<Request<S>>, node: &LocalNode, now: Instant) -> bool {
+    match item {
+        Incoming::Info(_) => false,
+        Incoming::Message(request) => match request.guard() {
+            Some(guard) => guard.skip_reason(node).is_none(),
+            None => true,
+        },
+        Incoming::Encoded(inbound) => inbound.skip_reason(now).is_none(),
     }
 }
 
 fn is_stop(inbound: &Inbound) -> bool {
-    inbound.protocol() == protocol_of::<AnyEntity>()
-        && codec::decode_value(inbound.payload()).is_ok_and(|it: Locate| it.stop.is_some())
+    if inbound.protocol() != protocol_of::<AnyEntity>() {
+        return false;
+    }
+    let decoded: Result<Locate, _> = codec::decode_value(inbound.payload());
+    matches!(decoded, Ok(Locate { stop: Some(_), .. }))
 }

@@ -83,7 +83,8 @@ impl<S: GenServer, D: Dest<S>> Stop<S, D> {
         if let Some(process) = self.to.as_local() {
             return self.ask_process(process, caller);
         }
-        let (reason, timeout) = (self.reason.clone(), self.timeout);
+        let reason = self.reason.clone();
+        let timeout = self.timeout;
         let address = self.to.resolve()?;
         let is_name = self.to.can_move() && self.to.as_entity().is_none();
         if is_name && matches!(self.to.route(), Ok(Address::Unplaced(_))) {

@@ -9,11 +9,9 @@ use noex_core::{Pid, TimerRef};
 use crate::pending_work::Message;
 use crate::{Context, GenServer};
 
-/// The shortest and the longest period of an interval timer.
-const PERIODS: (Duration, Duration) = (
-    Duration::from_millis(1),
-    Duration::from_secs(365 * 24 * 3600),
-);
+/// The limits of the period of an interval timer.
+const PERIOD_MIN: Duration = Duration::from_millis(1);
+const PERIOD_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Timers. When a timer expires, its message is added to the end of the mailbox, even if the server
 /// is busy. Timers end with their server. A cancelled timer delivers nothing, even if it had
@@ -114,15 +112,20 @@ impl<S: GenServer> Context<S> {
         let is_own = self.pending_work().forget(timer);
         let left = self.node().cancel_timer(self.pid(), timer);
         // If the timer has expired, but its message was not handled yet, no time is left.
-        left.or_else(|| is_own.then_some(Duration::ZERO))
+        match left {
+            None if is_own => Some(Duration::ZERO),
+            left => left,
+        }
     }
 
     /// Returns the time that is left until a timer expires. Returns `None` if the timer has already
     /// delivered its message, or was cancelled.
     #[must_use]
     pub fn read_timer(&self, timer: TimerRef) -> Option<Duration> {
-        let left = self.node().read_timer(self.pid(), timer);
-        left.or_else(|| self.pending_work().has(timer).then_some(Duration::ZERO))
+        match self.node().read_timer(self.pid(), timer) {
+            None if self.pending_work().has(timer) => Some(Duration::ZERO),
+            left => left,
+        }
     }
 
     /// Delivers [`Info::Idle`](noex_core::mailbox::Info::Idle) when the server has handled no
@@ -135,7 +138,7 @@ impl<S: GenServer> Context<S> {
     ///
     /// In OTP, each callback returns the time-out. Here it stays set until it is changed.
     pub fn set_idle_timeout(&self, after: Option<Duration>) {
-        let after = after.map(|after| after.min(PERIODS.1));
+        let after = after.map(|after| after.min(PERIOD_MAX));
         self.pending_work().set_idle(self.node(), self.pid(), after);
     }
 
@@ -152,7 +155,7 @@ impl<S: GenServer> Context<S> {
     }
 
     fn every(&self, period: Duration, make: Box<dyn FnMut() -> Message<S> + Send>) -> TimerRef {
-        let period = period.clamp(PERIODS.0, PERIODS.1);
+        let period = period.clamp(PERIOD_MIN, PERIOD_MAX);
         self.pending_work()
             .start_every(self.node(), self.pid(), period, make)
     }

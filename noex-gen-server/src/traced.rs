@@ -57,7 +57,8 @@ impl<S: GenServer> Traced<S> {
         cx: &mut Context<S>,
     ) -> Pin<Box<impl Future<Output = Flow> + Send>> {
         Box::pin(async move {
-            let (scope, work) = (self.scope(), self.work);
+            let scope = self.scope();
+            let work = self.work;
             let handler = catch_future(async {
                 match work {
                     Work::Call(call) => state.handle_call(call, cx).await,

@@ -63,7 +63,8 @@ impl Unplaced {
         call: Request<S>,
         timeout: Duration,
     ) -> Result<EncodedLater, CallError> {
-        let (encoded, size) = (EncodedLater::default(), size_of::<Request<S>>());
+        let encoded = EncodedLater::default();
+        let size = size_of::<Request<S>>();
         let mail = Mail::of_request(call, size, Some(timeout), Some(Arc::clone(&encoded)));
         let held = self.table.hold(&self.node, &self.id, mail);
         held.map(|()| encoded).map_err(|(_call, error)| error)
@@ -76,7 +77,8 @@ impl Unplaced {
         is_accepted: bool,
     ) -> Result<(), (S::Cast, CallError)> {
         // No caller waits for a cast, so only its size limits the memory of the queue.
-        let size = codec::encode_value(&cast).map_or(size_of::<Request<S>>(), |it| it.len());
+        let size =
+            codec::encode_value(&cast).map_or(size_of::<Request<S>>(), |encoded| encoded.len());
         let request = Request::<S>::cast(cast, TraceContext::current());
         let mut mail = Mail::of_request(request, size, None, None);
         if is_accepted {

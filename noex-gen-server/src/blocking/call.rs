@@ -110,7 +110,7 @@ fn block_on<C: Future + Unpin>(timeout: Duration, mut call: C) -> C::Output {
     );
     // A call that waits for the next process of its server needs the timers of a runtime.
     let node = LocalNode::current();
-    let _timers = node.as_ref().map(|it| it.runtime().enter());
+    let _timers = node.as_ref().map(|node| node.runtime().enter());
     let deadline = deadline_after(Instant::now(), timeout);
     let (tx, woken) = bounded(1);
     let waker = Waker::from(Arc::new(ChannelWaker(tx)));

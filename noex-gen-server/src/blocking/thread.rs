@@ -62,7 +62,8 @@ pub(super) fn start<B: BlockingServer>(
 }
 
 fn work<B: BlockingServer>(jobs: &Receiver<QueuedJob<B>>, mut cx: BlockingContext<B>) {
-    let (node, pid) = (cx.node().clone(), cx.pid());
+    let node = cx.node().clone();
+    let pid = cx.pid();
     let mut state = None;
     while let Ok(QueuedJob { job, scope, done }) = jobs.recv() {
         let (flow, dropped) = run_as(&node, pid, || match scope {

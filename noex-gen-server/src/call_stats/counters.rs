@@ -90,7 +90,7 @@ pub fn read() -> BTreeMap<(&'static str, &'static str), CallStats> {
         sum.calls += counters
             .calls
             .iter()
-            .map(|it| it.0.load(Relaxed))
+            .map(|counter| counter.0.load(Relaxed))
             .sum::<u64>();
         for (error, count) in &stats.errors {
             *sum.errors.entry(error).or_default() += count;

@@ -21,8 +21,11 @@ impl Addressee {
 
     /// Describes an address that leads to this run of a node.
     pub fn on_run(address: impl fmt::Debug, run: Option<Creation>) -> Self {
-        let run = LocalNode::current().zip(run);
-        Self::new(address, run.and_then(|(node, it)| node.last_id_of(it)))
+        let id = match (LocalNode::current(), run) {
+            (Some(node), Some(run)) => node.last_id_of(run),
+            (None, _) | (_, None) => None,
+        };
+        Self::new(address, id)
     }
 
     pub(crate) fn of_pid(pid: Pid) -> Self {

@@ -19,13 +19,14 @@ impl Notes {
     /// Records that `message` was built on the node `caller`.
     #[cold]
     pub(crate) fn built(&mut self, message: &'static str, caller: &LocalNode) {
-        (self.message, self.caller) = (Some(message), Some(caller.clone()));
+        self.message = Some(message);
+        self.caller = Some(caller.clone());
     }
 
     /// Records that an attempt has failed. `holder` had its reply handle, if that was encoded.
     pub(crate) fn failed(&mut self, error: &CallError, holder: Option<Creation>) {
         let own = self.caller.as_ref().map(LocalNode::creation);
-        match holder.filter(|it| Some(*it) != own) {
+        match holder.filter(|holder| Some(*holder) != own) {
             Some(other) => self.reached = Some(other),
             // It may have waited here for another node.
             None if error.is_not_executed() => {}
@@ -42,8 +43,10 @@ impl Notes {
         unsent: Option<&'static str>,
     ) -> CallFailure {
         let is_here = self.reached == self.caller.as_ref().map(LocalNode::creation);
-        let reached = self.caller.zip(self.reached);
-        let reached = reached.and_then(|(caller, it)| caller.last_id_of(it));
+        let reached = match (self.caller, self.reached) {
+            (Some(caller), Some(reached)) => caller.last_id_of(reached),
+            (None, _) | (_, None) => None,
+        };
         let node = match error {
             // An earlier attempt may have been refused by another node.
             CallError::NoConnection { sent: false } => to.node.or(reached),

@@ -34,8 +34,11 @@ pub(crate) fn hold_cast<S: GenServer>(
         let _unsent = unsent;
         // Count the time-out of a plain cast from when it was held. Otherwise the waits of many
         // casts to the same missing server would add up.
-        let waited = (mode == Mode::HeldCast).then(|| held.elapsed());
-        let timeout = TIMEOUT_DEFAULT.saturating_sub(waited.unwrap_or_default());
+        let timeout = if mode == Mode::HeldCast {
+            TIMEOUT_DEFAULT.saturating_sub(held.elapsed())
+        } else {
+            TIMEOUT_DEFAULT
+        };
         if let Err(error) = CastWait::new(&*to, message)
             .mode(mode)
             .timeout(timeout)
@@ -47,13 +50,30 @@ pub(crate) fn hold_cast<S: GenServer>(
     Ok(())
 }
 
+/// Fails if a cast to `address` would be refused now.
+fn check_address<S: GenServer>(address: &Address<S>) -> Result<(), CallError> {
+    match address {
+        Address::Local(process) => check_room(process.mailbox()),
+        Address::Unplaced(entity) => check_table(&entity.node, &entity.target()),
+        Address::Remote { node, target } => {
+            check_table(node, target)?;
+            match node.node_of(target.creation()) {
+                Some(_) => Ok(()),
+                None => Err(CallError::NoConnection { sent: false }),
+            }
+        }
+    }
+}
+
 /// Fails if a mailbox of this node would refuse a cast now. A held cast that passes this check is
 /// queued later even if the mailbox has become full by then.
 fn check_room<M>(mailbox: &Mailbox<M>) -> Result<(), CallError> {
-    match (mailbox.is_sealed(), mailbox.is_refusing()) {
-        (true, _) => Err(CallError::NoProcess),
-        (false, true) => Err(CallError::Full),
-        (false, false) => Ok(()),
+    if mailbox.is_sealed() {
+        Err(CallError::NoProcess)
+    } else if mailbox.is_refusing() {
+        Err(CallError::Full)
+    } else {
+        Ok(())
     }
 }
 
@@ -72,7 +92,8 @@ fn report_dropped<C>(to: &str, error: &CastError<C>) {
         && let Some(node) = LocalNode::current()
     {
         let trace = TraceContext::current().unwrap_or_default();
-        let (trace_id, baggage) = (trace.trace_id(), trace.baggage_text());
+        let trace_id = trace.trace_id();
+        let baggage = trace.baggage_text();
         report!(
             target: LOG, warn, node, EventKind::CastDropped, to, %error, trace_id, baggage,
             "cast of a durable server dropped: it could not be sent after the state was stored"
@@ -80,20 +101,14 @@ fn report_dropped<C>(to: &str, error: &CastError<C>) {
     }
 }
 
+/// Returns an address that can be kept until the cast is sent.
 fn owned<S: GenServer>(to: &dyn Dest<S>) -> Result<Box<dyn Dest<S> + Send + Sync>, CallError> {
     if !effects::has_room() {
         return Err(CallError::Full);
     }
-    let address = to.route().and_then(|address| match &address {
-        Address::Local(process) => check_room(process.mailbox()).map(|()| address),
-        Address::Unplaced(entity) => check_table(&entity.node, &entity.target()).map(|()| address),
-        Address::Remote { node, target } => {
-            check_table(node, target)?;
-            let is_up = node.node_of(target.creation()).is_some();
-            is_up
-                .then_some(address)
-                .ok_or(CallError::NoConnection { sent: false })
-        }
+    let address = to.route().and_then(|address| {
+        check_address(&address)?;
+        Ok(address)
     });
     match (address, to.to_boxed()) {
         (Ok(_) | Err(CallError::Draining), Some(name)) => Ok(name),

@@ -45,10 +45,10 @@ pub(super) fn encode_cast<S: GenServer>(
     }
     let stored = StoredCast {
         cast,
-        trace: trace.and_then(|it| Some(it.parent()?.to_string())),
+        trace: trace.and_then(|trace| Some(trace.parent()?.to_string())),
         trace_rest: trace.and_then(TraceContext::rest),
     };
-    let data = encode_state(&stored).map_err(|it| cause_of(&it))?;
+    let data = encode_state(&stored).map_err(|error| cause_of(&error))?;
     check_state::<StoredCast<S::Cast>>(&data)
         .map_err(|error| format!("it could not be decoded again: {}", cause_of(&error)))?;
     Ok(data)
@@ -64,7 +64,7 @@ pub(super) fn decode_cast<S: GenServer>(
         trace,
         trace_rest,
     } = decoded.map_err(|error| format!("it can't be decoded: {}", cause_of(&error)))?;
-    let trace = trace.and_then(|it| TraceContext::from_parts(&it, trace_rest.as_deref()));
+    let trace = trace.and_then(|parent| TraceContext::from_parts(&parent, trace_rest.as_deref()));
     Ok((cast, trace))
 }
 

@@ -16,7 +16,7 @@ use super::protocol_target::ProtocolTarget;
 use super::{Protocol, ProtocolRef};
 use crate::call_stats::variant_name;
 use crate::detailed::{Addressee, CallFailure, Detailed, Explain};
-use crate::exchange::{AnyParked, Exchange};
+use crate::exchange::{AnyUnqueued, Exchange};
 
 /// A call to a server that accepts the protocol `P`. Created by [`ProtocolRef::call`]. The request
 /// is sent when the future is first polled.
@@ -48,7 +48,7 @@ pub struct ProtocolCall<'a, P: Protocol + ?Sized, R, F> {
     to: &'a ProtocolRef<P>,
     /// Builds the request from the reply handle. `None` after the request was built.
     make: Option<F>,
-    exchange: Exchange<R, dyn AnyParked>,
+    exchange: Exchange<R, dyn AnyUnqueued>,
 }
 
 /// No field is ever pinned.
@@ -106,7 +106,7 @@ where
         if self.make.is_some() {
             ready!(effects::poll_earlier(cx));
             self.send(cx.waker())?;
-            if self.exchange.parked.is_none() {
+            if self.exchange.unqueued.is_none() {
                 // If the reply has already arrived, it has woken the task.
                 return Poll::Pending;
             }
@@ -116,7 +116,8 @@ where
 
     /// Builds the request and sends it. The reply will wake `caller`.
     fn send(&mut self, caller: &Waker) -> Result<(), CallError> {
-        let (to, exchange) = (self.to, &mut self.exchange);
+        let to = self.to;
+        let exchange = &mut self.exchange;
         exchange.options.begin()?;
         if let Some(target) = to.as_local() {
             return self.push(&**target, caller);
@@ -124,7 +125,8 @@ where
         match to.resolve()? {
             ProtocolAddress::Local(target) => self.push(&*target, caller),
             ProtocolAddress::Remote(node) => {
-                let (edge, target) = (CallEdge::remote(), Target::Process(to.pid()));
+                let edge = CallEdge::remote();
+                let target = Target::Process(to.pid());
                 let make = self.make.take().expect("the request is not built yet");
                 let (call, _guard) =
                     exchange.open::<P, _>(edge, &node, make, variant_name, caller)?;
@@ -137,9 +139,10 @@ where
 
     fn push(&mut self, to: &dyn ProtocolTarget<P>, caller: &Waker) -> Result<(), CallError> {
         let make = self.make.take().expect("the request is not built yet");
-        let (exchange, edge) = (&mut self.exchange, to.edge());
+        let exchange = &mut self.exchange;
+        let edge = to.edge();
         let (call, guard) = exchange.open::<P, _>(edge, to.node(), make, variant_name, caller)?;
-        exchange.parked = to.call(call, guard)?;
+        exchange.unqueued = to.call(call, guard)?;
         Ok(())
     }
 }
@@ -173,7 +176,8 @@ where
     }
 
     fn explain(&mut self, error: CallError) -> CallFailure {
-        let (to, unsent) = (Addressee::of_pid(self.to.pid()), self.make.take());
+        let to = Addressee::of_pid(self.to.pid());
+        let unsent = self.make.take();
         self.exchange
             .explain::<P, _>(error, to, unsent, variant_name)
     }

@@ -170,7 +170,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     pub(super) fn as_local(&self) -> Option<&Arc<dyn ProtocolTarget<P>>> {
         self.target
             .as_ref()
-            .filter(|it| !is_across_test_network(|| it.node()))
+            .filter(|target| !is_across_test_network(|| target.node()))
     }
 
     /// Looks up where the server runs.

@@ -10,7 +10,7 @@ use noex_core::{CallError, LocalNode, Pid};
 use parking_lot::RwLock;
 
 use super::{Accepts, Protocol};
-use crate::exchange::{self, AnyParked, Parked};
+use crate::exchange::{self, AnyUnqueued, Unqueued};
 use crate::{CastError, Request, ServerRef, cast};
 
 /// A server of this node that accepts the protocol `P`, independent of its type. Messages are
@@ -25,7 +25,7 @@ pub(super) trait ProtocolTarget<P: Protocol + ?Sized>: Send + Sync {
         &self,
         call: P::Call,
         guard: CallGuard,
-    ) -> Result<Option<Box<dyn AnyParked>>, CallError>;
+    ) -> Result<Option<Box<dyn AnyUnqueued>>, CallError>;
     fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
     /// Holds a cast sent by a durable server until the sender's state is stored.
     fn hold_cast(self: Arc<Self>, cast: P::Cast) -> Result<(), CastError<P::Cast>>;
@@ -44,12 +44,12 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
         &self,
         call: P::Call,
         guard: CallGuard,
-    ) -> Result<Option<Box<dyn AnyParked>>, CallError> {
+    ) -> Result<Option<Box<dyn AnyUnqueued>>, CallError> {
         let Some(request) = exchange::push(self, S::wrap_call(call), guard) else {
             return Ok(None);
         };
         let process = self.node().find(self.pid()).or(Err(CallError::NoProcess))?;
-        Ok(Some(Parked::new(process, request)))
+        Ok(Some(Unqueued::new(process, request)))
     }
 
     fn cast(&self, cast: P::Cast) -> Result<(), CastError<P::Cast>> {
@@ -64,7 +64,8 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
 fn unwrap_error<P: Protocol + ?Sized, S: Accepts<P>>(
     error: CastError<S::Cast>,
 ) -> CastError<P::Cast> {
-    let (cause, cast) = (error.cause(), S::unwrap_cast(error.into_message()));
+    let cause = error.cause();
+    let cast = S::unwrap_cast(error.into_message());
     CastError::of(cast.expect("unwrap_cast reverses wrap_cast"), cause)
 }
 

@@ -110,7 +110,11 @@ enum Queued<E> {
 impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
     pub(super) fn new(state: S, enter_calls: bool) -> Self {
         Self {
-            entering: enter_calls.then(|| state.clone()),
+            entering: if enter_calls {
+                Some(state.clone())
+            } else {
+                None
+            },
             state,
             enter_calls,
             queue: VecDeque::new(),
@@ -172,7 +176,13 @@ impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
         self.postponed.extend(postponed);
         match next {
             Next::Keep => {}
-            Next::Repeat => self.entering = self.enter_calls.then(|| self.state.clone()),
+            Next::Repeat => {
+                self.entering = if self.enter_calls {
+                    Some(self.state.clone())
+                } else {
+                    None
+                }
+            }
             Next::To(state) => self.change(state),
             Next::Stop(reason) => self.stop = Some(reason),
         }
@@ -188,7 +198,7 @@ impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
         self.cancel(TimeoutKey::State);
         let postponed = mem::take(&mut self.postponed);
         self.put_first(postponed);
-        self.entering = self.enter_calls.then_some(from);
+        self.entering = if self.enter_calls { Some(from) } else { None };
     }
 
     fn entered(&mut self, from: S, step: Step<S, E>, now: Instant) {

@@ -141,7 +141,8 @@ impl<M: GenStateMachine> StateMachine<M> {
                 Output::Enter { from } => {
                     let enter = Event::Enter { from: from.clone() };
                     let transition = running.run(self.data.handle_event(state, enter, cx)).await;
-                    let (deadline, trace) = (cx.stored_deadline(), running.trace());
+                    let deadline = cx.stored_deadline();
+                    let trace = running.trace();
                     let with_deadline = |event| EventWithDeadline::new(event, deadline, None);
                     let step = transition.into_step().map(with_deadline);
                     self.timeout_traces.set(&step.timeouts, trace.as_ref());
@@ -163,9 +164,11 @@ impl<M: GenStateMachine> StateMachine<M> {
                             running.run(self.data.handle_event(state, event, cx)).await;
                         let now_in = running.trace();
                         let with_deadline =
-                            |it| EventWithDeadline::new(it, deadline, now_in.clone());
+                            |event| EventWithDeadline::new(event, deadline, now_in.clone());
                         let mut step = transition.into_step().map(with_deadline);
-                        step.postponed = step.postponed.map(|it| EventWithDeadline { trace, ..it });
+                        step.postponed = step
+                            .postponed
+                            .map(|event| EventWithDeadline { trace, ..event });
                         self.timeout_traces.set(&step.timeouts, now_in.as_ref());
                         Input::Handled(step)
                     }

@@ -21,13 +21,18 @@ impl TimeoutTraces {
     ) {
         for (key, after) in timeouts {
             self.take(*key);
-            self.0.extend(after.and(trace).map(|it| (*key, it.clone())));
+            if after.is_some()
+                && let Some(trace) = trace
+            {
+                self.0.push((*key, trace.clone()));
+            }
         }
     }
 
     fn take(&mut self, key: TimeoutKey) -> Option<TraceContext> {
-        let place = self.0.iter().position(|it| it.0 == key)?;
-        Some(self.0.swap_remove(place).1)
+        let index = self.0.iter().position(|(other, _)| *other == key)?;
+        let (_, trace) = self.0.swap_remove(index);
+        Some(trace)
     }
 }
 
@@ -68,8 +73,10 @@ impl Running {
             message,
             queued: None,
         };
-        let scope = trace.and_then(|it| Scope::handler(it, handler));
-        *self = scope.map_or(Self::Untraced, |it| Self::Own(Box::new(it)));
+        *self = match trace.and_then(|trace| Scope::handler(trace, handler)) {
+            Some(scope) => Self::Own(Box::new(scope)),
+            None => Self::Untraced,
+        };
     }
 
     pub(super) fn run<F: Future>(&self, handler: F) -> impl Future<Output = F::Output> + use<F> {

@@ -49,7 +49,8 @@ impl<S: GenServer> Context<S> {
     /// # async fn ask_the_bank() -> u64 { 108 }
     /// ```
     pub fn spawn(&self, work: impl Future + Send + 'static) -> Pid {
-        let (node, server) = (self.node(), self.pid());
+        let node = self.node();
+        let server = self.pid();
         let work = in_task(work);
         let (go, gate) = oneshot::channel();
         let run = async move {

@@ -273,7 +273,8 @@ impl<T> TaskRef<T> {
     }
 
     fn exit(&self, reason: ExitReason) {
-        let (node, pid) = (&self.node, self.pid);
+        let node = &self.node;
+        let pid = self.pid;
         if let Err(error) = node.exit(node.pid(), pid, reason) {
             tracing::debug!(%pid, %error, "could not send an exit signal to a task");
         }

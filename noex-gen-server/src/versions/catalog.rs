@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use noex_core::{LocalNode, server_name};
 use parking_lot::Mutex;
 
-use super::{own_format, written_format};
+use super::written_format;
 use crate::GenServer;
 
 /// The entity types, movable servers and durable servers of a node, by their protocol names. It is
@@ -49,7 +49,7 @@ impl Catalog {
 
 impl FromIterator<CatalogEntry> for Catalog {
     fn from_iter<I: IntoIterator<Item = CatalogEntry>>(entries: I) -> Self {
-        let entries = entries.into_iter().map(|it| (it.protocol, it));
+        let entries = entries.into_iter().map(|entry| (entry.protocol, entry));
         Self(Mutex::new(entries.collect()))
     }
 }
@@ -61,7 +61,7 @@ impl CatalogEntry {
         Self {
             protocol: S::protocol(),
             server: server_name::<S>(),
-            format: S::STATE_CODEC.is_some().then_some(own_format::<S>()),
+            format: S::STATE_CODEC.map(|codec| codec.format),
             written_format: written_format::<S>(),
         }
     }

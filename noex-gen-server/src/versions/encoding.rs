@@ -59,7 +59,7 @@ pub fn decode<S: GenServer>(format: u32, data: &[u8]) -> Result<Box<S>, CallErro
             (codec::<S>()?.decode)(data).map_err(|error| lacks_migration(format, &error))
         }
         None => (codec::<S>()?.decode)(data),
-        Some((_, upgrade)) => catch(|| (upgrade.decode)(data)).map_err(|it| panicked(&it))?,
+        Some((_, upgrade)) => catch(|| (upgrade.decode)(data)).map_err(|panic| panicked(&panic))?,
     };
     state.map(Box::new)
 }
@@ -152,33 +152,40 @@ impl<S: GenServer> Storable for S {
 
 /// Like [`encode`], for a state that is already encoded in its `own` format.
 pub(super) fn choose_format<S: GenServer>(state: &S, own: Bytes) -> EncodedState {
-    let older = downgrade::<S>().and_then(|(format, downgrade)| {
-        let data = on_trial(|| without_loss(state, &own, (format, downgrade)));
-        let data = data.inspect_err(|error| {
-            if !WARNED.lock().insert(TypeId::of::<S>()) {
-                return;
-            }
-            report!(
-                warn,
-                EventKind::DowngradeFailed,
-                server = S::protocol(),
-                format,
-                error = cause_of(error),
-                "migration failed: writing the state in the newer format, which older programs \
-                 can't load; further failures of this server are not logged"
-            );
-        });
-        data.ok()?.map(|data| EncodedState { format, data })
-    });
-    let (format, data) = (own_format::<S>(), own);
-    older.unwrap_or(EncodedState { format, data })
+    if let Some((format, downgrade)) = downgrade::<S>() {
+        match on_trial(|| without_loss(state, &own, format, downgrade)) {
+            Ok(Some(data)) => return EncodedState { format, data },
+            Ok(None) => {}
+            Err(error) => report_failed_downgrade::<S>(format, &error),
+        }
+    }
+    EncodedState {
+        format: own_format::<S>(),
+        data: own,
+    }
+}
+
+fn report_failed_downgrade<S: GenServer>(format: u32, error: &CallError) {
+    let is_first = WARNED.lock().insert(TypeId::of::<S>());
+    if is_first {
+        report!(
+            warn,
+            EventKind::DowngradeFailed,
+            server = S::protocol(),
+            format,
+            error = cause_of(error),
+            "migration failed: writing the state in the newer format, which older programs \
+             can't load; further failures of this server are not logged"
+        );
+    }
 }
 
 /// Returns the state in an older format, if it comes back from that.
 fn without_loss<S: GenServer>(
     state: &S,
     own: &[u8],
-    (format, downgrade): (u32, &Downgrade<S>),
+    format: u32,
+    downgrade: &Downgrade<S>,
 ) -> Result<Option<Bytes>, CallError> {
     let data = (downgrade.encode)(state)?;
     if is_durable_and_too_large::<S>(&data) {
@@ -195,11 +202,11 @@ fn without_loss<S: GenServer>(
     let is_same = back.is_some()
         && (back == (downgrade.digest)(state, &key)
             || back == digest_after(own_format::<S>(), own)?);
-    Ok(is_same.then_some(data))
+    if is_same { Ok(Some(data)) } else { Ok(None) }
 }
 
 fn is_durable_and_too_large<S: GenServer>(data: &[u8]) -> bool {
-    S::STATE_CODEC.is_some_and(|it| it.is_durable) && data.len() > STATE_SIZE_MAX
+    S::STATE_CODEC.is_some_and(|codec| codec.is_durable) && data.len() > STATE_SIZE_MAX
 }
 
 /// Runs code of the user on copies of a state. A durable server does not send what they cast.
@@ -212,14 +219,14 @@ pub fn contained<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
 
 /// Like [`contained`], for code that may run a migration.
 pub(super) fn on_trial<T>(work: impl FnOnce() -> Result<T, CallError>) -> Result<T, CallError> {
-    contained(work).map_err(|it| panicked(&it))?
+    contained(work).map_err(|panic| panicked(&panic))?
 }
 
 /// Returns the migration that reads `format`, with the format that it names.
 pub(super) fn upgrade<S: GenServer>(format: u32) -> Option<(u32, &'static Upgrade<S>)> {
     let all = S::STATE_CODEC?.all_migrations().iter();
-    let fitting = all.filter_map(|it| match &it.direction {
-        Direction::From(upgrade) if it.format >= format => Some((it.format, upgrade)),
+    let fitting = all.filter_map(|migration| match &migration.direction {
+        Direction::From(upgrade) if migration.format >= format => Some((migration.format, upgrade)),
         Direction::From(_) | Direction::To(_) => None,
     });
     fitting.min_by_key(|(format, _)| *format)
@@ -227,8 +234,8 @@ pub(super) fn upgrade<S: GenServer>(format: u32) -> Option<(u32, &'static Upgrad
 
 pub(super) fn downgrade<S: GenServer>() -> Option<(u32, &'static Downgrade<S>)> {
     let mut all = S::STATE_CODEC?.all_migrations().iter();
-    all.find_map(|it| match &it.direction {
-        Direction::To(downgrade) => Some((it.format, downgrade)),
+    all.find_map(|migration| match &migration.direction {
+        Direction::To(downgrade) => Some((migration.format, downgrade)),
         Direction::From(_) => None,
     })
 }

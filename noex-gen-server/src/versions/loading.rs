@@ -56,7 +56,8 @@ pub fn load<S: GenServer>(stored: &EncodedState) -> Result<Loaded<S>, CallError>
     let is_same_type =
         stored.format <= written.format && reader(stored.format) == reader(written.format);
     let (row, dropped, is_exact) = if is_same_type {
-        let (format, preserved) = (written.format, within_type::<S>(&stored.data, &written));
+        let format = written.format;
+        let preserved = within_type::<S>(&stored.data, &written);
         if stored.format < format && preserved.dropped.is_empty() {
             // The new number must not label old names, because it says that an `alias` can go.
             (written, Vec::new(), true)
@@ -97,7 +98,8 @@ fn across_types<S: GenServer>(
     own: &Bytes,
 ) -> Result<(EncodedState, Vec<String>), CallError> {
     let Some((_, upgrade)) = upgrade::<S>(stored.format) else {
-        let (format, data) = (own_format::<S>(), own.clone());
+        let format = own_format::<S>();
+        let data = own.clone();
         let Preserved { data, dropped, .. } =
             within_type::<S>(&stored.data, &EncodedState { format, data });
         let row = if dropped.is_empty() {
@@ -114,10 +116,11 @@ fn across_types<S: GenServer>(
         return Ok((written.clone(), dropped));
     }
     // The migration has not seen these values, and the new format has no place for them.
-    let (format, name) = (written.format, format!("noex.format_{}", stored.format));
+    let format = written.format;
+    let name = format!("noex.format_{}", stored.format);
     let with_old = with_field(&written.data, &name, &stored.data).map(Bytes::from);
     let is_ignored =
-        |it: &Bytes| reload::<S>(format, it).is_some_and(|again| again.len() < it.len());
+        |data: &Bytes| reload::<S>(format, data).is_some_and(|again| again.len() < data.len());
     if let Some(data) = with_old.filter(is_ignored) {
         return Ok((EncodedState { format, data }, dropped));
     }
@@ -143,6 +146,11 @@ fn reload<S: GenServer>(format: u32, data: &[u8]) -> Option<Bytes> {
 }
 
 fn is_same(one: &[u8], other: &[u8]) -> bool {
-    let trees = || Tree::parse(one).zip(Tree::parse(other));
-    one == other || trees().is_some_and(|(one, other)| one.is_same(&other))
+    if one == other {
+        return true;
+    }
+    match (Tree::parse(one), Tree::parse(other)) {
+        (Some(one), Some(other)) => one.is_same(&other),
+        (None, _) | (_, None) => false,
+    }
 }

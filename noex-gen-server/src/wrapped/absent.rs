@@ -61,7 +61,9 @@ impl Absent {
         let envelope = match item {
             Incoming::Info(_) => return None,
             Incoming::Message(_) => None,
-            Incoming::Encoded(it) if is_wake_up(it.protocol()) => return Some(Self::Woken),
+            Incoming::Encoded(inbound) if is_wake_up(inbound.protocol()) => {
+                return Some(Self::Woken);
+            }
             Incoming::Encoded(inbound) => Envelope::of(inbound),
         };
         Some(match envelope {

@@ -16,7 +16,7 @@ use super::envelope::{Envelope, Origin, PROTOCOL, RequestHash, RequestId, hash_o
 use super::repeats::{Next, OutsideCauses, Reach, Repeats};
 use crate::detailed::{CallFailure, Explain};
 use crate::durable::is_durable;
-use crate::exchange::{CallOptions, Exchange, Parked};
+use crate::exchange::{CallOptions, Exchange, Unqueued};
 use crate::request::protocol_of;
 use crate::{Address, Dest, GenServer};
 
@@ -31,7 +31,7 @@ pub(crate) struct Attempts<S: GenServer, R, D, F> {
     to: D,
     /// `None` after the request was built.
     make: Option<F>,
-    exchange: Exchange<R, Parked<S>>,
+    exchange: Exchange<R, Unqueued<S>>,
     naming: Naming,
     if_exists: bool,
     /// `None` until the first poll.
@@ -149,9 +149,10 @@ where
             options.set_timeout(options.timeout_or(TIMEOUT_DEFAULT).min(TIMEOUT_MAX));
         }
         options.begin()?;
-        let reach = match self.to.is_process() {
-            true => Reach::Process,
-            false => Reach::Holder,
+        let reach = if self.to.is_process() {
+            Reach::Process
+        } else {
+            Reach::Holder
         };
         Ok(Progress {
             deadline: deadline_after(Instant::now(), options.timeout()),
@@ -181,14 +182,17 @@ where
                 },
                 Step::Paused(pause, error) => {
                     ready!(pause.as_mut().poll(cx));
-                    error.take().map_or(Ok(()), Err)?;
+                    if let Some(error) = error.take() {
+                        return Poll::Ready(Err(error));
+                    }
                     progress.step = Step::Due;
                     self.exchange.options.set_timeout(progress.time_left());
                     None
                 }
             };
             if let Some(error) = error {
-                (self.exchange.reply, self.exchange.waiting) = (None, None);
+                self.exchange.reply = None;
+                self.exchange.waiting = None;
                 self.exchange.meter.begin_waiting();
                 progress.failed(error)?;
             }
@@ -198,13 +202,18 @@ where
     /// Makes an attempt. The reply will wake the task of `cx`.
     fn send(&mut self, progress: &mut Progress, cx: &Context<'_>) -> Result<(), CallError> {
         let (edge, node, target) = match self.to.route_encoded()? {
-            Address::Local(it) => (CallEdge::to(&*it), it.node().clone(), it.pid().into()),
+            Address::Local(process) => (
+                CallEdge::to(&*process),
+                process.node().clone(),
+                process.pid().into(),
+            ),
             Address::Remote { node, target } => (CallEdge::remote(), node, target),
-            Address::Unplaced(it) => (CallEdge::remote(), it.node.clone(), it.target()),
+            Address::Unplaced(entity) => (CallEdge::remote(), entity.node.clone(), entity.target()),
         };
         let mut message = Encoded::empty(PROTOCOL, Some(self.exchange.options.timeout()));
         if let Some(make) = self.make.take() {
-            let (exchange, caller) = (&mut self.exchange, cx.waker());
+            let exchange = &mut self.exchange;
+            let caller = cx.waker();
             let (call, _guard) = exchange.open::<S, _>(edge, &node, make, S::call_name, caller)?;
             codec::encode_into(&mut message, &node, target.creation(), &call)?;
             let id = require_own_handle(&message).and_then(|()| self.id_of(&call, &node));
@@ -224,7 +233,8 @@ where
             id: None,
         };
         message.payload = progress.wrap(envelope);
-        (message.flow.can_wait, message.flow.order) = (true, self.to.order());
+        message.flow.can_wait = true;
+        message.flow.order = self.to.order();
         let node = progress.node.insert(node);
         self.exchange.waiting = node.send_or_wait(&target, message)?;
         Ok(())
@@ -263,7 +273,8 @@ where
     }
 
     fn explain(&mut self, error: CallError) -> CallFailure {
-        let (to, unsent) = (self.to.addressee(), self.make.take());
+        let to = self.to.addressee();
+        let unsent = self.make.take();
         self.exchange
             .explain::<S, _>(error, to, unsent, S::call_name)
     }
@@ -306,11 +317,13 @@ impl Progress {
     }
 }
 
-/// A further handle would fail with the first attempt, and could not be told from the call's own.
+/// Another handle would fail with the first attempt, and could not be told from the call's own.
 fn require_own_handle(message: &Encoded) -> Result<(), CallError> {
     let cause = "a call with an id or `if_exists` must contain its own reply handle, and no other";
-    let own = message.own_call().map(drop);
-    own.ok_or_else(|| CallError::Codec(cause.into()))
+    match message.own_call() {
+        Some(_) => Ok(()),
+        None => Err(CallError::Codec(cause.into())),
+    }
 }
 
 /// Converts a time since 1970 to the unit of an envelope, and rounds it up.

@@ -66,8 +66,10 @@ pub enum Origin {
 impl Envelope {
     /// Returns the envelope of a message, if it is a wrapped call.
     pub(crate) fn of(inbound: &Inbound) -> Option<Self> {
-        let is_wrapped = inbound.protocol() == PROTOCOL && inbound.is_call();
-        Self::read(inbound.payload()).filter(|_| is_wrapped)
+        if inbound.protocol() != PROTOCOL || !inbound.is_call() {
+            return None;
+        }
+        Self::read(inbound.payload())
     }
 
     /// Returns the envelope, followed by `call`.
@@ -96,7 +98,10 @@ impl Envelope {
     }
 
     fn read(mut bytes: &[u8]) -> Option<Self> {
-        let flags = bytes.try_get_u8().ok().filter(|it| it & !KNOWN == 0)?;
+        let flags = bytes
+            .try_get_u8()
+            .ok()
+            .filter(|flags| flags & !KNOWN == 0)?;
         let mut envelope = Self {
             protocol: bytes.try_get_u64().ok()?,
             if_exists: flags & IF_EXISTS != 0,

@@ -166,7 +166,7 @@ mod tests {
     fn repeats_of(mut repeats: Repeats, error: &CallError) -> usize {
         let outcomes = (0..100).map(|_| repeats.failed(error.clone(), LONG, OUTSIDE));
         outcomes
-            .take_while(|it| matches!(it, Next::Repeat { .. }))
+            .take_while(|next| matches!(next, Next::Repeat { .. }))
             .count()
     }
 

@@ -56,17 +56,22 @@ impl View {
 /// Returns `json` with the entries of each map sorted, and the position of the digits of each
 /// `\u0000`.
 fn scan(json: &[u8]) -> Result<(Vec<u8>, Vec<usize>), String> {
-    let (mut sorted, mut nuls) = (Vec::with_capacity(json.len()), Vec::new());
+    let mut sorted = Vec::with_capacity(json.len());
+    let mut nuls = Vec::new();
     // Where each entry of the open maps and lists begins, and how many of these there were when each
     // of them was opened.
-    let (mut starts, mut open) = (Vec::new(), Vec::new());
-    let (mut is_in_string, mut is_escaped) = (false, false);
+    let mut starts = Vec::new();
+    let mut open = Vec::new();
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     for (at, &byte) in json.iter().enumerate() {
         sorted.push(byte);
         match byte {
             _ if is_escaped => {
                 is_escaped = false;
-                nuls.extend(json[at..].starts_with(b"u0000").then_some(at + 1));
+                if json[at..].starts_with(b"u0000") {
+                    nuls.push(at + 1);
+                }
             }
             b'\\' => is_escaped = true,
             b'"' => is_in_string = !is_in_string,
@@ -95,7 +100,7 @@ fn scan(json: &[u8]) -> Result<(Vec<u8>, Vec<usize>), String> {
 
 /// Sorts the entries of the map at the end of `json`. Each ends one byte before the next bound.
 fn sort_entries(json: &mut Vec<u8>, bounds: &[usize]) {
-    let mut entries = Vec::from_iter(bounds.windows(2).map(|it| &json[it[0]..it[1] - 1]));
+    let mut entries = Vec::from_iter(bounds.windows(2).map(|pair| &json[pair[0]..pair[1] - 1]));
     entries.sort_unstable();
     let entries = entries.join(&b',');
     json.truncate(bounds[0]);
