@@ -259,8 +259,11 @@ impl Store {
     /// Tells a server to read its messages. Returns `false` if it does not run on this node.
     #[must_use]
     pub fn wake(&self, kind: &str, key: &EncodedKey) -> bool {
-        let (kind, key) = (kind.into(), key.clone());
-        self.lease().is_some_and(|it| it.wake(&Key { kind, key }))
+        let key = Key {
+            kind: kind.into(),
+            key: key.clone(),
+        };
+        self.lease().is_some_and(|lease| lease.wake(&key))
     }
 
     /// Stops using the store at once.
@@ -301,7 +304,8 @@ impl Store {
     #[must_use]
     pub fn overdue_lease(&self) -> Option<u64> {
         match &*self.status.borrow() {
-            Status::Leased(lease) => (!lease.is_valid()).then_some(lease.number),
+            Status::Leased(lease) if lease.is_valid() => None,
+            Status::Leased(lease) => Some(lease.number),
             Status::Lost(lease) => Some(*lease),
             Status::CutOff | Status::Closed => None,
         }
@@ -324,23 +328,27 @@ impl Store {
     /// Returns the number of this node's lease if its reads or writes fail.
     #[must_use]
     pub fn stalled_lease(&self) -> Option<u64> {
-        let lease = self.lease().filter(|it| it.is_stalled());
-        lease.map(|it| it.number)
+        match self.lease() {
+            Some(lease) if lease.is_stalled() => Some(lease.number),
+            Some(_) | None => None,
+        }
     }
 
     /// Returns `true` after this node has written and read a row, and `false` if it can't now.
     pub async fn probe(&self) -> bool {
-        match self.lease().filter(|it| !it.is_stalled()) {
-            Some(lease) => lease.probe().await,
-            None => false,
+        match self.lease() {
+            Some(lease) if !lease.is_stalled() => lease.probe().await,
+            Some(_) | None => false,
         }
     }
 
     /// Records that another node has [probed](Self::probe) the store while `lease` was stalled.
     /// Gives up the lease if that shows that only this node fails.
     pub fn other_wrote(&self, lease: u64) {
-        let own = self.lease().filter(|it| it.number == lease);
-        if own.is_some_and(|it| it.handle_other_wrote()) {
+        if let Some(own) = self.lease()
+            && own.number == lease
+            && own.handle_other_wrote()
+        {
             self.set_status(Status::CutOff);
         }
     }
@@ -410,15 +418,22 @@ impl Store {
             kind: kind.into(),
             key,
         }];
-        let stored = self.backend().read(&keys).await?.pop();
-        let row = stored.flatten().map(|stored| stored.row);
-        let state = row.and_then(|row| Some(decode(row.format, &row.data?)));
-        state.transpose().map_err(|cause| {
-            let (key, name) = (&keys[0].key, type_name::<T>());
-            StoreError::Codec(format!(
-                "the state of {kind} {key:?} can't be loaded as `{name}`: {cause}"
-            ))
-        })
+        let Some(Some(stored)) = self.backend().read(&keys).await?.pop() else {
+            return Ok(None);
+        };
+        let Some(data) = stored.row.data else {
+            return Ok(None);
+        };
+        match decode(stored.row.format, &data) {
+            Ok(state) => Ok(Some(state)),
+            Err(cause) => {
+                let key = &keys[0].key;
+                let name = type_name::<T>();
+                Err(StoreError::Codec(format!(
+                    "the state of {kind} {key:?} can't be loaded as `{name}`: {cause}"
+                )))
+            }
+        }
     }
 
     pub(crate) fn lease(&self) -> Option<Arc<Lease>> {

@@ -120,9 +120,10 @@ fn send_encoded<S: GenServer>(
     message: &S::Cast,
     order: Order,
 ) -> Result<(), CallError> {
+    let trace = TraceContext::current();
     let mut encoded = Encoded::empty(protocol_of::<S>(), None);
     encoded.flow.order = order;
-    encoded.trace = TraceContext::current();
+    encoded.trace = trace;
     codec::encode_into(&mut encoded, node, target.creation(), message)?;
     node.send_message(target, encoded)
 }

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use super::standing::{Refusal, Standing};
-use super::subjects::{States, Subject, Subjects};
-use crate::backend::{Backend, BackendError, Key, Row, Scan, is_state};
+use super::subjects::{NameStatus, States, Subject, Subjects};
+use crate::backend::{Backend, BackendError, Key, Row, Scan, StoredRow, is_state};
 use crate::log::News;
 use crate::store::encode_key;
 use crate::{Eviction, Store, StoreError};
@@ -58,7 +58,7 @@ pub(crate) struct Comparisons {
 enum OtherStore {
     Asked,
     Id(u64),
-    /// The node does not answer such questions, because it runs an older release.
+    /// The node does not answer such questions, because it has no store.
     Unknown,
 }
 
@@ -126,7 +126,7 @@ impl Store {
     /// Returns `true` if this node neither runs nor calls the entities of this kind.
     #[must_use]
     pub fn refuses_entities(&self, kind: &str) -> bool {
-        let is_kind = |it: &States| it.name.is_none() && &*it.kind == kind;
+        let is_kind = |states: &States| states.name.is_none() && &*states.kind == kind;
         self.comparisons.subjects.read().refusal(is_kind).is_some()
     }
 
@@ -157,11 +157,11 @@ impl Store {
         name: &str,
         holder: Option<Pid>,
     ) -> Result<(), CallError> {
-        let is_refused = self.comparisons.subjects.read().refuses_name(name);
-        let holder = match (is_refused, holder) {
-            (Some(true), _) => return Err(CallError::NoHost),
-            (Some(false), Some(holder)) => holder,
-            (None, _) | (Some(false), None) => return Ok(()),
+        let status = self.comparisons.subjects.read().status_of(name);
+        let holder = match (status, holder) {
+            (NameStatus::Refused, _) => return Err(CallError::NoHost),
+            (NameStatus::Wanted, Some(holder)) => holder,
+            (NameStatus::Foreign, _) | (NameStatus::Wanted, None) => return Ok(()),
         };
         match self.is_same(node, holder.creation()) {
             Some(true) => Ok(()),
@@ -177,7 +177,8 @@ impl Store {
 
     /// Records that the process `pid` runs a durable server with a cluster-wide name.
     pub(crate) fn add_name(&self, node: &LocalNode, pid: Pid, name: &str, states: States) {
-        let (subject, ended) = (Subject::Name(name.into()), node.ended(pid));
+        let subject = Subject::Name(name.into());
+        let ended = node.ended(pid);
         let comparisons = Arc::clone(&self.comparisons);
         let states = [states].into();
         comparisons.subjects.write().add(&subject, &states);
@@ -197,7 +198,7 @@ impl Store {
     /// Records the `row` with the state from `init`, if the server `name` is a subject.
     pub(crate) fn note_initial(&self, name: &str, row: impl FnOnce() -> Option<Row>) {
         let subjects = &self.comparisons.subjects;
-        let is_subject = subjects.read().refuses_name(name).is_some();
+        let is_subject = subjects.read().status_of(name) != NameStatus::Foreign;
         if is_subject && let Some(row) = row() {
             subjects.write().set_initial(name, row);
         }
@@ -206,7 +207,9 @@ impl Store {
     /// Returns why this node does not run the server with the state `key`.
     pub(crate) fn refusal(&self, key: &Key) -> Option<Refusal> {
         let subjects = self.comparisons.subjects.read();
-        subjects.refusal(|it| it.kind == key.kind && key_of(it).is_none_or(|it| it == *key))
+        subjects.refusal(|states| {
+            states.kind == key.kind && key_of(states).is_none_or(|selected| selected == *key)
+        })
     }
 
     /// Decides which store stays in use, if `other` also has the `subject`.
@@ -244,7 +247,8 @@ impl Store {
         let known = self.comparisons.others.lock().get(&other).copied();
         known.unwrap_or_else(|| {
             self.comparisons.note(node, other, OtherStore::Asked);
-            let (store, asking) = (self.clone(), node.clone());
+            let store = self.clone();
+            let asking = node.clone();
             // The task ends with the time-out of its call, at the latest.
             drop(task::spawn(node, async move {
                 let _asked_again_later = store.call(&asking, other, None).await;
@@ -272,7 +276,7 @@ impl Store {
             Err(CallError::NoProcess) => (OtherStore::Unknown, None),
             Err(error) => {
                 let mut others = self.comparisons.others.lock();
-                others.retain(|it, known| *it != other || *known != OtherStore::Asked);
+                others.retain(|creation, known| *creation != other || *known != OtherStore::Asked);
                 return Err(error);
             }
         };
@@ -303,7 +307,8 @@ impl Contest {
 
     /// Exchanges the standings, and acts on them. Returns `None` if that has to be repeated.
     async fn ask(&self) -> Option<()> {
-        let (store, node) = (&self.store, &self.node);
+        let store = &self.store;
+        let node = &self.node;
         let known = || store.comparisons.others.lock().get(&self.other).copied();
         if !matches!(known(), Some(OtherStore::Id(_))) {
             store.call(node, self.other, None).await.ok()?;
@@ -317,7 +322,12 @@ impl Contest {
             return Some(());
         };
         // If the first state was stored meanwhile, the other node has decided without it.
-        (self.decide(&other).await?.has_states == sent.has_states).then_some(())
+        let decided = self.decide(&other).await?;
+        if decided.has_states == sent.has_states {
+            Some(())
+        } else {
+            None
+        }
     }
 
     /// Acts on the standing of the other node. Returns the standing of this node after that, or
@@ -329,7 +339,9 @@ impl Contest {
                 self.node.ended(pid).await;
             }
             // The probe is written after the last states of these servers.
-            self.store.probe().await.then_some(())?;
+            if !self.store.probe().await {
+                return None;
+            }
             own = self.standing().await.ok()?;
         }
         match own.against(other) {
@@ -340,7 +352,8 @@ impl Contest {
     }
 
     async fn standing(&self) -> Result<Standing, BackendError> {
-        let (backend, comparisons) = (self.store.backend(), &self.store.comparisons);
+        let backend = self.store.backend();
+        let comparisons = &self.store.comparisons;
         let has_states = has_any(&self.store, &self.states).await?;
         Ok(Standing {
             id: backend.id(),
@@ -362,11 +375,16 @@ impl Contest {
         }
         // A server locks its key before it looks for a refusal, so none is missed.
         let keys: BTreeSet<_> = self.states.iter().filter_map(key_of).collect();
-        let kinds = self.states.iter().filter(|it| it.name.is_none());
-        let kinds: BTreeSet<_> = kinds.map(|it| &it.kind).collect();
-        let is_refused = |key: &Key| keys.contains(key) || kinds.contains(&key.kind);
-        let pids = self.store.lease().map(|it| it.servers(is_refused));
-        let pids = pids.unwrap_or_default();
+        let kinds: BTreeSet<_> = self
+            .states
+            .iter()
+            .filter(|states| states.name.is_none())
+            .map(|states| &states.kind)
+            .collect();
+        let Some(lease) = self.store.lease() else {
+            return Vec::new();
+        };
+        let pids = lease.servers(|key| keys.contains(key) || kinds.contains(&key.kind));
         for pid in &pids {
             self.node.end_process(*pid, Eviction::WrongStore.into());
         }
@@ -374,7 +392,8 @@ impl Contest {
     }
 
     fn report(&self, refusal: Option<Refusal>) {
-        let (node, other) = (&self.node, self.node.node_of(self.other));
+        let node = &self.node;
+        let other = self.node.node_of(self.other);
         let (Subject::Host(name) | Subject::Name(name)) = &self.subject;
         match refusal {
             None => report!(
@@ -420,15 +439,20 @@ fn key_of(states: &States) -> Option<Key> {
 /// Returns `true` if the store has one of these states, apart from those that this node has only
 /// initialized. A node starts its named servers by itself, so these do not show that a store is used.
 async fn has_any(store: &Store, states: &[States]) -> Result<bool, BackendError> {
-    let (backend, subjects) = (store.backend(), &store.comparisons.subjects);
+    let backend = store.backend();
+    let subjects = &store.comparisons.subjects;
     for states in states {
-        let has_state = match key_of(states).zip(states.name.as_ref()) {
-            Some((key, name)) => {
-                let stored = backend.read(&[key]).await?.pop().flatten();
-                let row = stored.map(|it| it.row).filter(|it| it.data.is_some());
-                row.is_some_and(|it| !subjects.read().is_initial(name, &it))
+        let has_state = if let Some(name) = &states.name
+            && let Some(key) = key_of(states)
+        {
+            match backend.read(&[key]).await?.pop() {
+                Some(Some(StoredRow { row, .. })) => {
+                    row.data.is_some() && !subjects.read().is_initial(name, &row)
+                }
+                Some(None) | None => false,
             }
-            None => has_kind(backend, Arc::clone(&states.kind)).await?,
+        } else {
+            has_kind(backend, Arc::clone(&states.kind)).await?
         };
         if has_state {
             return Ok(true);
@@ -467,10 +491,13 @@ impl GenServer for StoreServer {
     }
 
     async fn handle_call(&mut self, call: Compare, cx: &mut Context<Self>) -> Flow {
-        let (store, node, id) = (&self.0, cx.node(), self.0.backend().id());
+        let store = &self.0;
+        let node = cx.node();
+        let id = self.0.backend().id();
         store.note_other(node, call.from, call.id);
         let contest = call.contest.and_then(|(subject, other)| {
-            Contest::new(store, node, call.from, subject).zip(Some(other))
+            let contest = Contest::new(store, node, call.from, subject)?;
+            Some((contest, other))
         });
         let reply = call.reply;
         match contest {

@@ -38,7 +38,7 @@ impl OwnHosts {
     }
 
     pub(crate) fn states(&self, name: &str) -> Option<Arc<[States]>> {
-        self.0.lock().get(name).map(|it| Arc::clone(&it.states))
+        self.0.lock().get(name).map(|host| Arc::clone(&host.states))
     }
 }
 
@@ -63,7 +63,8 @@ impl Store {
             rival: None,
         };
         self.hosts.0.lock().insert(Arc::clone(&name), host);
-        let (store, ended) = (self.clone(), node.ended(pid));
+        let store = self.clone();
+        let ended = node.ended(pid);
         let (checking, checked) = oneshot::channel::<Infallible>();
         drop(task::spawn(node, async move {
             let check = async {
@@ -98,7 +99,10 @@ impl Store {
         if self.comparisons.subjects.read().has_lost(&host.states) {
             return Err(StoreError::Invalid(Eviction::WrongStore.to_string()));
         }
-        host.rival.clone().map_or(Ok(()), Err)
+        match &host.rival {
+            Some(error) => Err(error.clone()),
+            None => Ok(()),
+        }
     }
 
     /// Returns an error if another cluster runs the same servers. Waits while the store is away.
@@ -107,7 +111,7 @@ impl Store {
             if let Some(lease) = self.lease()
                 && let Ok(rival) = roster::add_host(&lease, name, states).await
             {
-                return rival.map(|it| it.refusal(name));
+                return rival.map(|rival| rival.refusal(name));
             }
             sleep(RETRY_DELAY).await;
         }

@@ -54,9 +54,10 @@ impl Store {
         if items.is_empty() || !self.backend().is_shared() {
             return;
         }
-        let names = Vec::from_iter(items.iter().map(|it| &**it));
+        let names = Vec::from_iter(items.iter().map(|item| &**item));
         let hash = protocol_id(&names.join("\0"));
-        let (partition, ended) = (Arc::clone(&self.partition), node.ended(pid));
+        let partition = Arc::clone(&self.partition);
+        let ended = node.ended(pid);
         let host = Arc::new(Host { name, items, hash });
         partition.hosts.lock().insert(pid, host);
         drop(task::spawn(node, async move {
@@ -99,18 +100,19 @@ impl Partition {
             sleep(CHECK_INTERVAL).await;
             let mut hosts = Vec::from_iter(self.hosts.lock().values().cloned());
             let lost = rows
-                .compare(hosts.iter().map(|it| it.hash).collect())
+                .compare(hosts.iter().map(|host| host.hash).collect())
                 .await?;
-            hosts.retain(|it| lost.contains(&it.hash));
+            hosts.retain(|host| lost.contains(&host.hash));
             self.set_yielding(lease, &hosts);
         }
     }
 
     fn set_yielding(&self, lease: &Lease, hosts: &[Arc<Host>]) {
         let names = |hosts: &[Arc<Host>]| {
-            BTreeSet::from_iter(hosts.iter().map(|it| (Arc::clone(&it.name), it.hash)))
+            BTreeSet::from_iter(hosts.iter().map(|host| (Arc::clone(&host.name), host.hash)))
         };
-        let (before, now) = (names(&self.yielding.borrow()), names(hosts));
+        let before = names(&self.yielding.borrow());
+        let now = names(hosts);
         for (host, _) in now.difference(&before) {
             report!(
                 target: LOG, warn, lease.node, EventKind::ClaimTaken, %host,
@@ -135,17 +137,24 @@ impl Partition {
 }
 
 fn has_item(hosts: &[Arc<Host>], item: &str) -> bool {
-    hosts.iter().any(|it| it.items.contains(item))
+    hosts.iter().any(|host| host.items.contains(item))
 }
 
 /// Ends processes, and those that they have started with a link, without `terminate`. The claim of
 /// a process is released when it has ended, so its children must not outlast it.
 fn end_trees(node: &LocalNode, mut pids: Vec<Pid>) {
     while let Some(pid) = pids.pop() {
-        let links = node.process_info(pid).into_iter().flat_map(|it| it.links);
-        let links = links.filter_map(|it| node.process_info(it));
-        let children = links.filter(|it| it.started_linked && it.parent == Some(pid));
-        pids.extend(children.map(|it| it.pid));
+        let links = node
+            .process_info(pid)
+            .map_or_else(Vec::new, |process| process.links);
+        for link in links {
+            if let Some(linked) = node.process_info(link)
+                && linked.started_linked
+                && linked.parent == Some(pid)
+            {
+                pids.push(linked.pid);
+            }
+        }
         node.end_process(pid, Eviction::WorseSide.into());
     }
 }
@@ -166,7 +175,9 @@ impl Rows<'_> {
         if !hosts.is_empty() {
             self.read_nodes().await?;
         }
-        let (mut nodes, mut leases, mut down) = (BTreeSet::new(), Leases::new(), Vec::new());
+        let mut nodes = BTreeSet::new();
+        let mut leases = Leases::new();
+        let mut down = Vec::new();
         for (number, node) in &self.nodes {
             let Some((node, since)) = *node else { continue };
             leases.insert(node, since);
@@ -184,23 +195,32 @@ impl Rows<'_> {
         let own = Side { nodes, hosts };
         self.write(Some(&own)).await;
         for stored in self.lease.read_all(down).await? {
-            let other = stored.filter(|it| it.lease.is_some());
-            let other = other.as_ref().and_then(roster::value_of::<Side>);
-            let better = other.filter(|it| own.yields_to(it, &leases));
-            lost.extend(better.into_iter().flat_map(|it| it.hosts));
+            if let Some(stored) = stored
+                && stored.lease.is_some()
+                && let Some(other) = roster::value_of::<Side>(&stored)
+                && own.yields_to(&other, &leases)
+            {
+                lost.extend(other.hosts);
+            }
         }
         Ok(lost)
     }
 
     /// Looks up the nodes of new leases in the roster, and forgets the leases that have ended.
     async fn read_nodes(&mut self) -> Result<(), BackendError> {
-        let (lease, Some(beats)) = (self.lease, self.lease.beats()) else {
+        let lease = self.lease;
+        let Some(beats) = lease.beats() else {
             return Ok(());
         };
         self.nodes.retain(|number, _| beats.contains_key(number));
-        let new = beats.into_keys().filter(|it| !self.nodes.contains_key(it));
-        let new = Vec::from_iter(new);
-        let keys = new.iter().map(|it| roster::key_below(*it, &[])).collect();
+        let new: Vec<u64> = beats
+            .into_keys()
+            .filter(|number| !self.nodes.contains_key(number))
+            .collect();
+        let keys = new
+            .iter()
+            .map(|number| roster::key_below(*number, &[]))
+            .collect();
         let stored = lease.read_all(keys).await?;
         for (number, stored) in new.into_iter().zip(stored) {
             if let Some(entry) = stored.as_ref().and_then(roster::value_of::<Entry>) {

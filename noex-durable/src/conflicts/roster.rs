@@ -59,7 +59,7 @@ pub(crate) struct Entry {
 /// How the node of another lease is related to this one.
 #[derive(Debug)]
 pub(crate) enum Relation {
-    /// One of the nodes has no network, or runs an older release.
+    /// One of the nodes has no network.
     Unknown,
     Member,
     /// The node has the same cluster name, but is not up.
@@ -75,7 +75,10 @@ impl Entry {
     /// Returns the entry of this node, if it needs one.
     pub(crate) fn own(lease: &Lease) -> Option<Self> {
         let cluster = lease.node.extension::<ClusterName>()?;
-        lease.is_shared().then(|| Self {
+        if !lease.is_shared() {
+            return None;
+        }
+        Some(Self {
             cluster: cluster.0.clone(),
             node: lease.node.id().to_string(),
             creation: lease.node.creation(),
@@ -85,7 +88,11 @@ impl Entry {
 
     /// Returns the node and when its lease began, if it has the cluster name of `other`.
     pub(crate) fn member_of(&self, other: &Self) -> Option<(Creation, Duration)> {
-        (self.cluster == other.cluster).then_some((self.creation, self.since))
+        if self.cluster == other.cluster {
+            Some((self.creation, self.since))
+        } else {
+            None
+        }
     }
 
     /// Returns the error for a host or an item that the node of this entry runs too.
@@ -117,8 +124,14 @@ impl Relation {
 impl Renewals {
     /// Returns `true` if the lease `other` was renewed since the previous call.
     pub(crate) fn is_renewed(&mut self, other: u64, lease: &Lease) -> bool {
-        let beat = lease.beats().and_then(|it| it.get(&other).copied());
-        beat.is_some_and(|beat| self.0.insert(other, beat).is_some_and(|last| last != beat))
+        let Some(beats) = lease.beats() else {
+            return false;
+        };
+        let Some(&beat) = beats.get(&other) else {
+            return false;
+        };
+        let previous = self.0.insert(other, beat);
+        previous.is_some_and(|previous| previous != beat)
     }
 }
 
@@ -184,17 +197,24 @@ async fn rival(
     name: &str,
     states: &[States],
 ) -> Result<Option<Entry>, BackendError> {
-    let (states, mut renewals) = (BTreeSet::from_iter(states), Renewals::default());
+    let states = BTreeSet::from_iter(states);
+    let mut renewals = Renewals::default();
     loop {
         let mut is_undecided = false;
         for stored in nodes(lease, &list(lease).await?).await? {
-            let entry = value_of::<Entry>(&stored).filter(|it| it.cluster != own.cluster);
-            let Some((other, entry)) = stored.lease.zip(entry) else {
+            let (Some(other), Some(entry)) = (stored.lease, value_of::<Entry>(&stored)) else {
                 continue;
             };
+            if entry.cluster == own.cluster {
+                continue;
+            }
             let host = lease.read(host_key(other, name)).await?;
             let theirs = host.as_ref().and_then(value_of::<Vec<States>>);
-            if theirs.iter().flatten().any(|it| states.contains(it)) {
+            if theirs
+                .unwrap_or_default()
+                .iter()
+                .any(|theirs| states.contains(theirs))
+            {
                 if renewals.is_renewed(other, lease) {
                     return Ok(Some(entry));
                 }
@@ -229,7 +249,7 @@ async fn watch(lease: &Lease, own: &Entry) -> Result<Infallible, BackendError> {
         sleep(WATCH_INTERVAL).await;
         let Some(beats) = lease.beats() else { continue };
         sightings.retain(|other, _| beats.contains_key(other));
-        for other in beats.into_keys().filter(|it| *it != lease.number) {
+        for other in beats.into_keys().filter(|other| *other != lease.number) {
             let count = sightings.entry(other).or_insert(0);
             if *count == SIGHTINGS_MAX {
                 continue;
@@ -294,8 +314,8 @@ async fn list(lease: &Lease) -> Result<Vec<StateInfo>, BackendError> {
 /// Reads those of the `rows` that belong to a node, and not to a host.
 async fn nodes(lease: &Lease, rows: &[StateInfo]) -> Result<Vec<StoredRow>, BackendError> {
     let size = reserved_key(ROSTER, 0).key.0.len();
-    let rows = rows.iter().filter(|it| it.key.0.len() == size);
-    let keys: Vec<_> = rows.map(|it| Key::claim(&it.key.0)).collect();
+    let rows = rows.iter().filter(|row| row.key.0.len() == size);
+    let keys: Vec<_> = rows.map(|row| Key::claim(&row.key.0)).collect();
     if keys.is_empty() {
         return Ok(Vec::new());
     }

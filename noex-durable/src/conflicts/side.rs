@@ -48,8 +48,10 @@ mod tests {
             nodes: nodes.iter().copied().map(Creation::from_bits).collect(),
             hosts: BTreeSet::new(),
         };
-        let leases = (1..=5).map(|it| (Creation::from_bits(it), Duration::from_secs(it)));
-        let (one, other, leases) = (side(one), side(other), leases.collect());
+        let leases = (1..=5).map(|node| (Creation::from_bits(node), Duration::from_secs(node)));
+        let one = side(one);
+        let other = side(other);
+        let leases = leases.collect();
         [
             one.yields_to(&other, &leases),
             other.yields_to(&one, &leases),

@@ -30,15 +30,26 @@ pub(crate) enum Refusal {
 impl Standing {
     /// Returns why this node stops running the servers, or `None` if it continues.
     pub(crate) fn against(&self, other: &Self) -> Option<Refusal> {
-        // Between two empty stores, any order is safe.
-        let rank = |it: &Self| (!it.has_states, it.has_lost, !it.is_shared, it.opened, it.id);
         if self.id == other.id {
             None
         } else if self.has_states && other.has_states {
             Some(Refusal::Disputed)
+        } else if other.rank() < self.rank() {
+            Some(Refusal::Lost)
         } else {
-            (rank(other) < rank(self)).then_some(Refusal::Lost)
+            None
         }
+    }
+
+    /// The store with the lowest rank stays in use. Between two empty stores, any order is safe.
+    const fn rank(&self) -> impl Ord + use<> {
+        (
+            !self.has_states,
+            self.has_lost,
+            !self.is_shared,
+            self.opened,
+            self.id,
+        )
     }
 }
 
@@ -79,7 +90,7 @@ mod tests {
 
     #[test]
     fn an_empty_store_that_has_lost_displaces_no_other() {
-        for lost in all(1).filter(|it| it.has_lost && !it.has_states) {
+        for lost in all(1).filter(|standing| standing.has_lost && !standing.has_states) {
             assert!(all(2).all(|other| other.has_lost || other.against(&lost).is_none()));
         }
     }

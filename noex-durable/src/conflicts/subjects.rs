@@ -28,6 +28,16 @@ pub struct States {
     pub name: Option<Arc<str>>,
 }
 
+/// What a cluster-wide name is to this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NameStatus {
+    /// It is not a subject.
+    Foreign,
+    /// This node runs its server, or stands by for it.
+    Wanted,
+    Refused,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Subjects {
     hosts: BTreeMap<Arc<str>, Entry>,
@@ -54,7 +64,8 @@ impl Subjects {
         }
         let (entries, name) = self.entries(subject);
         let entry = entries.entry(name).or_default();
-        (entry.states, entry.users) = (Arc::clone(states), entry.users + 1);
+        entry.states = Arc::clone(states);
+        entry.users = entry.users + 1;
     }
 
     /// Undoes an [`add`](Self::add) with the same arguments.
@@ -104,23 +115,35 @@ impl Subjects {
             Subject::Host(name) => self.hosts.get(name),
             Subject::Name(name) => self.names.get(name),
         };
-        entry.map(|it| Arc::clone(&it.states))
+        entry.map(|entry| Arc::clone(&entry.states))
     }
 
     /// Returns `true` if `row` has only what `init` has returned on this node. The version alone
     /// does not show that, because a change replaces a row that is still queued.
     pub(crate) fn is_initial(&self, name: &str, row: &Row) -> bool {
-        self.names.get(name).and_then(|it| it.initial.as_ref()) == Some(row)
+        self.names
+            .get(name)
+            .and_then(|entry| entry.initial.as_ref())
+            == Some(row)
     }
 
-    /// Returns `None` if the name is not a subject of this node.
-    pub(crate) fn refuses_name(&self, name: &str) -> Option<bool> {
-        let states = &self.names.get(name)?.states;
-        Some(states.iter().any(|it| self.refused.contains_key(it)))
+    pub(crate) fn status_of(&self, name: &str) -> NameStatus {
+        let Some(entry) = self.names.get(name) else {
+            return NameStatus::Foreign;
+        };
+        if entry
+            .states
+            .iter()
+            .any(|states| self.refused.contains_key(states))
+        {
+            NameStatus::Refused
+        } else {
+            NameStatus::Wanted
+        }
     }
 
     pub(crate) fn has_lost(&self, states: &[States]) -> bool {
-        let is_lost = |it| self.refused.get(it) == Some(&Refusal::Lost);
+        let is_lost = |states| self.refused.get(states) == Some(&Refusal::Lost);
         states.iter().any(is_lost)
     }
 
@@ -147,7 +170,7 @@ fn children<'a>(
         Subject::Host(_) => states,
         Subject::Name(_) => &[],
     };
-    let named = |it: &'a States| Some((Subject::Name(it.name.clone()?), it));
+    let named = |child: &'a States| Some((Subject::Name(child.name.clone()?), child));
     states.iter().filter_map(named)
 }
 
@@ -157,20 +180,22 @@ mod tests {
     use crate::backend::Key;
 
     fn host() -> (Subject, Arc<[States]>) {
-        let (kind, name) = ("k".into(), Some("s/x".into()));
+        let kind = "k".into();
+        let name = Some("s/x".into());
         (Subject::Host("s".into()), [States { kind, name }].into())
     }
 
     #[test]
     fn the_children_of_a_removed_host_stay_subjects_only_if_they_are_refused() {
-        let (mut subjects, (host, states)) = (Subjects::default(), host());
+        let mut subjects = Subjects::default();
+        let (host, states) = host();
         subjects.add(&host, &states);
         subjects.remove(&host, &states);
-        assert_eq!(subjects.refuses_name("s/x"), None);
+        assert_eq!(subjects.status_of("s/x"), NameStatus::Foreign);
         subjects.add(&host, &states);
         subjects.refuse(&host, &states, Refusal::Lost);
         subjects.remove(&host, &states);
-        assert_eq!(subjects.refuses_name("s/x"), Some(true));
+        assert_eq!(subjects.status_of("s/x"), NameStatus::Refused);
     }
 
     #[test]
@@ -182,7 +207,8 @@ mod tests {
             due: None,
             data: Some(data.into()),
         };
-        let (mut subjects, (host, states)) = (Subjects::default(), host());
+        let mut subjects = Subjects::default();
+        let (host, states) = host();
         subjects.add(&host, &states);
         assert!(!subjects.is_initial("s/x", &row("0")));
         subjects.set_initial("s/x", row("0"));

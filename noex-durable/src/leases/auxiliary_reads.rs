@@ -42,20 +42,20 @@ impl AuxiliaryReads {
     /// Answers the questions, and purges old rows. Returns when the lease is lost.
     pub(crate) async fn run(&self, lease: &Arc<Lease>) {
         let due_by = |lease: &Lease| due_of(lease.node.wall_clock() + LEAD_TIME);
-        let receipts = self
-            .receipts
-            .serve(lease, ROWS_MAX, |it, all| it.auxiliary().receipts(all));
-        let messages = self.messages.serve(lease, PAGES_MAX, |it, all| {
-            it.auxiliary().messages(it.number, all, due_by(it))
+        let receipts = self.receipts.serve(lease, ROWS_MAX, |lease, all| {
+            lease.auxiliary().receipts(all)
         });
-        let entries = self.entries.serve(lease, PAGES_MAX, |it, all| {
-            it.auxiliary().entries(it.number, all)
+        let messages = self.messages.serve(lease, PAGES_MAX, |lease, all| {
+            lease.auxiliary().messages(lease.number, all, due_by(lease))
         });
-        let digests = self
-            .view_digests
-            .serve(lease, ROWS_MAX, |it, all| it.auxiliary().view_digests(all));
-        let new_views = self.new_views.serve(lease, PAGES_MAX, |it, all| {
-            Box::pin(replace_all(it.backend(), it.number, all))
+        let entries = self.entries.serve(lease, PAGES_MAX, |lease, all| {
+            lease.auxiliary().entries(lease.number, all)
+        });
+        let digests = self.view_digests.serve(lease, ROWS_MAX, |lease, all| {
+            lease.auxiliary().view_digests(all)
+        });
+        let new_views = self.new_views.serve(lease, PAGES_MAX, |lease, all| {
+            Box::pin(replace_all(lease.backend(), lease.number, all))
         });
         tokio::select! {
             biased;

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::lease::{Lease, Waiter};
 use crate::backend::{BackendError, Commit, Key};
 
+/// A commit, and the writer that waits for its outcome.
 type Write = (Commit, Waiter);
 
 impl Lease {
@@ -37,7 +38,8 @@ impl Lease {
                 self.has_writes.notified().await;
             }
             let batch = self.with(|state| state.writes.take_batch(Instant::now().into_std()))?;
-            let first = batch[0].0.row.key.clone();
+            let (first, _) = &batch[0];
+            let first = first.row.key.clone();
             let batch = self.write_batch(batch).await?;
             stored.send(batch).await.ok()?;
             self.with(|state| state.writes.close(&first, Instant::now().into_std()))?;
@@ -46,37 +48,37 @@ impl Lease {
 
     /// Returns the commits that are stored, or `None` if the lease is lost.
     async fn write_batch(&self, mut batch: Vec<Write>) -> Option<Vec<Write>> {
-        batch.retain(|(_, (writer, _))| !writer.has_failed());
-        let (mut parts, mut refused) = (vec![&batch[..]], BTreeMap::new());
+        batch.retain(|(_, waiter)| !waiter.writer.has_failed());
+        let mut parts = vec![&batch[..]];
+        let mut refused = BTreeMap::new();
         while let Some(part) = parts.pop() {
             let conflict = |key| (key, "the store has another version of it".to_owned());
             match (self.commit(part).await, part) {
                 (Ok(keys), _) => refused.extend(keys.into_iter().map(conflict)),
                 (Err(BackendError::LeaseLost), _) => return None,
-                (Err(error), [(it, _)]) => {
-                    refused.extend([(it.row.key.clone(), error.to_string())]);
+                (Err(error), [(commit, _)]) => {
+                    refused.insert(commit.row.key.clone(), error.to_string());
                 }
                 // Retry the halves to find the bad commit, so that only its server ends.
                 (Err(_), _) => parts.extend(part.chunks(part.len().div_ceil(2).max(1))),
             }
         }
-        for (Commit { row, .. }, (writer, _unconfirmed)) in
-            batch.extract_if(.., |(it, _)| refused.contains_key(&it.row.key))
-        {
-            writer.refused(&refused[&row.key]);
+        let is_refused = |(commit, _): &mut Write| refused.contains_key(&commit.row.key);
+        for (commit, waiter) in batch.extract_if(.., is_refused) {
+            waiter.writer.refused(&refused[&commit.row.key]);
         }
         Some(batch)
     }
 
     async fn commit(&self, batch: &[Write]) -> Result<Vec<Key>, BackendError> {
-        let rows: Arc<[Commit]> = batch.iter().map(|(it, _)| it.clone()).collect();
+        let rows: Arc<[Commit]> = batch.iter().map(|(commit, _)| commit.clone()).collect();
         let write = || {
             self.connection
                 .backend
                 .write(self.number, Arc::clone(&rows))
         };
         let began = Instant::now();
-        let refused = self.retry(|it| &mut it.write_stall, write).await?;
+        let refused = self.retry(|state| &mut state.write_stall, write).await?;
         self.connection.count_commit(rows.len(), began.elapsed());
         Ok(refused)
     }
@@ -85,8 +87,8 @@ impl Lease {
 /// Tells the writers that their commits are stored, which sends the replies and casts that waited.
 async fn confirm(mut stored: mpsc::Receiver<Vec<Write>>) {
     while let Some(batch) = stored.recv().await {
-        for (Commit { row, .. }, (writer, _unconfirmed)) in batch {
-            writer.stored(row.version);
+        for (commit, waiter) in batch {
+            waiter.writer.stored(commit.row.version);
             // Yield regularly, so that a large batch does not delay the reads or the next batch.
             consume_budget().await;
         }

@@ -138,7 +138,8 @@ impl Claim {
     /// claim is kept until the process has ended.
     pub fn bind(self, pid: Pid) {
         let node = self.lease.node.clone();
-        let (ended, fenced) = (node.ended(pid), self.fence(pid));
+        let ended = node.ended(pid);
+        let fenced = self.fence(pid);
         drop(task::spawn(&node, async move {
             ended.await;
             drop(fenced);
@@ -148,7 +149,9 @@ impl Claim {
     pub(crate) fn fence(self, pid: Pid) -> Fenced {
         let node = &self.lease.node;
         let fenced = self.lease.with(|state| {
-            state.fenced.extend(self.item.clone().map(|it| (pid, it)));
+            if let Some(item) = &self.item {
+                state.fenced.insert((pid, Arc::clone(item)));
+            }
             node.fence(pid);
         });
         if fenced.is_none() {
@@ -184,15 +187,17 @@ impl Fenced {
         let lease = Arc::clone(&self.claim.lease);
         lease.lock_key(&key, self.pid).await?;
         let mut open = OpenKey { fenced: self, key };
-        let (claim, key) = (&mut open.fenced.claim, open.key.clone());
+        let claim = &mut open.fenced.claim;
+        let key = open.key.clone();
         let (Some(item), Some(wanted)) = (&claim.item, claim.wanted.take()) else {
-            let row = lease.read(key).await?.map(|it| it.row);
+            let row = lease.read(key).await?.map(|stored| stored.row);
             return Ok(Ok((open, row)));
         };
         // The claim is read first: if it is free, the last write of its owner has an outcome.
         let keys = vec![key_claim::row_key(&key), key.clone()];
         let mut rows = lease.read_all(keys).await?.into_iter();
-        let (key_claim, stored) = (rows.next().flatten(), rows.next().flatten());
+        let key_claim = rows.next().flatten();
+        let stored = rows.next().flatten();
         if key_claim::is_taken(key_claim.as_ref(), &lease) {
             return Ok(Err(TakenKey { lease, key }));
         }
@@ -205,7 +210,7 @@ impl Fenced {
             }
         });
         entered.ok_or(BackendError::LeaseLost)?;
-        Ok(Ok((open, stored.map(|it| it.row))))
+        Ok(Ok((open, stored.map(|stored| stored.row))))
     }
 }
 
@@ -259,17 +264,19 @@ struct Claimant {
 
 impl Claimant {
     async fn run(self) -> Option<()> {
-        let (mut since, mut is_reported) = (Instant::now(), false);
-        let (mut renewals, mut relation) = (Renewals::default(), Relation::Unknown);
+        let mut since = Instant::now();
+        let mut is_reported = false;
+        let mut renewals = Renewals::default();
+        let mut relation = Relation::Unknown;
         while !self.remove_if_unwanted()? {
             let stored = self.lease.read(self.key()).await.ok()?;
             let last = match stored.clone() {
                 None => self.lease.read(Key::epoch_floor()).await.ok()?,
                 stored => stored,
             };
-            let epoch = last.map_or(0, |it| it.row.version) + 1;
+            let epoch = last.map_or(0, |stored| stored.row.version) + 1;
             let name = Bytes::from(self.lease.node.id().to_string());
-            if let Some((other, owner)) = stored.and_then(|it| self.other_owner(it)) {
+            if let Some((other, owner)) = stored.and_then(|stored| self.other_owner(stored)) {
                 let is_renewed = renewals.is_renewed(other, &self.lease);
                 if is_renewed {
                     relation = Relation::to(other, &self.lease).await.ok()?;
@@ -303,8 +310,12 @@ impl Claimant {
 
     /// Returns the lease and the name of the node that has the claim, if that is another node.
     fn other_owner(&self, stored: StoredRow) -> Option<(u64, Bytes)> {
-        let lease = stored.lease.filter(|lease| *lease != self.lease.number);
-        lease.zip(stored.row.data.filter(|name| !name.is_empty()))
+        let lease = stored.lease?;
+        let name = stored.row.data?;
+        if lease == self.lease.number || name.is_empty() {
+            return None;
+        }
+        Some((lease, name))
     }
 
     /// Writes the claim row with the name of the owner, or with an empty name to release the
@@ -338,7 +349,8 @@ impl Claimant {
     }
 
     fn report_taken(&self, owner: &[u8], relation: &Relation) {
-        let (item, holder) = (&self.item, String::from_utf8_lossy(owner));
+        let item = &self.item;
+        let holder = String::from_utf8_lossy(owner);
         if matches!(relation, Relation::Stranger(_)) {
             report!(
                 target: LOG, warn, self.lease.node, EventKind::ClaimTaken, %item, %holder,

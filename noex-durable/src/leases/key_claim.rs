@@ -39,12 +39,12 @@ pub(crate) fn row_key(key: &Key) -> Key {
 
 /// Returns the lease that has the claim in this row.
 fn owner(stored: Option<&StoredRow>) -> Option<u64> {
-    stored.filter(|it| it.row.format == CLAIMED)?.lease
+    stored.filter(|stored| stored.row.format == CLAIMED)?.lease
 }
 
 /// Returns `true` if the claim in this row belongs to another lease than `own`.
 pub(crate) fn is_taken(stored: Option<&StoredRow>, own: &Lease) -> bool {
-    owner(stored).is_some_and(|it| it != own.number)
+    owner(stored).is_some_and(|lease| lease != own.number)
 }
 
 /// The key of a state that another node has claimed.
@@ -57,11 +57,12 @@ pub(crate) struct TakenKey {
 impl TakenKey {
     /// Waits until the other node has released the key, or one of the two has lost its lease.
     pub(crate) async fn released(self) {
-        let (since, mut is_reported) = (Instant::now(), false);
+        let since = Instant::now();
+        let mut is_reported = false;
         loop {
             sleep(retry_delay(since)).await;
             let stored = self.lease.read(row_key(&self.key)).await;
-            if !stored.is_ok_and(|it| is_taken(it.as_ref(), &self.lease)) {
+            if !stored.is_ok_and(|stored| is_taken(stored.as_ref(), &self.lease)) {
                 return;
             }
             if !is_reported && since.elapsed() >= REPORT_DELAY {
@@ -118,7 +119,7 @@ impl KeyClaimant {
     async fn write(&self, stored: Option<StoredRow>, format: u32) -> Option<bool> {
         let row = Row {
             key: self.key.clone(),
-            version: stored.map_or(0, |it| it.row.version) + 1,
+            version: stored.map_or(0, |stored| stored.row.version) + 1,
             format,
             due: None,
             data: None,

@@ -60,7 +60,14 @@ struct KeyUse {
     writer: Option<Weak<dyn Writer>>,
 }
 
-pub(crate) type Waiter = (Arc<dyn Writer>, watch::Receiver<()>);
+/// The writer of a commit that has no outcome yet.
+pub(crate) struct Waiter {
+    pub(super) writer: Arc<dyn Writer>,
+    /// See `Lease::unconfirmed`.
+    _unconfirmed: watch::Receiver<()>,
+}
+
+/// Keys to read, and the way to their reader.
 type Read = (Vec<Key>, oneshot::Sender<Vec<Option<StoredRow>>>);
 
 pub(crate) struct Lease {
@@ -217,15 +224,12 @@ impl Lease {
             let user = self.with(|state| {
                 let user = state.user_of(key);
                 if user.is_none() {
-                    let (waiting, writer) = (Vec::new(), None);
-                    state.locked.insert(
-                        key.clone(),
-                        KeyUse {
-                            pid,
-                            waiting,
-                            writer,
-                        },
-                    );
+                    let key_use = KeyUse {
+                        pid,
+                        waiting: Vec::new(),
+                        writer: None,
+                    };
+                    state.locked.insert(key.clone(), key_use);
                 }
                 user
             });
@@ -238,13 +242,21 @@ impl Lease {
 
     /// Sets the writer of a locked key, which then receives its wake-ups.
     pub(crate) fn set_writer(&self, key: &Key, writer: Weak<impl Writer + 'static>) {
-        self.with(|state| state.locked.get_mut(key).map(|it| it.writer = Some(writer)));
+        self.with(|state| {
+            if let Some(key_use) = state.locked.get_mut(key) {
+                key_use.writer = Some(writer);
+            }
+        });
     }
 
     /// Tells the server of `key` to read its messages. Returns `false` if it does not run here.
     pub(crate) fn wake(&self, key: &Key) -> bool {
         let writer = self.with(|state| state.locked.get(key)?.writer.as_ref()?.upgrade());
-        writer.flatten().map(Writer::woken).is_some()
+        let Some(Some(writer)) = writer else {
+            return false;
+        };
+        writer.woken();
+        true
     }
 
     pub(crate) fn has_ended(&self) -> bool {
@@ -259,7 +271,7 @@ impl Lease {
     pub(crate) fn servers(&self, is_selected: impl Fn(&Key) -> bool) -> Vec<Pid> {
         let pids = self.with(|state| {
             let locked = state.locked.iter().filter(|(key, _)| is_selected(key));
-            locked.map(|(_, it)| it.pid).collect()
+            locked.map(|(_, key_use)| key_use.pid).collect()
         });
         pids.unwrap_or_default()
     }
@@ -280,7 +292,7 @@ impl Lease {
 
     /// Returns `true` if the last read or the last write has failed.
     pub(crate) fn is_stalled(&self) -> bool {
-        self.with(|state| [state.read_stall, state.write_stall] != [Stall::Working; 2])
+        self.with(|state| state.read_stall != Stall::Working || state.write_stall != Stall::Working)
             == Some(true)
     }
 
@@ -314,7 +326,10 @@ impl Lease {
         commit: Commit,
         writer: Arc<dyn Writer>,
     ) -> Result<u64, BackendError> {
-        let waiter = (writer, self.unconfirmed.subscribe());
+        let waiter = Waiter {
+            writer,
+            _unconfirmed: self.unconfirmed.subscribe(),
+        };
         let queued = self.with(|state| (state.writes.push(commit, waiter), state.writes.is_due()));
         let (version, is_due) = queued.ok_or(BackendError::LeaseLost)?;
         if is_due {
@@ -439,7 +454,7 @@ impl Lease {
             }
             let all = keys.concat();
             let read = || self.read_batch(&all);
-            let rows = self.retry(|it| &mut it.read_stall, read).await.ok()?;
+            let rows = self.retry(|state| &mut state.read_stall, read).await.ok()?;
             let mut rows = rows.into_iter();
             for (reader, keys) in readers.into_iter().zip(keys) {
                 let _reader_has_ended = reader.send(rows.by_ref().take(keys.len()).collect());

@@ -53,16 +53,20 @@ impl LeaseWatch {
 
     /// Returns the beat of each lease in the store's last answer, if there was one.
     pub(crate) fn beats(&self) -> Option<BTreeMap<u64, u64>> {
-        let beats = self.beats.keys().map(|it| (it.lease, it.beat));
-        self.answered.map(|_| beats.collect())
+        self.answered?;
+        let beats = self.beats.keys().map(|&Beat { lease, beat }| (lease, beat));
+        Some(beats.collect())
     }
 
     pub(crate) fn expired(&self, now: Instant) -> Vec<Beat> {
-        let beats = self
-            .beats
+        if !self.is_current(now) {
+            return Vec::new();
+        }
+        self.beats
             .iter()
-            .filter(|(_, at)| **at <= now && self.is_current(now));
-        beats.map(|(beat, _)| *beat).collect()
+            .filter(|(_, expiry)| **expiry <= now)
+            .map(|(beat, _)| *beat)
+            .collect()
     }
 
     /// Returns `true` if the store has answered recently, and its answer did not list `lease`.
@@ -82,10 +86,8 @@ mod tests {
     /// Feeds `answers`, which are pairs of a time in milliseconds and the beat of one lease, to a
     /// new watch. Returns `true` if the lease has expired at the time `millis`.
     fn has_expired(answers: &[(u64, u64)], millis: u64) -> bool {
-        let (mut watch, start) = (
-            LeaseWatch::default(),
-            tokio::time::Instant::now().into_std(),
-        );
+        let mut watch = LeaseWatch::default();
+        let start = tokio::time::Instant::now().into_std();
         for &(at, beat) in answers {
             let at = start + Duration::from_millis(at);
             watch.handle_answer(at, &[Beat { lease: 7, beat }], at);
@@ -105,10 +107,8 @@ mod tests {
     #[test]
     fn a_lease_expires_after_four_answers_however_slow_they_are() {
         for millis in [1_100, 1_900, 10_000] {
-            let (mut watch, mut sent) = (
-                LeaseWatch::default(),
-                tokio::time::Instant::now().into_std(),
-            );
+            let mut watch = LeaseWatch::default();
+            let mut sent = tokio::time::Instant::now().into_std();
             for _ in 0..4 {
                 assert_eq!(watch.expired(sent), []);
                 let now = sent + Duration::from_millis(millis);

@@ -55,7 +55,8 @@ mod tests {
 
     /// Returns a stall in which another node has written after the first failure, and a clock.
     fn behind() -> (Stall, impl Fn(u64) -> Instant) {
-        let (mut stall, start) = (Stall::default(), tokio::time::Instant::now().into_std());
+        let mut stall = Stall::default();
+        let start = tokio::time::Instant::now().into_std();
         let at = move |seconds| start + Duration::from_secs(seconds);
         (0..100).for_each(|second| stall.handle_failure(at(second)));
         assert!(!stall.handle_other_wrote(at(100)));

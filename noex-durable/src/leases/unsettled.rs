@@ -34,6 +34,6 @@ impl Lease {
         }
         self.with(|state| state.unsettled.remove(key));
         // The delayed copy may have come first.
-        Ok(self.read(key.clone()).await?.map(|it| it.row))
+        Ok(self.read(key.clone()).await?.map(|stored| stored.row))
     }
 }

@@ -60,15 +60,19 @@ impl<W> WriteQueue<W> {
     pub(crate) fn push(&mut self, commit: Commit, writer: W) -> u64 {
         match self.rows.entry(commit.row.key.clone()) {
             Entry::Vacant(entry) => {
-                let (key, mut open) = (commit.row.key.clone(), self.open.iter_mut());
-                match open.find(|it| it.keys.binary_search(&key).is_ok()) {
+                let key = commit.row.key.clone();
+                let version = commit.row.version;
+                let has_key = |batch: &&mut OpenBatch| batch.keys.binary_search(&key).is_ok();
+                match self.open.iter_mut().find(has_key) {
                     Some(batch) => batch.waiting.push(key),
                     None => self.order.push_back(key),
                 }
-                entry.insert((commit, writer)).0.row.version
+                entry.insert((commit, writer));
+                version
             }
             Entry::Occupied(mut entry) => {
-                let (queued, Commit { row, auxiliary }) = (&mut entry.get_mut().0, commit);
+                let (queued, _) = entry.get_mut();
+                let Commit { row, auxiliary } = commit;
                 if let Some(later) = auxiliary {
                     let all = Arc::make_mut(queued.auxiliary.get_or_insert_default());
                     all.append(&later);
@@ -96,22 +100,29 @@ impl<W> WriteQueue<W> {
     /// Takes the oldest commits, which are open until they are [closed](Self::close). They are
     /// sorted by key, so that transactions can't deadlock.
     pub(crate) fn take_batch(&mut self, now: Instant) -> Vec<(Commit, W)> {
-        let (mut batch, mut auxiliary_rows, mut bytes) = (Vec::new(), 0, 0);
+        let mut batch = Vec::new();
+        let mut auxiliary_rows = 0;
+        let mut bytes = 0;
         while batch.len() < BATCH_ROWS
             && auxiliary_rows < BATCH_AUXILIARY_ROWS
             && bytes < BATCH_BYTES
             && let Some(key) = self.order.pop_front()
         {
             let (commit, writer) = self.rows.remove(&key).expect("each queued key has a row");
-            let auxiliary = commit.auxiliary.as_ref().map(|it| it.load());
-            let auxiliary = auxiliary.unwrap_or_default();
-            auxiliary_rows += auxiliary.rows;
-            bytes += commit.row.data.as_ref().map_or(0, Bytes::len) + auxiliary.bytes;
+            if let Some(auxiliary) = &commit.auxiliary {
+                let load = auxiliary.load();
+                auxiliary_rows += load.rows;
+                bytes += load.bytes;
+            }
+            bytes += commit.row.data.as_ref().map_or(0, Bytes::len);
             batch.push((commit, writer));
         }
         batch.sort_unstable_by(|(one, _), (other, _)| one.row.key.cmp(&other.row.key));
         self.open.push(OpenBatch {
-            keys: batch.iter().map(|(it, _)| it.row.key.clone()).collect(),
+            keys: batch
+                .iter()
+                .map(|(commit, _)| commit.row.key.clone())
+                .collect(),
             waiting: Vec::new(),
             since: now,
         });
@@ -121,10 +132,10 @@ impl<W> WriteQueue<W> {
     /// Records that the batch that begins with the key `first` has an outcome.
     pub(crate) fn close(&mut self, first: &Key, now: Instant) {
         // The other batch counts too. If it keeps failing, successes must not hide the stall.
-        self.is_fast = self.open.iter().all(|it| now < it.since + FAST_TIME);
+        self.is_fast = self.open.iter().all(|batch| now < batch.since + FAST_TIME);
         for batch in self
             .open
-            .extract_if(.., |it| it.keys.first() == Some(first))
+            .extract_if(.., |batch| batch.keys.first() == Some(first))
         {
             self.order.extend(batch.waiting);
         }
@@ -177,7 +188,11 @@ mod tests {
 
     fn take_keys(queue: &mut WriteQueue<u8>, now: Instant) -> Vec<u8> {
         assert!(queue.is_due());
-        queue.take_batch(now).iter().map(|it| it.1).collect()
+        queue
+            .take_batch(now)
+            .iter()
+            .map(|(_, writer)| *writer)
+            .collect()
     }
 
     /// Returns a queue that has written a batch in no time, and has an open batch of these `keys`.

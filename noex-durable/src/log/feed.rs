@@ -84,7 +84,7 @@ impl Feed {
         woken: &mut Vec<Waker>,
     ) {
         self.next = self.next.max(next);
-        let from = entries.first().map_or(next, |it| it.0);
+        let from = entries.first().map_or(next, |(number, _)| *number);
         for follower in self.followers.values_mut() {
             follower.offer(from, entries);
             follower.wake(woken);
@@ -103,13 +103,15 @@ impl Feed {
     pub(super) fn handle_page(&mut self, from: u64, page: &LogPage, woken: &mut Vec<Waker>) {
         // A log only gets shorter if a fail-over has lost commits.
         let has_shrunk = std::mem::take(&mut self.next_at_read) > page.next;
-        self.next = page.next.max(if has_shrunk { 0 } else { self.next });
+        if has_shrunk || page.next > self.next {
+            self.next = page.next;
+        }
         if let Some((last, _)) = page.entries.last() {
             self.sweep = last + 1;
         }
         for follower in self.followers.values_mut() {
             let is_beyond = std::mem::take(&mut follower.next_at_read) > page.next;
-            if is_beyond || follower.next < page.first && follower.has_room() {
+            if is_beyond || (follower.next < page.first && follower.has_room()) {
                 follower.go_on_at(page.first);
             }
             follower.offer(from, &page.entries);
@@ -122,8 +124,8 @@ impl Feed {
         let needy = self
             .followers
             .values()
-            .filter(|it| it.needs_page(self.next));
-        let numbers = needy.map(|it| it.next);
+            .filter(|follower| follower.needs_page(self.next));
+        let numbers = needy.map(|follower| follower.next);
         numbers.min_by_key(|next| (*next <= self.sweep, *next))
     }
 
@@ -132,7 +134,9 @@ impl Feed {
     }
 
     pub(super) fn into_wakers(self) -> impl Iterator<Item = Waker> {
-        self.followers.into_values().filter_map(|it| it.waker)
+        self.followers
+            .into_values()
+            .filter_map(|follower| follower.waker)
     }
 }
 
@@ -142,7 +146,7 @@ impl Follower {
         if self.next < from {
             return;
         }
-        let seen = entries.partition_point(|it| it.0 < self.next);
+        let seen = entries.partition_point(|(number, _)| *number < self.next);
         for (number, data) in &entries[seen..] {
             if !self.has_room() {
                 return;
@@ -162,7 +166,11 @@ impl Follower {
     }
 
     fn wake(&mut self, woken: &mut Vec<Waker>) {
-        woken.extend(self.waker.take_if(|_| !self.queue.is_empty()));
+        if !self.queue.is_empty()
+            && let Some(waker) = self.waker.take()
+        {
+            woken.push(waker);
+        }
     }
 
     fn has_room(&self) -> bool {
@@ -181,7 +189,7 @@ mod tests {
     use super::*;
 
     fn entries(numbers: Range<u64>) -> Vec<(u64, Bytes)> {
-        numbers.map(|it| (it, Bytes::new())).collect()
+        numbers.map(|number| (number, Bytes::new())).collect()
     }
 
     /// Answers the read that the feed wants, from a log with these numbers.
@@ -194,7 +202,8 @@ mod tests {
     fn answer(feed: &mut Feed, from: u64, log: Range<u64>) {
         let mut entries = entries(from.max(log.start)..log.end);
         entries.truncate(PAGE_ROWS);
-        let (first, next) = (log.start, log.end);
+        let first = log.start;
+        let next = log.end;
         let page = LogPage {
             first,
             next,

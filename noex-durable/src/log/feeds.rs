@@ -130,27 +130,37 @@ impl Feeds {
                 }
             }
             Input::Answer(reads, None) => {
-                (self.pages_max, self.paused_until) = (1, Some(now + RETRY_DELAY));
+                self.pages_max = 1;
+                self.paused_until = Some(now + RETRY_DELAY);
                 // The next poll reads the ends again.
-                reads.iter().for_each(|it| self.pages.push(&it.key));
+                for read in &reads {
+                    self.pages.push(&read.key);
+                }
             }
         }
     }
 
     pub(super) fn handle_timeout(&mut self, now: Instant) {
-        self.paused_until.take_if(|it| *it <= now);
-        while let Some((_, key)) = self.joined.pop_front_if(|it| it.0 <= now) {
+        self.paused_until.take_if(|end| *end <= now);
+        while let Some((_, key)) = self.joined.pop_front_if(|(time, _)| *time <= now) {
             self.ends.push(&key);
         }
-        if self.next_poll.is_none_or(|it| now < it) {
+        if self.next_poll.is_none_or(|poll| now < poll) {
             return;
         }
         let unused = self.feeds.extract_if(.., |_, feed| feed.is_unused());
-        self.outputs.extend(unused.map(|it| Output::Leave(it.0)));
+        self.outputs
+            .extend(unused.map(|(key, _)| Output::Leave(key)));
         self.pages.retain(|key| self.feeds.contains_key(key));
         self.ends.retain(|key| self.feeds.contains_key(key));
-        self.feeds.keys().for_each(|key| self.ends.push(key));
-        self.next_poll = (!self.feeds.is_empty()).then(|| now + POLL_INTERVAL);
+        for key in self.feeds.keys() {
+            self.ends.push(key);
+        }
+        self.next_poll = if self.feeds.is_empty() {
+            None
+        } else {
+            Some(now + POLL_INTERVAL)
+        };
     }
 
     pub(super) fn poll_output(&mut self) -> Option<Output> {
@@ -161,12 +171,13 @@ impl Feeds {
         while reads.len() < self.pages_max
             && let Some(key) = self.pages.pop()
         {
-            let wanted = self.feeds.get(&key).and_then(Feed::wanted);
-            reads.extend(wanted.map(|number| LogRead {
-                key,
-                from: LogPosition::After(NUMBER_MAX.min(number - 1)),
-                limit: PAGE_ROWS,
-            }));
+            if let Some(number) = self.feeds.get(&key).and_then(Feed::wanted) {
+                reads.push(LogRead {
+                    key,
+                    from: LogPosition::After(NUMBER_MAX.min(number - 1)),
+                    limit: PAGE_ROWS,
+                });
+            }
         }
         let ends = std::iter::from_fn(|| self.ends.pop());
         reads.extend(
@@ -178,11 +189,15 @@ impl Feeds {
                 feed.begin_read();
             }
         }
-        (!reads.is_empty()).then_some(Output::Read(reads))
+        if reads.is_empty() {
+            None
+        } else {
+            Some(Output::Read(reads))
+        }
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let joined = self.joined.front().map(|it| it.0);
+        let joined = self.joined.front().map(|(time, _)| *time);
         let all = [self.next_poll, self.paused_until, joined];
         all.into_iter().flatten().min()
     }

@@ -81,8 +81,10 @@ impl Followers {
 
     pub(super) fn poll_next(&self, key: &Key, id: FollowerId, waker: &Waker) -> Poll<Option<Item>> {
         match self.with(|feeds| feeds.take(key, id, waker)) {
+            Some(Some(item)) => Poll::Ready(Some(item)),
             Some(None) => Poll::Pending,
-            item => Poll::Ready(item.flatten()),
+            // The store is closed.
+            None => Poll::Ready(None),
         }
     }
 
@@ -94,12 +96,15 @@ impl Followers {
     fn with<T>(&self, work: impl FnOnce(&mut Feeds) -> T) -> Option<T> {
         let mut guard = self.feeds.lock();
         let feeds = guard.as_mut()?;
-        let (needed_pages, timeout) = (feeds.needs_pages(), feeds.poll_timeout());
+        let needed_pages = feeds.needs_pages();
+        let timeout = feeds.poll_timeout();
         let done = work(feeds);
-        let is_earlier = feeds
-            .poll_timeout()
-            .is_some_and(|it| timeout.is_none_or(|old| it < old));
-        let has_work = is_earlier || feeds.needs_pages() && !needed_pages;
+        let is_earlier = match (feeds.poll_timeout(), timeout) {
+            (Some(new), Some(old)) => new < old,
+            (Some(_), None) => true,
+            (None, _) => false,
+        };
+        let has_work = is_earlier || (feeds.needs_pages() && !needed_pages);
         let woken = mem::take(&mut feeds.woken);
         drop(guard);
         woken.into_iter().for_each(Waker::wake);

@@ -51,7 +51,7 @@ impl News {
             store: lease.backend().id(),
             kind: key.kind.to_string(),
             key: Bytes::copy_from_slice(&key.key.0),
-            entries: page_of(entries.cloned(), |it| it.1.len()),
+            entries: page_of(entries.cloned(), |(_, data)| data.len()),
             next: last + 1,
         };
         for member in members {
@@ -68,7 +68,11 @@ impl News {
             kind: self.kind.into(),
             key: self.key[..].into(),
         };
-        is_valid.then_some((key, self.entries, self.next))
+        if is_valid {
+            Some((key, self.entries, self.next))
+        } else {
+            None
+        }
     }
 }
 

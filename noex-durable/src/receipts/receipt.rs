@@ -21,7 +21,7 @@ const ERROR: u8 = 1;
 /// Returns the answer to a call that must not be executed. `receipts` are those of its id, and were
 /// read before `now`.
 pub(crate) fn answer_of(id: &RequestId, receipts: &[Receipt], now: u64) -> Option<Answer> {
-    let Some(last) = receipts.iter().max_by_key(|it| it.part) else {
+    let Some(last) = receipts.iter().max_by_key(|receipt| receipt.part) else {
         // After this time, a receipt may be missing because it was purged.
         let last_time = match id.origin {
             Origin::Given { .. } => return None,
@@ -34,7 +34,11 @@ pub(crate) fn answer_of(id: &RequestId, receipts: &[Receipt], now: u64) -> Optio
                 is_first: true,
             } => deadline.saturating_add(RETENTION - CLOCK_SKEW_MAX),
         };
-        return (now >= last_time).then_some(Err(CallError::Timeout));
+        return if now >= last_time {
+            Some(Err(CallError::Timeout))
+        } else {
+            None
+        };
     };
     if last.digest != digest_of(id) {
         return Some(Err(CallError::IdReused));
@@ -62,7 +66,11 @@ impl Handling {
     /// Returns the receipt for a commit of the handler, if it needs one. `answer` is what the handler
     /// has replied since its last commit.
     pub(crate) fn commit(&mut self, answer: Option<&Answer>, now: u64) -> Option<Receipt> {
-        let part = u8::from(std::mem::replace(&mut self.has_receipt, true));
+        if self.has_receipt && answer.is_none() {
+            return None;
+        }
+        let part = u8::from(self.has_receipt);
+        self.has_receipt = true;
         let expires = match self.id.origin {
             Origin::Given { .. } => now.saturating_add(RETENTION),
             // The clocks of the caller, the next server and the node that purges can all differ.
@@ -76,7 +84,7 @@ impl Handling {
                 is_first: false,
             } => deadline.saturating_add(RETENTION),
         };
-        (part == 0 || answer.is_some()).then(|| Receipt {
+        Some(Receipt {
             id: self.id.hash,
             part,
             digest: digest_of(&self.id),

@@ -31,10 +31,18 @@ pub(crate) struct Collected {
     pub(crate) incidental: Option<Receipt>,
     /// Why the commit of the running handler must fail.
     error: Option<String>,
-    /// The rows of earlier handlers, each with the version that they are written with.
-    queued: VecDeque<(u64, Arc<AuxiliaryRows>, Load)>,
+    /// The rows of earlier handlers.
+    queued: VecDeque<Queued>,
     queued_load: Load,
     pub(super) history: History,
+}
+
+/// The rows of a commit that is not confirmed yet.
+#[derive(Debug)]
+struct Queued {
+    version: u64,
+    rows: Arc<AuxiliaryRows>,
+    load: Load,
 }
 
 impl Collected {
@@ -65,7 +73,7 @@ impl Collected {
         if is_incidental && receipt.reply.is_some() && size <= ROW_BYTES_MAX {
             self.incidental = Some(receipt);
         } else {
-            self.add("a stored reply", size, |it| it.receipts.push(receipt));
+            self.add("a stored reply", size, |rows| rows.receipts.push(receipt));
         }
     }
 
@@ -83,7 +91,7 @@ impl Collected {
     pub(super) fn take(&mut self) -> Result<(AuxiliaryRows, Load), String> {
         if let Some(receipt) = self.incidental.take() {
             self.load
-                .add(receipt.reply.as_ref().map_or(0, |it| it.len()));
+                .add(receipt.reply.as_ref().map_or(0, |reply| reply.len()));
             self.current.receipts.push(receipt);
         }
         match &self.error {
@@ -100,13 +108,19 @@ impl Collected {
         if load.rows > 0 {
             self.queued_load.rows += load.rows;
             self.queued_load.bytes += load.bytes;
-            self.queued.push_back((version, rows, load));
+            self.queued.push_back(Queued {
+                version,
+                rows,
+                load,
+            });
         }
     }
 
     /// Forgets the rows that are stored with `version` or before it.
     pub(super) fn stored(&mut self, version: u64) {
-        while let Some((_, _, load)) = self.queued.pop_front_if(|it| it.0 <= version) {
+        while let Some(Queued { load, .. }) =
+            self.queued.pop_front_if(|queued| queued.version <= version)
+        {
             self.queued_load.rows -= load.rows;
             self.queued_load.bytes -= load.bytes;
         }
@@ -114,7 +128,7 @@ impl Collected {
 
     /// Returns the rows of earlier handlers that are not confirmed yet, the oldest first.
     pub(crate) fn queued(&self) -> impl DoubleEndedIterator<Item = &AuxiliaryRows> {
-        self.queued.iter().map(|(_, rows, _)| &**rows)
+        self.queued.iter().map(|queued| &*queued.rows)
     }
 
     /// Like [`queued`](Self::queued), for the rows that are written with `version` or before it.
@@ -122,8 +136,11 @@ impl Collected {
         &self,
         version: u64,
     ) -> impl Iterator<Item = &AuxiliaryRows> + Clone {
-        let until = self.queued.iter().take_while(move |it| it.0 <= version);
-        until.map(|(_, rows, _)| &**rows)
+        let until = self
+            .queued
+            .iter()
+            .take_while(move |queued| queued.version <= version);
+        until.map(|queued| &*queued.rows)
     }
 
     /// Returns `true` if the server may take its next message.

@@ -28,7 +28,9 @@ impl Collected {
         let number = self.history.next;
         self.history.next += 1;
         match entry {
-            Ok(data) => self.add("an entry", data.len(), |it| it.entries.push((number, data))),
+            Ok(data) => self.add("an entry", data.len(), |rows| {
+                rows.entries.push((number, data))
+            }),
             Err(cause) => self.refuse(cause),
         }
         number
@@ -43,7 +45,7 @@ impl Collected {
         self.history.first = first;
         match &mut self.current.first {
             Some(earlier) => *earlier = first,
-            None => self.add("a trim", 0, |it| it.first = Some(first)),
+            None => self.add("a trim", 0, |rows| rows.first = Some(first)),
         }
     }
 
@@ -65,7 +67,7 @@ impl Collected {
             Some(Err(cause)) => return self.refuse(cause),
         };
         if self.history.digest.replace(view.digest) != Some(view.digest) {
-            self.add("a view", view.json.len(), |it| it.view = Some(view));
+            self.add("a view", view.json.len(), |rows| rows.view = Some(view));
         }
     }
 }

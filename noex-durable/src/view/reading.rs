@@ -59,22 +59,31 @@ impl Store {
         &self,
         after: Option<S::Key>,
     ) -> Result<Vec<(S::Key, S::View)>, StoreError> {
-        let after = after.map(|it| it.encoded(S::KEY_CODEC)).transpose()?;
-        let mut from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut from = match after {
+            Some(key) => Bound::Excluded(key.encoded(S::KEY_CODEC)?),
+            None => Bound::Unbounded,
+        };
         loop {
             let page = self.list_views::<S>(from, PAGE_ROWS).await?;
             let Some((last, _)) = page.last() else {
                 return Ok(Vec::new());
             };
             from = Bound::Excluded(last.clone());
-            let views = self.decode_views::<S>(page).await?.into_iter();
-            let views = Vec::from_iter(views.filter_map(|(key, view)| {
-                let view = view.inspect_err(|error| {
-                    report!(target: LOG, warn, EventKind::ViewFailed, %error, "view left out");
-                });
-                // An entity type can also run as a named server, which has no such key.
-                key.decode().ok().zip(view.ok()?)
-            }));
+            let mut views = Vec::new();
+            for (key, view) in self.decode_views::<S>(page).await? {
+                match view {
+                    Ok(Some(view)) => {
+                        // An entity type can also run as a named server, which has no such key.
+                        if let Ok(key) = key.decode() {
+                            views.push((key, view));
+                        }
+                    }
+                    Ok(None) => {}
+                    Err(error) => {
+                        report!(target: LOG, warn, EventKind::ViewFailed, %error, "view left out");
+                    }
+                }
+            }
             if !views.is_empty() {
                 return Ok(views);
             }
@@ -95,9 +104,11 @@ impl Store {
         let mut page = self
             .list_views::<S>(Bound::Included(key.clone()), 1)
             .await?;
-        page.retain(|it| it.0 == key);
-        let view = self.decode_views::<S>(page).await?.pop();
-        view.map_or(Ok(None), |it| it.1)
+        page.retain(|(listed, _)| *listed == key);
+        match self.decode_views::<S>(page).await?.pop() {
+            Some((_, view)) => view,
+            None => Ok(None),
+        }
     }
 
     async fn list_views<S: HasView>(
@@ -114,12 +125,18 @@ impl Store {
         &self,
         page: Vec<(EncodedKey, View)>,
     ) -> Result<Vec<(EncodedKey, Decoded<S>)>, StoreError> {
-        let (mut views, mut inexact) = (Vec::new(), Vec::new());
+        let mut views = Vec::new();
+        let mut inexact = Vec::new();
         for (key, stored) in page {
-            let (view, is_exact) = parse(&stored).unzip();
-            if is_exact != Some(true) {
-                let (kind, key) = (S::protocol().into(), key.clone());
-                inexact.push(Key { kind, key });
+            let (view, is_exact) = match parse(&stored) {
+                Some((view, is_exact)) => (Some(view), is_exact),
+                None => (None, false),
+            };
+            if !is_exact {
+                inexact.push(Key {
+                    kind: S::protocol().into(),
+                    key: key.clone(),
+                });
             }
             views.push((key, Ok(view)));
         }
@@ -130,11 +147,12 @@ impl Store {
                     Ok(Some(state.map_err(|error| cause_of(&error))?.view()))
                 });
                 let Key { kind, key } = row.key;
-                let at = views.partition_point(|it| it.0 < key);
+                let index = views.partition_point(|(listed, _)| *listed < key);
+                let (_, from_json) = &mut views[index];
                 // The state may have a newer format. Then the JSON is the best that there is.
-                if view.is_ok() || matches!(views[at].1, Ok(None)) {
+                if view.is_ok() || matches!(from_json, Ok(None)) {
                     let error = |cause| format!("the state of {kind} {key:?} has no view: {cause}");
-                    views[at].1 = view.map_err(error).map_err(StoreError::Codec);
+                    *from_json = view.map_err(error).map_err(StoreError::Codec);
                 }
             }
         }
@@ -149,7 +167,7 @@ type Decoded<S> = Result<Option<<S as HasView>::View>, StoreError>;
 /// the parser may change the last digit of a float, and another program may have other fields.
 fn parse<V: Serialize + DeserializeOwned>(stored: &View) -> Option<(V, bool)> {
     let decoded = contained(|| {
-        let view: V = serde_json::from_str(&stored.json).map_err(|it| it.to_string())?;
+        let view: V = serde_json::from_str(&stored.json).map_err(|error| error.to_string())?;
         let is_exact = View::of(&view)?.digest == stored.digest;
         Ok((view, is_exact))
     });

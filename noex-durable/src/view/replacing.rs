@@ -20,9 +20,9 @@ pub(crate) enum Replaced {
 impl Replacement {
     /// Returns the replacement of `old` with `new`, which also stores `view`.
     pub(crate) fn with_view(old: Row, new: Row, view: Option<View>) -> Self {
-        let auxiliary = view.is_some().then(|| {
+        let auxiliary = view.map(|view| {
             Arc::new(AuxiliaryRows {
-                view,
+                view: Some(view),
                 ..AuxiliaryRows::default()
             })
         });
@@ -40,23 +40,22 @@ pub(crate) async fn replace_all(
     lease: u64,
     all: &[Replacement],
 ) -> Result<Vec<Replaced>, BackendError> {
-    let (mut parts, mut outcomes) = (vec![all], Vec::new());
-    while let Some(part) = parts.pop().filter(|it| !it.is_empty()) {
+    let mut parts = vec![all];
+    let mut outcomes = Vec::new();
+    while let Some(part) = parts.pop()
+        && !part.is_empty()
+    {
         match (backend.replace(lease, part.into()).await, part) {
             (Ok(changed), _) => {
-                outcomes.extend(part.iter().map(|it| match changed.contains(&it.old.key) {
-                    true => Replaced::Changed,
-                    false => Replaced::Done,
-                }));
+                for replacement in part {
+                    if changed.contains(&replacement.old.key) {
+                        outcomes.push(Replaced::Changed);
+                    } else {
+                        outcomes.push(Replaced::Done);
+                    }
+                }
             }
-            (
-                Err(BackendError::BadData(cause)),
-                [
-                    Replacement {
-                        auxiliary: None, ..
-                    },
-                ],
-            ) => {
+            (Err(BackendError::BadData(cause)), [only]) if only.auxiliary.is_none() => {
                 outcomes.push(Replaced::Refused(cause));
             }
             (Err(BackendError::BadData(cause)), [Replacement { old, new, .. }]) => {
