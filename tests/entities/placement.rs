@@ -230,7 +230,8 @@ async fn after_a_split_the_larger_side_keeps_its_children() {
         }
     }
     sleep(Duration::from_secs(20)).await;
-    let (small, large) = (places(&net, "a").await, places(&net, "c").await);
+    let small = places(&net, "a").await;
+    let large = places(&net, "c").await;
     assert!(
         small
             .values()
@@ -383,7 +384,8 @@ async fn a_full_mailbox_slows_down_its_senders_on_other_nodes_and_loses_nothing(
     let send = async {
         // The first message tells this node the capacity.
         assert_eq!(Global("slow").done().await, Ok(0));
-        let (slow, began) = (Slow::at(Global("slow")), Instant::now());
+        let slow = Slow::at(Global("slow"));
+        let began = Instant::now();
         for _ in 0..100 {
             Slow::cast_wait(Global("slow"), SlowCast::Work)
                 .await
@@ -401,7 +403,9 @@ async fn a_child_that_is_killed_because_of_its_backlog_is_reported() {
     let node = Node::start_local().await;
     let child = ChildSpec::new("slow", || Slow::start(()).name(Global("slow")));
     let supervisor = Supervisor::builder().child(child).start().await.unwrap();
-    (0..100).for_each(|_| Global("slow").work().unwrap());
+    for _ in 0..100 {
+        Global("slow").work().unwrap();
+    }
     assert_eq!(node.local().event_count(EventKind::ChildFailed), 0);
     supervisor.stop().await.unwrap();
     assert_eq!(node.local().event_count(EventKind::ChildFailed), 1);

@@ -51,7 +51,10 @@ pub(crate) fn check_key<'a>(
         checker.handle(kind, event)?;
     }
     let lost = checker.casts.difference(&checker.handled).next();
-    lost.map_or(Ok(()), |id| Err(Violation::CastLost(*id)))
+    match lost {
+        Some(id) => Err(Violation::CastLost(*id)),
+        None => Ok(()),
+    }
 }
 
 /// What is known about one key.
@@ -94,10 +97,15 @@ impl Checker {
                 self.doomed.extend(self.current);
                 self.is_life_doomed = true;
             }
-            Event::Finished { count } => (self.count, self.current) = (count, None),
+            Event::Finished { count } => {
+                self.count = count;
+                self.current = None;
+            }
             Event::Ended { is_node_stopping } => {
                 let is_doomed = std::mem::take(&mut self.is_life_doomed);
-                if let Some(id) = self.current.take().filter(|_| !is_doomed) {
+                if let Some(id) = self.current.take()
+                    && !is_doomed
+                {
                     return Err(Violation::KilledInHandler(id));
                 }
                 let is_state_lost = match kind {

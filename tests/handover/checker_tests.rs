@@ -41,7 +41,9 @@ fn kinds_that_may_find(count: u64, end: &[Event]) -> Vec<Kind> {
     let after = [cast(3), started(8), began(3, count)];
     let events = [&before, end, &after].concat();
     let kinds = [Kind::Plain, Kind::Movable, Kind::Durable, Kind::Child].into_iter();
-    kinds.filter(|it| check_key(*it, &events).is_ok()).collect()
+    kinds
+        .filter(|kind| check_key(*kind, &events).is_ok())
+        .collect()
 }
 
 #[test]

@@ -45,7 +45,8 @@ pub(crate) fn for_kinds(kinds: &[Kind], test: impl AsyncFn(Kind)) {
 
 /// Runs a test with a paused clock, once for each seed, on two threads.
 pub(crate) fn for_seeds(seeds: impl Iterator<Item = u64> + Send, test: impl AsyncFn(u64) + Sync) {
-    let (seeds, failed) = (Mutex::new(seeds), Mutex::new(Vec::new()));
+    let seeds = Mutex::new(seeds);
+    let failed = Mutex::new(Vec::new());
     let work = || {
         for seed in std::iter::from_fn(|| seeds.lock().unwrap().next()) {
             if !passes(&format!("seed {seed}"), test(seed)) {
@@ -63,15 +64,15 @@ pub(crate) fn for_seeds(seeds: impl Iterator<Item = u64> + Send, test: impl Asyn
 
 /// Runs `test` in a new runtime and a new world. If it fails, prints its steps.
 fn passes(name: &str, test: impl Future<Output = ()>) -> bool {
-    world(|it| *it = World::default());
+    world(|world| *world = World::default());
     let level = std::env::var("RUST_LOG").ok();
-    let _log = level.and_then(|it| it.parse().ok()).map(print_log);
+    let _log = level.and_then(|level| level.parse().ok()).map(print_log);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     let test = Box::pin(async { timeout(secs(1_800), test).await.expect("the test ends") });
     let has_passed = catch_unwind(AssertUnwindSafe(|| runtime.block_on(test))).is_ok();
     if !has_passed {
-        let steps = world(|it| it.steps.join("\n"));
+        let steps = world(|world| world.steps.join("\n"));
         println!("{name} has failed, after these steps:\n{steps}\n");
     }
     has_passed
@@ -93,7 +94,8 @@ impl Cluster {
     }
 
     pub(crate) async fn empty(kind: Kind, seed: u64) -> Self {
-        let (net, senders) = (cluster_with_seed(0, seed).await, Mutex::default());
+        let net = cluster_with_seed(0, seed).await;
+        let senders = Mutex::default();
         Self { net, kind, senders }
     }
 
@@ -121,7 +123,7 @@ impl Cluster {
     /// Starts a node that hosts nothing.
     pub(crate) async fn join(&self, node: &str) {
         note(&format!("{node} joins"));
-        world(|it| it.stopping_nodes.remove(node));
+        world(|world| world.stopping_nodes.remove(node));
         self.senders.lock().unwrap().insert(node.into(), next_id());
         Box::pin(self.net.start(node)).await;
     }
@@ -141,7 +143,7 @@ impl Cluster {
 
     pub(crate) async fn stop(&self, node: &str) {
         note(&format!("{node} begins to stop"));
-        world(|it| it.stopping_nodes.insert(node.into()));
+        world(|world| world.stopping_nodes.insert(node.into()));
         let began = Instant::now();
         self.net.stop(node).await;
         note(&format!("{node} has stopped"));
@@ -156,7 +158,8 @@ impl Cluster {
 
     /// Casts `work` to each of `keys`.
     pub(crate) fn cast(&self, node: &str, keys: &[Key], work: Work) {
-        let (sender, node) = (self.sender(node), self.net.node(node));
+        let sender = self.sender(node);
+        let node = self.net.node(node);
         let _current = node.enter();
         for key in keys {
             self.kind.of(*key).cast(sender, work);
@@ -188,18 +191,19 @@ impl Cluster {
     pub(crate) async fn counts(&self, keys: &[Key]) -> Vec<u64> {
         wait_for_casts().await;
         let answers = self.call_all(keys, READ).await;
-        answers.iter().map(|it| it.count).collect()
+        answers.iter().map(|answer| answer.count).collect()
     }
 
     /// Returns how many of `keys` run on `node`. This starts them.
     pub(crate) async fn share_of(&self, node: &str, keys: &[Key]) -> usize {
         let answers = self.call_all(keys, READ).await;
-        answers.iter().filter(|it| it.node == node).count()
+        answers.iter().filter(|answer| answer.node == node).count()
     }
 
     /// Returns a key for each slot, in the order of the slots. All are at least `first`.
     pub(crate) fn key_of_each_slot(&self, first: Key) -> Vec<Key> {
-        let (mut keys, mut candidates) = (BTreeMap::new(), first..);
+        let mut keys = BTreeMap::new();
+        let mut candidates = first..;
         while keys.len() < SLOTS {
             let key = candidates.next().unwrap();
             keys.entry(self.kind.of(key).slot()).or_insert(key);
@@ -211,7 +215,8 @@ impl Cluster {
     pub(crate) async fn assert_counts(&self, keys: &[Key], expected: u64) {
         let mut counts = self.counts(keys).await;
         counts.retain(|count| *count != expected);
-        let (wrong, first) = (counts.len(), &counts[..counts.len().min(10)]);
+        let wrong = counts.len();
+        let first = &counts[..counts.len().min(10)];
         if wrong > 0 {
             println!(
                 "{wrong} of {} counts are not {expected}: {first:?}",
@@ -239,16 +244,18 @@ impl Cluster {
 /// Waits until the handlers of all accepted casts have begun, but not for ever.
 pub(crate) async fn wait_for_casts() {
     let began = Instant::now();
-    while !world(|it| it.open_casts.is_empty()) && began.elapsed() < PATIENCE {
+    while !world(|world| world.open_casts.is_empty()) && began.elapsed() < PATIENCE {
         sleep(millis(100)).await;
     }
 }
 
 /// Checks the history. If a key has broken a rule, panics with the history of this key.
 pub(crate) fn assert_promise_kept() {
-    let (violations, lost) = world(|it| (check(&it.history), it.open_casts.len()));
+    let violations = world(|world| check(&world.history));
+    let lost = world(|world| world.open_casts.len());
     if let Some((target, violation)) = violations.first() {
-        let (keys, history) = (violations.len(), history_of(target.kind, target.key));
+        let keys = violations.len();
+        let history = history_of(target.kind, target.key);
         panic!(
             "{violation:?} for {target:?}; {keys} keys broke a rule, {lost} casts are lost\n{history}"
         );
@@ -256,9 +263,12 @@ pub(crate) fn assert_promise_kept() {
 }
 
 fn history_of(kind: Kind, key: Key) -> String {
-    world(|it| {
-        let entries = it.history.iter().filter(|it| it.target == kind.of(key));
-        let lines = entries.map(|it| format!("{:>10.3?} {:?}", it.at, it.event));
+    world(|world| {
+        let entries = world
+            .history
+            .iter()
+            .filter(|entry| entry.target == kind.of(key));
+        let lines = entries.map(|entry| format!("{:>10.3?} {:?}", entry.at, entry.event));
         lines.collect::<Vec<_>>().join("\n")
     })
 }

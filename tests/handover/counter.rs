@@ -126,7 +126,9 @@ impl<const KIND: u8> GenServer for Counter<KIND> {
 
     async fn handle_call(&mut self, (message, reply): Self::Call, cx: &mut Context<Self>) -> Flow {
         let flow = self.handle_cast(message, cx).await;
-        let (count, node, pid) = (self.0.count, current_node(), cx.pid());
+        let count = self.0.count;
+        let node = current_node();
+        let pid = cx.pid();
         reply.send(Answer { count, node, pid });
         flow
     }
@@ -159,9 +161,9 @@ impl<const KIND: u8> Entity for Counter<KIND> {
 impl State {
     async fn init(target: Target) -> Result<Self, ExitReason> {
         let life = Some(Life::start(target));
-        let init = world(|it| {
-            let planned = it.inits.get_mut(&target.key).and_then(Vec::pop);
-            planned.unwrap_or(Init::Takes(it.init_time))
+        let init = world(|world| {
+            let planned = world.inits.get_mut(&target.key).and_then(Vec::pop);
+            planned.unwrap_or(Init::Takes(world.init_time))
         });
         match init {
             Init::Takes(time) => wait(time).await,
@@ -180,7 +182,8 @@ impl State {
     }
 
     async fn handle(&mut self, id: Id, work: Work) -> Flow {
-        let (target, count) = (self.target, self.count);
+        let target = self.target;
+        let count = self.count;
         record(target, Event::Began { id, count });
         let life = self.life.as_ref().expect("`terminate` has not run");
         self.count += work.adds;
@@ -206,7 +209,8 @@ impl State {
 
 impl Life {
     fn start(target: Target) -> Self {
-        let (id, node) = (next_id(), current_node());
+        let id = next_id();
+        let node = current_node();
         let event = Event::Started {
             life: id,
             node: node.clone(),
@@ -216,11 +220,11 @@ impl Life {
     }
 
     fn is_node_stopping(&self) -> bool {
-        world(|it| it.stopping_nodes.contains(&self.node))
+        world(|world| world.stopping_nodes.contains(&self.node))
     }
 
     fn handler_time_max(&self) -> Duration {
-        if world(|it| it.is_hurried) {
+        if world(|world| world.is_hurried) {
             Duration::ZERO
         } else if self.is_node_stopping() {
             STOPPING_TIME_MAX
@@ -291,7 +295,8 @@ impl Target {
         Box::pin(async move {
             let (id, message) = Message::new(work);
             record(self, Event::Called { id, sender });
-            let (key, make) = (self.key, move |reply| (message, reply));
+            let key = self.key;
+            let make = move |reply| (message, reply);
             let result = match self.kind {
                 Kind::Plain => Plain::call(Plain::of(key), make).timeout(timeout).await,
                 Kind::Movable => Movable::call(Movable::of(key), make).timeout(timeout).await,
@@ -318,9 +323,9 @@ impl Target {
 
     pub(crate) fn slot(self) -> u16 {
         let slot = match self.kind {
-            Kind::Plain => Plain::of(self.key).as_entity().map(|it| it.slot),
-            Kind::Movable => Movable::of(self.key).as_entity().map(|it| it.slot),
-            Kind::Durable => Durable::of(self.key).as_entity().map(|it| it.slot),
+            Kind::Plain => Plain::of(self.key).as_entity().map(|id| id.slot),
+            Kind::Movable => Movable::of(self.key).as_entity().map(|id| id.slot),
+            Kind::Durable => Durable::of(self.key).as_entity().map(|id| id.slot),
             Kind::Child => None,
         };
         slot.expect("only entities have slots")
@@ -329,7 +334,8 @@ impl Target {
 
 impl Message {
     fn new(work: Work) -> (Id, Self) {
-        let (id, padding) = (next_id(), "x".repeat(work.padding));
+        let id = next_id();
+        let padding = "x".repeat(work.padding);
         (id, Self { id, work, padding })
     }
 }
@@ -341,15 +347,16 @@ async fn wait(time: Duration) {
 }
 
 fn encode<S: Serializer>(target: &Target, serializer: S) -> Result<S::Ok, S::Error> {
-    if is_fragile(target.key) && world(|it| it.is_encoding_broken) {
+    if is_fragile(target.key) && world(|world| world.is_encoding_broken) {
         return Err(ser::Error::custom("this state can't be encoded"));
     }
     target.serialize(serializer)
 }
 
 fn decode<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Target, D::Error> {
-    let (target, node) = (Target::deserialize(deserializer)?, current_node());
-    if is_fragile(target.key) && world(|it| it.old_nodes.contains(&node)) {
+    let target = Target::deserialize(deserializer)?;
+    let node = current_node();
+    if is_fragile(target.key) && world(|world| world.old_nodes.contains(&node)) {
         return Err(de::Error::custom("this node can't decode the state"));
     }
     Ok(target)

@@ -39,7 +39,7 @@ async fn restart_under_load(kind: Kind, seed: u64) -> Cluster {
                 }
             }
         };
-        let callers = HOSTS.map(|it| if it == restarted { CALLER } else { it });
+        let callers = HOSTS.map(|host| if host == restarted { CALLER } else { host });
         let callers = callers.into_iter().cycle().zip((0..keys).step_by(2));
         tokio::join!(restart, join_all(callers.map(call)));
     }
@@ -83,7 +83,7 @@ fn contract_c67_a_rolling_restart_loses_nothing_if_few_nodes_are_connected() {
                 cluster.stop(node).await;
                 cluster.join_as_host(node).await;
             };
-            let casts = callers.map(|it| cluster.cast_steadily(it, 15));
+            let casts = callers.map(|caller| cluster.cast_steadily(caller, 15));
             tokio::join!(restart, join_all(casts));
         }
         wait_for_casts().await;

@@ -77,8 +77,9 @@ fn contract_c67_one_bad_message_a_minute_does_not_keep_a_child_from_its_callers(
 #[test]
 fn contract_c67_an_init_that_hangs_is_tried_again() {
     for_kinds(&ALL_KINDS, async |kind| {
-        world(|it| it.inits.insert(0, vec![Init::Hangs; 2]));
-        let (began, cluster) = (Instant::now(), Cluster::empty(kind, 1).await);
+        world(|world| world.inits.insert(0, vec![Init::Hangs; 2]));
+        let began = Instant::now();
+        let cluster = Cluster::empty(kind, 1).await;
         cluster.join(CALLER).await;
         cluster.join_as_host("a").await;
         sleep(secs(1)).await;
@@ -93,7 +94,7 @@ fn contract_c67_an_init_that_hangs_is_tried_again() {
 fn contract_c67_an_entity_can_be_stopped_while_its_init_hangs() {
     for_kinds(&ENTITIES, async |kind| {
         let cluster = Cluster::start(kind, &["a"]).await;
-        world(|it| it.inits.insert(0, vec![Init::Hangs]));
+        world(|world| world.inits.insert(0, vec![Init::Hangs]));
         cluster.cast(CALLER, &[0], READ);
         sleep(secs(1)).await;
         let stop = async {
@@ -114,7 +115,11 @@ fn contract_c67_an_entity_can_be_stopped_while_its_init_hangs() {
 fn contract_c67_casts_wait_while_init_fails_three_times() {
     for_kinds(&ALL_KINDS, async |kind| {
         let cluster = Cluster::start(kind, &["a"]).await;
-        world(|it| it.inits.extend(KEYS.map(|key| (key, vec![Init::Fails; 3]))));
+        world(|world| {
+            world
+                .inits
+                .extend(KEYS.map(|key| (key, vec![Init::Fails; 3])))
+        });
         if kind == Kind::Child {
             // The children are already running.
             cluster.cast(CALLER, &KEYS, READ.then(Then::Panic));
@@ -125,7 +130,7 @@ fn contract_c67_casts_wait_while_init_fails_three_times() {
             cluster.cast_steadily("a", 10)
         );
         cluster.assert_counts(&KEYS, 20).await;
-        assert!(world(|it| it.inits.values().all(Vec::is_empty)));
+        assert!(world(|world| world.inits.values().all(Vec::is_empty)));
     });
 }
 
@@ -134,11 +139,11 @@ fn casts_of_a_process_follow_a_child_that_has_lost_its_name() {
     for_kinds(&[Kind::Child], async |kind| {
         let cluster = Cluster::start(kind, &["a", "b", "c"]).await;
         let places = cluster.call_all(&KEYS, READ).await;
-        let (node, keys) = (&places[0].node, KEYS.iter().zip(&places));
+        let node = &places[0].node;
+        let keys = KEYS.iter().zip(&places);
         let sender = keys
-            .filter(|it| it.1.node != *node)
-            .map(|it| *it.0)
-            .next()
+            .find(|(_, answer)| answer.node != *node)
+            .map(|(key, _)| *key)
             .unwrap();
         cluster.cast(CALLER, &[0], READ.taking(secs(60)));
         cluster

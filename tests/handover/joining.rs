@@ -41,7 +41,7 @@ async fn join_with_states_that_can_not_move(kind: Kind) {
 #[test]
 fn contract_c67_a_state_stays_if_the_node_that_joins_can_not_decode_it() {
     for_kinds(&[Kind::Movable, Kind::Child], async |kind| {
-        world(|it| it.old_nodes.insert("b".into()));
+        world(|world| world.old_nodes.insert("b".into()));
         join_with_states_that_can_not_move(kind).await;
     });
 }
@@ -49,7 +49,7 @@ fn contract_c67_a_state_stays_if_the_node_that_joins_can_not_decode_it() {
 #[test]
 fn contract_c67_a_state_that_can_not_be_encoded_stays_when_a_node_joins() {
     for_kinds(&[Kind::Movable, Kind::Child], async |kind| {
-        world(|it| it.is_encoding_broken = true);
+        world(|world| world.is_encoding_broken = true);
         join_with_states_that_can_not_move(kind).await;
     });
 }
@@ -58,9 +58,11 @@ fn contract_c67_a_state_that_can_not_be_encoded_stays_when_a_node_joins() {
 fn contract_c67_idle_keys_answer_while_a_durable_entity_of_their_moving_slot_is_busy() {
     for_kinds(&[Kind::Durable], async |kind| {
         let cluster = Cluster::start(kind, &["a"]).await;
-        let (busy, idle) = (cluster.key_of_each_slot(0), cluster.key_of_each_slot(NEW));
+        let busy = cluster.key_of_each_slot(0);
+        let idle = cluster.key_of_each_slot(NEW);
         // Two of three slots have keys, so some of these must move.
-        let (busy, idle) = (&busy[..SLOTS * 2 / 3], &idle[..SLOTS * 2 / 3]);
+        let busy = &busy[..SLOTS * 2 / 3];
+        let idle = &idle[..SLOTS * 2 / 3];
         cluster.call_all(idle, ADD).await;
         cluster.cast(CALLER, busy, ADD.taking(secs(60)));
         cluster.join_as_host("b").await;
@@ -80,7 +82,8 @@ fn contract_c67_idle_keys_answer_while_a_durable_entity_of_their_moving_slot_is_
 fn contract_c67_a_third_host_gets_a_third_of_the_new_keys_while_the_old_ones_stay() {
     for_kinds(&[Kind::Plain], async |kind| {
         let cluster = Cluster::start(kind, &["a", "b"]).await;
-        let (old, new) = (cluster.key_of_each_slot(0), cluster.key_of_each_slot(NEW));
+        let old = cluster.key_of_each_slot(0);
+        let new = cluster.key_of_each_slot(NEW);
         cluster.call_all(&old, ADD).await;
         cluster.join_as_host("c").await;
         sleep(secs(45)).await;
@@ -121,7 +124,7 @@ fn contract_c67_a_plain_entity_survives_the_crash_of_the_node_that_got_its_slot(
         cluster.net.kill("b");
         sleep(secs(15)).await;
         // The keys that ran on "b" are lost with it.
-        world(|it| it.history.retain(|entry| entry.target.key < NEW));
+        world(|world| world.history.retain(|entry| entry.target.key < NEW));
         cluster.cast(CALLER, &keys, ADD);
         assert_eq!(cluster.counts(&keys).await, [2; SLOTS]);
         assert_promise_kept();

@@ -105,7 +105,8 @@ struct Schedule {
 
 impl Schedule {
     async fn start(seed: u64) -> Self {
-        let (mut rng, kind) = (StdRng::seed_from_u64(seed), ALL_KINDS[seed as usize % 4]);
+        let mut rng = StdRng::seed_from_u64(seed);
+        let kind = ALL_KINDS[seed as usize % 4];
         let cluster = Cluster::empty(kind, seed).await;
         let delay = millis(*[2, 2, 10, 50, 150, 400].choose(&mut rng).unwrap());
         let observers = *[1, 8, 8].choose(&mut rng).unwrap();
@@ -166,9 +167,14 @@ impl Schedule {
         }
         self.pause(secs(1)).await;
         sleep_until(self.thawed).await;
-        self.members.iter().for_each(|it| it.sender.abort());
+        for member in &self.members {
+            member.sender.abort();
+        }
         note("the load ends");
-        world(|it| (it.is_hurried, it.inits) = (true, BTreeMap::new()));
+        world(|world| {
+            world.is_hurried = true;
+            world.inits = BTreeMap::new();
+        });
         wait_for_casts().await;
         // A call shows the state of its key. Handlers that are still running can send more casts.
         for _ in 0..2 {
@@ -213,18 +219,18 @@ impl Schedule {
             self.join(Role::Host).await;
         }
         self.members.shuffle(&mut self.rng);
-        let keeper = self.members.iter().find(|it| it.role == Role::Host);
+        let keeper = self.members.iter().find(|member| member.role == Role::Host);
         let keeper = keeper.unwrap().name.clone();
-        let may_stop = |it: &mut Member| it.name != CALLER && it.name != keeper;
+        let may_stop = |member: &mut Member| member.name != CALLER && member.name != keeper;
         let stopping = self.members.extract_if(.., may_stop).take(count).collect();
         self.stop(stopping, joiner).await;
     }
 
     async fn stop_all_hosts(&mut self) {
-        let is_host = |it: &mut Member| it.role != Role::Caller;
+        let is_host = |member: &mut Member| member.role != Role::Caller;
         let mut hosts: Vec<_> = self.members.extract_if(.., is_host).collect();
         // Otherwise the old hosts would be the only ones that stay, for a moment.
-        hosts.sort_by_key(|it| it.role);
+        hosts.sort_by_key(|member| member.role);
         if self.load.kind == Kind::Child {
             // After 5 s without a host, the names of children are gone, and casts are refused.
             self.join(Role::Host).await;
@@ -264,7 +270,7 @@ impl Schedule {
         };
         tokio::join!(join_all(members.iter().zip(waits).map(stop)), join);
         self.free_names
-            .extend(members.into_iter().map(|it| it.name));
+            .extend(members.into_iter().map(|member| member.name));
         if let Some((name, role)) = joiner {
             self.add_member(name, role);
         }
@@ -280,10 +286,10 @@ impl Schedule {
         self.joined += 1;
         let name = self.free_names.pop();
         let name = name.unwrap_or_else(|| format!("n{}", self.joined));
-        world(|it| it.old_nodes.remove(&name));
+        world(|world| world.old_nodes.remove(&name));
         if role == Role::OldHost {
             note(&format!("{name} can't decode odd keys"));
-            world(|it| it.old_nodes.insert(name.clone()));
+            world(|world| world.old_nodes.insert(name.clone()));
         }
         name
     }
@@ -419,6 +425,6 @@ fn plan_inits(keys: &[Key], rng: &mut StdRng) {
             _ => Init::Takes(Duration::ZERO),
         };
         let inits = vec![choose(), choose()];
-        world(|it| it.inits.insert(*key, inits));
+        world(|world| world.inits.insert(*key, inits));
     }
 }

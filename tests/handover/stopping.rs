@@ -49,7 +49,9 @@ fn contract_c67_a_child_keeps_its_state_and_its_backlog_when_its_node_stops() {
 fn contract_c67_the_next_life_of_a_plain_entity_gets_the_rest_of_its_backlog() {
     for_kinds(&[Kind::Plain], async |kind| {
         let cluster = counted_on_a(kind).await;
-        (0..300).for_each(|_| cluster.cast(CALLER, &[0], ADD.taking(millis(100))));
+        for _ in 0..300 {
+            cluster.cast(CALLER, &[0], ADD.taking(millis(100)));
+        }
         sleep(millis(50)).await;
         cluster.stop("a").await;
         let rest = cluster.counts(&[0]).await[0];
@@ -63,7 +65,7 @@ fn contract_c67_casts_that_wait_for_a_slow_init_survive_a_stop() {
     for_kinds(&[Kind::Durable, Kind::Movable], async |kind| {
         let cluster = Cluster::start(kind, &["a", "b", "c"]).await;
         let keys = Vec::from_iter(0..200);
-        world(|it| it.init_time = secs(6));
+        world(|world| world.init_time = secs(6));
         cluster.cast(CALLER, &keys, ADD);
         sleep(millis(100)).await;
         cluster.stop("a").await;
@@ -75,7 +77,7 @@ fn contract_c67_casts_that_wait_for_a_slow_init_survive_a_stop() {
 fn contract_c67_casts_that_wait_for_a_hanging_init_survive_a_stop() {
     for_kinds(&ENTITIES, async |kind| {
         let cluster = Cluster::start(kind, &["a"]).await;
-        world(|it| it.inits.insert(0, vec![Init::Hangs]));
+        world(|world| world.inits.insert(0, vec![Init::Hangs]));
         cluster.cast(CALLER, &[0; 10], ADD);
         sleep(millis(100)).await;
         cluster.join_as_host("b").await;
@@ -94,10 +96,8 @@ fn contract_c67_casts_to_the_name_of_a_moving_child_are_handled_in_order() {
             sleep(millis(200)).await;
             cluster.stop("a").await;
         };
-        let (from_caller, from_host) = (
-            cluster.cast_steadily(CALLER, 200),
-            cluster.cast_steadily("b", 200),
-        );
+        let from_caller = cluster.cast_steadily(CALLER, 200);
+        let from_host = cluster.cast_steadily("b", 200);
         tokio::join!(stop, from_caller, from_host);
         cluster.assert_counts(&KEYS, 1_401).await;
     });
@@ -109,7 +109,7 @@ fn contract_c67_a_stopping_node_finds_the_host_that_can_decode_its_states() {
         let cluster = Cluster::start(kind, &["a"]).await;
         let keys = Vec::from_iter(if kind == Kind::Child { 0..6 } else { 0..40 });
         cluster.call_all(&keys, ADD).await;
-        world(|it| it.old_nodes.extend(["b", "c", "d"].map(String::from)));
+        world(|world| world.old_nodes.extend(["b", "c", "d"].map(String::from)));
         for node in ["b", "c", "d", "e"] {
             cluster.join_as_host(node).await;
         }
@@ -153,7 +153,9 @@ fn contract_c67_a_handler_that_hangs_at_a_stop_loses_only_its_message_and_its_st
         let start = async { ApplicationServer::start(Shop(Arc::clone(&hooks))).await };
         cluster.net.run_on("a", start).await.unwrap();
         cluster.cast(CALLER, &[0], ADD.then(Then::Hang));
-        (0..10).for_each(|_| cluster.cast(CALLER, &KEYS, ADD));
+        for _ in 0..10 {
+            cluster.cast(CALLER, &KEYS, ADD);
+        }
         sleep(millis(100)).await;
         cluster.stop("a").await;
         assert_eq!(hooks.load(Ordering::Relaxed), 2, "finished hooks");
@@ -181,10 +183,8 @@ fn contract_c67_a_frozen_bystander_only_delays_a_stop() {
                 cluster.freeze(frozen, time);
                 cluster.stop(stopping).await;
             };
-            let (from_frozen, from_caller) = (
-                cluster.cast_steadily(frozen, 30),
-                cluster.cast_steadily(CALLER, 80),
-            );
+            let from_frozen = cluster.cast_steadily(frozen, 30);
+            let from_caller = cluster.cast_steadily(CALLER, 80);
             tokio::join!(stop, from_frozen, from_caller);
         }
         wait_for_casts().await;

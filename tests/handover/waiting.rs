@@ -37,7 +37,9 @@ async fn restart_the_only_host_with_a_backlog(kind: Kind) {
     let cluster = Cluster::start(kind, &["a"]).await;
     cluster.call_all(&KEYS, ADD).await;
     // This is more than the host can handle before it ends.
-    (0..60).for_each(|_| cluster.cast(CALLER, &KEYS, ADD.taking(millis(500))));
+    for _ in 0..60 {
+        cluster.cast(CALLER, &KEYS, ADD.taking(millis(500)));
+    }
     sleep(millis(100)).await;
     cluster.stop("a").await;
     cluster.cast(CALLER, &KEYS, ADD);
@@ -70,7 +72,7 @@ fn contract_c67_casts_wait_at_the_entity_limit() {
         let refused = cluster.call(CALLER, 3, ADD).await;
         assert_eq!(refused, Err(CallError::TooManyEntities));
         sleep(secs(90)).await;
-        assert_eq!(world(|it| it.open_casts.len()), 10);
+        assert_eq!(world(|world| world.open_casts.len()), 10);
         cluster.cast(CALLER, &[0], READ.then(Then::Stop));
         cluster.assert_counts(&[2], 10).await;
     });
@@ -89,7 +91,7 @@ fn contract_c67_casts_that_wait_for_a_busy_receiver_outlive_their_sender() {
             cluster.cast("y", &[0; 10], Work { padding, ..ADD });
             sleep(millis(10)).await;
         }
-        let accepted = world(|it| it.open_casts.len()) as u64;
+        let accepted = world(|world| world.open_casts.len()) as u64;
         assert!(accepted >= 10, "{accepted}");
         cluster.stop("y").await;
         cluster.assert_counts(&[0], accepted).await;
@@ -129,7 +131,8 @@ fn contract_c67_casts_of_a_durable_entity_wait_over_a_minute_for_a_host() {
 #[test]
 fn contract_c67_many_kept_states_reach_the_next_host_over_slow_links() {
     for_kinds(&[Kind::Movable], async |kind| {
-        let (cluster, keys) = (Cluster::start(kind, &["a"]).await, Vec::from_iter(0..2_000));
+        let cluster = Cluster::start(kind, &["a"]).await;
+        let keys = Vec::from_iter(0..2_000);
         cluster.call_all(&keys, ADD).await;
         cluster.net.set_delay(millis(5)..=millis(50));
         cluster.stop("a").await;
@@ -144,13 +147,13 @@ fn contract_c67_many_kept_states_reach_the_next_host_over_slow_links() {
 fn a_child_that_never_starts_leaves_room_for_the_messages_of_the_others() {
     for_kinds(&[Kind::Child], async |kind| {
         let cluster = Cluster::start(kind, &["a"]).await;
-        world(|it| it.inits.insert(0, vec![Init::Hangs]));
+        world(|world| world.inits.insert(0, vec![Init::Hangs]));
         cluster.cast("a", &[0, 1], READ.then(Then::Panic));
         sleep(millis(20)).await;
         // Both children are in their restart delay, so the caller holds these messages.
         let padding = 64 * 1_024;
         cluster.cast(CALLER, &[0; 200], Work { padding, ..ADD });
-        assert!(world(|it| it.open_casts.len()) < 200);
+        assert!(world(|world| world.open_casts.len()) < 200);
         assert_eq!(cluster.call(CALLER, 1, ADD).await.unwrap().count, 1);
     });
 }

@@ -57,29 +57,29 @@ pub(crate) fn world<T>(access: impl FnOnce(&mut World) -> T) -> T {
 }
 
 pub(crate) fn next_id() -> Id {
-    world(|it| {
-        it.last_id += 1;
-        it.last_id
+    world(|world| {
+        world.last_id += 1;
+        world.last_id
     })
 }
 
 pub(crate) fn record(target: Target, event: Event) {
-    world(|it| {
+    world(|world| {
         if let Event::Cast { id, .. } = event {
-            it.open_casts.insert(id);
+            world.open_casts.insert(id);
         } else if let Event::Began { id, .. } = event {
-            it.open_casts.remove(&id);
+            world.open_casts.remove(&id);
         }
-        let at = it.now();
-        it.history.push(Entry { at, target, event });
+        let at = world.now();
+        world.history.push(Entry { at, target, event });
     });
 }
 
 /// Adds a line to the steps, which are printed if the test fails.
 pub(crate) fn note(text: &str) {
-    world(|it| {
-        let at = it.now();
-        it.steps.push(format!("{at:>10.3?} {text}"));
+    world(|world| {
+        let at = world.now();
+        world.steps.push(format!("{at:>10.3?} {text}"));
     });
 }
 

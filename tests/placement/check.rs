@@ -51,8 +51,10 @@ pub(crate) fn check_seeds(
 
 fn missed_goals(goal: Goal, plan: &Plan, record: &Record, spans: &[Span]) -> Vec<Violation> {
     let lengths = |is_absent| -> Vec<(usize, Duration)> {
-        let spans = spans.iter().filter(|it| it.is_absent == is_absent);
-        spans.map(|it| (it.child, it.until - it.since)).collect()
+        let spans = spans.iter().filter(|span| span.is_absent == is_absent);
+        spans
+            .map(|span| (span.child, span.until - span.since))
+            .collect()
     };
     let mut missed = Vec::new();
     for (name, times, goal) in [
@@ -81,7 +83,9 @@ fn print_failure(mut plan: Plan, record: &Record, violations: &[Violation]) {
     for (text, child) in violations {
         println!("  FAILED: {text}");
         for copy in child.iter().flat_map(|child| record.copies_of(*child)) {
-            let (child, site, reason) = (copy.child, copy.site, &copy.reason);
+            let child = copy.child;
+            let site = copy.site;
+            let reason = &copy.reason;
             let time = copy.started..copy.ended.min(record.end);
             println!("    child {child} on {site} {time:?}: {reason:?}");
         }

@@ -41,7 +41,9 @@ pub(crate) fn violations(record: &Record, spans: &[Span]) -> Vec<Violation> {
 
 fn each_child_has_one_copy_that_all_nodes_know(record: &Record) -> Result<(), Violation> {
     for child in 0..CHILDREN {
-        let running = record.copies_of(child).filter(|it| it.runs_at(record.end));
+        let running = record
+            .copies_of(child)
+            .filter(|copy| copy.runs_at(record.end));
         let running: Vec<&Copy> = running.collect();
         let [copy] = running[..] else {
             return Err((format!("{} copies at the end", running.len()), Some(child)));
@@ -58,8 +60,8 @@ fn each_child_has_one_copy_that_all_nodes_know(record: &Record) -> Result<(), Vi
 fn each_node_has_its_share(record: &Record) -> Result<(), Violation> {
     let share = CHILDREN / record.holders.len();
     for site in record.holders.keys() {
-        let running = record.copies.iter().filter(|it| it.runs_at(record.end));
-        let count = running.filter(|it| it.site == *site).count();
+        let running = record.copies.iter().filter(|copy| copy.runs_at(record.end));
+        let count = running.filter(|copy| copy.site == *site).count();
         if count < share {
             let text = format!("at the end, {site} has {count} children instead of {share}");
             return Err((text, None));

@@ -94,7 +94,8 @@ impl Plan {
 
     /// Starts all nodes within `limit` milliseconds, and measures from the start.
     pub(crate) fn start_within(&mut self, limit: u64) {
-        (self.begin, self.faults) = (Duration::ZERO, Vec::new());
+        self.begin = Duration::ZERO;
+        self.faults = Vec::new();
         for site in self.sites.clone() {
             let at = self.below(limit);
             self.add(at, Fault::Start(site));
@@ -108,7 +109,8 @@ impl Plan {
 
     /// Starts the node of a site, which has a slow clock, only when the measurement begins.
     pub(crate) fn join(&mut self, site: Site) {
-        self.faults.retain(|(_, it)| *it != Fault::Start(site));
+        self.faults
+            .retain(|(_, fault)| *fault != Fault::Start(site));
         self.slow_clock(site);
         self.add(0, Fault::Start(site));
     }
@@ -123,7 +125,9 @@ impl Plan {
 
     /// Adds up to 24 random faults.
     pub(crate) fn chaos(&mut self) {
-        let (mut at, mut cut_until, mut busy_until) = (0, 0, BTreeMap::new());
+        let mut at = 0;
+        let mut cut_until = 0;
+        let mut busy_until = BTreeMap::new();
         for _ in 0..24 {
             self.sites.shuffle(&mut self.rng);
             let site = self.sites[0];

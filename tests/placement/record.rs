@@ -74,31 +74,34 @@ impl Record {
                 return None;
             };
             let is_winner =
-                |it: &&Copy| it.pid.creation() == pid.creation() && it.runs_at(loser.ended);
+                |copy: &&Copy| copy.pid.creation() == pid.creation() && copy.runs_at(loser.ended);
             Some((loser, self.copies_of(loser.child).find(is_winner)?))
         })
     }
 
     /// Returns `true` if `copy` is the first one that has started after an orderly stop.
     pub(crate) fn is_handed_over(&self, copy: &Copy) -> bool {
-        let starts = self.copies_of(copy.child).map(|it| it.started);
+        let starts = self.copies_of(copy.child).map(|other| other.started);
         let previous = starts.filter(|at| *at < copy.started).max();
         let between = previous.unwrap_or_default()..=copy.started;
-        self.copies_of(copy.child)
-            .any(|it| it.reason == Some(ExitReason::Shutdown) && between.contains(&it.ended))
+        self.copies_of(copy.child).any(|other| {
+            other.reason == Some(ExitReason::Shutdown) && between.contains(&other.ended)
+        })
     }
 
     /// Returns the periods after `begin` in which a child had no copy, or several.
     pub(crate) fn spans(&self, begin: Duration) -> Vec<Span> {
         let mut spans = Vec::new();
         for child in 0..CHILDREN {
-            let changes = self.copies_of(child).flat_map(|it| [it.started, it.ended]);
+            let changes = self
+                .copies_of(child)
+                .flat_map(|copy| [copy.started, copy.ended]);
             let mut times: BTreeSet<_> = changes.chain(self.parts.keys().copied()).collect();
             times.extend([begin, self.end]);
             let mut open = BTreeMap::new();
             for &at in times.range(begin..=self.end) {
                 let wrong = self.wrong_parts(child, at);
-                let closed = open.extract_if(.., |it, _| at == self.end || !wrong.contains(it));
+                let closed = open.extract_if(.., |part, _| at == self.end || !wrong.contains(part));
                 spans.extend(closed.map(|((_, is_absent), since)| Span {
                     child,
                     is_absent,
@@ -119,9 +122,9 @@ impl Record {
         let mut handovers = Vec::new();
         for &(at, site) in &self.stops {
             let moved = self.copies.iter();
-            for Copy { child, .. } in moved.filter(|it| it.site == site && it.runs_at(at)) {
+            for Copy { child, .. } in moved.filter(|copy| copy.site == site && copy.runs_at(at)) {
                 let mut copies = self.copies_of(*child);
-                let next = copies.find(|it| it.site != site && it.ended > at);
+                let next = copies.find(|copy| copy.site != site && copy.ended > at);
                 let started = next.map_or(self.end, |next| next.started);
                 handovers.push((*child, started.saturating_sub(at)));
             }
@@ -132,10 +135,20 @@ impl Record {
     /// Returns the parts that don't have exactly one copy of a child: the first site of each, and
     /// whether it has no copy.
     fn wrong_parts(&self, child: usize, at: Duration) -> Vec<(Site, bool)> {
-        let running: Vec<&Copy> = self.copies_of(child).filter(|it| it.runs_at(at)).collect();
+        let running: Vec<&Copy> = self
+            .copies_of(child)
+            .filter(|copy| copy.runs_at(at))
+            .collect();
         let wrong = |part: &Part| {
-            let count = running.iter().filter(|it| part.contains(it.site)).count();
-            (count != 1).then_some((*part.first()?, count == 0))
+            let count = running
+                .iter()
+                .filter(|copy| part.contains(copy.site))
+                .count();
+            if count == 1 {
+                None
+            } else {
+                Some((*part.first()?, count == 0))
+            }
         };
         self.parts_at(at).iter().filter_map(wrong).collect()
     }

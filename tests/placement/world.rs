@@ -41,7 +41,10 @@ impl<'a> World<'a> {
         Self {
             plan,
             net,
-            recorder: Recorder(Instant::now(), Arc::default()),
+            recorder: Recorder {
+                began: Instant::now(),
+                record: Arc::default(),
+            },
             nodes: RefCell::default(),
             hosts: RefCell::default(),
             cuts: RefCell::default(),
@@ -160,11 +163,13 @@ impl<'a> World<'a> {
     }
 
     fn note_parts(&self) {
-        let (cuts, mut rest) = (self.cuts.borrow(), self.hosts.borrow().clone());
+        let cuts = self.cuts.borrow();
+        let mut rest = self.hosts.borrow().clone();
         let is_path = |one, other| !cuts.contains(&(one, other)) && !cuts.contains(&(other, one));
         let mut parts = Vec::new();
         while let Some(first) = rest.pop_first() {
-            let (mut part, mut found) = (Part::new(), vec![first]);
+            let mut part = Part::new();
+            let mut found = vec![first];
             while let Some(site) = found.pop() {
                 part.insert(site);
                 found.extend(rest.extract_if(.., |other| is_path(site, *other)));
@@ -181,17 +186,20 @@ fn running_on(record: &mut Record, site: Site) -> impl Iterator<Item = &mut Copy
     copies.filter(move |copy| copy.site == site && copy.ended == Duration::MAX)
 }
 
-/// The start of the run, and its record.
+/// Records what happens, with times since the start of the run.
 #[derive(Clone)]
-struct Recorder(Instant, Arc<Mutex<Record>>);
+struct Recorder {
+    began: Instant,
+    record: Arc<Mutex<Record>>,
+}
 
 impl Recorder {
     fn now(&self) -> Duration {
-        self.0.elapsed()
+        self.began.elapsed()
     }
 
     fn record(&self) -> MutexGuard<'_, Record> {
-        self.1.lock().unwrap()
+        self.record.lock().unwrap()
     }
 }
 
@@ -228,6 +236,7 @@ impl Child {
     #[terminate]
     fn terminate(&mut self, reason: &ExitReason) {
         let copy = &mut self.recorder.record().copies[self.index];
-        (copy.ended, copy.reason) = (self.recorder.now(), Some(reason.clone()));
+        copy.ended = self.recorder.now();
+        copy.reason = Some(reason.clone());
     }
 }
