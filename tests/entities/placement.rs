@@ -11,10 +11,15 @@ use noex_core::EventKind;
 use tokio::time::{Instant, sleep, timeout};
 
 /// A server that knows where it runs.
-struct Counter(Place);
+struct Counter(Instance);
 
-/// The node of a server, and a number that each start increments.
-type Place = (String, u64);
+/// One process of a server.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+struct Instance {
+    node: String,
+    /// A number that each start increments.
+    start: u64,
+}
 
 static STARTS: AtomicU64 = AtomicU64::new(0);
 
@@ -24,11 +29,14 @@ impl Counter {
         cx.trap_exit(true);
         let node = Node::current().expect("a server runs on a node");
         let start = STARTS.fetch_add(1, Ordering::Relaxed);
-        Self((node.id().name().to_owned(), start))
+        Self(Instance {
+            node: node.id().name().to_owned(),
+            start,
+        })
     }
 
     #[call]
-    fn place(&self) -> Place {
+    fn instance(&self) -> Instance {
         self.0.clone()
     }
 
@@ -86,26 +94,26 @@ async fn started(size: usize) -> TestCluster {
 }
 
 /// Calls each child once from `node`, and returns where it runs.
-async fn places(net: &TestCluster, node: &str) -> BTreeMap<usize, Place> {
+async fn instances(net: &TestCluster, node: &str) -> BTreeMap<usize, Instance> {
     net.run_on(node, async {
-        let mut places = BTreeMap::new();
+        let mut instances = BTreeMap::new();
         for child in 0..CHILDREN {
             let name = name(child);
-            let place = Global(name.as_str()).place().await;
-            places.insert(
+            let instance = Global(name.as_str()).instance().await;
+            instances.insert(
                 child,
-                place.unwrap_or_else(|error| panic!("{name}: {error}")),
+                instance.unwrap_or_else(|error| panic!("{name}: {error}")),
             );
         }
-        places
+        instances
     })
     .await
 }
 
 /// Returns the number of children on each node.
-fn loads(places: &BTreeMap<usize, Place>) -> BTreeMap<&str, usize> {
+fn loads(instances: &BTreeMap<usize, Instance>) -> BTreeMap<&str, usize> {
     let mut loads = BTreeMap::new();
-    for (node, _) in places.values() {
+    for Instance { node, .. } in instances.values() {
         *loads.entry(node.as_str()).or_default() += 1;
     }
     loads
@@ -114,8 +122,8 @@ fn loads(places: &BTreeMap<usize, Place>) -> BTreeMap<&str, usize> {
 #[tokio::test(start_paused = true)]
 async fn the_nodes_share_the_children() {
     let net = started(3).await;
-    let places = places(&net, "b").await;
-    let loads = loads(&places);
+    let instances = instances(&net, "b").await;
+    let loads = loads(&instances);
     assert_eq!(loads.len(), 3, "{loads:?}");
     assert!(
         loads.values().all(|load| (2..=6).contains(load)),
@@ -153,20 +161,20 @@ async fn children_that_have_waited_for_enough_nodes_start_once() {
 #[tokio::test(start_paused = true)]
 async fn a_lost_node_s_children_start_elsewhere_and_no_others_are_restarted() {
     let net = started(3).await;
-    let before = places(&net, "a").await;
+    let before = instances(&net, "a").await;
     net.kill("c");
     let began = Instant::now();
-    let after = places(&net, "a").await;
+    let after = instances(&net, "a").await;
     assert!(
         began.elapsed() < Duration::from_millis(250),
         "{:?}",
         began.elapsed()
     );
-    for (child, place) in &before {
+    for (child, instance) in &before {
         assert_eq!(
-            after[child] == *place,
-            place.0 != "c",
-            "child {child} was on {place:?}"
+            after[child] == *instance,
+            instance.node != "c",
+            "child {child} was on {instance:?}"
         );
     }
 }
@@ -175,20 +183,20 @@ async fn a_lost_node_s_children_start_elsewhere_and_no_others_are_restarted() {
 async fn a_rolling_restart_fails_no_call_and_restarts_only_the_children_of_the_node() {
     let net = started(4).await;
     for node in ["b", "c", "d"] {
-        let before = places(&net, "a").await;
+        let before = instances(&net, "a").await;
         let calls = async {
             for _ in 0..20 {
-                places(&net, "a").await;
+                instances(&net, "a").await;
                 sleep(Duration::from_millis(1)).await;
             }
         };
         tokio::join!(net.stop(node), calls);
-        let after = places(&net, "a").await;
-        for (child, place) in &before {
+        let after = instances(&net, "a").await;
+        for (child, instance) in &before {
             assert_eq!(
-                after[child] == *place,
-                place.0 != node,
-                "child {child} was on {place:?}"
+                after[child] == *instance,
+                instance.node != node,
+                "child {child} was on {instance:?}"
             );
         }
         net.start(node).await;
@@ -200,8 +208,13 @@ async fn a_rolling_restart_fails_no_call_and_restarts_only_the_children_of_the_n
 async fn children_run_elsewhere_when_their_node_has_stopped() {
     let net = started(3).await;
     net.stop("c").await;
-    let places = timeout(Duration::from_millis(100), places(&net, "a")).await;
-    assert!(places.unwrap().values().all(|(node, _)| node != "c"));
+    let instances = timeout(Duration::from_millis(100), instances(&net, "a")).await;
+    assert!(
+        instances
+            .unwrap()
+            .values()
+            .all(|Instance { node, .. }| node != "c")
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -230,16 +243,16 @@ async fn after_a_split_the_larger_side_keeps_its_children() {
         }
     }
     sleep(Duration::from_secs(20)).await;
-    let small = places(&net, "a").await;
-    let large = places(&net, "c").await;
+    let small = instances(&net, "a").await;
+    let large = instances(&net, "c").await;
     assert!(
         small
             .values()
-            .all(|(node, _)| ["a", "b"].contains(&node.as_str()))
+            .all(|Instance { node, .. }| ["a", "b"].contains(&node.as_str()))
     );
     net.heal();
     sleep(Duration::from_secs(3)).await;
-    assert_eq!(places(&net, "a").await, large);
+    assert_eq!(instances(&net, "a").await, large);
 }
 
 #[tokio::test(start_paused = true)]
@@ -247,10 +260,10 @@ async fn a_frozen_node_loses_its_children_to_the_others() {
     let net = started(3).await;
     net.freeze("c", Duration::from_secs(15));
     sleep(Duration::from_secs(10)).await;
-    let during = places(&net, "a").await;
-    assert!(during.values().all(|(node, _)| node != "c"));
+    let during = instances(&net, "a").await;
+    assert!(during.values().all(|Instance { node, .. }| node != "c"));
     sleep(Duration::from_secs(10)).await;
-    assert_eq!(places(&net, "a").await, during);
+    assert_eq!(instances(&net, "a").await, during);
 }
 
 #[tokio::test(start_paused = true)]
@@ -261,22 +274,24 @@ async fn children_that_were_replaced_during_a_freeze_answer_no_further_call() {
     sleep(Duration::from_secs(14)).await;
     // The call waits in the mailbox of the old copy when the node runs again, and is passed on.
     let _inside = net.node("c").enter();
-    let answer = Global(name(child)).place().await;
-    assert_ne!(answer.unwrap().0, "c");
+    let answer = Global(name(child)).instance().await;
+    assert_ne!(answer.unwrap().node, "c");
 }
 
 #[tokio::test(start_paused = true)]
 async fn children_continue_after_a_freeze_that_other_nodes_have_not_noticed() {
     let net = started(3).await;
-    let before = places(&net, "a").await;
+    let before = instances(&net, "a").await;
     net.freeze("c", Duration::from_secs(2));
-    assert_eq!(places(&net, "a").await, before);
+    assert_eq!(instances(&net, "a").await, before);
 }
 
 /// Returns a child that runs on `node`.
-async fn child_on(net: &TestCluster, node: &str) -> (usize, Place) {
-    let mut places = places(net, node).await.into_iter();
-    places.find(|(_, place)| place.0 == node).unwrap()
+async fn child_on(net: &TestCluster, node: &str) -> (usize, Instance) {
+    let mut instances = instances(net, node).await.into_iter();
+    instances
+        .find(|(_, instance)| instance.node == node)
+        .unwrap()
 }
 
 #[tokio::test(start_paused = true)]
@@ -287,7 +302,7 @@ async fn calls_to_a_finished_child_fail_at_once_and_no_other_node_starts_it() {
     net.run_on("d", async { child.finish() }).await.unwrap();
     let is_finished = async || {
         sleep(Duration::from_secs(2)).await;
-        let answer = net.run_on("a", child.place()).await;
+        let answer = net.run_on("a", child.instance()).await;
         assert_eq!(answer, Err(CallError::NoProcess));
     };
     is_finished().await;
@@ -304,30 +319,30 @@ async fn a_node_without_children_that_loses_all_others_starts_the_children() {
     let net = started(3).await;
     net.freeze("c", Duration::from_secs(8));
     sleep(Duration::from_secs(12)).await;
-    let during = places(&net, "a").await;
-    assert!(during.values().all(|(node, _)| node != "c"));
+    let during = instances(&net, "a").await;
+    assert!(during.values().all(|Instance { node, .. }| node != "c"));
     // `c` loses both other nodes at the same moment.
     net.cut("a", "c");
     net.cut("b", "c");
     sleep(Duration::from_secs(6)).await;
-    let after = places(&net, "c").await;
-    assert!(after.values().all(|(node, _)| node == "c"));
+    let after = instances(&net, "c").await;
+    assert!(after.values().all(|Instance { node, .. }| node == "c"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_child_that_crashes_is_restarted_on_its_node_and_calls_wait() {
     let net = started(3).await;
-    let before = places(&net, "a").await;
+    let before = instances(&net, "a").await;
     net.run_on("a", async { Global("counter-3").crash() })
         .await
         .unwrap();
     sleep(Duration::from_millis(1)).await;
-    let after = timeout(Duration::from_secs(1), places(&net, "b"))
+    let after = timeout(Duration::from_secs(1), instances(&net, "b"))
         .await
         .unwrap();
-    for (child, place) in &before {
-        assert_eq!(after[child].0, place.0);
-        assert_eq!(after[child] == *place, *child != 3);
+    for (child, instance) in &before {
+        assert_eq!(after[child].node, instance.node);
+        assert_eq!(after[child] == *instance, *child != 3);
     }
 }
 
@@ -340,7 +355,7 @@ async fn a_server_can_be_started_on_any_node() {
     };
     for name in ["a", "b"] {
         let counter = start(net.node(name).id()).await.unwrap();
-        let (node, _) = net.run_on("a", counter.place()).await.unwrap();
+        let Instance { node, .. } = net.run_on("a", counter.instance()).await.unwrap();
         assert_eq!(node, name);
     }
     let gone = net.node("b").id().clone();

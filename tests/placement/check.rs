@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::history::{RunHistory, Span};
 use crate::invariants::{Violation, violations};
 use crate::plan::{Plan, millis};
-use crate::record::{Record, Span};
 use crate::seeds::{SEEDS, seeds};
 use crate::world;
 
@@ -37,19 +37,19 @@ pub(crate) fn check_seeds(
         let mut plan = Plan::new(size, seed);
         scenario(&mut plan);
         print!("seed {seed}, delay {:?}:", plan.delay);
-        let record = world::run(&plan);
-        let spans = record.spans(plan.begin);
-        let mut violations = violations(&record, &spans);
-        violations.extend(missed_goals(goal, &plan, &record, &spans));
+        let history = world::run(&plan);
+        let spans = history.spans(plan.begin);
+        let mut violations = violations(&history, &spans);
+        violations.extend(missed_goals(goal, &plan, &history, &spans));
         if !violations.is_empty() {
-            print_failure(plan, &record, &violations);
+            print_failure(plan, &history, &violations);
             failed.push(seed);
         }
     }
     assert!(failed.is_empty(), "set {SEEDS} to one of {failed:?}");
 }
 
-fn missed_goals(goal: Goal, plan: &Plan, record: &Record, spans: &[Span]) -> Vec<Violation> {
+fn missed_goals(goal: Goal, plan: &Plan, history: &RunHistory, spans: &[Span]) -> Vec<Violation> {
     let lengths = |is_absent| -> Vec<(usize, Duration)> {
         let spans = spans.iter().filter(|span| span.is_absent == is_absent);
         spans
@@ -60,7 +60,7 @@ fn missed_goals(goal: Goal, plan: &Plan, record: &Record, spans: &[Span]) -> Vec
     for (name, times, goal) in [
         ("absence", lengths(true), goal.absence),
         ("duplicates", lengths(false), goal.duplicates),
-        ("handover", record.handovers(), goal.handover),
+        ("handover", history.handovers(), goal.handover),
     ] {
         let longest = times.into_iter().max_by_key(|(_, time)| *time);
         let (child, time) = longest.unwrap_or_default();
@@ -74,7 +74,7 @@ fn missed_goals(goal: Goal, plan: &Plan, record: &Record, spans: &[Span]) -> Vec
     missed
 }
 
-fn print_failure(mut plan: Plan, record: &Record, violations: &[Violation]) {
+fn print_failure(mut plan: Plan, history: &RunHistory, violations: &[Violation]) {
     println!("  a silent node is down after {:?}", plan.detection_time);
     plan.faults.sort_by_key(|(at, _)| *at);
     for (at, fault) in &plan.faults {
@@ -82,11 +82,11 @@ fn print_failure(mut plan: Plan, record: &Record, violations: &[Violation]) {
     }
     for (text, child) in violations {
         println!("  FAILED: {text}");
-        for copy in child.iter().flat_map(|child| record.copies_of(*child)) {
+        for copy in child.iter().flat_map(|child| history.copies_of(*child)) {
             let child = copy.child;
             let site = copy.site;
             let reason = &copy.reason;
-            let time = copy.started..copy.ended.min(record.end);
+            let time = copy.started..copy.ended.min(history.end);
             println!("    child {child} on {site} {time:?}: {reason:?}");
         }
     }

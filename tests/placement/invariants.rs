@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crate::history::{CHILDREN, Copy, Part, RunHistory, Span};
 use crate::plan::millis;
-use crate::record::{CHILDREN, Copy, Part, Record, Span};
 
 /// How long a child may have no copy. This covers the failure detection, and the turns of the next
 /// nodes in case those that should claim the child first are lost too.
@@ -28,27 +28,27 @@ const OVERLAP: Duration = millis(30_000);
 pub(crate) type Violation = (String, Option<usize>);
 
 /// Returns the first violation of each rule.
-pub(crate) fn violations(record: &Record, spans: &[Span]) -> Vec<Violation> {
+pub(crate) fn violations(history: &RunHistory, spans: &[Span]) -> Vec<Violation> {
     let results = [
-        each_child_has_one_copy_that_all_nodes_know(record),
-        each_node_has_its_share(record),
-        no_running_child_is_replaced(record),
-        the_copy_in_the_larger_part_survives(record),
-        a_child_has_one_copy_again_in_time(record, spans),
+        each_child_has_one_copy_that_all_nodes_know(history),
+        each_node_has_its_share(history),
+        no_running_child_is_replaced(history),
+        the_copy_in_the_larger_part_survives(history),
+        a_child_has_one_copy_again_in_time(history, spans),
     ];
     results.into_iter().filter_map(Result::err).collect()
 }
 
-fn each_child_has_one_copy_that_all_nodes_know(record: &Record) -> Result<(), Violation> {
+fn each_child_has_one_copy_that_all_nodes_know(history: &RunHistory) -> Result<(), Violation> {
     for child in 0..CHILDREN {
-        let running = record
+        let running = history
             .copies_of(child)
-            .filter(|copy| copy.runs_at(record.end));
+            .filter(|copy| copy.runs_at(history.end));
         let running: Vec<&Copy> = running.collect();
         let [copy] = running[..] else {
             return Err((format!("{} copies at the end", running.len()), Some(child)));
         };
-        let mut holders = record.holders.iter().map(|(site, all)| (site, all[child]));
+        let mut holders = history.holders.iter().map(|(site, all)| (site, all[child]));
         if let Some((site, holder)) = holders.find(|(_, holder)| *holder != Some(copy.pid)) {
             let text = format!("at the end, {site} takes {holder:?} for the holder");
             return Err((text, Some(child)));
@@ -57,10 +57,13 @@ fn each_child_has_one_copy_that_all_nodes_know(record: &Record) -> Result<(), Vi
     Ok(())
 }
 
-fn each_node_has_its_share(record: &Record) -> Result<(), Violation> {
-    let share = CHILDREN / record.holders.len();
-    for site in record.holders.keys() {
-        let running = record.copies.iter().filter(|copy| copy.runs_at(record.end));
+fn each_node_has_its_share(history: &RunHistory) -> Result<(), Violation> {
+    let share = CHILDREN / history.holders.len();
+    for site in history.holders.keys() {
+        let running = history
+            .copies
+            .iter()
+            .filter(|copy| copy.runs_at(history.end));
         let count = running.filter(|copy| copy.site == *site).count();
         if count < share {
             let text = format!("at the end, {site} has {count} children instead of {share}");
@@ -72,12 +75,12 @@ fn each_node_has_its_share(record: &Record) -> Result<(), Violation> {
 
 /// A child stays where it is while its node lives. It only moves by a handover, or because another
 /// copy was started by a node that could not reach it.
-fn no_running_child_is_replaced(record: &Record) -> Result<(), Violation> {
-    for (loser, winner) in record.conflicts() {
+fn no_running_child_is_replaced(history: &RunHistory) -> Result<(), Violation> {
+    for (loser, winner) in history.conflicts() {
         let is_late = winner.started > loser.started + RACE_MAX;
         let is_up = winner.up.iter().any(|node| node.name() == loser.site);
-        let is_near = !are_apart(record.parts_at(winner.started), loser, winner);
-        if is_late && is_up && is_near && !record.is_handed_over(winner) {
+        let is_near = !are_apart(history.parts_at(winner.started), loser, winner);
+        if is_late && is_up && is_near && !history.is_handed_over(winner) {
             let text = format!("{} needlessly replaced {}", winner.site, loser.site);
             return Err((text, Some(loser.child)));
         }
@@ -87,13 +90,13 @@ fn no_running_child_is_replaced(record: &Record) -> Result<(), Violation> {
 
 /// When two parts are connected again, the copy in the larger one survives. If they have the same
 /// size, the older copy survives. A frozen node is a part of size 0.
-fn the_copy_in_the_larger_part_survives(record: &Record) -> Result<(), Violation> {
-    for (loser, winner) in record.conflicts() {
+fn the_copy_in_the_larger_part_survives(history: &RunHistory) -> Result<(), Violation> {
+    for (loser, winner) in history.conflicts() {
         let recent = loser.ended.saturating_sub(OVERLAP)..=loser.ended;
-        if loser.ended - loser.started < YOUNG || record.faults.range(recent.clone()).count() > 2 {
+        if loser.ended - loser.started < YOUNG || history.faults.range(recent.clone()).count() > 2 {
             continue;
         }
-        let mut earlier = record.parts.range(recent).rev().map(|(_, parts)| parts);
+        let mut earlier = history.parts.range(recent).rev().map(|(_, parts)| parts);
         let Some(parts) = earlier.find(|parts| are_apart(parts, loser, winner)) else {
             continue;
         };
@@ -110,9 +113,12 @@ fn the_copy_in_the_larger_part_survives(record: &Record) -> Result<(), Violation
 }
 
 /// Each fault restarts the time that the nodes have.
-fn a_child_has_one_copy_again_in_time(record: &Record, spans: &[Span]) -> Result<(), Violation> {
+fn a_child_has_one_copy_again_in_time(
+    history: &RunHistory,
+    spans: &[Span],
+) -> Result<(), Violation> {
     for span in spans {
-        let faults = record.faults.range(span.since..span.until).copied();
+        let faults = history.faults.range(span.since..span.until).copied();
         let times: Vec<Duration> = faults.chain([span.until]).collect();
         let limit = if span.is_absent {
             ABSENCE_MAX

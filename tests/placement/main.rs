@@ -1,7 +1,7 @@
 //! Distributed supervisors under faults, on the simulated nodes of `noex::testing`.
 //!
 //! Each scenario is a test. It plans faults, and runs them on nodes that supervise the same
-//! children. The children record when and where they run, and the invariants check this record.
+//! children. The children record when and where they run, and the invariants check this history.
 //!
 //! A *site* is a computer, on which one node after another can run. A *part* of the cluster is the
 //! sites that can reach each other. A *copy* of a child is one server that runs it.
@@ -19,5 +19,5 @@ mod scenarios;
 mod check;
 mod plan;
 mod world;
-mod record;
+mod history;
 mod invariants;

@@ -10,10 +10,10 @@ use noex::prelude::*;
 use noex::testing::{TestCluster, cluster_with_seed};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::history::{CHILDREN, Copy, Part, RunHistory};
 use crate::plan::{Fault, Plan, Site, millis};
-use crate::record::{CHILDREN, Copy, Part, Record};
 
-pub(crate) fn run(plan: &Plan) -> Record {
+pub(crate) fn run(plan: &Plan) -> RunHistory {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async { World::new(plan).await.run().await })
@@ -43,7 +43,7 @@ impl<'a> World<'a> {
             net,
             recorder: Recorder {
                 began: Instant::now(),
-                record: Arc::default(),
+                history: Arc::default(),
             },
             nodes: RefCell::default(),
             hosts: RefCell::default(),
@@ -51,7 +51,7 @@ impl<'a> World<'a> {
         }
     }
 
-    async fn run(&self) -> Record {
+    async fn run(&self) -> RunHistory {
         let faults = self.plan.faults.iter().map(async |(at, fault)| {
             sleep(*at).await;
             self.note_fault();
@@ -59,15 +59,15 @@ impl<'a> World<'a> {
             self.note_parts();
         });
         tokio::join!(join_all(faults), sleep(self.plan.end()));
-        let mut record = std::mem::take(&mut *self.recorder.record());
+        let mut history = std::mem::take(&mut *self.recorder.history());
         for site in self.nodes.borrow().iter() {
             let node = self.net.node(site);
             let holder = |child| node.registry().whereis(&format!("children/{child}"));
             let holders = (0..CHILDREN).map(holder).collect();
-            record.holders.insert(site, holders);
+            history.holders.insert(site, holders);
         }
-        record.end = self.recorder.now();
-        record
+        history.end = self.recorder.now();
+        history
     }
 
     async fn inject(&self, fault: &Fault) {
@@ -101,7 +101,7 @@ impl<'a> World<'a> {
             }
             Fault::Crash(site) => {
                 let _inside = self.net.node(site).enter();
-                for copy in running_on(&mut self.recorder.record(), site) {
+                for copy in running_on(&mut self.recorder.history(), site) {
                     Child::at(copy.pid).crash().unwrap();
                 }
             }
@@ -136,14 +136,14 @@ impl<'a> World<'a> {
     /// Stops a node, but leaves it in the test cluster, so that faults can still affect it.
     async fn stop(&self, site: Site) {
         let now = self.recorder.now();
-        self.recorder.record().stops.push((now, site));
+        self.recorder.history().stops.push((now, site));
         self.net.node(site).stop().await;
     }
 
     fn ended(&self, site: Site) {
         self.nodes.borrow_mut().remove(site);
         self.hosts.borrow_mut().remove(site);
-        for copy in running_on(&mut self.recorder.record(), site) {
+        for copy in running_on(&mut self.recorder.history(), site) {
             copy.ended = self.recorder.now();
         }
     }
@@ -159,7 +159,7 @@ impl<'a> World<'a> {
     }
 
     fn note_fault(&self) {
-        self.recorder.record().faults.insert(self.recorder.now());
+        self.recorder.history().faults.insert(self.recorder.now());
     }
 
     fn note_parts(&self) {
@@ -177,12 +177,12 @@ impl<'a> World<'a> {
             parts.push(part);
         }
         let now = self.recorder.now();
-        self.recorder.record().parts.insert(now, parts);
+        self.recorder.history().parts.insert(now, parts);
     }
 }
 
-fn running_on(record: &mut Record, site: Site) -> impl Iterator<Item = &mut Copy> {
-    let copies = record.copies.iter_mut();
+fn running_on(history: &mut RunHistory, site: Site) -> impl Iterator<Item = &mut Copy> {
+    let copies = history.copies.iter_mut();
     copies.filter(move |copy| copy.site == site && copy.ended == Duration::MAX)
 }
 
@@ -190,7 +190,7 @@ fn running_on(record: &mut Record, site: Site) -> impl Iterator<Item = &mut Copy
 #[derive(Clone)]
 struct Recorder {
     began: Instant,
-    record: Arc<Mutex<Record>>,
+    history: Arc<Mutex<RunHistory>>,
 }
 
 impl Recorder {
@@ -198,14 +198,14 @@ impl Recorder {
         self.began.elapsed()
     }
 
-    fn record(&self) -> MutexGuard<'_, Record> {
-        self.record.lock().unwrap()
+    fn history(&self) -> MutexGuard<'_, RunHistory> {
+        self.history.lock().unwrap()
     }
 }
 
 /// A server that records its start and its end.
 struct Child {
-    /// The index of this copy in the record.
+    /// The index of this copy in the history.
     index: usize,
     recorder: Recorder,
 }
@@ -223,8 +223,8 @@ impl Child {
             reason: None,
             up: Node::current().unwrap().cluster().connected_nodes(),
         };
-        let index = recorder.record().copies.len();
-        recorder.record().copies.push(copy);
+        let index = recorder.history().copies.len();
+        recorder.history().copies.push(copy);
         Self { index, recorder }
     }
 
@@ -235,7 +235,7 @@ impl Child {
 
     #[terminate]
     fn terminate(&mut self, reason: &ExitReason) {
-        let copy = &mut self.recorder.record().copies[self.index];
+        let copy = &mut self.recorder.history().copies[self.index];
         copy.ended = self.recorder.now();
         copy.reason = Some(reason.clone());
     }

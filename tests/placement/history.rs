@@ -1,4 +1,4 @@
-//! Pure: `Record`, what has happened in a run.
+//! Pure: `RunHistory`, what has happened in a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,7 +13,7 @@ pub(crate) type Part = BTreeSet<Site>;
 
 /// All times are measured from the start of the run.
 #[derive(Debug, Default)]
-pub(crate) struct Record {
+pub(crate) struct RunHistory {
     /// All copies of all children, in the order of their starts.
     pub(crate) copies: Vec<Copy>,
     /// The parts of the cluster, from each time on. A site is in no part while it is frozen, or has
@@ -57,7 +57,7 @@ impl Copy {
     }
 }
 
-impl Record {
+impl RunHistory {
     pub(crate) fn copies_of(&self, child: usize) -> impl Iterator<Item = &Copy> {
         self.copies.iter().filter(move |copy| copy.child == child)
     }
