@@ -167,7 +167,7 @@ impl Driver {
         observer: Arc<dyn ItemObserver>,
     ) {
         for (name, holder) in self.machine().item_holders(&prefix) {
-            let holder = Some(holder).zip(self.holder(&name));
+            let holder = self.holder(&name).map(|pid| (holder, pid));
             observer.holder_changed(node, &name[prefix.len()..], holder);
         }
         self.observers.add(prefix, observer);
@@ -184,7 +184,7 @@ impl Driver {
                 } => {
                     published.set_holder(&name, holder, is_item);
                     let replica = &self.replica;
-                    let holder = || replica.item_holder(&name).zip(replica.holder(&name));
+                    let holder = || Some((replica.item_holder(&name)?, replica.holder(&name)?));
                     self.observers.notify(node, &name, holder);
                 }
                 Output::SetAwaited { name, is_awaited } => published.set_awaited(&name, is_awaited),
@@ -198,8 +198,9 @@ impl Driver {
                     self.checks.entry(other).or_insert_with(check);
                 }
                 Output::RoundEnded => {
-                    let checks = std::mem::take(&mut self.checks);
-                    checks.values().for_each(AbortHandle::abort);
+                    for check in std::mem::take(&mut self.checks).into_values() {
+                        check.abort();
+                    }
                 }
                 Output::Synced => self.synced.notify_one(),
                 Output::PublishGroup(event) => published.publish_group(event),
@@ -248,7 +249,9 @@ fn check_reachable(node: &LocalNode, other: Creation, round: u64) -> AbortHandle
         let name = NAME.into();
         own.ended(Target::Named { node: other, name }).await;
         // A node that is down is reported by an event of its own.
-        if let Some(server) = own.whereis(NAME).filter(|_| own.node_of(other).is_some()) {
+        if let Some(server) = own.whereis(NAME)
+            && own.node_of(other).is_some()
+        {
             let input = Input::Unreachable { node: other, round };
             own.post(server, Info::Other(Box::new(input)));
         }

@@ -98,23 +98,25 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
     }
 
     fn route(&self) -> Result<Address<S>, CallError> {
-        let ((node, registry), name) = (current_registry()?, self.0.as_ref());
+        let (node, registry) = current_registry()?;
+        let name = self.0.as_ref();
         let found = registry.find(name);
-        match registry
-            .router
-            .get()
-            .filter(|_| found.follows_item && !found.is_finished())
+        if found.follows_item
+            && !found.is_finished()
+            && let Some(router) = registry.router.get()
         {
-            Some(router) => address_of_item(node, &**router, name, found),
-            None => address_of(node, name, found),
+            address_of_item(node, &**router, name, found)
+        } else {
+            address_of(node, name, found)
         }
     }
 
     fn addressee(&self) -> Addressee {
         let name = self.0.as_ref();
-        let node = current_registry()
-            .ok()
-            .and_then(|(_, it)| it.find(name).node);
+        let node = match current_registry() {
+            Ok((_, registry)) => registry.find(name).node,
+            Err(_) => None,
+        };
         Addressee::on_run(Global(name), node)
     }
 
@@ -161,7 +163,10 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
 impl<N: AsRef<str>> Whereis for Global<N> {
     fn whereis(&self, node: &LocalNode) -> Option<Pid> {
         let holder = registry_of(node)?.whereis(self.0.as_ref());
-        holder.filter(|_| check_holder(node, self.0.as_ref(), holder).is_ok())
+        match check_holder(node, self.0.as_ref(), holder) {
+            Ok(()) => holder,
+            Err(_) => None,
+        }
     }
 }
 

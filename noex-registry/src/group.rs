@@ -138,15 +138,19 @@ impl<N: AsRef<str>> Group<N> {
     /// Returns the members on all nodes, sorted and without duplicates.
     #[must_use]
     pub fn members(&self) -> Vec<Pid> {
-        let registry = LocalNode::current().and_then(|node| registry_of(&node));
-        registry.map_or_else(Vec::new, |registry| registry.members(self.0.as_ref()))
+        match LocalNode::current().and_then(|node| registry_of(&node)) {
+            Some(registry) => registry.members(self.0.as_ref()),
+            None => Vec::new(),
+        }
     }
 
     /// Returns the members on the current node, sorted and without duplicates.
     #[must_use]
     pub fn local_members(&self) -> Vec<Pid> {
-        let registry = LocalNode::current().and_then(|node| registry_of(&node));
-        registry.map_or_else(Vec::new, |registry| registry.local_members(self.0.as_ref()))
+        match LocalNode::current().and_then(|node| registry_of(&node)) {
+            Some(registry) => registry.local_members(self.0.as_ref()),
+            None => Vec::new(),
+        }
     }
 }
 

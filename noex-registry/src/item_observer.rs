@@ -20,8 +20,14 @@ pub trait ItemObserver: Debug + Send + Sync {
 #[derive(Debug, Default)]
 pub(crate) struct ItemObservers {
     all: Vec<(String, Arc<dyn ItemObserver>)>,
-    /// The [`parent`] of the last name, and the indices of the observers that can match its names.
-    last: Option<(String, Vec<usize>)>,
+    last: Option<Candidates>,
+}
+
+/// The observers that can match the names with the same [`parent`] as the last name.
+#[derive(Debug)]
+struct Candidates {
+    parent: String,
+    indices: Vec<usize>,
 }
 
 impl ItemObservers {
@@ -38,16 +44,21 @@ impl ItemObservers {
         holder: impl Fn() -> Option<(ItemHolder, Pid)>,
     ) {
         let parent = parent(name);
-        self.last.take_if(|(last, _)| last != parent);
-        let (_, indices) = self.last.get_or_insert_with(|| {
-            let can_match = |index: &usize| {
-                let prefix = &self.all[*index].0;
-                parent.starts_with(prefix) || prefix.starts_with(parent)
-            };
-            let indices = (0..self.all.len()).filter(can_match);
-            (parent.to_owned(), indices.collect())
+        self.last.take_if(|last| last.parent != parent);
+        let candidates = self.last.get_or_insert_with(|| {
+            let mut indices = Vec::new();
+            for (index, (prefix, _)) in self.all.iter().enumerate() {
+                if parent.starts_with(prefix) || prefix.starts_with(parent) {
+                    indices.push(index);
+                }
+            }
+            Candidates {
+                parent: parent.to_owned(),
+                indices,
+            }
         });
-        for (prefix, observer) in indices.iter().map(|index| &self.all[*index]) {
+        for index in &candidates.indices {
+            let (prefix, observer) = &self.all[*index];
             if let Some(item) = name.strip_prefix(prefix) {
                 observer.holder_changed(node, item, holder());
             }

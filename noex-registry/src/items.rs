@@ -122,7 +122,7 @@ impl Registry {
     #[must_use]
     pub fn has_lost_holder(&self, node: &LocalNode, name: &str) -> bool {
         let found = self.find(name);
-        found.holder.is_none() && found.node.is_some_and(|it| node.has_crashed(it))
+        found.holder.is_none() && found.node.is_some_and(|last| node.has_crashed(last))
     }
 
     /// Sets the router for messages to the names of items, unless one is set.

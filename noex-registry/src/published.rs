@@ -66,7 +66,10 @@ pub struct Stats {
 impl Published {
     pub(crate) fn set_holder(&self, name: &Arc<str>, holder: Option<Pid>, is_item: bool) {
         if holder.is_some() || is_item || self.names.contains_key(name) {
-            self.change(name, |name| (name.holder, name.is_item) = (holder, is_item));
+            self.change(name, |name| {
+                name.holder = holder;
+                name.is_item = is_item;
+            });
         }
         self.name_waiters.notify(name);
     }
@@ -81,8 +84,9 @@ impl Published {
         change(&mut entry);
         let is_between_holders = entry.is_awaited && entry.holder.is_none();
         entry.follows_item = entry.is_item || (entry.follows_item && is_between_holders);
-        let last = entry.node.filter(|_| is_between_holders);
-        entry.node = entry.holder.map(Pid::creation).or(last);
+        if !is_between_holders {
+            entry.node = entry.holder.map(Pid::creation);
+        }
         let is_unused = *entry == PublishedName::default();
         drop(entry);
         if is_unused {
@@ -123,7 +127,13 @@ impl Published {
 
     /// Waits until the server of the item with this name has ended, and will not be restarted.
     pub(crate) async fn finished(&self, name: &str) {
-        let find = || self.find(name).is_finished().then_some(());
+        let find = || {
+            if self.find(name).is_finished() {
+                Some(())
+            } else {
+                None
+            }
+        };
         self.name_waiters.wait_for(name, find).await;
     }
 
@@ -167,8 +177,10 @@ impl Published {
     }
 
     pub(crate) fn members(&self, group: &str) -> Vec<Pid> {
-        let members = self.groups.get(group);
-        members.map_or_else(Vec::new, |members| members.iter().copied().collect())
+        match self.groups.get(group) {
+            Some(members) => members.iter().copied().collect(),
+            None => Vec::new(),
+        }
     }
 
     /// Returns the members on `node`.
@@ -188,7 +200,8 @@ impl Published {
     }
 
     pub(crate) fn stats(&self, own: Creation) -> Stats {
-        let (mut registrations, mut local_registrations) = (0, 0);
+        let mut registrations = 0;
+        let mut local_registrations = 0;
         for holder in self.names.iter().filter_map(|name| name.holder) {
             registrations += 1;
             local_registrations += usize::from(holder.creation() == own);
@@ -203,7 +216,8 @@ impl Published {
 
 impl fmt::Debug for Published {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (names, groups) = (self.names.len(), self.groups.len());
+        let names = self.names.len();
+        let groups = self.groups.len();
         write!(f, "{names} names, {groups} groups")
     }
 }

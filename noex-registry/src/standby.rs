@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use crate::Registry;
-use crate::proto::{ClaimHistory, Input, Turn};
+use crate::proto::{ClaimHistory, Input, Turn, is_node_pid};
 
 /// How long a process that takes over a name waits for the previous holder to end. This is less
 /// than the default time-out of a call (5 s), because calls to the name are waiting too, and the
@@ -22,6 +22,14 @@ pub(crate) struct Standby {
     registry: Arc<Registry>,
     name: Arc<str>,
     reservation: Mutex<Option<ClaimHistory>>,
+}
+
+/// How the wait for a released name has ended.
+enum Outcome {
+    /// All members have granted the reservation.
+    Granted,
+    /// Another process has taken the name first.
+    TakenBy(Pid),
 }
 
 impl Standby {
@@ -45,23 +53,27 @@ impl Standby {
     async fn granted(self: Arc<Self>, mut holder: Pid) {
         loop {
             self.released(holder).await;
-            let (published, step) = (self.registry.published(), || self.step(holder));
+            let published = self.registry.published();
+            let step = || self.step(holder);
             match published.wait_for_name(&self.name, step).await {
-                Some(next) => holder = next,
-                None => return,
+                Outcome::TakenBy(next) => holder = next,
+                Outcome::Granted => return,
             }
         }
     }
 
     /// Waits until `holder` no longer has the name, and then at most [`END_TIMEOUT`] for its end.
     async fn released(&self, holder: Pid) {
-        let (name, published) = (&*self.name, self.registry.published());
-        let released = |now: Option<Pid>| (now != Some(holder)).then_some(());
+        let name = &*self.name;
+        let published = self.registry.published();
+        let released = |now: Option<Pid>| if now == Some(holder) { None } else { Some(()) };
         published.wait_for_holder(name, released).await;
         // The previous holder may still be running, because a stopping node releases its names
-        // before it stops its processes. The serial number 0 stands for a reservation.
-        let node = self.registry.node().filter(|_| holder.serial() != 0);
-        if let Some(ended) = node.map(|node| node.ended(holder))
+        // before it stops its processes. A reservation has no process to wait for.
+        if is_node_pid(holder) {
+            return;
+        }
+        if let Some(ended) = self.registry.node().map(|node| node.ended(holder))
             && timeout(END_TIMEOUT, ended).await.is_err()
         {
             report!(
@@ -72,20 +84,16 @@ impl Standby {
         }
     }
 
-    /// Reserves the name if it is free. Returns `None` to wait for the next change, `Some(None)` if
-    /// the reservation is granted, and otherwise a new holder. `ended` is the last holder.
-    #[expect(
-        clippy::option_option,
-        reason = "the outer one is that of `wait_for_name`"
-    )]
-    fn step(&self, ended: Pid) -> Option<Option<Pid>> {
+    /// Reserves the name if it is free. Returns `None` to wait for the next change. `ended` is the
+    /// last holder.
+    fn step(&self, ended: Pid) -> Option<Outcome> {
         let mut reservation = self.reservation.lock();
         match self.registry.turn(&self.name, *reservation) {
-            Turn::Granted => Some(None),
+            Turn::Granted => Some(Outcome::Granted),
             Turn::Held(holder) if self.registry.whereis(&self.name) == Some(holder) => {
-                Some(Some(holder))
+                Some(Outcome::TakenBy(holder))
             }
-            Turn::Offered(holder) if holder != ended => Some(Some(holder)),
+            Turn::Offered(holder) if holder != ended => Some(Outcome::TakenBy(holder)),
             Turn::Free | Turn::Offered(_) => {
                 *reservation = self.registry.reserve(&self.name);
                 None

@@ -80,7 +80,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_change_wakes_only_the_tasks_that_wait_for_its_name() {
-        let (waiters, searches) = (Waiters::default(), Cell::new(0));
+        let waiters = Waiters::default();
+        let searches = Cell::new(0);
         let find = || {
             searches.set(searches.get() + 1);
             None::<()>
@@ -96,7 +97,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_last_waiting_task_removes_the_entry() {
-        let (waiters, is_free) = (Waiters::default(), Cell::new(false));
+        let waiters = Waiters::default();
+        let is_free = Cell::new(false);
         let find = || is_free.get().then_some(());
         let mut cancelled = Box::pin(waiters.wait_for("a", find));
         let mut waiting = Box::pin(waiters.wait_for("a", find));

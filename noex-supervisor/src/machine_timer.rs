@@ -43,7 +43,8 @@ impl MachineTimer {
         self.set_to = at;
         self.task.abort();
         if let Some(at) = at {
-            let (node, pid) = (self.node.clone(), self.pid);
+            let node = self.node.clone();
+            let pid = self.pid;
             self.task.spawn(async move {
                 sleep_until(at.into()).await;
                 node.post(pid, Info::Other(Box::new(Tick)));

@@ -32,7 +32,9 @@ impl Tasks {
 
     /// Aborts all tasks.
     pub fn abort(&mut self) {
-        self.tasks.drain(..).for_each(|task| task.abort());
+        for task in self.tasks.drain(..) {
+            task.abort();
+        }
         self.len_after_sweep = 0;
     }
 }

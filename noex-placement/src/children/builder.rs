@@ -78,9 +78,10 @@ impl DistributedSupervisorBuilder {
     /// [`StartError::Init`](noex_gen_server::StartError::Init) if two children have the same id, or
     /// if the node has no registry.
     pub fn start(self) -> Start<DistributedSupervisor> {
+        let has_movable = self.children.iter().any(|child| child.movable().is_some());
         let settings = Settings {
             min_hosts: self.min_hosts,
-            rebalances: self.moves_all || self.children.iter().any(|it| it.movable().is_some()),
+            rebalances: self.moves_all || has_movable,
             batch_size: usize::MAX,
         };
         start_host(Arc::clone(&self.name), settings, move |node, host| {

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use super::kept::report_dropped;
 use super::place::{Arrival, Place};
 use super::route_children;
-use super::starting::{Starting, failed_with};
+use super::starting::{StartOutcome, Starting};
 use super::stopping::{Next, Stopping};
 use crate::host::{AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Packed, Servers};
 use crate::log_target::CHILDREN as LOG;
@@ -56,7 +56,8 @@ pub(super) struct Children {
 /// The server of an item that this node owns.
 #[derive(Debug)]
 enum Server {
-    /// The server starts once its previous holder has let go, and can't handle these messages too.
+    /// The server starts once the previous holder has released the item. Before that, both nodes
+    /// could handle the messages that have arrived.
     Arriving(Arrival),
     /// The server is starting. If a stop was requested in the meantime, the value says how to stop
     /// the server once it has started.
@@ -67,8 +68,7 @@ enum Server {
 /// Posted to the supervisor when a server has started, or has failed to start.
 struct Started {
     item: ItemId,
-    /// `None` if `init` has exceeded its time limit.
-    result: Option<Result<Pid, FailedStart>>,
+    outcome: StartOutcome,
 }
 
 impl Children {
@@ -87,13 +87,15 @@ impl Children {
                 return Err(ExitReason::error(text));
             }
         }
-        let store = if specs
-            .values()
-            .any(|it| it.movable().is_some_and(|it| it.format.is_some()))
-        {
-            Some(Store::of(node).map_err(ExitReason::error)?)
-        } else {
-            Store::of(node).ok().filter(|it| it.backend().is_shared())
+        let is_durable = |spec: &PlacedSpec| {
+            spec.movable()
+                .is_some_and(|movable| movable.format.is_some())
+        };
+        let has_durable = specs.values().any(is_durable);
+        let store = match Store::of(node) {
+            Ok(store) if has_durable || store.backend().is_shared() => Some(store),
+            Err(error) if has_durable => return Err(ExitReason::error(error)),
+            Ok(_) | Err(_) => None,
         };
         route_children(node);
         Ok(Self {
@@ -120,8 +122,9 @@ impl Children {
         &mut self,
         item: &ItemId,
     ) -> impl Future<Output = Result<Option<Claim>, ExitReason>> + use<> {
-        let (store, item, (tx, stopped)) =
-            (self.store.clone(), Arc::clone(item), oneshot::channel());
+        let store = self.store.clone();
+        let item = Arc::clone(item);
+        let (tx, stopped) = oneshot::channel();
         self.claiming.insert(Arc::clone(&item), tx);
         async move {
             let Some(store) = store else { return Ok(None) };
@@ -133,19 +136,19 @@ impl Children {
         }
     }
 
-    fn started(&mut self, Started { item, result }: Started) {
+    fn started(&mut self, Started { item, outcome }: Started) {
         self.claiming.remove(&item);
         let end = match self.servers.remove(&item) {
             Some(Server::Starting(end)) => end,
             Some(Server::Arriving(_) | Server::Running(_)) | None => None,
         };
-        match result {
-            None => {
+        match outcome {
+            StartOutcome::TimedOut => {
                 self.places.entry(Arc::clone(&item)).or_default().slow_inits += 1;
                 let cause = Cause::NotStarted("init took too long".to_owned());
                 self.ended(item, None, Some(cause));
             }
-            Some(Ok(pid)) => {
+            StartOutcome::Running(pid) => {
                 self.places
                     .entry(Arc::clone(&item))
                     .or_default()
@@ -158,25 +161,30 @@ impl Children {
                     self.stop(item, end);
                 }
             }
-            // Its state is for a newer program, and its messages wait for the move.
-            Some(Err(FailedStart::Other(StartError::Init(ExitReason::Moved)))) => {
+            // Only a newer program can load its state. Its messages wait until it has moved.
+            StartOutcome::Failed(FailedStart::Other(StartError::Init(ExitReason::Moved))) => {
                 self.ended(item, None, None);
             }
-            Some(Err(error)) => {
+            StartOutcome::Failed(error) => {
                 let is_ignored = matches!(
                     error,
                     FailedStart::Other(StartError::Init(ExitReason::Normal))
                 );
                 let is_logged = !is_ignored && end.is_none();
-                let cause = is_logged.then(|| Cause::NotStarted(error.to_string()));
+                let cause = if is_logged {
+                    Some(Cause::NotStarted(error.to_string()))
+                } else {
+                    None
+                };
                 let reason = match error {
                     FailedStart::Other(StartError::Init(reason)) => reason,
                     other => ExitReason::error(other),
                 };
-                if let Some(place) = self.places.get_mut(&item).filter(|_| is_logged) {
+                if is_logged && let Some(place) = self.places.get_mut(&item) {
                     place.start_failed(&self.node, &reason);
                 }
-                self.ended(item, is_ignored.then_some(reason), cause);
+                let finished = if is_ignored { Some(reason) } else { None };
+                self.ended(item, finished, cause);
             }
         }
     }
@@ -196,16 +204,18 @@ impl Children {
         let is_restarted =
             self.specs[&item].is_restarted(&reason) || Blame::of(&reason) == Blame::Eviction;
         let is_moving = self.moving.contains(&item);
-        let finished = (!is_restarted && !is_moving).then(|| reason.clone());
+        let finished = if is_restarted || is_moving {
+            None
+        } else {
+            Some(reason.clone())
+        };
         self.ended(item, finished, Some(Cause::Exited(pid, reason)));
     }
 
     /// Tells the host that a server has ended. `finished` is the reason if it is not restarted.
     fn ended(&mut self, item: ItemId, finished: Option<ExitReason>, cause: Option<Cause>) {
-        let (is_restarted, place) = (
-            finished.is_none(),
-            self.places.entry(Arc::clone(&item)).or_default(),
-        );
+        let is_restarted = finished.is_none();
+        let place = self.places.entry(Arc::clone(&item)).or_default();
         self.moving.remove(&item);
         let remains = place.seat.lock();
         let has_progressed = remains.has_progressed && !remains.mail.is_empty();
@@ -224,9 +234,11 @@ impl Children {
         ended.post(&self.node, self.host);
     }
 
-    /// Starts a child with what has arrived. Without that, the child was free or is restarted.
+    /// Starts a child. `arrival` is `None` if the child had no holder, or is restarted.
     fn spawn(&mut self, item: ItemId, arrival: Option<Arrival>) {
-        let (node, host, spec) = (self.node.clone(), self.host, self.specs[&item].clone());
+        let node = self.node.clone();
+        let host = self.host;
+        let spec = self.specs[&item].clone();
         let supervisor = &self.supervisor;
         tracing::debug!(
             target: LOG, supervisor = %Escaped(&supervisor), child = spec.id(),
@@ -237,7 +249,9 @@ impl Children {
         let was_free = arrival.is_none() && !self.places.contains_key(&item);
         let place = self.places.entry(Arc::clone(&item)).or_default();
         arrival.unwrap_or_default().take_seat(&node, &place.seat);
-        let (seat, slow_inits, claim) = (place.seat.clone(), place.slow_inits, self.claim(&item));
+        let seat = place.seat.clone();
+        let slow_inits = place.slow_inits;
+        let claim = self.claim(&item);
         let child = Starting {
             node,
             host,
@@ -252,12 +266,12 @@ impl Children {
             if was_free {
                 child.fetch().await;
             }
-            let result = match claim.await {
+            let outcome = match claim.await {
                 Ok(claim) => child.start(claim, slow_inits).await,
-                Err(reason) => Some(Err(failed_with(reason))),
+                Err(reason) => StartOutcome::failed_with(reason),
             };
             let Starting { node, item, .. } = child;
-            node.post(host, Info::Other(Box::new(Started { item, result })));
+            node.post(host, Info::Other(Box::new(Started { item, outcome })));
         }));
     }
 
@@ -270,7 +284,8 @@ impl Children {
 /// Passes the messages that the children have not handled to their next holders.
 impl Drop for Children {
     fn drop(&mut self) {
-        let (node, may_have_caretaker) = (&self.node, self.may_have_caretaker());
+        let node = &self.node;
+        let may_have_caretaker = self.may_have_caretaker();
         for (item, server) in std::mem::take(&mut self.servers) {
             if let Server::Arriving(arrival) = server {
                 arrival.take_seat(node, &self.places.entry(item).or_default().seat);
@@ -297,11 +312,14 @@ impl Servers for Children {
     }
 
     fn start(&mut self, item: ItemId, state: Option<AnyState>) {
-        match state.map(|it| it.downcast::<Arrival>().unwrap_or_default()) {
-            Some(arrival) if arrival.has_mail() => {
-                self.servers.insert(item, Server::Arriving(*arrival));
-            }
-            arrival => self.spawn(item, arrival.map(|it| *it)),
+        let Some(state) = state else {
+            return self.spawn(item, None);
+        };
+        let arrival = *state.downcast::<Arrival>().unwrap_or_default();
+        if arrival.has_mail() {
+            self.servers.insert(item, Server::Arriving(arrival));
+        } else {
+            self.spawn(item, Some(arrival));
         }
     }
 
@@ -333,8 +351,9 @@ impl Servers for Children {
                 self.moving.insert(item);
             }
             (Some(&mut Server::Running(pid)), End::Evicted(winner)) => {
-                let (node, host, shutdown) =
-                    (self.node.clone(), self.host, self.specs[&item].shutdown());
+                let node = self.node.clone();
+                let host = self.host;
+                let shutdown = self.specs[&item].shutdown();
                 self.tasks.spawn(async move {
                     let request = || node.exit(host, pid, ExitReason::NameConflict(winner));
                     stop_child_with(&node, host, pid, shutdown, request).await;
@@ -398,9 +417,10 @@ impl Servers for Children {
         for (item, server) in &self.servers {
             let pid = match server {
                 Server::Running(pid) if self.moving.contains(item) => Some(*pid),
-                Server::Starting(Some(_)) => {
-                    self.places.get(item).and_then(|it| it.seat.lock().pid)
-                }
+                Server::Starting(Some(_)) => self
+                    .places
+                    .get(item)
+                    .and_then(|place| place.seat.lock().pid),
                 Server::Arriving(_) | Server::Starting(None) | Server::Running(_) => None,
             };
             if let Some(pid) = pid {
@@ -423,20 +443,21 @@ impl Servers for Children {
             let stops: JoinSet<()> = self.items_by_pid.iter().map(stop).collect();
             return Box::pin(async { drop(stops.join_all().await) });
         }
-        let has_state = |it: &&ItemId| {
-            self.specs[*it]
-                .movable()
-                .is_some_and(|it| it.format.is_none())
-        };
         if self.node.is_draining() {
-            report_dropped(
-                &self.node,
-                self.items_by_pid.values().filter(has_state).count(),
-            );
+            let has_unstored_state = |item: &&ItemId| {
+                let movable = self.specs[*item].movable();
+                movable.is_some_and(|movable| movable.format.is_none())
+            };
+            let dropped = self.items_by_pid.values().filter(has_unstored_state);
+            report_dropped(&self.node, dropped.count());
         }
-        let running = self.items_by_pid.iter();
-        let running = running.map(|(pid, item)| (*pid, self.specs[item].shutdown()));
-        let (node, host, running) = (self.node.clone(), self.host, running.collect());
+        let running = self
+            .items_by_pid
+            .iter()
+            .map(|(pid, item)| (*pid, self.specs[item].shutdown()))
+            .collect();
+        let node = self.node.clone();
+        let host = self.host;
         Box::pin(async move { stop_children(&node, host, running).await })
     }
 
@@ -455,7 +476,9 @@ impl Servers for Children {
     fn log(&self, change: Change, items: &[ItemId]) {
         let specs = items.iter().filter_map(|item| self.specs.get(item));
         let ids: Vec<&str> = specs.map(PlacedSpec::id).collect();
-        let (supervisor, count, children) = (&self.supervisor, ids.len(), first_ids(&ids));
+        let supervisor = &self.supervisor;
+        let count = ids.len();
+        let children = first_ids(&ids);
         match change {
             Change::Claimed => report!(
                 target: LOG, info, self.node, EventKind::ChildrenClaimed,
@@ -471,7 +494,8 @@ impl Servers for Children {
                 "took over children from another node"
             ),
             Change::Lost(winner) => {
-                let (child, winner_node) = (children, self.node.node_of(winner.creation()));
+                let child = children;
+                let winner_node = self.node.node_of(winner.creation());
                 report!(
                     target: LOG, warn, self.node, EventKind::NameConflict,
                     %supervisor, child, %winner, winner_node?,
@@ -490,12 +514,18 @@ impl Servers for Children {
     }
 
     fn states(&self) -> Vec<States> {
-        let states = self.specs.iter().filter_map(|(item, spec)| {
-            let kind = (spec.movable().filter(|it| it.format.is_some())?.protocol)().into();
-            let name = Some(Arc::clone(item));
-            Some(States { kind, name })
-        });
-        states.collect()
+        let mut states = Vec::new();
+        for (item, spec) in &self.specs {
+            if let Some(movable) = spec.movable()
+                && movable.format.is_some()
+            {
+                states.push(States {
+                    kind: (movable.protocol)().into(),
+                    name: Some(Arc::clone(item)),
+                });
+            }
+        }
+        states
     }
 
     fn can_finish(&self, item: &str) -> bool {
@@ -553,8 +583,9 @@ mod tests {
         let reason = ExitReason::Killed;
         let exit = Exit::new(pid, reason);
         assert!(node.post(supervisor.pid(), Info::Exit(exit)));
-        let (item, result) = ("s/child".into(), Some(Ok(pid)));
-        let started = Box::new(Started { item, result });
+        let item = "s/child".into();
+        let outcome = StartOutcome::Running(pid);
+        let started = Box::new(Started { item, outcome });
         assert!(node.post(supervisor.pid(), Info::Other(started)));
         let restarted = timeout(Duration::from_secs(1), starts.recv());
         assert_eq!(restarted.await, Ok(Some(())));

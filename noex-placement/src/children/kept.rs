@@ -18,9 +18,16 @@ pub(super) struct Kept {
     parcels: Mutex<BTreeMap<Key, Bytes>>,
     /// How often this node has begun to ask the members for their parcels.
     rounds: AtomicU64,
-    /// The number of the last finished round, and the nodes that had parcels then. It is locked
-    /// during a round, so that the children that start meanwhile share the next one.
-    keepers: tokio::sync::Mutex<(u64, BTreeMap<Key, Creation>)>,
+    /// Locked during a round, so that the children that start meanwhile share the next one.
+    last_round: tokio::sync::Mutex<FinishedRound>,
+}
+
+/// The result of asking all members for their parcels.
+#[derive(Default)]
+struct FinishedRound {
+    number: u64,
+    /// The node that had the parcel of each child.
+    keepers: BTreeMap<Key, Creation>,
 }
 
 impl Kept {
@@ -31,7 +38,7 @@ impl Kept {
         let own = node.clone();
         drop(task::spawn(node, async move {
             tokio::select! {
-                _ = drop_if_outdated(&own, child) => {}
+                () = drop_if_outdated(&own, child) => {}
                 () = courier_of(&own).abandoned() => {}
             }
         }));
@@ -60,7 +67,8 @@ impl Kept {
         let Some(caretaker) = courier.caretaker(node) else {
             return;
         };
-        let (mut kept, range) = (self.parcels.lock(), Key::slot(slot)..Key::slot(slot + 1));
+        let mut kept = self.parcels.lock();
+        let range = Key::slot(slot)..Key::slot(slot + 1);
         for (child, parcel) in kept.extract_if(range, |_, _| true) {
             let size = parcel.len();
             let keep = Control::Keys(KeyMessage::Keep(child, Some(parcel)));
@@ -73,13 +81,14 @@ impl Kept {
     /// round of questions.
     async fn keeper(&self, node: &LocalNode, child: &Key) -> Option<Creation> {
         let outdated = self.rounds.load(Ordering::SeqCst);
-        let mut keepers = self.keepers.lock().await;
-        if keepers.0 <= outdated {
-            let round = self.rounds.fetch_add(1, Ordering::SeqCst) + 1;
+        let mut last_round = self.last_round.lock().await;
+        if last_round.number <= outdated {
+            let number = self.rounds.fetch_add(1, Ordering::SeqCst) + 1;
             let found = ask(courier_of(node), node, &Vec::from_iter(0..SLOTS)).await;
-            *keepers = (round, found.into_iter().collect());
+            let keepers = found.into_iter().collect();
+            *last_round = FinishedRound { number, keepers };
         }
-        keepers.1.get(child).copied()
+        last_round.keepers.get(child).copied()
     }
 
     pub(super) fn abandon(&self, node: &LocalNode) {
@@ -98,9 +107,15 @@ pub(super) fn report_dropped(node: &LocalNode, children: usize) {
 
 /// Watches the holders of a child for as long as its parcel is here. Drops the parcel if the child
 /// ends for good.
-async fn drop_if_outdated(node: &LocalNode, child: Key) -> Option<()> {
-    let (registry, kept, mut last) = (Registry::of(node)?, kept_on(node), None);
-    let name = str::from_utf8(&child.key.0).ok()?;
+async fn drop_if_outdated(node: &LocalNode, child: Key) {
+    let Some(registry) = Registry::of(node) else {
+        return;
+    };
+    let Ok(name) = str::from_utf8(&child.key.0) else {
+        return;
+    };
+    let kept = kept_on(node);
+    let mut last = None;
     while kept.parcels.lock().contains_key(&child) {
         registry.holder_change(name, last).await;
         if registry.is_finished(name) {
@@ -108,17 +123,19 @@ async fn drop_if_outdated(node: &LocalNode, child: Key) -> Option<()> {
         }
         last = registry.whereis(name);
     }
-    kept.take(&child)?;
+    if kept.take(&child).is_none() {
+        return;
+    }
     report!(
         target: LOG, warn, node, EventKind::StateLost, %name,
         "state and casts dropped: their child has started again without them"
     );
-    Some(())
 }
 
 /// Returns the parcel of a child that this node has claimed, if any member keeps one.
 pub(super) async fn fetch(node: &LocalNode, child: Key) -> Option<Bytes> {
-    let (courier, kept) = (courier_of(node), kept_on(node));
+    let courier = courier_of(node);
+    let kept = kept_on(node);
     loop {
         let was_here = kept.take(&child);
         if was_here.is_some() {

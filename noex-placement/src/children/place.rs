@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use noex_core::codec::{decode_value, encode_value};
 use noex_core::trace::BaggageBudget;
-use noex_core::{CallError, Creation, Encoded, EventKind, ExitReason, LocalNode, report};
+use noex_core::{CallError, Creation, EventKind, ExitReason, LocalNode, report};
 use noex_gen_server::ending::Seat;
 use noex_gen_server::mail::Mail;
 use noex_gen_server::moving::State;
@@ -55,20 +55,28 @@ impl Arrival {
         movable: Option<&Movable>,
         bytes: &[u8],
     ) -> (Self, Vec<CallError>) {
-        let (mut arrival, mut errors) = (Self::default(), Vec::new());
-        let mut decode = |state: &[u8]| {
-            let not_movable = || Err(CallError::Codec("the server is not movable".into()));
-            let state = movable.map_or_else(not_movable, |it| (it.decode)(state));
-            state.map_err(|error| errors.push(error)).ok()
+        let parcel = match decode_value::<Parcel>(bytes) {
+            Ok(parcel) => parcel,
+            Err(error) => return (Self::default(), vec![error]),
         };
-        match decode_value::<Parcel>(bytes) {
-            Ok(Parcel { from, state, mail }) => {
-                let open =
-                    |it: Carried| Mail::new(it.into_message(node.creation()), Instant::now());
-                arrival.state = state.and_then(|it| decode(&it));
-                (arrival.from, arrival.mail) = (Some(from), mail.into_iter().map(open).collect());
+        let mut arrival = Self {
+            from: Some(parcel.from),
+            ..Self::default()
+        };
+        let mut errors = Vec::new();
+        if let Some(state) = &parcel.state {
+            let decoded = match movable {
+                Some(movable) => (movable.decode)(state),
+                None => Err(CallError::Codec("the server is not movable".into())),
+            };
+            match decoded {
+                Ok(state) => arrival.state = Some(state),
+                Err(error) => errors.push(error),
             }
-            Err(error) => errors.push(error),
+        }
+        for carried in parcel.mail {
+            let message = carried.into_message(node.creation());
+            arrival.mail.push(Mail::new(message, Instant::now()));
         }
         (arrival, errors)
     }
@@ -80,13 +88,18 @@ impl Arrival {
     /// Puts what has arrived into the seat, for the next process.
     pub(super) fn take_seat(self, node: &LocalNode, seat: &Seat) {
         let Self { from, state, mail } = self;
-        for (from, message) in mail.iter().filter_map(|it| from.zip(it.to_message())) {
-            node.confirm_handles(from, &message.replies);
+        if let Some(from) = from {
+            for message in mail.iter().filter_map(Mail::to_message) {
+                node.confirm_handles(from, &message.replies);
+            }
         }
         let mut remains = seat.lock();
         remains.mail.extend(mail);
         // A previous state is dropped after the lock is released.
-        let _previous = state.and_then(|it| remains.state.replace(it));
+        let _previous = match state {
+            Some(state) => remains.state.replace(state),
+            None => None,
+        };
         drop(remains);
     }
 }
@@ -95,7 +108,10 @@ impl Place {
     /// Encodes the state, and keeps it.
     pub(super) fn encode_state(&self) -> Result<Option<Bytes>, CallError> {
         let state = self.seat.lock().state.take();
-        let bytes = state.as_ref().map(State::encode).transpose();
+        let bytes = match &state {
+            Some(state) => state.encode().map(Some),
+            None => Ok(None),
+        };
         self.seat.lock().state = state;
         bytes
     }
@@ -105,25 +121,25 @@ impl Place {
         if state.is_none() && self.seat.lock().mail.is_empty() {
             return Some(Bytes::new());
         }
-        let encode = |mail: Mail| {
-            let (is_cast, encoded) = (!mail.is_call(), mail.encode(node));
-            if is_cast && let Err(error) = &encoded {
-                courier_of(node).count(node, Problem::dropped_cast(error));
+        let mut encoded = Vec::new();
+        for mail in self.take_mail() {
+            let is_call = mail.is_call();
+            match mail.encode(node) {
+                Ok(mail) => encoded.push(mail),
+                Err(_told_to_the_caller) if is_call => {}
+                Err(error) => courier_of(node).count(node, Problem::dropped_cast(&error)),
             }
-            encoded.ok()
-        };
-        let encoded: Vec<Mail> = self.take_mail().filter_map(encode).collect();
+        }
         // Each message has a copy of its baggage, which must not make the parcel too large.
-        let (mut budget, mut charges) = (BaggageBudget::default(), Vec::new());
-        let carry = |mut message: Encoded| {
-            charges.extend(message.trace.as_mut().and_then(|it| budget.charge(it)));
-            Carried::new(message)
-        };
-        let mail = encoded
-            .iter()
-            .filter_map(Mail::to_message)
-            .map(carry)
-            .collect();
+        let mut budget = BaggageBudget::default();
+        let mut charges = Vec::new();
+        let mut mail = Vec::new();
+        for mut message in encoded.iter().filter_map(Mail::to_message) {
+            if let Some(trace) = &mut message.trace {
+                charges.extend(budget.charge(trace));
+            }
+            mail.push(Carried::new(message));
+        }
         self.seat.lock().mail.extend(encoded);
         let from = node.creation();
         encode_value(&Parcel { from, state, mail }).ok()
@@ -133,8 +149,9 @@ impl Place {
     pub(super) fn leave(&self, node: &LocalNode, item: &str, fate: Fate) {
         match (fate, id_of(item).map(Arc::new)) {
             (Fate::HandedOver(to), _) if self.is_packed => {
-                let messages = self.take_mail().map(Mail::into_message);
-                messages.for_each(|it| node.pass_handles(&it.replies, to));
+                for mail in self.take_mail() {
+                    node.pass_handles(&mail.into_message().replies, to);
+                }
             }
             // The other host may have received these messages. Sending them again could duplicate them.
             _ if self.is_packed => {
@@ -142,7 +159,9 @@ impl Place {
             }
             (Fate::Unconfirmed, _) => {}
             (_, Some(to)) => {
-                let held = self.take_mail().map(|it| Held::new(Arc::clone(&to), it));
+                let held = self
+                    .take_mail()
+                    .map(|mail| Held::new(Arc::clone(&to), mail));
                 courier_of(node).adopt(node, held);
             }
             (_, None) => self.fail(node, &CallError::NoProcess, |_| true),
@@ -158,12 +177,19 @@ impl Place {
     /// Leaves the state and the casts to a caretaker, because the last host stops. The callers send
     /// their calls again.
     pub(super) fn deposit(&mut self, node: &LocalNode, item: &str) {
-        let (Some(id), Ok(state), false) = (id_of(item), self.encode_state(), self.is_packed)
-        else {
+        let Ok(state) = self.encode_state() else {
             return self.leave(node, item, Fate::Lost);
         };
+        let Some(id) = id_of(item) else {
+            return self.leave(node, item, Fate::Lost);
+        };
+        if self.is_packed {
+            return self.leave(node, item, Fate::Lost);
+        }
         self.fail(node, &CallError::Draining, Mail::is_call);
-        if let Some(parcel) = self.pack(node, state).filter(|it| !it.is_empty()) {
+        if let Some(parcel) = self.pack(node, state)
+            && !parcel.is_empty()
+        {
             kept_on(node).keep(node, Key::of(&id), parcel);
         }
     }

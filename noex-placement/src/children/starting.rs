@@ -28,6 +28,14 @@ pub(super) struct Starting {
     pub(super) seat: Seat,
 }
 
+/// How the start of a child has ended.
+pub(super) enum StartOutcome {
+    Running(Pid),
+    Failed(FailedStart),
+    /// Its `init` has exceeded the time limit, and its process was killed.
+    TimedOut,
+}
+
 impl Starting {
     /// Fills the seat with what the last host has left to a caretaker, if anything.
     pub(super) async fn fetch(&self) {
@@ -46,12 +54,8 @@ impl Starting {
         arrival.take_seat(node, &self.seat);
     }
 
-    /// Starts the child. If its `init` takes too long, kills it and returns `None`.
-    pub(super) async fn start(
-        &self,
-        claim: Option<Claim>,
-        slow_inits: u32,
-    ) -> Option<Result<Pid, FailedStart>> {
+    /// Starts the child. If its `init` takes too long, kills it.
+    pub(super) async fn start(&self, claim: Option<Claim>, slow_inits: u32) -> StartOutcome {
         let Self {
             node, item, seat, ..
         } = self;
@@ -59,16 +63,23 @@ impl Starting {
             let remains = seat.lock();
             (remains.pid, remains.state.is_some())
         };
-        let placed = (Item(Arc::clone(item)), seat.clone(), claim);
-        let mut start = pin!(self.spec.start(self.host, placed));
-        let mut result = timeout(init_timeout(slow_inits), &mut start).await.ok();
-        let new_process = || seat.lock().pid.filter(|it| Some(*it) != previous);
-        match new_process().filter(|_| result.is_none()) {
-            Some(pid) => node.end_process(pid, ExitReason::Killed),
-            None if result.is_none() => result = Some(start.await),
-            None => {}
-        }
-        if let Some(pid) = new_process().filter(|_| !matches!(result, Some(Ok(_)))) {
+        let name = Item(Arc::clone(item));
+        let mut start = pin!(self.spec.start(self.host, name, seat.clone(), claim));
+        let new_process = || seat.lock().pid.filter(|pid| Some(*pid) != previous);
+        let outcome = match timeout(init_timeout(slow_inits), &mut start).await {
+            Ok(result) => StartOutcome::from(result),
+            Err(_elapsed) => match new_process() {
+                Some(pid) => {
+                    node.end_process(pid, ExitReason::Killed);
+                    StartOutcome::TimedOut
+                }
+                // There is no process to kill yet.
+                None => StartOutcome::from(start.await),
+            },
+        };
+        if !matches!(outcome, StartOutcome::Running(_))
+            && let Some(pid) = new_process()
+        {
             // Its mailbox is back in the seat when it has ended.
             node.ended(pid).await;
             if had_state && seat.lock().state.is_none() {
@@ -78,10 +89,21 @@ impl Starting {
                 );
             }
         }
-        result
+        outcome
     }
 }
 
-pub(super) const fn failed_with(reason: ExitReason) -> FailedStart {
-    FailedStart::Other(StartError::Init(reason))
+impl StartOutcome {
+    pub(super) const fn failed_with(reason: ExitReason) -> Self {
+        Self::Failed(FailedStart::Other(StartError::Init(reason)))
+    }
+}
+
+impl From<Result<Pid, FailedStart>> for StartOutcome {
+    fn from(result: Result<Pid, FailedStart>) -> Self {
+        match result {
+            Ok(pid) => Self::Running(pid),
+            Err(error) => Self::Failed(error),
+        }
+    }
 }

@@ -35,7 +35,8 @@ pub(super) struct Stopping {
 
 impl Stopping {
     pub(super) fn new(spec: &PlacedSpec, next: Next) -> Self {
-        let (shutdown, is_movable) = (spec.shutdown(), spec.movable().is_some());
+        let shutdown = spec.shutdown();
+        let is_movable = spec.movable().is_some();
         let (shutdown, backlog) = match (next, shutdown) {
             (Next::Host, _) if is_movable => (Shutdown::Unlimited, BACKLOG_MOVABLE),
             (Next::Caretaker, Shutdown::After(limit)) => (shutdown, limit / 5 * 4),
@@ -47,7 +48,7 @@ impl Stopping {
             Next::Caretaker => ExitReason::Shutdown,
         };
         Self {
-            with_state: is_movable.then_some(reason),
+            with_state: if is_movable { Some(reason) } else { None },
             backlog: backlog.min(BACKLOG_MAX),
             shutdown,
         }

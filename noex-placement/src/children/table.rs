@@ -13,7 +13,7 @@ use noex_registry::{Detour, ItemRouter, Registry};
 use parking_lot::Mutex;
 
 use super::kept::Kept;
-use crate::courier::{Courier, Held, Key, KeyMessage, Left, Refused, SLOTS, Seats};
+use crate::courier::{Courier, Held, Key, KeyMessage, Left, Refused, RouteState, SLOTS, Seats};
 
 /// The names of all distributed children. An item of its courier is one name.
 pub(super) struct Names {
@@ -58,10 +58,17 @@ fn table_of(node: &LocalNode) -> &Courier<Names> {
 
 /// Returns the address of a name. Returns `None` if the name is too long for one.
 pub(super) fn id_of(name: &str) -> Option<KeyedId> {
-    let mix = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    (name.len() <= EncodedKey::SIZE_MAX).then(|| KeyedId {
+    if name.len() > EncodedKey::SIZE_MAX {
+        return None;
+    }
+    // The FNV-1a hash of the name.
+    let mut hash: u32 = 0x811c_9dc5;
+    for byte in name.bytes() {
+        hash = (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    }
+    Some(KeyedId {
         protocol: KeyedId::UNLISTED_PROTOCOL,
-        slot: (name.bytes().fold(0x811c_9dc5, mix) >> 16) as u16 % SLOTS,
+        slot: (hash >> 16) as u16 % SLOTS,
         key: name.as_bytes().into(),
     })
 }
@@ -74,16 +81,18 @@ impl Names {
 
 impl ItemRouter for Courier<Names> {
     fn detour(&self, node: &LocalNode, name: &str, holder: Option<Pid>) -> Option<Detour> {
-        let (courier, id, me) = (self.erased(), id_of(name)?, node.creation());
-        let route = courier.route_in_use(&id);
+        let courier = self.erased();
+        let id = id_of(name)?;
+        let me = node.creation();
+        let route = courier.route_state(&id);
         match holder {
-            Some(holder) if holder.creation() == me && route.is_none() => None,
-            Some(holder) if holder.creation() != me && route != Some(true) => {
+            Some(holder) if holder.creation() == me && route == RouteState::Unused => None,
+            Some(holder) if holder.creation() != me && route != RouteState::HasMail => {
                 let id = Arc::new(id);
                 Some(Detour::Encoded(Target::Keyed { node: me, id }))
             }
             _ => {
-                let may_stay = holder.is_none_or(|it| it.creation() == me);
+                let may_stay = holder.is_none_or(|holder| holder.creation() == me);
                 Some(Detour::Held(courier.unplaced(node, &id, may_stay)))
             }
         }
@@ -114,8 +123,11 @@ impl Seats for Names {
     ) -> Result<Target, CallError> {
         const LATER: CallError = CallError::NoConnection { sent: false };
         if let Some(store) = node.extension::<Store>() {
-            let pid = self.whereis(&to.key.0).filter(|it| it.creation() == holder);
-            let (pid, name) = pid.zip(str::from_utf8(&to.key.0).ok()).ok_or(LATER)?;
+            let pid = match self.whereis(&to.key.0) {
+                Some(pid) if pid.creation() == holder => pid,
+                Some(_) | None => return Err(LATER),
+            };
+            let name = str::from_utf8(&to.key.0).map_err(|_| LATER)?;
             match store.check_holder(node, name, Some(pid)) {
                 Ok(()) => {}
                 Err(CallError::Draining) => return Err(LATER),
@@ -133,9 +145,10 @@ impl Seats for Names {
     }
 
     fn has_lost_holder(&self, node: &LocalNode, item: &Key) -> bool {
-        let name = str::from_utf8(&item.key.0).ok();
-        let found = self.registry.upgrade().zip(name);
-        found.is_some_and(|(registry, name)| registry.has_lost_holder(node, name))
+        let Some(registry) = self.registry.upgrade() else {
+            return false;
+        };
+        str::from_utf8(&item.key.0).is_ok_and(|name| registry.has_lost_holder(node, name))
     }
 
     fn take(&self, child: &Key) -> Option<Bytes> {
@@ -169,18 +182,17 @@ impl Seats for Names {
         node: &LocalNode,
         item: &Key,
     ) -> Result<(), CallError> {
-        let name = str::from_utf8(&item.key.0).ok();
-        let (registry, name) = self
-            .registry
-            .upgrade()
-            .zip(name)
-            .ok_or(CallError::NoProcess)?;
+        let name = str::from_utf8(&item.key.0).map_err(|_| CallError::NoProcess)?;
+        let registry = self.registry.upgrade().ok_or(CallError::NoProcess)?;
         if registry.is_finished(name) {
             return Err(CallError::NoProcess);
         }
         if self.awaited.lock().insert(item.clone()) {
-            let (courier, own, name) = (courier.to_arc(), node.clone(), name.to_owned());
-            let (awaited, item) = (Arc::clone(&self.awaited), item.clone());
+            let courier = courier.to_arc();
+            let own = node.clone();
+            let name = name.to_owned();
+            let awaited = Arc::clone(&self.awaited);
+            let item = item.clone();
             // The task ends with the node, at the latest.
             drop(task::spawn(node, async move {
                 tokio::select! {

@@ -17,14 +17,17 @@ pub(crate) async fn ask(
     let mut known_deposits = BTreeMap::new();
     loop {
         let ask = |peer: Creation| {
-            let (courier, own, slots) = (courier.to_arc(), node.clone(), slots.to_vec());
+            let courier = courier.to_arc();
+            let own = node.clone();
+            let slots = slots.to_vec();
             (peer, task::spawn(node, ask_peer(courier, own, peer, slots)))
         };
-        let asked: Vec<_> = node.peers().iter().map(|it| ask(it.creation)).collect();
-        let (mut residents, mut is_complete) = (Vec::new(), true);
+        let asked: Vec<_> = node.peers().iter().map(|peer| ask(peer.creation)).collect();
+        let mut residents = Vec::new();
+        let mut is_complete = true;
         for (peer, answer) in asked {
             // The round is repeated if a key may have moved to a node that had already answered.
-            is_complete &= match answer.await.ok().flatten() {
+            is_complete &= match answer.await.unwrap_or(None) {
                 Some(Answer::Residents { keys, deposits }) => {
                     residents.extend(keys.into_iter().map(|key| (key, peer)));
                     known_deposits.insert(peer, deposits).unwrap_or(0) == deposits

@@ -17,11 +17,21 @@ use super::Answer;
 /// The maximum size of a control message, and so of a state that moves.
 pub(crate) const CONTROL_SIZE_MAX: usize = 1 << 30;
 
+/// The number of bytes in which the size of a message is written.
+const SIZE_BYTES: usize = 4;
+
+/// The first byte of a chunk, which says whether the stream begins with this chunk.
+const FIRST_CHUNK: u8 = 1;
+const LATER_CHUNK: u8 = 0;
+
 /// How many nodes that have gone down are remembered.
 const LOST_MAX: usize = 64;
 
 /// What a call or a cast occupies until it has left its channel.
-pub(super) type Credit = (MessageFlow, Option<BaggageCharge>);
+pub(super) struct Credit {
+    pub(super) _flow: MessageFlow,
+    pub(super) _baggage: Option<BaggageCharge>,
+}
 
 /// Whether calls and casts may be sent to a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -55,35 +65,53 @@ pub(super) struct Channel {
     pub(super) contact: Contact,
     /// Whether the peer is known to have a courier.
     is_current: bool,
-    /// The bytes to send. A message that is sent back keeps its credit until it has left.
-    out: VecDeque<(Bytes, Option<Credit>)>,
+    unsent: VecDeque<Unsent>,
+    /// Whether a chunk was sent in the current session.
     has_begun: bool,
+    /// The beginning of the next message. `None` while the stream is ignored.
     received: Option<BytesMut>,
     pub(super) requests: BTreeMap<u64, oneshot::Sender<Answer>>,
+}
+
+/// Bytes of a stream that wait to be sent: a message, or its size.
+struct Unsent {
+    bytes: Bytes,
+    /// A call or a cast keeps its credit until its last byte has left.
+    _credit: Option<Credit>,
 }
 
 impl Channels {
     /// Records that `peer` has a courier, and returns its channel.
     pub(super) fn current(&mut self, peer: Creation) -> &mut Channel {
         let channel = self.peers.entry(peer).or_default();
-        self.activity += u64::from(!channel.is_current);
-        channel.is_current = true;
+        if !channel.is_current {
+            channel.is_current = true;
+            self.activity += 1;
+        }
         channel
     }
 
-    pub(super) fn push(&mut self, peer: Creation, message: Bytes, flow: Option<Credit>) {
+    pub(super) fn push(&mut self, peer: Creation, message: Bytes, credit: Option<Credit>) {
         let size = u32::try_from(message.len()).unwrap_or(u32::MAX);
         let size = Bytes::copy_from_slice(&size.to_be_bytes());
-        self.current(peer)
-            .out
-            .extend([(size, None), (message, flow)]);
+        self.current(peer).unsent.extend([
+            Unsent {
+                bytes: size,
+                _credit: None,
+            },
+            Unsent {
+                bytes: message,
+                _credit: credit,
+            },
+        ]);
         self.sending.insert(peer);
     }
 
     /// Returns the number of a new request, and the receiver of its answer.
     pub(super) fn open_request(&mut self, peer: Creation) -> (u64, oneshot::Receiver<Answer>) {
         self.last_request += 1;
-        let (id, (tx, rx)) = (self.last_request, oneshot::channel());
+        let id = self.last_request;
+        let (tx, rx) = oneshot::channel();
         self.current(peer).requests.insert(id, tx);
         (id, rx)
     }
@@ -92,7 +120,9 @@ impl Channels {
     pub(super) fn session_lost(&mut self, peer: Creation) {
         self.sending.remove(&peer);
         if let Some(channel) = self.peers.get_mut(&peer) {
-            (channel.out, channel.has_begun, channel.requests) = Default::default();
+            channel.unsent = VecDeque::new();
+            channel.has_begun = false;
+            channel.requests.clear();
             if matches!(channel.contact, Contact::Open | Contact::Greeting) {
                 // The peer may have declared this node down, and forgotten it.
                 channel.contact = Contact::Unknown;
@@ -109,22 +139,28 @@ impl Channels {
     }
 
     pub(super) fn is_current(&self, peer: Creation) -> bool {
-        self.peers.get(&peer).is_some_and(|it| it.is_current)
+        self.peers
+            .get(&peer)
+            .is_some_and(|channel| channel.is_current)
     }
 
     pub(super) fn contact(&self, peer: Creation) -> Contact {
-        self.peers
-            .get(&peer)
-            .map_or(Contact::Unknown, |it| it.contact)
+        match self.peers.get(&peer) {
+            Some(channel) => channel.contact,
+            None => Contact::Unknown,
+        }
     }
 
     pub(super) fn unsent_bytes(&self) -> usize {
-        let unsent = self.peers.values().flat_map(|it| &it.out);
-        unsent.map(|(bytes, _)| bytes.len()).sum()
+        self.peers
+            .values()
+            .flat_map(|channel| &channel.unsent)
+            .map(|unsent| unsent.bytes.len())
+            .sum()
     }
 
     pub(super) fn current_peers(&self) -> Vec<Creation> {
-        let peers = self.peers.iter().filter(|(_, it)| it.is_current);
+        let peers = self.peers.iter().filter(|(_, channel)| channel.is_current);
         peers.map(|(peer, _)| *peer).collect()
     }
 }
@@ -132,26 +168,33 @@ impl Channels {
 impl Channel {
     /// Returns the next chunk, with at most `size` bytes of the stream.
     pub(super) fn next_chunk(&self, size: usize) -> Option<Vec<u8>> {
-        let mut chunk = vec![u8::from(!self.has_begun)];
-        for (bytes, _) in &self.out {
+        let header = if self.has_begun {
+            LATER_CHUNK
+        } else {
+            FIRST_CHUNK
+        };
+        let mut chunk = vec![header];
+        for Unsent { bytes, .. } in &self.unsent {
             let room = size + 1 - chunk.len();
             chunk.extend_from_slice(&bytes[..bytes.len().min(room)]);
             if bytes.len() >= room {
                 break;
             }
         }
-        (chunk.len() > 1).then_some(chunk)
+        if chunk.len() > 1 { Some(chunk) } else { None }
     }
 
     /// Records that a chunk of `size` bytes was sent.
     pub(super) fn chunk_sent(&mut self, size: usize) {
         self.has_begun = true;
         let mut left = size - 1;
-        while let Some((bytes, _)) = self.out.pop_front_if(|(it, _)| it.len() <= left) {
-            left -= bytes.len();
-        }
-        if let Some((bytes, _)) = self.out.front_mut() {
-            bytes.advance(left);
+        while let Some(first) = self.unsent.front_mut() {
+            if first.bytes.len() > left {
+                first.bytes.advance(left);
+                break;
+            }
+            left -= first.bytes.len();
+            self.unsent.pop_front();
         }
     }
 
@@ -159,27 +202,27 @@ impl Channel {
     /// stream is ignored.
     pub(super) fn receive(&mut self, chunk: &[u8]) -> Vec<Bytes> {
         let mut messages = Vec::new();
-        if chunk.first() == Some(&1) {
+        if chunk.first() == Some(&FIRST_CHUNK) {
             self.received = Some(BytesMut::new());
         }
         let Some(received) = &mut self.received else {
             return messages;
         };
         received.extend_from_slice(chunk.get(1..).unwrap_or_default());
-        while let Some(size) = received
-            .first_chunk()
-            .map(|it| u32::from_be_bytes(*it) as usize)
-        {
+        while let Some(size) = received.first_chunk::<SIZE_BYTES>() {
+            let size = u32::from_be_bytes(*size) as usize;
             if size > CONTROL_SIZE_MAX {
                 self.received = None;
                 return messages;
             }
-            if received.len() - 4 < size {
+            if received.len() - SIZE_BYTES < size {
                 break;
             }
-            messages.push(received.split_to(4 + size).freeze().slice(4..));
+            let with_size = received.split_to(SIZE_BYTES + size).freeze();
+            messages.push(with_size.slice(SIZE_BYTES..));
         }
         if received.is_empty() {
+            // This frees the memory of a large message.
             *received = BytesMut::new();
         }
         messages
@@ -193,7 +236,8 @@ mod tests {
     const PEER: Creation = Creation::from_bits(1);
 
     fn transfer(from: &mut Channels, to: &mut Channel, size: usize, count: usize) -> Vec<Bytes> {
-        let (from, mut messages) = (from.current(PEER), Vec::new());
+        let from = from.current(PEER);
+        let mut messages = Vec::new();
         for _ in 0..count {
             let Some(chunk) = from.next_chunk(size) else {
                 break;
@@ -208,17 +252,19 @@ mod tests {
     fn messages_arrive_whole_and_in_order_in_chunks_of_any_size() {
         let messages = [&b"a"[..], b"", b"a longer message", b"b"].map(Bytes::from_static);
         for size in 1..50 {
-            let (mut from, mut to) = (Channels::default(), Channel::default());
-            messages
-                .iter()
-                .for_each(|it| from.push(PEER, it.clone(), None));
+            let mut from = Channels::default();
+            let mut to = Channel::default();
+            for message in &messages {
+                from.push(PEER, message.clone(), None);
+            }
             assert_eq!(transfer(&mut from, &mut to, size, 100), messages);
         }
     }
 
     #[test]
     fn a_message_that_a_lost_session_has_cut_off_does_not_spoil_the_next_one() {
-        let (mut from, mut to) = (Channels::default(), Channel::default());
+        let mut from = Channels::default();
+        let mut to = Channel::default();
         from.push(PEER, Bytes::from_static(b"the first message"), None);
         assert!(transfer(&mut from, &mut to, 8, 1).is_empty());
         from.session_lost(PEER);

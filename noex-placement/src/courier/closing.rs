@@ -27,8 +27,8 @@ const CARETAKER_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Default)]
 pub(super) struct Closing {
-    /// The caretakers, each with the size of the states that it was given. The last one is current.
-    caretakers: Vec<(Creation, usize)>,
+    /// The last one is the current caretaker.
+    caretakers: Vec<Caretaker>,
     /// The number of keys that were given to caretakers, and how many of them have arrived.
     deposits: u64,
     confirmed: u64,
@@ -36,30 +36,43 @@ pub(super) struct Closing {
     closed_at: Option<u64>,
 }
 
+#[derive(Clone, Copy)]
+struct Caretaker {
+    node: Creation,
+    /// The size of the states that it was given.
+    bytes: usize,
+}
+
 impl Closing {
     /// Returns the number of keys that were given to caretakers, unless some are still on their way.
     pub(super) fn confirmed_deposits(&self) -> Option<u64> {
-        (self.confirmed == self.deposits).then_some(self.deposits)
+        if self.confirmed == self.deposits {
+            Some(self.deposits)
+        } else {
+            None
+        }
     }
 }
 
 impl Courier {
     /// Returns the node that takes what has no holder, if this one stops and has found such a node.
     pub(crate) fn caretaker(&self, node: &LocalNode) -> Option<Creation> {
-        let (peer, size) = *self.closing.lock().caretakers.last()?;
+        let Caretaker { node: peer, bytes } = *self.closing.lock().caretakers.last()?;
         let is_open = self.channels.lock().contact(peer) == Contact::Open;
-        (is_open && size < CARETAKER_BYTES_MAX && node.node_of(peer).is_some()).then_some(peer)
+        if is_open && bytes < CARETAKER_BYTES_MAX && node.node_of(peer).is_some() {
+            Some(peer)
+        } else {
+            None
+        }
     }
 
     /// Counts a key with a state of `size` bytes that was given to the caretaker.
     pub(crate) fn count_deposit(&self, size: usize) {
         let mut closing = self.closing.lock();
         closing.deposits += 1;
-        closing
-            .caretakers
-            .last_mut()
-            .into_iter()
-            .for_each(|it| it.1 += size);
+        if let Some(caretaker) = closing.caretakers.last_mut() {
+            caretaker.bytes += size;
+        }
     }
 
     pub(super) fn close(
@@ -67,7 +80,8 @@ impl Courier {
         node: &LocalNode,
         kill_at: Instant,
     ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        let (this, node) = (self.to_arc(), node.clone());
+        let this = self.to_arc();
+        let node = node.clone();
         Box::pin(async move {
             let was_closing = this.is_closing.swap(true, Ordering::SeqCst);
             this.is_sealed.store(was_closing, Ordering::SeqCst);
@@ -122,7 +136,8 @@ impl Courier {
         for held in left {
             held.mail.fail(node, &self.expiry_error());
         }
-        let (entity, bytes) = (self.name, self.channels.lock().unsent_bytes());
+        let entity = self.name;
+        let bytes = self.channels.lock().unsent_bytes();
         if bytes > 0 && node.is_draining() {
             report!(
                 target: LOG, warn, EventKind::UncleanStop, entity, bytes,
@@ -160,7 +175,10 @@ impl Courier {
 
     fn left(&self, node: &LocalNode) -> Left {
         let mut left = self.seats.left();
-        for (slot, shard) in (0..).zip(&self.shards).filter(|it| !self.is_clear(it.0)) {
+        for (slot, shard) in (0..).zip(&self.shards) {
+            if self.is_clear(slot) {
+                continue;
+            }
             let routes = shard.routes.lock();
             for (name, route) in routes.iter().filter(|(_, route)| route.has_mail()) {
                 let holder = self.seats.holder(slot, &name.0);
@@ -176,20 +194,25 @@ impl Courier {
 
     /// Asks the members, until one stays and has a courier for these entities.
     async fn find_caretaker(&self, node: &LocalNode) -> bool {
-        let mut peers: Vec<Creation> = node.peers().iter().map(|it| it.creation).collect();
+        let mut peers: Vec<Creation> = node.peers().iter().map(|peer| peer.creation).collect();
         peers.retain(|peer| {
-            self.closing
-                .lock()
+            let closing = self.closing.lock();
+            closing
                 .caretakers
                 .iter()
-                .all(|it| it.0 != *peer)
+                .all(|caretaker| caretaker.node != *peer)
         });
         let ask = |peer| {
-            let (this, own) = (self.to_arc(), node.clone());
+            let this = self.to_arc();
+            let own = node.clone();
             task::within(node, async move {
-                let is_open = this.contact(&own, peer).await == Contact::Open;
-                let answer = is_open.then(|| this.request(&own, peer, Request::TakeCare))?;
-                matches!(answer.await?, Answer::Yes).then_some(peer)
+                if this.contact(&own, peer).await != Contact::Open {
+                    return None;
+                }
+                match this.request(&own, peer, Request::TakeCare).await {
+                    Some(Answer::Yes) => Some(peer),
+                    _ => None,
+                }
             })
         };
         let mut answers: JoinSet<_> = peers.into_iter().map(ask).collect();
@@ -197,10 +220,15 @@ impl Courier {
             if let Ok(Some(peer)) = answer {
                 // A greeting that is cut off would leave its contact unknown.
                 answers.detach_all();
-                self.closing.lock().caretakers.push((peer, 0));
+                self.closing.lock().caretakers.push(Caretaker {
+                    node: peer,
+                    bytes: 0,
+                });
                 self.change_routes(node, |route| route.has_mail());
                 if self.seats.left().for_caretaker {
-                    (0..SLOTS).for_each(|slot| self.visit_soon(node, Key::slot(slot)));
+                    for slot in 0..SLOTS {
+                        self.visit_soon(node, Key::slot(slot));
+                    }
                 }
                 return true;
             }
@@ -216,8 +244,8 @@ impl Courier {
             }
             (closing.deposits, closing.caretakers.clone())
         };
-        for (peer, _) in caretakers {
-            self.request(node, peer, Request::Flush).await;
+        for caretaker in caretakers {
+            self.request(node, caretaker.node, Request::Flush).await;
         }
         self.closing.lock().confirmed = deposits;
     }

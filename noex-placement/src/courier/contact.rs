@@ -13,8 +13,7 @@ use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{CallError, Creation, Encoded, LocalNode, RouteError, Signal, Target, task};
 use tokio::time::sleep;
 
-use super::channel::Channel;
-use super::channel::Credit;
+use super::channel::{Channel, Credit};
 use super::queue::CREDIT_DELAY;
 use super::worker::Event;
 use super::{Answer, Carried, Contact, Control, Courier, Held, Key, Request, Way};
@@ -32,7 +31,8 @@ impl Courier {
         }
         channels.peers.entry(peer).or_default().contact = Contact::Greeting;
         drop(channels);
-        let (this, own) = (self.to_arc(), node.clone());
+        let this = self.to_arc();
+        let own = node.clone();
         // The task ends with the answer or with the session.
         drop(task::spawn(node, async move {
             if this.contact(&own, peer).await != Contact::Unknown {
@@ -103,10 +103,16 @@ impl Courier {
         let without_credit = message.flow.clone();
         let flow = std::mem::replace(&mut message.flow, without_credit);
         node.pass_handles(&message.replies, peer);
-        let trace = message.trace.as_mut();
-        let baggage = trace.and_then(|it| self.baggage.lock().charge(it));
+        let baggage = match &mut message.trace {
+            Some(trace) => self.baggage.lock().charge(trace),
+            None => None,
+        };
         let control = Control::Mail(Key::of(&to), Carried::new(message), way);
-        self.push_control(node, peer, &control, Some((flow, baggage)));
+        let credit = Credit {
+            _flow: flow,
+            _baggage: baggage,
+        };
+        self.push_control(node, peer, &control, Some(credit));
     }
 
     /// Handles a greeting, or leaves a chunk of control messages to the worker.
@@ -115,7 +121,8 @@ impl Courier {
             return self.add_event(node, Event::Received(from, Box::new(message)));
         };
         let mut channels = self.channels.lock();
-        let (is_open, channel) = (!channels.is_closed, channels.current(from));
+        let is_open = !channels.is_closed;
+        let channel = channels.current(from);
         if channel.contact != Contact::Closed {
             channel.contact = Contact::Open;
         }
@@ -123,7 +130,8 @@ impl Courier {
         let body = encode_value(&is_open)
             .expect("plain data can be encoded")
             .into();
-        let (to, call) = (Target::Node(hello.node), hello.call);
+        let to = Target::Node(hello.node);
+        let call = hello.call;
         if node.send(&to, Signal::Reply { call, body }).is_err() {
             node.fail_call(hello, CallError::Full);
         }
@@ -140,7 +148,9 @@ impl Courier {
         for peer in peers {
             let mut channels = self.channels.lock();
             match self.send_chunks_to(node, peer, channels.current(peer)) {
-                Ok(()) => drop(channels.sending.remove(&peer)),
+                Ok(()) => {
+                    channels.sending.remove(&peer);
+                }
                 Err(_) if node.node_of(peer).is_some() => {}
                 Err(_) => {
                     drop(channels);
@@ -157,7 +167,8 @@ impl Courier {
         peer: Creation,
         channel: &mut Channel,
     ) -> Result<(), RouteError> {
-        let (router, to) = (node.router(), self.table_on(peer));
+        let router = node.router();
+        let to = self.table_on(peer);
         let size = (router.message_size_max() / 2).clamp(1, CHUNK_SIZE_MAX);
         while let Some(chunk) = channel.next_chunk(size) {
             let size = chunk.len();
@@ -174,13 +185,14 @@ impl Courier {
         node: &LocalNode,
         peer: Creation,
         control: &Control,
-        flow: Option<Credit>,
+        credit: Option<Credit>,
     ) {
         let bytes = encode_value(control).expect("plain data can be encoded");
         let mut channels = self.channels.lock();
-        let is_mail = matches!(control, Control::Mail(..) | Control::Keys(_));
-        channels.activity += u64::from(is_mail);
-        channels.push(peer, bytes, flow);
+        if matches!(control, Control::Mail(..) | Control::Keys(_)) {
+            channels.activity += 1;
+        }
+        channels.push(peer, bytes, credit);
         drop(channels);
         self.wake(node);
     }

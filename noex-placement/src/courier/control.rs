@@ -125,10 +125,10 @@ impl TryFrom<(u16, Bytes)> for Key {
     type Error = &'static str;
 
     fn try_from((slot, key): (u16, Bytes)) -> Result<Self, Self::Error> {
-        let is_valid = slot < SLOTS && key.len() <= EncodedKey::SIZE_MAX;
-        is_valid
-            .then(|| Self::new(slot, &key))
-            .ok_or("invalid slot or key")
+        if slot >= SLOTS || key.len() > EncodedKey::SIZE_MAX {
+            return Err("invalid slot or key");
+        }
+        Ok(Self::new(slot, &key))
     }
 }
 
@@ -160,7 +160,9 @@ impl Carried {
             remaining: message.remaining,
             replies: message.replies.into(),
             payload: message.payload.into_bytes(),
-            trace: trace.and_then(|it| Some(it.parent()?.to_string())),
+            trace: trace
+                .and_then(TraceContext::parent)
+                .map(|parent| parent.to_string()),
             trace_rest: trace.and_then(TraceContext::rest),
         }
     }
@@ -168,7 +170,7 @@ impl Carried {
     /// Returns the message, as one of the node `me`.
     pub(crate) fn into_message(self, me: Creation) -> Encoded {
         // A session only sends messages of its own processes.
-        let from = self.from.filter(|it| it.creation() == me);
+        let from = self.from.filter(|sender| sender.creation() == me);
         let mut message = Encoded::new(
             from,
             self.protocol,
@@ -176,11 +178,12 @@ impl Carried {
             self.replies,
             self.payload,
         );
-        let rest = self.trace_rest.as_deref();
-        message.trace = self
-            .trace
-            .and_then(|it| TraceContext::from_parts(&it, rest));
-        (message.flow.order, message.flow.is_accepted) = (Order::ToMovable, true);
+        message.trace = match &self.trace {
+            Some(parent) => TraceContext::from_parts(parent, self.trace_rest.as_deref()),
+            None => None,
+        };
+        message.flow.order = Order::ToMovable;
+        message.flow.is_accepted = true;
         message
     }
 }

@@ -25,7 +25,11 @@ struct Flush {
 
 impl Flush {
     fn retry_at(&mut self, at: Option<Instant>) {
-        self.next = self.next.into_iter().chain(at).min();
+        if let Some(at) = at
+            && self.next.is_none_or(|next| at < next)
+        {
+            self.next = Some(at);
+        }
     }
 }
 
@@ -40,7 +44,8 @@ impl Courier {
         if self.shards[usize::from(item.slot)].routes.lock().is_empty() {
             return flush.next;
         }
-        let (slot, name) = (item.slot, &*item.key.0);
+        let slot = item.slot;
+        let name = &*item.key.0;
         self.with_route(slot, name, |route| {
             self.flush(node, item, route, &mut flush);
             route.queues.retain(|_, queue| !queue.is_empty());
@@ -49,9 +54,9 @@ impl Courier {
             self.fail(node, held, &error);
         }
         for (peer, key, items) in flush.passed {
-            items
-                .into_iter()
-                .for_each(|it| self.send_mail(node, peer, it, Way::Pass));
+            for held in items {
+                self.send_mail(node, peer, held, Way::Pass);
+            }
             flush.unencoded.push((key, VecDeque::new()));
         }
         for (key, items) in flush.unencoded {
@@ -81,10 +86,12 @@ impl Courier {
     }
 
     fn flush(&self, node: &LocalNode, item: &Key, route: &mut Route, flush: &mut Flush) {
-        let (now, me) = (now(), node.creation());
+        let now = now();
+        let me = node.creation();
         let holder = self.seats.holder(item.slot, &item.key.0);
         let passes = self.is_closing.load(Ordering::SeqCst);
-        for peer in route.poll_syncs(holder.filter(|_| !passes), now) {
+        let destination = if passes { None } else { holder };
+        for peer in route.poll_syncs(destination, now) {
             if self.channels.lock().is_current(peer) {
                 self.send_control(node, peer, &Control::Sync(item.clone()));
             } else {
@@ -93,7 +100,7 @@ impl Courier {
         }
         flush.retry_at(route.merge_returned());
         let lacks_connection = self.lacks_connection(node, item, route, holder);
-        let is_sending = holder.is_some_and(|it| route.is_using(it));
+        let is_sending = holder.is_some_and(|holder| route.is_using(holder));
         for queue in route.queues.values_mut() {
             let cause = if lacks_connection {
                 CallError::NoConnection { sent: false }
@@ -153,7 +160,11 @@ impl Courier {
                 flush.failed.push((held, CallError::Timeout));
                 continue;
             }
-            match self.seats.accept(self, node, held).map_err(|it| *it) {
+            match self
+                .seats
+                .accept(self, node, held)
+                .map_err(|refused| *refused)
+            {
                 Ok(()) => {}
                 Err(Refused(held, Some(error))) => flush.failed.push((held, error)),
                 Err(Refused(held, None)) => {
@@ -191,18 +202,20 @@ impl Courier {
         flush: &mut Flush,
     ) {
         // Messages must follow the earlier ones, which can also be with a caretaker.
-        let is_open = |it: &Creation| self.contact_or_greet(node, *it) == Contact::Open;
-        let first_heir = || self.caretaker(node).or(holder).filter(is_open);
-        route.heir = route.heir.filter(is_open).or_else(first_heir);
+        let is_open = |peer: &Creation| self.contact_or_greet(node, *peer) == Contact::Open;
+        if !route.heir.as_ref().is_some_and(is_open) {
+            route.heir = self.caretaker(node).or(holder).filter(is_open);
+        }
         for (key, queue) in &mut route.queues {
-            let has_same_store =
-                |held: &Held| holder.is_none_or(|it| self.seats.target(node, &held.to, it).is_ok());
-            match route
-                .heir
-                .filter(|_| queue.first().is_some_and(has_same_store))
+            let has_same_store = |held: &Held| {
+                holder.is_none_or(|holder| self.seats.target(node, &held.to, holder).is_ok())
+            };
+            if queue.first().is_some_and(has_same_store)
+                && let Some(heir) = route.heir
             {
-                Some(heir) => flush.passed.push((heir, key.clone(), queue.lend())),
-                None => flush.retry_at(Some(now() + RETRY_DELAY)),
+                flush.passed.push((heir, key.clone(), queue.lend()));
+            } else {
+                flush.retry_at(Some(now() + RETRY_DELAY));
             }
         }
     }

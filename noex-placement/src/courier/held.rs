@@ -36,7 +36,10 @@ pub(crate) struct Held {
 }
 
 /// Adds the size of a message to a sum, for as long as the message waits.
-struct Charge(Arc<AtomicUsize>, usize);
+struct Charge {
+    sum: Arc<AtomicUsize>,
+    size: usize,
+}
 
 impl Held {
     /// Wraps a message from another node or from a mailbox.
@@ -64,7 +67,10 @@ impl Held {
     pub(crate) fn charge(&mut self, sum: &Arc<AtomicUsize>) {
         let size = self.mail.size() + self.to.key.0.len() + OVERHEAD + self.baggage_size;
         sum.fetch_add(size, Ordering::Relaxed);
-        self.charge = Some(Charge(Arc::clone(sum), size));
+        self.charge = Some(Charge {
+            sum: Arc::clone(sum),
+            size,
+        });
         self.mail.release_credit();
     }
 
@@ -95,6 +101,6 @@ impl Held {
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        self.0.fetch_sub(self.1, Ordering::Relaxed);
+        self.sum.fetch_sub(self.size, Ordering::Relaxed);
     }
 }

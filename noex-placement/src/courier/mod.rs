@@ -44,4 +44,4 @@ pub(crate) use problems::Problem;
 pub(crate) use queue::{Failed, Queue, RETRY_DELAY, Sent};
 pub(crate) use seats::{Left, Refused, Seats};
 pub(crate) use sending::FORWARDED;
-pub(crate) use state::{Courier, SLOTS};
+pub(crate) use state::{Courier, RouteState, SLOTS};

@@ -43,9 +43,15 @@ impl Problem {
 
 pub(crate) struct Problems {
     entity: &'static str,
-    /// For each problem, the number of occurrences since it was last logged, and the earliest time
-    /// at which it may be logged again.
-    counts: Mutex<BTreeMap<Problem, (u64, Option<Instant>)>>,
+    counts: Mutex<BTreeMap<Problem, Occurrences>>,
+}
+
+#[derive(Default)]
+struct Occurrences {
+    /// How often the problem has occurred since it was last logged.
+    count: u64,
+    /// The earliest time at which it may be logged again.
+    allowed_at: Option<Instant>,
 }
 
 impl Problems {
@@ -56,12 +62,13 @@ impl Problems {
 
     pub(crate) fn count(self: &Arc<Self>, node: &LocalNode, problem: Problem) {
         let mut counts = self.counts.lock();
-        let (count, allowed_at) = counts.entry(problem).or_default();
+        let Occurrences { count, allowed_at } = counts.entry(problem).or_default();
         *count += 1;
         if *count == 1 {
             let soon = Instant::now() + REPORT_DELAY;
-            let at = allowed_at.map_or(soon, |at| at.max(soon));
-            let (this, own) = (Arc::clone(self), node.clone());
+            let at = allowed_at.unwrap_or(soon).max(soon);
+            let this = Arc::clone(self);
+            let own = node.clone();
             drop(task::spawn(node, async move {
                 sleep_until(at).await;
                 this.report(&own, problem);
@@ -71,13 +78,20 @@ impl Problems {
 
     pub(super) fn report_all(&self, node: &LocalNode) {
         let problems: Vec<Problem> = self.counts.lock().keys().copied().collect();
-        problems.into_iter().for_each(|it| self.report(node, it));
+        for problem in problems {
+            self.report(node, problem);
+        }
     }
 
     fn report(&self, node: &LocalNode, problem: Problem) {
-        let next = (0, Some(Instant::now() + REPORT_INTERVAL));
-        let (count, _) = self.counts.lock().insert(problem, next).unwrap_or_default();
-        let (entity, unavailable) = (self.entity, EventKind::EntityUnavailable);
+        let next = Occurrences {
+            count: 0,
+            allowed_at: Some(Instant::now() + REPORT_INTERVAL),
+        };
+        let Occurrences { count, .. } =
+            self.counts.lock().insert(problem, next).unwrap_or_default();
+        let entity = self.entity;
+        let unavailable = EventKind::EntityUnavailable;
         match problem {
             _ if count == 0 => {}
             Problem::LimitReached => report!(

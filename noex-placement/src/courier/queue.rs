@@ -57,7 +57,9 @@ impl Queue {
 
     /// Puts `earlier` messages before the others.
     pub(crate) fn prepend(&mut self, earlier: impl DoubleEndedIterator<Item = Held>) {
-        earlier.rev().for_each(|held| self.push_front(held));
+        for held in earlier.rev() {
+            self.push_front(held);
+        }
     }
 
     /// Queues a message of a node that stops. It goes before those of this node, which may have
@@ -65,8 +67,11 @@ impl Queue {
     pub(super) fn push_passed(&mut self, mut held: Held) {
         self.watch(&held);
         held.is_passed = true;
-        let last = self.items.iter().rposition(|it| it.is_passed);
-        self.items.insert(last.map_or(0, |it| it + 1), held);
+        let index = match self.items.iter().rposition(|queued| queued.is_passed) {
+            Some(last_passed) => last_passed + 1,
+            None => 0,
+        };
+        self.items.insert(index, held);
     }
 
     pub(crate) fn pop(&mut self) -> Option<Held> {
@@ -127,7 +132,7 @@ impl Queue {
         error: &CallError,
         failed: &mut Failed,
     ) -> Option<Instant> {
-        if self.sweep_at? <= now {
+        if self.sweep_at.is_some_and(|at| at <= now) {
             self.sweep_at = None;
             for held in self.take() {
                 match held.expiry() {
@@ -151,7 +156,12 @@ impl Queue {
     }
 
     pub(super) fn is_short(&self) -> bool {
-        let size = || self.items.iter().map(|it| it.mail.size()).sum::<usize>();
+        let size = || {
+            self.items
+                .iter()
+                .map(|held| held.mail.size())
+                .sum::<usize>()
+        };
         self.items.len() < SHORT_LEN && size() < SHORT_BYTES
     }
 
@@ -169,12 +179,16 @@ impl Queue {
     }
 
     fn watch(&mut self, held: &Held) {
-        if let Some((at, (since, _))) = held.expiry().zip(held.mail.timeout()) {
+        if let Some(at) = held.expiry()
+            && let Some((since, _)) = held.mail.timeout()
+        {
             self.sweep_by(at.min(since.into_std() + SWEEP_INTERVAL));
         }
     }
 
     fn sweep_by(&mut self, at: Instant) {
-        self.sweep_at = Some(self.sweep_at.map_or(at, |earlier| earlier.min(at)));
+        if self.sweep_at.is_none_or(|planned| at < planned) {
+            self.sweep_at = Some(at);
+        }
     }
 }

@@ -49,13 +49,16 @@ impl Route {
 
     /// Stops sending to `peer`, if this route uses it.
     pub(super) fn stop_using(&mut self, peer: Creation) {
-        if self.used.take_if(|it| *it == peer).is_some() {
+        if self.is_using(peer) {
+            self.used = None;
             self.need_sync(peer);
         }
     }
 
     pub(super) fn returned(&mut self, from: Creation, held: Held) {
-        self.used.take_if(|it| *it == from);
+        if self.is_using(from) {
+            self.used = None;
+        }
         self.need_sync(from);
         self.returned.push(held);
     }
@@ -67,38 +70,51 @@ impl Route {
 
     /// Returns the nodes to which a `Sync` must be sent now, if messages should go to `holder`.
     pub(super) fn poll_syncs(&mut self, holder: Option<Creation>, now: Instant) -> Vec<Creation> {
-        if let Some(used) = self.used.filter(|it| Some(*it) != holder) {
+        if let Some(used) = self.used
+            && Some(used) != holder
+        {
             self.stop_using(used);
         }
         let has_mail = !self.queues.is_empty() || !self.returned.is_empty();
         let is_over = |node| Some(node) != holder || !has_mail;
         self.syncs
             .retain(|(node, sync)| !(matches!(sync, Sync::Closed(_)) && is_over(*node)));
-        let due = self.syncs.iter_mut().filter(|(_, sync)| match sync {
-            Sync::Due => true,
-            Sync::Sent => false,
-            Sync::Closed(at) => *at <= now,
-        });
-        let send = |(node, sync): &mut (Creation, Sync)| {
-            *sync = Sync::Sent;
-            *node
-        };
-        due.map(send).collect()
+        let mut due = Vec::new();
+        for (node, sync) in &mut self.syncs {
+            let is_due = match sync {
+                Sync::Due => true,
+                Sync::Sent => false,
+                Sync::Closed(at) => *at <= now,
+            };
+            if is_due {
+                *sync = Sync::Sent;
+                due.push(*node);
+            }
+        }
+        due
     }
 
     pub(super) fn synced(&mut self, from: Creation, is_open: bool, now: Instant) {
-        let index = self.syncs.iter().position(|it| *it == (from, Sync::Sent));
-        match index {
-            Some(index) if is_open => drop(self.syncs.remove(index)),
-            Some(index) => self.syncs[index].1 = Sync::Closed(now + RETRY_DELAY),
-            None => {}
+        let Some(index) = self
+            .syncs
+            .iter()
+            .position(|entry| *entry == (from, Sync::Sent))
+        else {
+            return;
+        };
+        if is_open {
+            self.syncs.remove(index);
+        } else {
+            self.syncs[index] = (from, Sync::Closed(now + RETRY_DELAY));
         }
     }
 
     pub(super) fn session_lost(&mut self, peer: Creation) {
-        self.used.take_if(|it| *it == peer);
+        if self.is_using(peer) {
+            self.used = None;
+        }
         self.syncs.retain(|(node, _)| *node != peer);
-        self.returning.retain(|it| *it != peer);
+        self.returning.retain(|node| *node != peer);
         self.returned.extend(self.unsent.drain(..));
     }
 
@@ -109,7 +125,7 @@ impl Route {
             Sync::Closed(at) => Some(*at),
             Sync::Due | Sync::Sent => None,
         };
-        if self.syncs.iter().all(|it| closed(it).is_some()) {
+        if self.syncs.iter().all(|entry| closed(entry).is_some()) {
             while let Some(held) = self.returned.pop() {
                 self.queue(&held).push_front(held);
             }
@@ -140,7 +156,7 @@ impl Route {
     }
 
     pub(super) fn end_returning(&mut self, sender: Creation) {
-        self.returning.retain(|it| *it != sender);
+        self.returning.retain(|node| *node != sender);
     }
 
     pub(super) fn is_returning(&self, sender: Creation) -> bool {
@@ -150,7 +166,7 @@ impl Route {
     /// Returns `true` if no message that was sent before can come back after one for `holder`.
     #[inline]
     pub(super) fn is_ready(&self, holder: Creation) -> bool {
-        self.is_settled() && self.used.is_none_or(|it| it == holder)
+        self.is_settled() && self.used.is_none_or(|used| used == holder)
     }
 
     #[inline]
@@ -218,7 +234,8 @@ mod tests {
 
     #[test]
     fn a_holder_that_is_not_open_is_asked_again_while_messages_wait() {
-        let (mut route, now) = (Route::default(), now());
+        let mut route = Route::default();
+        let now = now();
         route.use_node(A);
         route.stop_using(A);
         route.queues.insert(EncodedKey::default(), Queue::default());

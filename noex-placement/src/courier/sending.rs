@@ -27,11 +27,13 @@ impl Courier {
         if to.slot >= SLOTS {
             return Err(CallError::NoProcess);
         }
-        let (name, is_accepted) = (self.name_of(to), message.flow.is_accepted);
+        let name = self.name_of(to);
+        let is_accepted = message.flow.is_accepted;
         message.flow.can_wait &= !is_accepted;
         self.with_route(to.slot, name, |route| {
             let holder = self.seats.holder(to.slot, name);
-            if let Some(holder) = holder.filter(|it| *it != node.creation())
+            if let Some(holder) = holder
+                && holder != node.creation()
                 && !route.queues.contains_key(&to.key)
                 && self.can_send(node, route, holder)
             {
@@ -43,8 +45,10 @@ impl Courier {
                 }
             }
             let held = Held::own(Arc::clone(to), Mail::new(message, Instant::now()));
-            let held = self.hold_in(node, route, held);
-            held.map(|()| None).map_err(|(_, error)| error)
+            match self.hold_in(node, route, held) {
+                Ok(()) => Ok(None),
+                Err((_, error)) => Err(error),
+            }
         })
     }
 
@@ -64,10 +68,10 @@ impl Courier {
     /// Makes messages of one key that were accepted elsewhere the next messages of this node.
     pub(crate) fn adopt(&self, node: &LocalNode, earlier: impl Iterator<Item = Held>) {
         let mut earlier: Vec<Held> = earlier.collect();
-        earlier
-            .iter_mut()
-            .for_each(|it| it.charge(&self.held_bytes));
-        let Some(to) = earlier.first().map(|it| Arc::clone(&it.to)) else {
+        for held in &mut earlier {
+            held.charge(&self.held_bytes);
+        }
+        let Some(to) = earlier.first().map(|held| Arc::clone(&held.to)) else {
             return;
         };
         self.with_route(to.slot, self.name_of(&to), |route| {
@@ -121,7 +125,11 @@ impl Courier {
         }
         let mut held = Held::new(Arc::clone(to), mail);
         if self.is_clear(to.slot) && !node.is_draining() {
-            match self.seats.accept(self, node, held).map_err(|it| *it) {
+            match self
+                .seats
+                .accept(self, node, held)
+                .map_err(|refused| *refused)
+            {
                 Ok(()) => return,
                 Err(Refused(held, Some(error))) => return self.fail(node, held, &error),
                 Err(Refused(refused, None)) => held = refused,
@@ -154,7 +162,9 @@ impl Courier {
         mut message: Encoded,
     ) -> Result<Option<Waiting>, CallError> {
         // A session only sends messages of its own processes.
-        message.from.take_if(|it| it.creation() != node.creation());
+        message
+            .from
+            .take_if(|sender| sender.creation() != node.creation());
         let target = self.seats.target(node, to, holder)?;
         Ok(node.redirect_message(&target, message)?)
     }
@@ -170,11 +180,16 @@ impl Courier {
         route: &mut Route,
         mut held: Held,
     ) -> Result<(), (Mail, CallError)> {
-        let (me, to) = (node.creation(), Arc::clone(&held.to));
+        let me = node.creation();
+        let to = Arc::clone(&held.to);
         match route.queues.get(&to.key) {
             Some(queue) if queue.refuses(&held) => return Err((held.mail, CallError::Full)),
             None if route.is_ready(me) && self.is_held_by(me, &to) => {
-                held = match self.seats.accept(self, node, held).map_err(|it| *it) {
+                held = match self
+                    .seats
+                    .accept(self, node, held)
+                    .map_err(|refused| *refused)
+                {
                     Ok(()) => return Ok(()),
                     Err(Refused(held, Some(error))) => return Err((held.mail, error)),
                     Err(Refused(held, None)) => held,

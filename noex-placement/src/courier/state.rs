@@ -59,6 +59,17 @@ pub(super) struct Shard {
     is_used: AtomicBool,
 }
 
+/// What has become of the earlier messages of this node for one item.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RouteState {
+    /// The item has no route, so there is no message to overtake.
+    Unused,
+    /// The item has a route, in which no message waits.
+    InUse,
+    /// Messages wait on this node, or may still come back.
+    HasMail,
+}
+
 impl<S: Seats> Courier<S> {
     pub(crate) fn new(protocol: u64, name: &'static str, seats: S) -> Arc<Self> {
         Arc::new_cyclic(|this: &Weak<Self>| Self {
@@ -103,15 +114,17 @@ impl Courier {
         Unplaced::new(node.clone(), id, this, is_host)
     }
 
-    /// Returns `true` if this node's messages for a child could overtake earlier ones, and whether
-    /// some of these wait here.
-    pub(crate) fn route_in_use(&self, id: &KeyedId) -> Option<bool> {
+    /// Returns whether a new message of this node for a child could overtake earlier ones.
+    pub(crate) fn route_state(&self, id: &KeyedId) -> RouteState {
         if self.is_clear(id.slot) {
-            return None;
+            return RouteState::Unused;
         }
         let routes = self.shards[usize::from(id.slot)].routes.lock();
-        let route = routes.iter().find(|(name, _)| *name == id.key);
-        route.map(|(_, route)| route.has_mail())
+        match routes.iter().find(|(name, _)| *name == id.key) {
+            None => RouteState::Unused,
+            Some((_, route)) if route.has_mail() => RouteState::HasMail,
+            Some(_) => RouteState::InUse,
+        }
     }
 
     /// Returns `true` if this node's messages for the slot can go straight into a mailbox here.
@@ -181,14 +194,15 @@ impl Courier {
     ) -> T {
         let shard = &self.shards[usize::from(slot)];
         let mut routes = shard.routes.lock();
-        let index = routes.iter().position(|(it, _)| *it.0 == *name);
-        let index = index.unwrap_or_else(|| {
+        let found = routes.iter().position(|(known, _)| *known.0 == *name);
+        let index = found.unwrap_or_else(|| {
             routes.reserve_exact(1);
             routes.push((name.into(), Route::default()));
             routes.len() - 1
         });
-        let result = work(&mut routes[index].1);
-        if routes[index].1.is_unused() {
+        let (_, route) = &mut routes[index];
+        let result = work(route);
+        if route.is_unused() {
             routes.swap_remove(index);
         }
         let is_used = !routes.is_empty();
@@ -282,7 +296,8 @@ impl<S: Seats> KeyedTable for Courier<S> {
     }
 
     fn is_full(&self, to: &KeyedId) -> bool {
-        let (this, is_large) = (self.erased(), self.held_bytes() >= HELD_BYTES_MAX);
+        let this = self.erased();
+        let is_large = self.held_bytes() >= HELD_BYTES_MAX;
         let is_full = |route: &mut Route| this.is_full(route.queues.get(&to.key));
         is_large && to.slot < SLOTS && this.with_route(to.slot, this.name_of(to), is_full)
     }

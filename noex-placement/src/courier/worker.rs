@@ -107,7 +107,8 @@ impl Courier {
                 self.handle_event(&node, event);
                 consume_budget().await;
             }
-            let (mut due, began) = (mem::take(&mut self.work.lock().due), now());
+            let mut due = mem::take(&mut self.work.lock().due);
+            let began = now();
             if retries_now || next.is_some_and(|at| at <= began) {
                 let expired = later.extract_if(.., |_, at| retries_now || *at <= began);
                 due.extend(expired.map(|(item, _)| item));
@@ -116,17 +117,27 @@ impl Courier {
             for item in due {
                 match self.visit(&node, &item) {
                     Some(at) => {
-                        next = Some(next.map_or(at, |next| next.min(at)));
+                        if next.is_none_or(|next| at < next) {
+                            next = Some(at);
+                        }
                         later.insert(item, at);
                     }
-                    None => drop(later.remove(&item)),
+                    None => {
+                        later.remove(&item);
+                    }
                 }
                 self.send_chunks(&node);
                 consume_budget().await;
             }
-            next = next.filter(|_| !later.is_empty());
-            let retry = self.send_chunks(&node).then(|| now() + CREDIT_DELAY);
-            if !self.wait(next.into_iter().chain(retry).min()).await {
+            if later.is_empty() {
+                next = None;
+            }
+            let mut until = next;
+            if self.send_chunks(&node) {
+                let retry_at = now() + CREDIT_DELAY;
+                until = Some(next.unwrap_or(retry_at).min(retry_at));
+            }
+            if !self.wait(until).await {
                 return;
             }
         }
@@ -194,7 +205,9 @@ impl Courier {
                 self.send_control(node, from, &Control::Synced { item, is_open });
             }
             Control::Synced { item, is_open } => {
-                self.with_route(item.slot, &item.key.0, |it| it.synced(from, is_open, now()));
+                self.with_route(item.slot, &item.key.0, |route| {
+                    route.synced(from, is_open, now());
+                });
                 self.visit_soon(node, item);
             }
             Control::Request(id, request) => {
@@ -203,7 +216,9 @@ impl Courier {
             }
             Control::Answer(id, answer) => {
                 let asker = self.channels.lock().current(from).requests.remove(&id);
-                let _asker_may_have_ended = asker.map(|tx| tx.send(answer));
+                if let Some(asker) = asker {
+                    let _asker_may_have_ended = asker.send(answer);
+                }
             }
             Control::Keys(message) => self.seats.handle(self, node, from, message),
         }
@@ -217,7 +232,7 @@ impl Courier {
             Way::Return => held.charge(&self.held_bytes),
         }
         let item = self.item_of(&held.to);
-        self.with_route(item.slot, &item.key.0, |it| it.returned(from, held));
+        self.with_route(item.slot, &item.key.0, |route| route.returned(from, held));
         self.visit_soon(node, item);
     }
 
@@ -235,14 +250,19 @@ impl Courier {
             }
             Request::TakeCare if node.is_draining() || self.is_overloaded() => Answer::No,
             Request::TakeCare => Answer::Yes,
-            Request::Take(key) => self.seats.take(&key).map_or(Answer::No, Answer::Taken),
+            Request::Take(key) => match self.seats.take(&key) {
+                Some(parcel) => Answer::Taken(parcel),
+                None => Answer::No,
+            },
             Request::Residents(slots) => {
                 let deposits = self.closing.lock().confirmed_deposits();
-                let answer = deposits.zip(self.seats.residents(&slots, from));
-                answer.map_or(Answer::No, |(deposits, keys)| Answer::Residents {
-                    keys,
-                    deposits,
-                })
+                if let Some(keys) = self.seats.residents(&slots, from)
+                    && let Some(deposits) = deposits
+                {
+                    Answer::Residents { keys, deposits }
+                } else {
+                    Answer::No
+                }
             }
         }
     }

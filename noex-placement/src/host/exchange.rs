@@ -17,11 +17,14 @@ use crate::plan::{Input, Offer, Seed};
 impl DistributedSupervisor {
     pub(super) fn host_joined(&mut self, host: Pid, cx: &Context<Self>) {
         let node = host.creation();
-        let Some(id) = cx.node().node_of(node).filter(|_| host != cx.pid()) else {
+        if host == cx.pid() {
+            return;
+        }
+        let Some(id) = cx.node().node_of(node) else {
             return;
         };
         self.hosts
-            .joined(host, |it| cx.node().node_of(it).is_some());
+            .joined(host, |other| cx.node().node_of(other).is_some());
         let seed = Seed::of_node(&id);
         self.handle(Input::HostUp { node, seed }, cx);
         self.update_host(node, cx);
@@ -79,16 +82,25 @@ impl DistributedSupervisor {
             Content::Store(store) => return self.store_announced(from, store, cx),
             Content::Introduce => return self.introduce(from, cx),
             Content::LeaseOverdue(lease) => {
-                if self.store_of(from).is_some_and(|it| it.is_removed(lease)) {
+                if self
+                    .store_of(from)
+                    .is_some_and(|store| store.is_removed(lease))
+                {
                     self.send(from, Content::LeaseRemoved(lease), cx);
                 }
                 return;
             }
             Content::LeaseRemoved(lease) => {
-                return self.store_of(from).map_or((), |it| it.cut_off(lease));
+                if let Some(store) = self.store_of(from) {
+                    store.cut_off(lease);
+                }
+                return;
             }
             Content::Wrote(lease) => {
-                return self.store_of(from).map_or((), |it| it.other_wrote(lease));
+                if let Some(store) = self.store_of(from) {
+                    store.other_wrote(lease);
+                }
+                return;
             }
             Content::Offer {
                 item,

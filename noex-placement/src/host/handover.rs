@@ -27,8 +27,10 @@ const TAKEOVER_LOG_DELAY: Duration = Duration::from_millis(100);
 impl DistributedSupervisor {
     pub(super) fn announce_handover(&mut self, items: Vec<ItemId>, cx: &Context<Self>) {
         self.servers.log(Change::Leaving, &items);
-        let (node, host) = (cx.node().clone(), cx.pid());
-        let (registry, supervisor) = (Arc::clone(&self.registry), Arc::clone(&self.name));
+        let node = cx.node().clone();
+        let host = cx.pid();
+        let registry = Arc::clone(&self.registry);
+        let supervisor = Arc::clone(&self.name);
         let ready = self.servers.ready_for_more();
         self.tasks.spawn(async move {
             ready.await;
@@ -44,14 +46,16 @@ impl DistributedSupervisor {
     }
 
     pub(super) fn send_state(&mut self, offer: OwnOffer, cx: &Context<Self>) {
-        let (node, host, item) = (cx.node().clone(), cx.pid(), Arc::clone(&offer.item));
+        let node = cx.node().clone();
+        let host = cx.pid();
+        let item = Arc::clone(&offer.item);
         let to = self.hosts.pid_if_heard(offer.to);
         let report = move |progress| Posted::Offer(offer.clone(), progress).post(&node, host);
         let Some(to) = to else {
             return report(Progress::NotSent);
         };
         let packed = self.servers.pack(&item);
-        self.transfers.send(cx.node(), (item, packed), to, report);
+        self.transfers.send(cx.node(), item, packed, to, report);
     }
 
     pub(super) fn continue_offer(&mut self, offer: OwnOffer, step: Progress, cx: &Context<Self>) {
@@ -105,7 +109,9 @@ impl DistributedSupervisor {
         } else {
             self.servers.decode(&item, &state)
         };
-        if let Some(error) = decoded.errors.first().filter(|_| !offer.is_forced) {
+        if !offer.is_forced
+            && let Some(error) = decoded.errors.first()
+        {
             let from = cx.node().node_of(offer.from);
             report!(
                 target: LOG, warn, cx.node(), EventKind::StateRefused, %item, from?, %error,
@@ -130,11 +136,11 @@ impl DistributedSupervisor {
         let me = cx.node().creation();
         // Claim the item again. This fails if another node has taken it in the meantime. The
         // placement then learns of that from an item event.
-        let is_claimed = self.registry.claim_history(&item).is_some_and(|history| {
-            let history = history.handed_over(attempts + 1);
-            self.registry.take_over_item(&item, cx.pid(), me, history)
-        });
-        if is_claimed {
+        let Some(history) = self.registry.claim_history(&item) else {
+            return;
+        };
+        let history = history.handed_over(attempts + 1);
+        if self.registry.take_over_item(&item, cx.pid(), me, history) {
             self.start_with(item, Decoded::nothing(), cx);
         }
     }
@@ -166,13 +172,15 @@ impl DistributedSupervisor {
     }
 
     fn log_takeover_soon(&mut self, item: &ItemId, cx: &Context<Self>) {
-        let (supervisor, child) = (&self.name, self.child_id(item));
+        let supervisor = &self.name;
+        let child = self.child_id(item);
         report!(
             target: LOG, debug, cx.node(), EventKind::ChildMoved, %supervisor, child,
             "took over a child"
         );
         if self.taken_over.is_empty() {
-            let (node, host) = (cx.node().clone(), cx.pid());
+            let node = cx.node().clone();
+            let host = cx.pid();
             self.tasks.spawn(async move {
                 sleep(TAKEOVER_LOG_DELAY).await;
                 Posted::LogTakeovers.post(&node, host);

@@ -26,7 +26,10 @@ pub(super) struct HostStore {
 impl HostStore {
     /// Returns `None` if no item is durable.
     pub(super) fn new(id: u64, formats: BTreeMap<ItemId, u32>) -> Option<Self> {
-        (!formats.is_empty()).then_some(Self {
+        if formats.is_empty() {
+            return None;
+        }
+        Some(Self {
             id,
             is_shared: false,
             since: Duration::MAX,

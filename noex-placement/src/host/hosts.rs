@@ -8,7 +8,7 @@ use foldhash::fast::FixedState;
 use noex_core::{Creation, Pid};
 
 use super::host_store::HostStore;
-use crate::plan::{Input, ItemId};
+use crate::plan::{Input, ItemId, Runnable};
 
 /// The number of other hosts that each check of the store asks about this node's overdue lease.
 const ASKED_HOSTS: usize = 3;
@@ -21,9 +21,8 @@ pub(super) struct Hosts {
     /// What this host tells the others about its store. `None` unless it has durable servers.
     pub(super) own_store: Option<HostStore>,
     pids: BTreeMap<Creation, Pid>,
-    /// The items that each host can run, or `None` for all. They can arrive before the event that
-    /// it has joined.
-    items: BTreeMap<Creation, Option<BTreeSet<ItemId>>>,
+    /// The items that each host can run. They can arrive before the event that it has joined.
+    items: BTreeMap<Creation, Runnable>,
     /// The stores of the hosts that have durable servers.
     stores: BTreeMap<Creation, HostStore>,
     /// The hosts that have sent a message.
@@ -64,11 +63,12 @@ impl Hosts {
     }
 
     pub(super) fn set_items(&mut self, node: Creation, items: Vec<ItemId>) {
-        self.items.insert(node, Some(items.into_iter().collect()));
+        self.items
+            .insert(node, Runnable::Listed(items.into_iter().collect()));
     }
 
     pub(super) fn set_all_items(&mut self, node: Creation) {
-        self.items.insert(node, None);
+        self.items.insert(node, Runnable::All);
     }
 
     pub(super) fn set_store(&mut self, node: Creation, store: HostStore) {
@@ -101,8 +101,10 @@ impl Hosts {
     }
 
     pub(super) fn has_other_store(&self, node: Creation) -> bool {
-        let stores = self.store_id.zip(self.stores.get(&node));
-        stores.is_some_and(|(own, other)| own != other.id)
+        match (self.store_id, self.stores.get(&node)) {
+            (Some(own), Some(other)) => own != other.id,
+            _ => false,
+        }
     }
 
     /// Returns the inputs that tell the placement what the host on `node` can run: nothing if it
@@ -115,18 +117,25 @@ impl Hosts {
             let items = BTreeSet::new();
             return vec![Input::HostItems { node, items }];
         }
-        let (own, theirs) = (self.own_store.iter(), self.stores.get(&node));
-        let older = own.flat_map(HostStore::formats).filter(|(item, format)| {
-            let is_older = theirs.and_then(|it| it.format(item)) < Some(*format);
-            is_older && items.as_ref().is_none_or(|it| it.contains(*item))
-        });
-        let refused = older.map(|(item, _)| Input::StateRefused {
-            item: Arc::clone(item),
-            by: node,
-        });
+        let mut inputs = Vec::new();
+        if let Some(own_store) = &self.own_store {
+            for (item, format) in own_store.formats() {
+                if self.format_on(node, item) < Some(format) && items.contains(item) {
+                    inputs.push(Input::StateRefused {
+                        item: Arc::clone(item),
+                        by: node,
+                    });
+                }
+            }
+        }
         // Without a list, the placement assumes that the host can run all items.
-        let listed = items.clone().map(|items| Input::HostItems { node, items });
-        refused.chain(listed).collect()
+        if let Runnable::Listed(items) = items {
+            inputs.push(Input::HostItems {
+                node,
+                items: items.clone(),
+            });
+        }
+        inputs
     }
 
     /// Chooses a member that can load a stored state of `item` with this format number. Different
@@ -180,7 +189,9 @@ mod tests {
     /// Returns a list with the hosts 1 to `count`. This host has the store 7, and the format 1.
     fn hosts(count: u64) -> Hosts {
         let mut hosts = Hosts::new(Some(7), Some(store(7, 1)));
-        (1..=count).for_each(|number| hosts.joined(Pid::new(node(number), 1), |_| true));
+        for number in 1..=count {
+            hosts.joined(Pid::new(node(number), 1), |_| true);
+        }
         hosts
     }
 
@@ -194,9 +205,9 @@ mod tests {
             (Some(store(8, 1)), "runs 0"),
         ] {
             let mut hosts = hosts(1);
-            other
-                .into_iter()
-                .for_each(|it| hosts.set_store(node(1), it));
+            if let Some(other) = other {
+                hosts.set_store(node(1), other);
+            }
             assert!(hosts.inputs_about(node(1)).is_empty());
             hosts.set_items(node(1), vec!["x".into()]);
             let inputs = hosts.inputs_about(node(1)).into_iter();
@@ -214,14 +225,15 @@ mod tests {
         let mut hosts = hosts(1);
         hosts.set_items(node(1), Vec::new());
         hosts.set_items(node(2), Vec::new());
-        hosts.joined(Pid::new(node(2), 1), |it| it != node(1));
+        hosts.joined(Pid::new(node(2), 1), |other| other != node(1));
         assert!(hosts.nodes().eq([node(2)]));
         assert!(hosts.has_sent_items(node(2)) && !hosts.has_sent_items(node(1)));
     }
 
     #[test]
     fn a_late_message_of_an_ended_host_does_not_replace_its_successor() {
-        let (mut hosts, [ended, next]) = (hosts(0), [1, 2].map(|it| Pid::new(node(1), it)));
+        let mut hosts = hosts(0);
+        let [ended, next] = [1, 2].map(|serial| Pid::new(node(1), serial));
         hosts.heard_from(node(1), ended);
         assert_eq!(hosts.pid(node(1)), Some(ended));
         hosts.joined(next, |_| true);
@@ -232,15 +244,18 @@ mod tests {
     #[test]
     fn a_state_can_be_loaded_with_its_format_or_a_newer_one() {
         let mut hosts = hosts(4);
-        (1..=3).for_each(|it: u32| hosts.set_store(node(it.into()), store(7, it)));
-        let chosen = |except| hosts.choose_to_load("x", 2, |it| *it != node(except));
+        for format in 1..=3_u32 {
+            hosts.set_store(node(format.into()), store(7, format));
+        }
+        let chosen = |except| hosts.choose_to_load("x", 2, |host| *host != node(except));
         assert_eq!([chosen(2), chosen(3)], [Some(node(3)), Some(node(2))]);
         assert_eq!(hosts.choose_to_load("x", 4, |_| true), None);
     }
 
     #[test]
     fn all_members_are_asked_in_turn() {
-        let (hosts, is_member) = (hosts(8), |it: &Creation| *it != node(1));
+        let hosts = hosts(8);
+        let is_member = |host: &Creation| *host != node(1);
         let asked = (0..3).flat_map(|turn| hosts.to_ask(turn, is_member));
         assert!(BTreeSet::from_iter(asked).into_iter().eq((2..=8).map(node)));
         assert_eq!(hosts.to_ask(5, |_| false).count(), 0);

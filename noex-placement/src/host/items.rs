@@ -28,8 +28,10 @@ impl DistributedSupervisor {
 
     fn granted(&mut self, items: Vec<ItemId>, cx: &Context<Self>) {
         if self.role != Role::Active {
-            let items = items.into_iter();
-            return items.for_each(|item| self.registry.release_item(item));
+            for item in items {
+                self.registry.release_item(item);
+            }
+            return;
         }
         self.servers.log(Change::Claimed, &items);
         for item in items {
@@ -47,7 +49,10 @@ impl DistributedSupervisor {
                     if !holder.is_some_and(|holder| holder.is_draining) {
                         drop(self.transfers.take_received(&item));
                     }
-                    if holder.is_some_and(|it| it.node == cx.node().creation() && !it.is_arriving) {
+                    if let Some(holder) = holder
+                        && holder.node == cx.node().creation()
+                        && !holder.is_arriving
+                    {
                         self.servers.arrived(&item);
                     }
                     let input = self.holder_changed(item, holder, cx);
@@ -118,11 +123,15 @@ impl DistributedSupervisor {
         if let Some(holder) = &mut holder {
             holder.is_finished &= self.servers.can_finish(&item);
         }
-        let freed_by = self.placement.holder(&item).filter(|_| holder.is_none());
-        let was_lost = freed_by.is_some_and(|it| cx.node().node_of(it.node).is_none());
-        // The news that a node has left can arrive before the release of its items.
-        if freed_by.is_some_and(|it| cx.node().has_crashed(it.node)) {
-            self.servers.holder_crashed(&item);
+        let mut was_lost = false;
+        if holder.is_none()
+            && let Some(previous) = self.placement.holder(&item)
+        {
+            was_lost = cx.node().node_of(previous.node).is_none();
+            // The news that a node has left can arrive before the release of its items.
+            if cx.node().has_crashed(previous.node) {
+                self.servers.holder_crashed(&item);
+            }
         }
         Input::HolderChanged {
             item,
@@ -146,7 +155,8 @@ impl DistributedSupervisor {
     }
 
     fn log_end(&self, item: &str, cause: Cause, cx: &Context<Self>) {
-        let (supervisor, child) = (&self.name, self.child_id(item));
+        let supervisor = &self.name;
+        let child = self.child_id(item);
         let restart_at = self.placement.restart_at(item);
         let restart_in = restart_at.map(|at| at.saturating_duration_since(now()));
         match (cause, restart_in) {

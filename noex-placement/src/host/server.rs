@@ -151,7 +151,8 @@ pub(crate) fn start_host(
     settings: Settings,
     servers: impl FnOnce(&LocalNode, Pid) -> Result<Box<dyn Servers>, ExitReason> + Send + 'static,
 ) -> Start<DistributedSupervisor> {
-    let (local_name, servers) = (local_name(&name), Box::new(servers));
+    let local_name = local_name(&name);
+    let servers = Box::new(servers);
     let args = DistributedSupervisorArgs {
         name,
         settings,
@@ -170,13 +171,13 @@ impl DistributedSupervisor {
     pub fn all(node: &LocalNode) -> BTreeMap<String, ServerRef<Self>> {
         // Enter the node, because the caller may be running outside of it.
         let _inside = node.enter();
-        let supervisors = node.names().into_iter().filter_map(|(name, pid)| {
-            Some((
-                name.strip_prefix(LOCAL_NAMES)?.to_owned(),
-                ServerRef::from_pid(pid),
-            ))
-        });
-        supervisors.collect()
+        let mut supervisors = BTreeMap::new();
+        for (local_name, pid) in node.names() {
+            if let Some(name) = local_name.strip_prefix(LOCAL_NAMES) {
+                supervisors.insert(name.to_owned(), ServerRef::from_pid(pid));
+            }
+        }
+        supervisors
     }
 
     pub(super) fn handle(&mut self, input: Input, cx: &Context<Self>) {
@@ -210,7 +211,9 @@ impl DistributedSupervisor {
                     let finished = self.servers.finish_handover();
                     self.tasks.spawn(async move {
                         finished.await;
-                        replies.into_iter().for_each(|reply| reply.send(()));
+                        for reply in replies {
+                            reply.send(());
+                        }
                     });
                 }
             }
@@ -284,16 +287,18 @@ impl GenServer for DistributedSupervisor {
         let registry = registry.ok_or_else(|| ExitReason::error("the node has no registry"))?;
         cx.trap_exit(true);
         let servers = servers(cx.node(), cx.pid())?;
-        let store = servers.store().filter(|_| servers.has_history()).cloned();
-        if let Some(store) = store {
+        if servers.has_history()
+            && let Some(store) = servers.store().cloned()
+        {
             store.check_tables().await.map_err(ExitReason::error)?;
         }
-        let me = (cx.node().creation(), Seed::of_node(cx.node().id()));
+        let me = cx.node().creation();
+        let seed = Seed::of_node(cx.node().id());
         let items = servers.items();
-        let store_id = servers.store().map(|it| it.backend().id());
+        let store_id = servers.store().map(|store| store.backend().id());
         let has_items = !items.is_empty();
         let mut supervisor = Self {
-            placement: Placement::new(me, items, settings, now()),
+            placement: Placement::new(me, seed, items, settings, now()),
             hosts: Hosts::new(store_id, store_of_servers(&*servers)),
             timer: MachineTimer::new(cx.node(), cx.pid()),
             servers,
@@ -368,9 +373,10 @@ impl GenServer for DistributedSupervisor {
     async fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> Flow {
         let unknown = match info {
             Info::Other(posted) if posted.is::<CheckStore>() => {
-                return self
-                    .check_store(cx)
-                    .map_or_else(Flow::Stop, |()| Flow::Continue);
+                return match self.check_store(cx) {
+                    Ok(()) => Flow::Continue,
+                    Err(reason) => Flow::Stop(reason),
+                };
             }
             Info::Other(posted) => self.handle_posted(posted, cx).err().map(Info::Other),
             other => Some(other),

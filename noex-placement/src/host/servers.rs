@@ -157,7 +157,8 @@ pub(crate) struct Decoded {
 
 impl Decoded {
     pub(super) fn nothing() -> Self {
-        let (state, errors) = (Box::new(()), Vec::new());
+        let state = Box::new(());
+        let errors = Vec::new();
         Self { state, errors }
     }
 }

@@ -1,5 +1,6 @@
 //! How a host checks that its node can reach the store, and that the other hosts have the same one.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,7 +43,8 @@ impl DistributedSupervisor {
         let Some(store) = self.store_of(asker).cloned() else {
             return;
         };
-        let (node, host) = (cx.node().clone(), cx.pid());
+        let node = cx.node().clone();
+        let host = cx.pid();
         self.tasks.spawn(async move {
             if store.probe().await {
                 Posted::Probed(asker, lease).post(&node, host);
@@ -54,7 +56,7 @@ impl DistributedSupervisor {
     pub(super) fn give_to_newer_host(&mut self, request: NewerFormat, cx: &Context<Self>) {
         let is_moving = self.pass_on(request.item, request.format, cx);
         // A host that has not introduced itself yet may be able to load it.
-        let is_unknown = |it| self.placement.is_host(it) && !self.hosts.has_sent_items(it);
+        let is_unknown = |node| self.placement.is_host(node) && !self.hosts.has_sent_items(node);
         let may_move = is_moving || self.hosts.nodes().any(is_unknown);
         let _server_has_ended = request.may_move.send(may_move);
     }
@@ -143,9 +145,11 @@ impl DistributedSupervisor {
 
     /// Returns this node's store, unless the host on `node` has another one.
     pub(super) fn store_of(&self, node: Creation) -> Option<&Store> {
-        self.servers
-            .store()
-            .filter(|_| !self.hosts.has_other_store(node))
+        if self.hosts.has_other_store(node) {
+            None
+        } else {
+            self.servers.store()
+        }
     }
 
     /// Returns `false`, and remembers the item, if no host can load a state with this format.
@@ -164,14 +168,18 @@ impl DistributedSupervisor {
 
     /// Returns this node's store, if the host has durable servers.
     fn durable_store(&self) -> Option<&Store> {
-        self.servers
-            .store()
-            .filter(|_| self.hosts.own_store.is_some())
+        if self.hosts.own_store.is_some() {
+            self.servers.store()
+        } else {
+            None
+        }
     }
 
     /// Compares the stores of this node and of `other` in a task, which ends after a time-out.
     fn compare_stores(&self, store: &Store, other: Creation, cx: &Context<Self>) -> JoinHandle<()> {
-        let (store, node, name) = (store.clone(), cx.node().clone(), Arc::clone(&self.name));
+        let store = store.clone();
+        let node = cx.node().clone();
+        let name = Arc::clone(&self.name);
         task::spawn(cx.node(), async move {
             store.compare_hosts(&node, other, name).await;
         })
@@ -181,11 +189,11 @@ impl DistributedSupervisor {
 /// Describes the store of `servers`. Returns `None` unless some of them are durable.
 pub(super) fn store_of_servers(servers: &dyn Servers) -> Option<HostStore> {
     let backend = servers.store()?.backend();
-    let with_format = |item: ItemId| servers.format(&item).map(|format| (item, format));
-    let formats = servers
-        .items()
-        .into_iter()
-        .filter_map(with_format)
-        .collect();
+    let mut formats = BTreeMap::new();
+    for item in servers.items() {
+        if let Some(format) = servers.format(&item) {
+            formats.insert(item, format);
+        }
+    }
     HostStore::new(backend.id(), formats)
 }

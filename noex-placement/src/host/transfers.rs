@@ -71,14 +71,18 @@ impl Transfers {
     pub(super) fn send(
         &mut self,
         node: &LocalNode,
-        (item, packed): (ItemId, Packed),
+        item: ItemId,
+        packed: Packed,
         to: Pid,
         report: impl Fn(Progress) + Send + Sync + 'static,
     ) {
-        self.windows.retain(|_, it| Arc::strong_count(it) > 1);
+        self.windows
+            .retain(|_, window| Arc::strong_count(window) > 1);
         let window = self.windows.entry(to);
         let window = Arc::clone(window.or_insert_with(|| Arc::new(Semaphore::new(IN_FLIGHT_MAX))));
-        let (own, name, mut task) = (node.clone(), Arc::clone(&item), Tasks::default());
+        let own = node.clone();
+        let name = Arc::clone(&item);
+        let mut task = Tasks::default();
         task.spawn(task::within(node, async move {
             let Some(state) = packed.await else {
                 return report(Progress::NotPacked);

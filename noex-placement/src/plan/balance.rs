@@ -9,12 +9,12 @@ use noex_core::Creation;
 
 use super::event::{ItemId, Output};
 use super::item::State;
-use super::placement::{Host, Placement};
+use super::placement::Placement;
 
 /// How long a host runs before it asks other hosts for items.
 pub(super) const PULL_DELAY: Duration = Duration::from_secs(10);
 
-/// How long a host gets no items from others if its last life has crashed. It may crash again.
+/// How long a host gets no items from others if its previous run has crashed. It may crash again.
 pub(super) const CRASH_DELAY: Duration = Duration::from_secs(30);
 
 /// How many crashed hosts are remembered.
@@ -37,7 +37,8 @@ impl Placement {
         if !self.free.is_empty() {
             return;
         }
-        let (mut loads, share) = (self.loads(), self.items.len() / self.hosts.len());
+        let mut loads = self.loads();
+        let share = self.items.len() / self.hosts.len();
         let room = share.saturating_sub(loads.of(self.me) + self.pulled.len());
         if room == 0 {
             return;
@@ -60,8 +61,8 @@ impl Placement {
         for _ in 0..room.min(PULL_MAX.saturating_sub(self.pulled.len())) {
             let fullest = candidates
                 .iter_mut()
-                .filter(|(node, items)| loads.of(**node) > share && !items.is_empty());
-            let fullest = fullest.max_by_key(|(node, _)| (loads.of(**node), Reverse(**node)));
+                .filter(|(node, items)| loads.of(**node) > share && !items.is_empty())
+                .max_by_key(|(node, _)| (loads.of(**node), Reverse(**node)));
             let Some((node, items)) = fullest else {
                 break;
             };
@@ -83,13 +84,16 @@ impl Placement {
         &mut self,
         by: Creation,
         items: &[ItemId],
-        (pinned, busy): (&BTreeSet<ItemId>, &BTreeSet<ItemId>),
+        pinned: &BTreeSet<ItemId>,
+        busy: &BTreeSet<ItemId>,
         now: Instant,
     ) {
-        let is_trusted = |host: &&Host| !self.is_stopping && host.trusted_at <= Some(now);
-        let Some(host) = self.hosts.get(&by).filter(is_trusted) else {
+        let Some(host) = self.hosts.get(&by) else {
             return;
         };
+        if self.is_stopping || host.trusted_at.is_some_and(|at| now < at) {
+            return;
+        }
         let share = self.items.len() / self.hosts.len();
         let spare = self
             .loads_after_handovers()
@@ -101,14 +105,15 @@ impl Placement {
         };
         let count = items.iter().filter(is_running).count().min(spare);
         let others = self.items.keys().filter(|item| !items.contains(item));
-        let moves = items
+        let movable = items
             .iter()
             .chain(others)
             .filter(is_running)
             .filter(can_move);
-        let (last, first): (Vec<_>, Vec<_>) = moves.partition(|it| busy.contains(*it));
-        let moves = first.into_iter().chain(last);
-        let moves = moves.take(count).map(|it| (Arc::clone(it), by)).collect();
+        let (busy_items, idle_items): (Vec<_>, Vec<_>) =
+            movable.partition(|item| busy.contains(*item));
+        let chosen = idle_items.into_iter().chain(busy_items).take(count);
+        let moves = chosen.map(|item| (Arc::clone(item), by)).collect();
         self.begin_handover(moves);
     }
 }

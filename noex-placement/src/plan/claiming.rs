@@ -10,6 +10,7 @@ use noex_registry::ItemHolder;
 use super::event::{ItemId, Output};
 use super::item::State;
 use super::placement::{Host, Placement, REFUSED_DELAY};
+use super::runnable::Runnable;
 
 /// The delay between the turns of two hosts to claim a free item. Only the first host in an item's
 /// order should claim it, but an item must not stay free if that host never does. A turn can't cause
@@ -36,6 +37,23 @@ const JOIN_DELAY: Duration = Duration::from_millis(150);
 
 /// How long a host waits for the other hosts that `min_hosts` requires.
 const MIN_HOSTS_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A host that may claim free items.
+struct Candidate<'a> {
+    node: Creation,
+    host: &'a Host,
+    /// The number of its items, including those that it is expected to claim.
+    load: usize,
+}
+
+/// Sorts the hosts that can run an item. The host with the lowest key is the first to claim it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct OrderKey {
+    is_full: bool,
+    weight: Reverse<u64>,
+    /// The index of the candidate. It breaks ties, because all nodes sort the hosts by creation.
+    index: usize,
+}
 
 impl Placement {
     pub(super) fn holder_changed(
@@ -73,8 +91,11 @@ impl Placement {
     }
 
     pub(super) fn look_for_free_items(&mut self, at: Instant) {
-        if !self.free.is_empty() && !self.is_stopping {
-            self.claims_at = Some(self.claims_at.map_or(at, |earlier| earlier.min(at)));
+        if self.free.is_empty() || self.is_stopping {
+            return;
+        }
+        if self.claims_at.is_none_or(|planned| at < planned) {
+            self.claims_at = Some(at);
         }
     }
 
@@ -90,8 +111,11 @@ impl Placement {
     }
 
     fn turn(&self) -> Duration {
-        let mut lists = self.hosts.values().filter_map(|host| host.items.as_ref());
-        if lists.all(|items| items.iter().eq(self.items.keys())) {
+        let has_same_items = |host: &Host| match &host.items {
+            Runnable::All => true,
+            Runnable::Listed(items) => items.iter().eq(self.items.keys()),
+        };
+        if self.hosts.values().all(has_same_items) {
             TURN
         } else {
             RECHECK_INTERVAL
@@ -108,12 +132,20 @@ impl Placement {
             return self.look_for_free_items(begin);
         }
         let loads = self.loads();
-        let with_load = |(node, host): (&Creation, _)| (*node, host, loads.of(*node));
-        let mut hosts: Vec<(Creation, &Host, usize)> = self.hosts.iter().map(with_load).collect();
+        let mut hosts: Vec<Candidate<'_>> = self
+            .hosts
+            .iter()
+            .map(|(node, host)| Candidate {
+                node: *node,
+                host,
+                load: loads.of(*node),
+            })
+            .collect();
         let mut order = Vec::with_capacity(hosts.len());
         let share = self.items.len().div_ceil(self.hosts.len());
         let full = share + share / 4;
-        let (mut claimed, mut next) = (Vec::new(), None::<Instant>);
+        let mut claimed = Vec::new();
+        let mut next: Option<Instant> = None;
         // The first host in an item's order may claim it at once; the others wait for their turn.
         // Their wait starts no earlier than `begin` and the last change to the set of hosts, so
         // that the host that is now first has time to claim the item. It starts again with each
@@ -121,23 +153,32 @@ impl Placement {
         let turns_begin = begin.max(self.hosts_changed).max(self.last_claimed);
         let turn = self.turn();
         for (id, since) in &self.free {
-            let Some(item) = self.items.get(id).filter(|it| it.state == State::Elsewhere) else {
+            let Some(item) = self.items.get(id) else {
                 continue;
             };
+            if item.state != State::Elsewhere {
+                continue;
+            }
             order.clear();
             let mut own = None;
-            for (index, (node, host, load)) in hosts.iter().enumerate() {
-                if host.can_run(id) {
-                    // `hosts` is sorted by creation, so the index breaks ties.
-                    let key = (*load >= full, Reverse(item.seed.weight(host.seed)), index);
-                    own = own.or_else(|| (*node == self.me).then_some(key));
+            for (index, candidate) in hosts.iter().enumerate() {
+                if candidate.host.can_run(id) {
+                    let key = OrderKey {
+                        is_full: candidate.load >= full,
+                        weight: Reverse(item.seed.weight(candidate.host.seed)),
+                        index,
+                    };
+                    if candidate.node == self.me {
+                        own = Some(key);
+                    }
                     order.push(key);
                 }
             }
-            let Some((own, (.., first))) = own.zip(order.iter().min()) else {
+            let Some(own) = own else {
                 continue;
             };
-            hosts[*first].2 += 1;
+            let first = order.iter().min().expect("this host is in the order");
+            hosts[first.index].load += 1;
             let place = order.iter().filter(|key| **key < own).count();
             let delay = turn * u32::try_from(place).unwrap_or(u32::MAX);
             let due = match place {
@@ -149,7 +190,9 @@ impl Placement {
             } else {
                 let waited = now.saturating_duration_since(begin.max(*since));
                 let due = due.min(now + waited.max(RECHECK_INTERVAL));
-                next = Some(next.map_or(due, |next| next.min(due)));
+                if next.is_none_or(|next| due < next) {
+                    next = Some(due);
+                }
             }
         }
         if let Some(next) = next {

@@ -32,10 +32,13 @@ impl Placement {
 
     pub(super) fn stop(&mut self, now: Instant) {
         if !std::mem::replace(&mut self.is_stopping, true) {
-            (self.claims_at, self.balance_at) = (None, None);
-            for (node, host) in self.hosts.iter_mut().filter(|it| *it.0 != self.me) {
-                host.has_answered = false;
-                self.outputs.push_back(Output::Probe(*node));
+            self.claims_at = None;
+            self.balance_at = None;
+            for (node, host) in &mut self.hosts {
+                if *node != self.me {
+                    host.has_answered = false;
+                    self.outputs.push_back(Output::Probe(*node));
+                }
             }
         }
         self.check_handed_over(now);
@@ -51,8 +54,11 @@ impl Placement {
     }
 
     pub(super) fn resume(&mut self, now: Instant) {
-        (self.is_stopping, self.batch_at) = (false, None);
-        self.balance_at = self.settings.rebalances.then(|| now + PULL_DELAY);
+        self.is_stopping = false;
+        self.batch_at = None;
+        if self.settings.rebalances {
+            self.balance_at = Some(now + PULL_DELAY);
+        }
         self.hosts_changed(now);
     }
 
@@ -64,8 +70,12 @@ impl Placement {
 
     pub(super) fn hand_over_batch(&mut self, now: Instant) {
         self.batch_at = None;
-        let own = self.items.iter().filter(|(_, item)| can_move(item));
-        let own: Vec<ItemId> = own.map(|(id, _)| Arc::clone(id)).collect();
+        let own: Vec<ItemId> = self
+            .items
+            .iter()
+            .filter(|(_, item)| can_move(item))
+            .map(|(id, _)| Arc::clone(id))
+            .collect();
         let mut loads = self.loads_after_handovers();
         let mut moves = Vec::new();
         for item in own {
@@ -162,11 +172,9 @@ impl Placement {
         self.set_state(&item, State::Offered { to, attempt });
         if is_silent {
             // An offer can't be withdrawn, so a frozen host would keep the item from the others.
-            self.outputs.extend(
-                attempt
-                    .is_multiple_of(ATTEMPTS_PER_PROBE)
-                    .then_some(Output::Probe(to)),
-            );
+            if attempt.is_multiple_of(ATTEMPTS_PER_PROBE) {
+                self.outputs.push_back(Output::Probe(to));
+            }
             return self.schedule.set(item, now + REFUSED_DELAY);
         }
         self.schedule.remove(&item);

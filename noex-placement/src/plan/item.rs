@@ -57,7 +57,7 @@ pub(super) enum Server {
 /// The state of an item from the point of view of this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
-    /// The item belongs to another host, or by none.
+    /// The item belongs to another host, or to none.
     Elsewhere,
     /// The server runs or is being started.
     Running { since: Instant },

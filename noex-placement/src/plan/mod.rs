@@ -3,6 +3,7 @@
 
 mod event;
 mod item;
+mod runnable;
 mod placement;
 mod host_order;
 mod claiming;
@@ -16,3 +17,4 @@ mod tests;
 pub(crate) use event::{Input, ItemId, Offer, Output, OwnOffer, Settings};
 pub(crate) use host_order::Seed;
 pub(crate) use placement::Placement;
+pub(crate) use runnable::Runnable;

@@ -14,6 +14,7 @@ use super::claiming::START_DELAY;
 use super::event::{Input, ItemId, Output, Settings};
 use super::host_order::{Loads, Seed};
 use super::item::{Item, State};
+use super::runnable::Runnable;
 
 /// How long a host waits before it tries again, after a claim or a handover was refused.
 pub(super) const REFUSED_DELAY: Duration = Duration::from_millis(100);
@@ -54,24 +55,25 @@ pub(crate) struct Placement {
     pub(super) outputs: VecDeque<Output>,
 }
 
-/// A host that can run items. `items` is `None` unless the host has sent a list of its items.
+/// A host that can run items.
 #[derive(Debug)]
 pub(super) struct Host {
     pub(super) seed: Seed,
-    pub(super) items: Option<BTreeSet<ItemId>>,
+    /// All items, unless the host has sent a list.
+    pub(super) items: Runnable,
     /// The items for which this host has already reported a state that it can't decode.
     pub(super) refused: BTreeSet<ItemId>,
     /// Whether it has sent a message since this host began to stop. A frozen host has not.
     pub(super) has_answered: bool,
-    /// If its last life has crashed, the time before which its pulls are ignored.
+    /// If its previous run has crashed, the time before which its pulls are ignored.
     pub(super) trusted_at: Option<Instant>,
 }
 
 impl Host {
-    const fn new(seed: Seed, items: Option<BTreeSet<ItemId>>) -> Self {
+    const fn new(seed: Seed) -> Self {
         Self {
             seed,
-            items,
+            items: Runnable::All,
             refused: BTreeSet::new(),
             has_answered: false,
             trusted_at: None,
@@ -79,21 +81,21 @@ impl Host {
     }
 
     pub(super) fn can_run(&self, item: &ItemId) -> bool {
-        self.items.as_ref().is_none_or(|items| items.contains(item))
+        self.items.contains(item)
     }
 }
 
 impl Placement {
     pub(crate) fn new(
-        me: (Creation, Seed),
+        me: Creation,
+        seed: Seed,
         items: impl IntoIterator<Item = ItemId>,
         settings: Settings,
         now: Instant,
     ) -> Self {
-        let (me, seed) = me;
         let with_item = |id: ItemId| (Arc::clone(&id), Item::new(&id));
         let items: BTreeMap<ItemId, Item> = items.into_iter().map(with_item).collect();
-        let host = Host::new(seed, None);
+        let host = Host::new(seed);
         Self {
             me,
             settings,
@@ -105,7 +107,11 @@ impl Placement {
             schedule: Schedule::default(),
             started: now,
             hosts_changed: now,
-            balance_at: settings.rebalances.then(|| now + PULL_DELAY),
+            balance_at: if settings.rebalances {
+                Some(now + PULL_DELAY)
+            } else {
+                None
+            },
             pulled: BTreeMap::new(),
             has_begun: false,
             is_stopping: false,
@@ -122,7 +128,7 @@ impl Placement {
             Input::Heard { node } => self.heard(node, now),
             Input::HostItems { node, items } => {
                 if let Some(host) = self.hosts.get_mut(&node) {
-                    host.items = Some(items);
+                    host.items = Runnable::Listed(items);
                     self.hosts_changed(now);
                 }
             }
@@ -159,7 +165,7 @@ impl Placement {
                 by,
                 pinned,
                 busy,
-            } => self.pulled_by(by, &items, (&pinned, &busy), now),
+            } => self.pulled_by(by, &items, &pinned, &busy, now),
             Input::Unloadable { item, to } => self.give_away(item, to),
             Input::Stop => self.stop(now),
             Input::KeepTheRest => self.keeps_the_rest = true,
@@ -202,14 +208,22 @@ impl Placement {
 
     /// If the server of an item has ended, returns when it is restarted.
     pub(crate) fn restart_at(&self, item: &str) -> Option<Instant> {
-        let is_waiting = self.state(item) == Some(State::Waiting);
-        is_waiting.then(|| self.schedule.get(item)).flatten()
+        if self.state(item) == Some(State::Waiting) {
+            self.schedule.get(item)
+        } else {
+            None
+        }
     }
 
     /// Returns `true` if the item has been offered to another host, and `attempt` is the number of
     /// the pending offer.
     pub(crate) fn is_offered(&self, item: &str, attempt: u32) -> bool {
-        matches!(self.state(item), Some(State::Offered { attempt: it, .. }) if it == attempt)
+        match self.state(item) {
+            Some(State::Offered {
+                attempt: pending, ..
+            }) => pending == attempt,
+            _ => false,
+        }
     }
 
     /// Returns `true` if `node` is a host that is not stopping.
@@ -243,18 +257,20 @@ impl Placement {
     }
 
     fn host_up(&mut self, node: Creation, seed: Seed, now: Instant) {
-        let mut host = Host::new(seed, None);
-        host.trusted_at = self.crashed.contains(&seed).then(|| now + CRASH_DELAY);
-        self.crashed.retain(|it| *it != seed);
+        let mut host = Host::new(seed);
+        if self.crashed.contains(&seed) {
+            host.trusted_at = Some(now + CRASH_DELAY);
+            self.crashed.retain(|crashed| *crashed != seed);
+        }
         self.hosts.insert(node, host);
         self.hosts_changed(now);
     }
 
     fn host_gone(&mut self, node: Creation, was_lost: bool, now: Instant) {
-        let Some(host) = (node != self.me)
-            .then(|| self.hosts.remove(&node))
-            .flatten()
-        else {
+        if node == self.me {
+            return;
+        }
+        let Some(host) = self.hosts.remove(&node) else {
             return;
         };
         if was_lost {

@@ -51,7 +51,9 @@ fn holder(host: u64) -> ItemHolder {
 }
 
 fn history() -> ClaimHistory {
-    let (stamp, first, handovers) = ((0_u64, 0_u32), node(ME), 0_u32);
+    let stamp = (0_u64, 0_u32);
+    let first = node(ME);
+    let handovers = 0_u32;
     let bytes = rmp_serde::to_vec(&(stamp, first, handovers)).unwrap();
     rmp_serde::from_slice(&bytes).unwrap()
 }
@@ -59,8 +61,7 @@ fn history() -> ClaimHistory {
 impl Rig {
     fn new(hosts: u64, items: &[ItemId], settings: Settings) -> Self {
         let now = tokio::time::Instant::now().into_std();
-        let me = (node(ME), seed(ME));
-        let placement = Placement::new(me, items.iter().cloned(), settings, now);
+        let placement = Placement::new(node(ME), seed(ME), items.iter().cloned(), settings, now);
         let mut rig = Self { placement, now };
         for host in 2..=hosts {
             rig.host_up(host);
@@ -111,12 +112,14 @@ impl Rig {
     }
 
     fn host_up(&mut self, host: u64) {
-        let (node, seed) = (node(host), seed(host));
+        let node = node(host);
+        let seed = seed(host);
         assert_eq!(self.put(Input::HostUp { node, seed }), "");
     }
 
     fn host_gone(&mut self, host: u64) -> String {
-        let (node, was_lost) = (node(host), true);
+        let node = node(host);
+        let was_lost = true;
         self.put(Input::HostGone { node, was_lost })
     }
 
@@ -134,7 +137,9 @@ impl Rig {
     }
 
     fn set_holder(&mut self, item: &ItemId, host: u64) {
-        let (item, holder, was_lost) = (item.clone(), Some(holder(host)), false);
+        let item = item.clone();
+        let holder = Some(holder(host));
+        let was_lost = false;
         let changed = Input::HolderChanged {
             item,
             holder,
@@ -149,7 +154,8 @@ impl Rig {
     }
 
     fn ended(&mut self, item: &ItemId) -> String {
-        let (item, is_restarted) = (item.clone(), true);
+        let item = item.clone();
+        let is_restarted = true;
         self.put(Input::ServerEnded { item, is_restarted })
     }
 
@@ -312,7 +318,8 @@ fn a_server_that_is_not_restarted_keeps_its_item() {
     let mut rig = Rig::running(1, std::slice::from_ref(item));
     rig.now += Duration::from_secs(1);
     rig.placement.handle_timeout(rig.now);
-    let (id, is_restarted) = (item.clone(), false);
+    let id = item.clone();
+    let is_restarted = false;
     let ended = Input::ServerEnded {
         item: id,
         is_restarted,
@@ -479,7 +486,8 @@ fn an_item_that_finished_on_the_losing_side_of_a_partition_is_started_again() {
 fn an_item_that_is_moving_when_its_host_stops_does_not_keep_the_others() {
     let all = items(2, 0, 2);
     let mut rig = Rig::running(2, &all);
-    let (item, to) = (all[0].clone(), node(2));
+    let item = all[0].clone();
+    let to = node(2);
     let moving = rig.put(Input::Unloadable { item, to });
     assert_eq!(moving, format!("announce {}", all[0]));
     assert_eq!(rig.put(Input::Stop), "probe 2");

@@ -27,8 +27,16 @@ pub(crate) struct Asking {
     /// The tentative claims that wait for the next round.
     next: BTreeMap<Arc<str>, ClaimHistory>,
     rounds: u64,
-    /// For each node that waits for an answer: its round, and the version that it asks about.
-    askers: BTreeMap<Creation, (u64, u64)>,
+    /// The last question of each node that waits for an answer.
+    askers: BTreeMap<Creation, Question>,
+}
+
+/// A question of another node. A later one is greater.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Question {
+    round: u64,
+    /// The version of the asker's entries that contains its claims.
+    version: u64,
 }
 
 impl Asking {
@@ -40,13 +48,13 @@ impl Asking {
     /// Records the question of another node. It replaces earlier ones.
     pub(super) fn asked_by(&mut self, node: Creation, round: u64, version: u64) {
         let asked = self.askers.entry(node).or_default();
-        *asked = (round, version).max(*asked);
+        *asked = Question { round, version }.max(*asked);
     }
 
     /// Returns `true` if the tentative claim to this name is not granted yet.
     pub(super) fn is_pending(&self, name: &str) -> bool {
-        let mut round = self.round.iter();
-        self.next.contains_key(name) || round.any(|it| it.claims.contains_key(name))
+        let is_in_round = |round: &Round| round.claims.contains_key(name);
+        self.next.contains_key(name) || self.round.as_ref().is_some_and(is_in_round)
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -62,7 +70,7 @@ impl Machine {
         loop {
             // After a pause, the answers may be from before this node was considered down.
             let is_complete =
-                |it: &mut Round| it.is_complete(&self.origins) && self.initial_sync.is_none();
+                |round: &mut Round| round.is_complete(&self.origins) && self.initial_sync.is_none();
             if let Some(round) = self.asking.round.take_if(is_complete) {
                 self.grant(round);
             }
@@ -117,23 +125,27 @@ impl Machine {
 
     /// Records the answer of `from` in the round `number`. `version` is that of its own entries.
     pub(super) fn answered(&mut self, from: Creation, number: u64, version: u64) {
-        if let Some(round) = self.asking.round.as_mut().filter(|it| it.number == number) {
+        if let Some(round) = &mut self.asking.round
+            && round.number == number
+        {
             round.answered(from, version);
         }
     }
 
     fn ask(&mut self, to: Creation, round: u64) {
-        let (version, round) = (self.local.version(), Some(round));
+        let version = self.local.version();
+        let round = Some(round);
         let message = Message::Confirm(Confirm { version, round });
         self.outputs.push_back(Output::Send { to, message });
     }
 
     fn answer_askers(&mut self) {
-        let can_answer = |node: &Creation, (_, version): &mut (u64, u64)| {
-            self.origins.version(*node) >= Some(*version) && !self.table.has_disputed_claims(*node)
+        let can_answer = |node: &Creation, question: &mut Question| {
+            self.origins.version(*node) >= Some(question.version)
+                && !self.table.has_disputed_claims(*node)
         };
         let version = self.local.version();
-        for (to, (round, _)) in self.asking.askers.extract_if(.., can_answer) {
+        for (to, Question { round, .. }) in self.asking.askers.extract_if(.., can_answer) {
             let message = Message::Answer(Answer { round, version });
             self.outputs.push_back(Output::Send { to, message });
         }
@@ -144,9 +156,9 @@ impl Machine {
         self.outputs.push_back(Output::RoundEnded);
         let mut granted: BTreeMap<Pid, Vec<Arc<str>>> = BTreeMap::new();
         for (name, history) in round.claims {
-            let claim = self.table.claim(&name, self.me).copied();
-            let Some(claim) = claim.filter(|it| it.history == history) else {
-                continue;
+            let claim = match self.table.claim(&name, self.me) {
+                Some(claim) if claim.history == history => *claim,
+                Some(_) | None => continue,
             };
             if let Some(host) = claim.host {
                 granted.entry(host).or_default().push(Arc::clone(&name));

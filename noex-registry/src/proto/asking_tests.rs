@@ -41,7 +41,9 @@ impl Net {
             events: Vec::new(),
             given: BTreeSet::new(),
         };
-        (1..=size).for_each(|number| net.join(number));
+        for number in 1..=size {
+            net.join(number);
+        }
         net.deliver(|_, _| true);
         net.now.at += Duration::from_secs(1);
         net
@@ -50,13 +52,13 @@ impl Net {
     fn join(&mut self, new: u64) {
         self.machines.insert(new, Machine::new(node(new), self.now));
         let all: Vec<u64> = self.machines.keys().copied().collect();
-        for &other in all.iter().filter(|it| **it != new) {
+        for &other in all.iter().filter(|number| **number != new) {
             for (here, there) in [(new, other), (other, new)] {
                 self.input(here, Input::NodeUp { node: node(there) });
             }
         }
         for &here in &all {
-            let others = all.iter().filter(|it| **it != here);
+            let others = all.iter().filter(|number| **number != here);
             let neighbours = Input::Neighbours {
                 nodes: others.copied().map(node).collect(),
                 message_size_max: 1 << 20,
@@ -97,7 +99,7 @@ impl Net {
     fn busy_links(&self) -> Vec<(u64, u64)> {
         let busy = self.links.iter().filter(|(_, queue)| !queue.is_empty());
         let busy = busy.map(|(link, _)| *link);
-        busy.filter(|it| self.machines.contains_key(&it.1))
+        busy.filter(|(_, to)| self.machines.contains_key(to))
             .collect()
     }
 
@@ -109,27 +111,34 @@ impl Net {
 
     /// Delivers messages on the open links until there are no more.
     fn deliver(&mut self, is_open: impl Fn(u64, u64) -> bool) {
-        while let Some(link) = self.busy_links().into_iter().find(|it| is_open(it.0, it.1)) {
+        while let Some(link) = self
+            .busy_links()
+            .into_iter()
+            .find(|&(from, to)| is_open(from, to))
+        {
             self.deliver_one(link);
         }
     }
 
     fn ask(&mut self, at: u64) {
-        let (items, host) = (vec![ITEM.into()], host(at));
+        let items = vec![ITEM.into()];
+        let host = host(at);
         self.input(at, Input::AskForItems { items, host });
     }
 
     fn claim_without_asking(&mut self, at: u64) {
-        let (items, host) = (vec![ITEM.into()], host(at));
+        let items = vec![ITEM.into()];
+        let host = host(at);
         self.input(at, Input::ClaimItems { items, host });
     }
 
     fn hand_over(&mut self, from: u64, to: u64) {
         let own = self.machines[&from].local_claim(ITEM);
-        let Some(own) = own.filter(|it| !self.given.contains(it)) else {
+        let Some(own) = own.filter(|history| !self.given.contains(history)) else {
             return;
         };
-        let (from, history) = (node(from), own.handed_over(1));
+        let from = node(from);
+        let history = own.handed_over(1);
         let input = Input::ClaimItem {
             item: ITEM.into(),
             host: host(to),
@@ -142,14 +151,18 @@ impl Net {
     }
 
     fn holders(&self) -> BTreeSet<Option<Pid>> {
-        self.machines.values().map(|it| it.holder(ITEM)).collect()
+        self.machines
+            .values()
+            .map(|machine| machine.holder(ITEM))
+            .collect()
     }
 }
 
 #[test]
 fn contract_c67_one_claim_is_granted_in_any_order_of_messages_claims_and_handovers() {
     for seed in 1..=100_u64 {
-        let (mut net, mut bits) = (Net::new(4), seed);
+        let mut net = Net::new(4);
+        let mut bits = seed;
         let mut below = |limit: u64| {
             bits = bits.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             (bits >> 33) % limit
@@ -242,7 +255,8 @@ fn a_plain_confirmation_is_no_answer() {
 
 #[test]
 fn a_reserved_name_can_only_be_registered_on_its_node_until_it_is_cancelled() {
-    let (mut net, name) = (Net::new(2), Arc::<str>::from(ITEM));
+    let mut net = Net::new(2);
+    let name = Arc::<str>::from(ITEM);
     let register = |at| Input::Register {
         name: ITEM.into(),
         pid: host(at),

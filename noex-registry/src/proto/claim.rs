@@ -10,6 +10,8 @@ use std::time::Duration;
 use noex_core::{Creation, Pid};
 use serde::{Deserialize, Serialize};
 
+use super::node_pid::node_pid;
+
 /// The maximum length of a name, in bytes.
 const NAME_SIZE_MAX: usize = 255;
 
@@ -102,7 +104,8 @@ impl ClaimHistory {
     /// Returns `true` if this history results from handing over the claim with the history
     /// `earlier` one or more times.
     pub(crate) fn continues(&self, earlier: &Self) -> bool {
-        (self.since, self.first) == (earlier.since, earlier.first)
+        self.since == earlier.since
+            && self.first == earlier.first
             && self.handovers > earlier.handovers
     }
 
@@ -147,7 +150,7 @@ impl Claim {
     /// Returns the claim of a child that stands by on `node`. It is marked as draining, so that it
     /// has no holder and loses against all other claims.
     pub(crate) const fn reservation(node: Creation, since: Stamp) -> Self {
-        let claim = Self::new(Pid::new(node, 0), since);
+        let claim = Self::new(node_pid(node), since);
         claim.draining(true).tentative(true)
     }
 
@@ -222,7 +225,11 @@ impl Claim {
     /// Returns the process that answers calls by this name, or `None` if the name belongs to an
     /// item and the item's server is not running.
     pub(crate) fn process(&self) -> Option<Pid> {
-        (self.host != Some(self.pid)).then_some(self.pid)
+        if self.host == Some(self.pid) {
+            None
+        } else {
+            Some(self.pid)
+        }
     }
 
     /// Returns `true` if any other process can take over the name, because the holder's node is
@@ -248,7 +255,11 @@ pub(crate) fn winner(claims: &[Claim], rank: impl Fn(Creation) -> u32) -> Option
     };
     let candidates = claims.iter().filter(|claim| !is_continued(claim));
     candidates.min_by_key(|claim| {
-        let rank = Reverse((!claim.is_tentative).then(|| rank(claim.origin())));
-        (claim.is_offered(), rank, claim.history, claim.pid)
+        let rank = if claim.is_tentative {
+            None
+        } else {
+            Some(rank(claim.origin()))
+        };
+        (claim.is_offered(), Reverse(rank), claim.history, claim.pid)
     })
 }

@@ -33,7 +33,8 @@ impl ClusterTime {
     pub(crate) fn follow(&mut self, seen: Duration, at: Instant) -> Duration {
         let elapsed = at.saturating_duration_since(self.at);
         let time = self.time.saturating_add(elapsed);
-        (self.time, self.at) = (time.max(seen), self.at.max(at));
+        self.time = time.max(seen);
+        self.at = self.at.max(at);
         seen.saturating_sub(time)
     }
 
@@ -62,6 +63,10 @@ impl Clocks {
     pub(crate) fn lead_over(self, wall: Duration) -> Option<Duration> {
         let lead = Duration::from_millis(self.wall).saturating_sub(wall);
         let rounded = lead.saturating_add(Duration::from_millis(500)).as_secs();
-        (lead > SKEW_MAX).then_some(Duration::from_secs(rounded))
+        if lead > SKEW_MAX {
+            Some(Duration::from_secs(rounded))
+        } else {
+            None
+        }
     }
 }

@@ -33,8 +33,11 @@ impl Machine {
                 let claim = self.table.claim(name, self.me);
                 if claim.is_some_and(|claim| claim.is_reservation()) {
                     self.release_local(key);
-                } else if let Some(claim) = claim.filter(|claim| claim.host.is_none()) {
-                    let (name, claim) = (name.clone(), claim.draining(true));
+                } else if let Some(claim) = claim
+                    && claim.host.is_none()
+                {
+                    let name = name.clone();
+                    let claim = claim.draining(true);
                     self.add_local(Entry::Claim { name, claim });
                 }
             }

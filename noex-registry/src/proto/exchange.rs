@@ -66,10 +66,12 @@ impl Machine {
     /// Repeats a fetch that was not answered. Retries alternate between the node that owns the
     /// entries and a neighbour.
     pub(super) fn retry_fetch(&mut self, origin: Creation, attempts: u32) {
-        let neighbour = attempts
-            .is_multiple_of(2)
-            .then(|| self.neighbours.next_in_turn());
-        self.send_fetch(neighbour.flatten().unwrap_or(origin), origin, None);
+        let neighbour = if attempts.is_multiple_of(2) {
+            self.neighbours.next_in_turn()
+        } else {
+            None
+        };
+        self.send_fetch(neighbour.unwrap_or(origin), origin, None);
     }
 
     /// Sends a delta to these nodes, with its slots in records.
@@ -141,7 +143,8 @@ impl Machine {
             Some(Part::More { origin, last }) => return self.send_fetch(from, origin, Some(last)),
             None => return,
         };
-        let (origin, version) = (state.origin, state.version);
+        let origin = state.origin;
+        let version = state.version;
         let Some(later_deltas) = self.origins.take_state(origin, version) else {
             return;
         };

@@ -49,7 +49,7 @@ impl Machine {
     /// Records the versions that another node knows, if an initial synchronisation is in progress.
     pub(super) fn record_answer(&mut self, from: Creation, versions: &Versions) {
         if let Some(sync) = &mut self.initial_sync
-            && versions.pauses.is_none_or(|it| it == self.pauses)
+            && versions.pauses.is_none_or(|pauses| pauses == self.pauses)
         {
             sync.record_answer(from, versions);
         }

@@ -170,11 +170,13 @@ impl Items {
 
     /// Removes the changes of holders, and returns them as events for the hosts.
     pub(super) fn take_events(&mut self) -> Vec<(Pid, ItemEvent)> {
-        let (all, mut events) = (std::mem::take(&mut self.changes), Vec::new());
-        for changes in all.chunk_by(|one, next| parent(&one.0) == parent(&next.0)) {
+        let all = std::mem::take(&mut self.changes);
+        let mut events = Vec::new();
+        for changes in all.chunk_by(|(one, _), (next, _)| parent(one) == parent(next)) {
+            let (first, _) = &changes[0];
             for (host, prefix) in &self.hosts {
                 match prefix {
-                    Some(prefix) if changes[0].0.starts_with(prefix) => {
+                    Some(prefix) if first.starts_with(prefix) => {
                         let changes = changes.to_vec();
                         events.push((*host, ItemEvent::AllChanged { changes }));
                     }
@@ -240,6 +242,8 @@ impl Items {
 /// Returns a name up to and including its last `/`. Thousands of items with the same parent change
 /// together, so the receivers of a change are only searched for when the parent changes.
 pub(crate) fn parent(name: &str) -> &str {
-    let last = name.bytes().rposition(|byte| byte == b'/');
-    &name[..last.map_or(0, |last| last + 1)]
+    match name.bytes().rposition(|byte| byte == b'/') {
+        Some(last) => &name[..=last],
+        None => "",
+    }
 }

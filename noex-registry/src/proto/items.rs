@@ -15,6 +15,7 @@ use super::entry::{Entry, Key};
 use super::event::{Now, Output};
 use super::item_table::{HandedOver, ItemEvent, ItemHolder};
 use super::machine::Machine;
+use super::node_pid::node_pid;
 use super::slots::is_slot;
 use super::table::Standing;
 
@@ -78,9 +79,13 @@ impl Machine {
     /// Records that the local process `pid` is the server of an item. Outputs `Refused` instead if
     /// this node no longer owns the item.
     pub(super) fn run_item(&mut self, item: Arc<str>, pid: Pid) {
-        let claim = self.table.claim(&item, self.me).copied();
-        let Some(claim) = claim.filter(|_| self.items.is_local(&item)) else {
-            let holder = self.holder(&item).unwrap_or_else(|| Pid::new(self.me, 0));
+        let claim = if self.items.is_local(&item) {
+            self.table.claim(&item, self.me).copied()
+        } else {
+            None
+        };
+        let Some(claim) = claim else {
+            let holder = self.holder(&item).unwrap_or_else(|| node_pid(self.me));
             self.outputs.push_back(Output::Refused { holder });
             return;
         };
@@ -167,9 +172,12 @@ impl Machine {
 
     /// Handles the loss of a name that a host of this node owned.
     pub(super) fn item_lost(&mut self, name: &Arc<str>, lost: &Claim, winner: &Claim) {
-        let Some(host) = lost.host.filter(|_| self.items.is_local(name)) else {
+        let Some(host) = lost.host else {
             return;
         };
+        if !self.items.is_local(name) {
+            return;
+        }
         for alias in self.forget_item(name) {
             self.release_local(&Key::Name(alias));
         }

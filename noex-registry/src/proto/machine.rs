@@ -18,6 +18,7 @@ use super::message::{Message, Unregister};
 use super::message_budget::MessageBudget;
 use super::name_handoff::NameHandoff;
 use super::neighbours::Neighbours;
+use super::node_pid::node_pid;
 use super::origins::Origins;
 use super::rank::RANK_MAX;
 use super::sharing::Sharing;
@@ -121,8 +122,9 @@ impl Machine {
                 handed_over,
             } => self.claim_item(item, host, handed_over, now),
             Input::ClaimItems { items, host } => {
-                let items = items.into_iter();
-                items.for_each(|item| self.claim_item(item, host, None, now));
+                for item in items {
+                    self.claim_item(item, host, None, now);
+                }
             }
             Input::AskForItems { items, host } => self.ask_for_items(items, host, now),
             Input::Reserve { name } => self.reserve(name, now),
@@ -224,13 +226,21 @@ impl Machine {
     /// process takes over the name.
     pub(crate) fn holder(&self, name: &str) -> Option<Pid> {
         let winner = self.table.winner(name)?;
-        (!winner.is_reservation()).then_some(winner.pid)
+        if winner.is_reservation() {
+            None
+        } else {
+            Some(winner.pid)
+        }
     }
 
     /// Returns the history of this node's claim to a name, unless it is tentative.
     pub(crate) fn local_claim(&self, name: &str) -> Option<ClaimHistory> {
         let claim = self.table.claim(name, self.me)?;
-        (!claim.is_tentative()).then_some(claim.history)
+        if claim.is_tentative() {
+            None
+        } else {
+            Some(claim.history)
+        }
     }
 
     /// Returns `true` if this node has a claim to a name, even a tentative one.
@@ -251,7 +261,7 @@ impl Machine {
     /// The processes of this node that have entries or watch a group. May contain duplicates.
     #[cfg(test)]
     pub(crate) fn watched(&self) -> impl Iterator<Item = Pid> {
-        let node = Pid::new(self.me, 0);
+        let node = node_pid(self.me);
         let owners = self.local.pids().filter(move |pid| *pid != node);
         owners.chain(self.watchers.pids())
     }
@@ -404,7 +414,8 @@ impl Machine {
         match key {
             Key::Name(name) => self.publish_name(name),
             Key::Member { group, pid } => {
-                let (group, pid) = (Arc::clone(group), *pid);
+                let group = Arc::clone(group);
+                let pid = *pid;
                 let event = if self.table.contains(key, pid.creation()) {
                     GroupEvent::Joined { group, pid }
                 } else {
@@ -424,7 +435,8 @@ impl Machine {
     /// claim has lost, it is dropped.
     pub(super) fn publish_name(&mut self, name: &Arc<str>) {
         let mut standing = self.table.standing(name, self.me);
-        if let (Some(own), Some(winner)) = (standing.own, standing.winner)
+        if let Some(own) = standing.own
+            && let Some(winner) = standing.winner
             && own.pid != winner.pid
         {
             self.release(&Key::Name(Arc::clone(name)));
@@ -448,7 +460,8 @@ impl Machine {
         let is_item = winner.is_some_and(|claim| claim.host.is_some());
         if (is_item || was_item) && holder.is_none() && is_slot(name) {
             // A slot is not called by its name, so only observers need to know of it.
-            let (name, is_item) = (Arc::clone(name), false);
+            let name = Arc::clone(name);
+            let is_item = false;
             return self.outputs.push_back(Output::Publish {
                 name,
                 holder,
@@ -481,7 +494,7 @@ impl Machine {
         if rank == RANK_MAX {
             self.release_local(&Key::Rank);
         } else {
-            let node = Pid::new(self.me, 0);
+            let node = node_pid(self.me);
             self.add_local(Entry::Rank { node, rank });
         }
     }
@@ -571,6 +584,6 @@ impl Machine {
         self.local.has_entries(pid)
             || self.watchers.is_watching(pid)
             || self.items.contains(pid)
-            || pid == Pid::new(self.me, 0)
+            || pid == node_pid(self.me)
     }
 }

@@ -11,6 +11,7 @@
 //! neighbour. It then fetches the entries from a node that knows them.
 
 mod cluster_time;
+mod node_pid;
 mod claim;
 mod rank;
 mod entry;
@@ -57,6 +58,7 @@ pub(crate) use event::{Input, Now, Output};
 pub(crate) use item_table::{HandedOver, parent};
 pub(crate) use machine::Machine;
 pub(crate) use message::{Envelope, Message};
+pub(crate) use node_pid::is_node_pid;
 pub(crate) use replica::Replica;
 pub(crate) use reservation::Turn;
 

@@ -91,7 +91,8 @@ impl Origins {
         self.known.remove(&origin);
         self.fetches.remove(&origin);
         for fetch in self.fetches.values_mut().filter(|fetch| fetch.attempts > 0) {
-            (fetch.deadline, fetch.timeout) = (now, RETRY_MIN);
+            fetch.deadline = now;
+            fetch.timeout = RETRY_MIN;
         }
     }
 
@@ -186,7 +187,7 @@ impl Origins {
         if origin.ahead.is_empty() {
             self.fetches.remove(&from);
         }
-        is_new.then_some(ready)
+        if is_new { Some(ready) } else { None }
     }
 
     /// Records that `origin` wants a confirmation as soon as this node knows `version` of its

@@ -131,7 +131,9 @@ mod tests {
     fn rank(others: u64) -> (Rank, Instant) {
         let now = tokio::time::Instant::now().into_std();
         let mut rank = Rank::new();
-        (1..=others).for_each(|number| rank.node_up(&peer(number), now));
+        for number in 1..=others {
+            rank.node_up(&peer(number), now);
+        }
         (rank, now)
     }
 

@@ -65,7 +65,11 @@ impl Replica {
     #[must_use]
     pub(crate) fn pause(&self, now: Instant) -> Option<Duration> {
         let pause = now.saturating_duration_since(self.last);
-        (pause > self.pause_max).then_some(pause)
+        if pause > self.pause_max {
+            Some(pause)
+        } else {
+            None
+        }
     }
 
     /// Returns how long the servers of this node's items may keep handling messages, measured from
@@ -73,7 +77,11 @@ impl Replica {
     /// other nodes have replaced these servers.
     #[must_use]
     pub(crate) fn permit(&self) -> Option<Duration> {
-        (!self.machine.is_syncing_after_pause()).then_some(self.pause_max)
+        if self.machine.is_syncing_after_pause() {
+            None
+        } else {
+            Some(self.pause_max)
+        }
     }
 
     /// Records that this node has no seeds. Must be called before its initial synchronisation ends.

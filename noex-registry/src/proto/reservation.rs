@@ -47,7 +47,11 @@ impl Machine {
     /// Returns the history of this node's reservation of a name.
     pub(crate) fn reservation(&self, name: &str) -> Option<ClaimHistory> {
         let claim = self.table.claim(name, self.me)?;
-        claim.is_reservation().then_some(claim.history)
+        if claim.is_reservation() {
+            Some(claim.history)
+        } else {
+            None
+        }
     }
 
     /// Returns the turn of the standby that has made the reservation `own`, if any.
@@ -63,7 +67,10 @@ impl Machine {
             }
             Some(claim) if claim.is_tentative() => Turn::Undecided,
             Some(claim) if claim.is_offered() => Turn::Offered(claim.pid),
-            Some(claim) => claim.process().map_or(Turn::Undecided, Turn::Held),
+            Some(claim) => match claim.process() {
+                Some(holder) => Turn::Held(holder),
+                None => Turn::Undecided,
+            },
         }
     }
 }

@@ -43,8 +43,10 @@ impl Round {
 
     /// Records an answer. Of several answers of a member, the lowest version counts.
     pub(super) fn answered(&mut self, member: Creation, version: u64) {
-        if let Some(needed) = self.missing.get_mut(&member) {
-            *needed = Some(needed.map_or(version, |earlier| earlier.min(version)));
+        if let Some(needed) = self.missing.get_mut(&member)
+            && needed.is_none_or(|earlier| version < earlier)
+        {
+            *needed = Some(version);
         }
     }
 

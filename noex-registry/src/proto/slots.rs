@@ -61,7 +61,8 @@ impl<'a> Records<'a> {
         let Some((hosts, slot)) = split(name) else {
             return false;
         };
-        let (byte, bit) = (slot / 8, 1 << (slot % 8));
+        let byte = slot / 8;
+        let bit = 1 << (slot % 8);
         let seen = &mut self.seen.entry(hosts).or_insert([0; _])[byte];
         if *seen & bit == 0 {
             *seen |= bit;
@@ -71,16 +72,19 @@ impl<'a> Records<'a> {
     }
 
     fn finish(self) -> Option<Vec<SlotRecord>> {
-        let record = |((hosts, claim), slots): ((&str, _), Bitmap)| {
+        if self.records.is_empty() {
+            return None;
+        }
+        let mut records = Vec::with_capacity(self.records.len());
+        for ((hosts, claim), slots) in self.records {
             let last = slots.iter().rposition(|byte| *byte != 0).unwrap_or(0);
-            let (hosts, slots) = (hosts.into(), Bytes::copy_from_slice(&slots[..=last]));
-            SlotRecord {
-                hosts,
+            records.push(SlotRecord {
+                hosts: hosts.into(),
                 claim,
-                slots,
-            }
-        };
-        (!self.records.is_empty()).then(|| self.records.into_iter().map(record).collect())
+                slots: Bytes::copy_from_slice(&slots[..=last]),
+            });
+        }
+        Some(records)
     }
 }
 
@@ -92,11 +96,11 @@ fn expand(records: &[SlotRecord]) -> Option<Vec<(Arc<str>, Option<Claim>)>> {
         if !is_valid || slots.len() > PART_SIZE {
             return None;
         }
-        let bytes = record.slots.iter().enumerate();
-        for (index, byte) in bytes.filter(|(_, byte)| **byte != 0) {
-            let bits = (0..8).filter(|bit| byte & (1 << bit) != 0);
-            let name = |bit| format!("{}/{}", record.hosts, index * 8 + bit).into();
-            slots.extend(bits.map(|bit| (name(bit), record.claim)));
+        for slot in 0..record.slots.len() * 8 {
+            if record.slots[slot / 8] & (1 << (slot % 8)) != 0 {
+                let name = format!("{}/{slot}", record.hosts);
+                slots.push((name.into(), record.claim));
+            }
         }
     }
     Some(slots)
@@ -106,13 +110,18 @@ impl Delta {
     /// Returns this delta with records for its slots, or `None` if it has no slots.
     pub(super) fn with_records(&self) -> Option<Message> {
         let mut records = Records::default();
+        let mut changes = Vec::new();
         // Backwards, because only the last change of a slot counts.
-        let others = self.changes.iter().rev().filter(|change| match change {
-            Change::Held(Entry::Claim { name, claim }) => !records.add(name, Some(*claim)),
-            Change::Released(Key::Name(name)) => !records.add(name, None),
-            Change::Held(_) | Change::Released(_) => true,
-        });
-        let mut changes: Vec<Change> = others.cloned().collect();
+        for change in self.changes.iter().rev() {
+            let is_in_record = match change {
+                Change::Held(Entry::Claim { name, claim }) => records.add(name, Some(*claim)),
+                Change::Released(Key::Name(name)) => records.add(name, None),
+                Change::Held(_) | Change::Released(_) => false,
+            };
+            if !is_in_record {
+                changes.push(change.clone());
+            }
+        }
         changes.reverse();
         let records = records.finish()?;
         Some(Message::SlotDelta(Self { changes, ..*self }, records))
@@ -120,12 +129,12 @@ impl Delta {
 
     /// The inverse of [`with_records`](Self::with_records).
     pub(super) fn expanded(mut self, records: &[SlotRecord]) -> Option<Self> {
-        let change = |(name, claim)| match claim {
-            Some(claim) => Change::Held(Entry::Claim { name, claim }),
-            None => Change::Released(Key::Name(name)),
-        };
-        self.changes
-            .extend(expand(records)?.into_iter().map(change));
+        for (name, claim) in expand(records)? {
+            self.changes.push(match claim {
+                Some(claim) => Change::Held(Entry::Claim { name, claim }),
+                None => Change::Released(Key::Name(name)),
+            });
+        }
         Some(self)
     }
 }
@@ -134,12 +143,18 @@ impl State {
     /// Returns this state with records for its slots, or `None` if it has no slots.
     pub(super) fn with_records(&self) -> Option<Message> {
         let mut records = Records::default();
-        let others = self.entries.iter().filter(|entry| match entry {
-            Entry::Claim { name, claim } => !records.add(name, Some(*claim)),
-            Entry::Member { .. } | Entry::Rank { .. } => true,
-        });
+        let mut entries = Vec::new();
+        for entry in &self.entries {
+            let is_in_record = match entry {
+                Entry::Claim { name, claim } => records.add(name, Some(*claim)),
+                Entry::Member { .. } | Entry::Rank { .. } => false,
+            };
+            if !is_in_record {
+                entries.push(entry.clone());
+            }
+        }
         let state = Self {
-            entries: others.cloned().collect(),
+            entries,
             after: self.after.clone(),
             ..*self
         };

@@ -8,6 +8,7 @@ use noex_core::{Creation, Pid};
 
 use super::claim::{Claim, winner};
 use super::entry::{Entry, Key};
+use super::node_pid::node_pid;
 use super::rank::RANK_MAX;
 
 /// The entries of all nodes that are up. Each node has at most one entry for each key.
@@ -61,7 +62,9 @@ impl Table {
         match key {
             Key::Name(name) => self.remove_claim(name, origin),
             Key::Member { .. } => {}
-            Key::Rank => drop(self.ranks.remove(&origin)),
+            Key::Rank => {
+                self.ranks.remove(&origin);
+            }
         }
         entry
     }
@@ -86,11 +89,15 @@ impl Table {
 
     /// Returns the claim of the node `me` to a name, and the claim that owns the name.
     pub(crate) fn standing(&self, name: &str, me: Creation) -> Standing {
-        let claims = self.names.get(name).map_or(&[][..], Vec::as_slice);
+        let claims = self.names.get(name).map(Vec::as_slice).unwrap_or_default();
         let winner = winner(claims, |node| self.rank(node)).copied();
-        let is_continued = |by: Claim| claims.iter().any(|it| by.history.continues(&it.history));
+        let is_continued = |by: Claim| {
+            claims
+                .iter()
+                .any(|claim| by.history.continues(&claim.history))
+        };
         Standing {
-            own: claims.iter().find(|it| it.origin() == me).copied(),
+            own: claims.iter().find(|claim| claim.origin() == me).copied(),
             winner,
             has_predecessor: claims.len() > 1 && winner.is_some_and(is_continued),
         }
@@ -137,7 +144,7 @@ impl Table {
                 pid: *pid,
             },
             Key::Rank => Entry::Rank {
-                node: Pid::new(origin, 0),
+                node: node_pid(origin),
                 rank: *self.ranks.get(&origin)?,
             },
         })
@@ -154,7 +161,9 @@ impl Table {
     fn insert_claim(&mut self, name: &Arc<str>, claim: Claim) -> bool {
         let claims = self.names.entry(Arc::clone(name)).or_default();
         count_disputed(&mut self.disputed, claims, -1);
-        let known = claims.iter_mut().find(|it| it.origin() == claim.origin());
+        let known = claims
+            .iter_mut()
+            .find(|known| known.origin() == claim.origin());
         let before = known.map(|known| std::mem::replace(known, claim));
         if before.is_none() {
             claims.reserve_exact(1);
@@ -190,10 +199,10 @@ impl Table {
 /// Adds `step` to the count of each node that has a tentative one among the claims to a name, if
 /// there are several. A claim that a stopping node offers does not count.
 fn count_disputed(counts: &mut BTreeMap<Creation, isize>, claims: &[Claim], step: isize) {
-    if claims.len() < 2 || claims.iter().filter(|it| !it.is_offered()).count() < 2 {
+    if claims.len() < 2 || claims.iter().filter(|claim| !claim.is_offered()).count() < 2 {
         return;
     }
-    for claim in claims.iter().filter(|it| it.is_tentative()) {
+    for claim in claims.iter().filter(|claim| claim.is_tentative()) {
         let count = counts.entry(claim.origin()).or_default();
         *count += step;
         if *count == 0 {

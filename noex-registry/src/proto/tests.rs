@@ -489,7 +489,8 @@ fn a_name_of_this_node_is_unregistered_here() {
 fn a_name_of_another_node_is_unregistered_there() {
     let mut node = Node::with_peers(1, &[2]);
     node.message(claimed(2, 0, &[("a", claim(2, 1, 5))]));
-    let (name, pid) = (Arc::from("a"), pid(2, 1));
+    let name = Arc::from("a");
+    let pid = pid(2, 1);
     let message = Message::Unregister(Unregister { name, pid });
     let outputs = node.input(Input::Unregister { name: "a".into() });
     let to = creation(2);
@@ -500,7 +501,8 @@ fn a_name_of_another_node_is_unregistered_there() {
 fn an_unregistration_that_came_late_spares_the_next_holder() {
     let mut node = Node::new(1);
     node.register("a", pid(1, 2));
-    let (name, pid_before) = (Arc::from("a"), pid(1, 1));
+    let name = Arc::from("a");
+    let pid_before = pid(1, 1);
     let late = Unregister {
         name,
         pid: pid_before,
@@ -906,7 +908,8 @@ fn an_unanswered_fetch_is_repeated_ever_more_rarely() {
             }
         }
     }
-    let (owner, other) = (2, LISTENER);
+    let owner = 2;
+    let other = LISTENER;
     let in_turn = [
         (1, owner),
         (3, other),
@@ -1002,7 +1005,8 @@ fn versions_are_compared_with_the_neighbours_in_turn_every_five_seconds() {
     node.message(state(2, 3, &[]));
     node.advance(Duration::from_millis(20));
     node.neighbours(&[2, 3]);
-    let (interval, expected) = (Duration::from_secs(5), summary(&[(2, 3)]));
+    let interval = Duration::from_secs(5);
+    let expected = summary(&[(2, 3)]);
     assert_eq!(node.advance(interval - Duration::from_millis(21)), []);
     assert_eq!(
         node.advance(Duration::from_millis(1)),
@@ -1143,7 +1147,8 @@ fn any_node_that_knows_the_entries_answers_a_fetch() {
 #[test]
 fn a_new_delta_is_forwarded_once_but_not_to_its_sender() {
     let mut node = Node::with_peers(1, &[2]);
-    let (first, second) = (released(2, 0, "a"), released(2, 1, "a"));
+    let first = released(2, 0, "a");
+    let second = released(2, 1, "a");
     // The second delta arrives before the first, so it can't be applied yet.
     for part in [&second, &second, &first, &first] {
         node.message_from(7, part.clone());
@@ -1163,7 +1168,8 @@ fn what_was_fetched_is_announced_to_the_others_together() {
     node.message_from(3, state(3, 1, &[]));
     assert_eq!(node.advance(Duration::from_millis(19)), []);
     let outputs = node.advance(Duration::from_millis(1));
-    let (to_2, to_3) = (versions(&[(3, 1)], false), versions(&[(4, 7)], false));
+    let to_2 = versions(&[(3, 1)], false);
+    let to_3 = versions(&[(4, 7)], false);
     assert_eq!(outputs, [send(2, to_2), send(3, to_3)]);
     assert_eq!(node.advance(Duration::from_millis(20)), []);
 }
@@ -1371,7 +1377,8 @@ const ITEM: &str = "item";
 
 fn claim_item(node: &mut Node) -> Vec<Output> {
     let host = Pid::new(node.me, HOST);
-    let (item, handed_over) = (ITEM.into(), None);
+    let item = ITEM.into();
+    let handed_over = None;
     node.input(Input::ClaimItem {
         item,
         host,
@@ -1381,7 +1388,8 @@ fn claim_item(node: &mut Node) -> Vec<Output> {
 
 /// Starts a server for the item, and registers the additional name "alias" for it.
 fn run_item(node: &mut Node, serial: u64) -> Pid {
-    let (item, pid) = (ITEM.into(), Pid::new(node.me, serial));
+    let item = ITEM.into();
+    let pid = Pid::new(node.me, serial);
     node.input(Input::RunItem { item, pid });
     node.register("alias", pid);
     pid
@@ -1455,7 +1463,8 @@ fn a_free_item_is_claimed_once() {
 
 #[test]
 fn an_item_is_handed_over_with_the_names_of_its_process() {
-    let (mut old, mut new) = (Node::with_peers(1, &[2]), Node::with_peers(2, &[1]));
+    let mut old = Node::with_peers(1, &[2]);
+    let mut new = Node::with_peers(2, &[1]);
     old.input(Input::WatchItems {
         host: pid(1, HOST),
         prefix: None,
@@ -1880,7 +1889,8 @@ impl Simulation {
 
 #[test]
 fn three_nodes_on_a_bad_network_end_with_one_holder_for_each_name_and_the_same_groups() {
-    let (mut names, mut places) = (0, 0);
+    let mut names = 0;
+    let mut places = 0;
     for seed in 0..300 {
         let mut simulation = Simulation::new(seed);
         for _ in 0..400 {

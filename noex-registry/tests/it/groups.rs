@@ -85,7 +85,8 @@ async fn all_nodes_know_the_members_of_all() {
 #[tokio::test(start_paused = true)]
 async fn a_process_that_leaves_or_ends_is_removed_on_all_nodes() {
     let (_network, nodes) = Network::with_nodes(2).await;
-    let (leaves, ends) = (idle(&nodes[0]), idle(&nodes[0]));
+    let leaves = idle(&nodes[0]);
+    let ends = idle(&nodes[0]);
     for pid in [leaves, leaves, ends] {
         registry(&nodes[0]).join("g", pid).unwrap();
     }
@@ -162,7 +163,8 @@ async fn a_join_is_repaired_if_its_flood_was_lost() {
 async fn only_living_processes_of_this_node_join() {
     let (_network, nodes) = Network::with_nodes(2).await;
     let registry = registry(&nodes[0]);
-    let (own, other) = (idle(&nodes[0]), idle(&nodes[1]));
+    let own = idle(&nodes[0]);
+    let other = idle(&nodes[1]);
     assert_eq!(registry.join("g", other), Err(NameError::NoProcess));
     assert_eq!(registry.join("", own), Err(NameError::Invalid));
     let long = "x".repeat(256);
@@ -222,7 +224,8 @@ async fn a_group_monitor_gets_the_members_and_each_change() {
 async fn a_registry_that_is_started_again_goes_on_with_groups_and_their_watchers() {
     let (_network, nodes) = Network::with_nodes(2).await;
     let node = &nodes[0];
-    let (stays, ends) = (idle(node), idle(node));
+    let stays = idle(node);
+    let ends = idle(node);
     let (watcher, events) = watcher(node);
     registry(node).monitor_group("g", watcher).unwrap();
     for pid in [stays, ends] {

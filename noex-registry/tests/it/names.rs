@@ -127,7 +127,8 @@ async fn the_older_holder_keeps_its_name_when_a_split_heals() {
     let (network, nodes) = Network::with_nodes(2).await;
     network.lose(&nodes[1]);
     settle().await;
-    let (older, younger) = (idle(&nodes[1]), idle(&nodes[0]));
+    let older = idle(&nodes[1]);
+    let younger = idle(&nodes[0]);
     registry(&nodes[1]).register("a", older).unwrap();
     // Wait for the next millisecond, so that the second claim is younger. The registry reads the
     // wall clock, which keeps running while tokio's clock is paused.
@@ -179,7 +180,8 @@ fn wall() -> u128 {
 async fn a_name_is_free_on_its_node_before_the_end_of_its_process_is_reported() {
     let (_network, nodes) = Network::with_nodes(1).await;
     let node = &nodes[0];
-    let (first, second) = (idle(node), idle(node));
+    let first = idle(node);
+    let second = idle(node);
     registry(node).register("a", first).unwrap();
     registry(node).join("g", first).unwrap();
     let taken = registry(node).register("a", second);
@@ -209,7 +211,8 @@ async fn a_name_does_not_lead_to_a_server_that_was_stopped() {
 #[tokio::test(start_paused = true)]
 async fn the_name_of_a_node_that_went_down_is_free_at_once() {
     let (network, nodes) = Network::with_nodes(2).await;
-    let (first, second) = (idle(&nodes[0]), idle(&nodes[1]));
+    let first = idle(&nodes[0]);
+    let second = idle(&nodes[1]);
     registry(&nodes[0]).register("a", first).unwrap();
     settle().await;
     let taken = registry(&nodes[1]).register("a", second);
@@ -260,7 +263,8 @@ async fn a_flood_that_was_lost_is_made_good() {
 async fn a_registry_that_is_started_again_goes_on_with_what_it_knew() {
     let (_network, nodes) = Network::with_nodes(2).await;
     let node = &nodes[0];
-    let (stays, ends) = (idle(node), idle(node));
+    let stays = idle(node);
+    let ends = idle(node);
     registry(node).register("stays", stays).unwrap();
     registry(node).register("ends", ends).unwrap();
     assert!(matches!(
@@ -280,7 +284,8 @@ async fn a_registry_that_is_started_again_goes_on_with_what_it_knew() {
 async fn only_living_processes_of_this_node_get_names() {
     let (_network, nodes) = Network::with_nodes(2).await;
     let registry = registry(&nodes[0]);
-    let (own, other) = (idle(&nodes[0]), idle(&nodes[1]));
+    let own = idle(&nodes[0]);
+    let other = idle(&nodes[1]);
     assert_eq!(registry.register("a", other), Err(NameError::NoProcess));
     assert_eq!(registry.register("", own), Err(NameError::Invalid));
     end(&nodes[0], own).await;

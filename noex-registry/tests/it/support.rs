@@ -111,7 +111,10 @@ pub(crate) async fn settle() {
 /// Waits until all nodes know the same holder of a name, and returns the holder.
 pub(crate) async fn agreed_holder(nodes: &[LocalNode], name: &str) -> Pid {
     loop {
-        let holders: Vec<_> = nodes.iter().map(|it| registry(it).whereis(name)).collect();
+        let holders: Vec<_> = nodes
+            .iter()
+            .map(|node| registry(node).whereis(name))
+            .collect();
         if let Some(holder) = holders[0].filter(|_| holders.windows(2).all(|two| two[0] == two[1]))
         {
             return holder;

@@ -143,7 +143,8 @@ impl GenServer for Spawner {
             reply.send(Err(StartError::UnknownType(protocol.into())));
             return Flow::Continue;
         };
-        let (node, start) = (cx.node().clone(), server_type.start);
+        let node = cx.node().clone();
+        let start = server_type.start;
         // The arguments are decoded in the new task, because decoding runs user code, which can
         // panic.
         self.starts

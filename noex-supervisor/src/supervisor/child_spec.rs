@@ -26,9 +26,15 @@ pub(crate) type ChildId = Arc<str>;
 /// A function that starts a child and links it to the supervisor with the given pid.
 type StartChild = dyn Fn(Pid, Option<Placed>) -> StartFuture + Send + Sync;
 
-/// The extra start arguments for a child of a distributed supervisor: the child's cluster-wide
-/// name, what its previous process has left, and its claim in a shared store.
-type Placed = (Item, Seat, Option<Claim>);
+/// What the host of a distributed supervisor gives to a child that it starts.
+struct Placed {
+    /// The cluster-wide name of the child.
+    item: Item,
+    /// The mailbox and the state that outlive its process.
+    seat: Seat,
+    /// Its claim in the store, if it needs one.
+    claim: Option<Claim>,
+}
 
 /// Type-erased functions for moving the state of a child to another node.
 #[derive(Debug)]
@@ -274,9 +280,13 @@ impl PlacedSpec {
         clippy::missing_panics_doc,
         reason = "only a local supervisor drops the closure"
     )]
-    pub fn start(&self, host: Pid, placed: Placed) -> StartFuture {
-        let start = self.0.start.as_ref();
-        start.expect("a host keeps the closures of its children")(host, Some(placed))
+    pub fn start(&self, host: Pid, item: Item, seat: Seat, claim: Option<Claim>) -> StartFuture {
+        let start = self
+            .0
+            .start
+            .as_ref()
+            .expect("a host keeps the closures of its children");
+        start(host, Some(Placed { item, seat, claim }))
     }
 }
 
@@ -287,7 +297,7 @@ fn spawn_task(
     placed: Option<Placed>,
 ) -> Result<Pid, StartError> {
     let node = LocalNode::current().ok_or(StartError::NoNode)?;
-    let Some((item, _, claim)) = placed else {
+    let Some(Placed { item, claim, .. }) = placed else {
         return Ok(Task::spawn_child(&node, parent, None, future).pid());
     };
     let (go, gate) = oneshot::channel();
@@ -306,9 +316,12 @@ fn spawn_task(
     Ok(pid)
 }
 
-fn with_placement<S: GenServer>(start: Start<S>, (item, seat, claim): Placed) -> Start<S> {
-    let start = start.first_name(item).seat(seat);
-    claim.into_iter().fold(start, Start::name)
+fn with_placement<S: GenServer>(start: Start<S>, placed: Placed) -> Start<S> {
+    let start = start.first_name(placed.item).seat(placed.seat);
+    match placed.claim {
+        Some(claim) => start.name(claim),
+        None => start,
+    }
 }
 
 /// Calls the closure that starts a child, and converts a panic into an error. The closure can

@@ -207,7 +207,11 @@ impl Children {
     /// Returns the child that runs as `pid`.
     pub(super) fn find_running(&self, pid: Pid) -> Option<&Child> {
         let child = self.find_by_pid(pid)?;
-        (child.state == ChildState::Running(pid)).then_some(child)
+        if child.state == ChildState::Running(pid) {
+            Some(child)
+        } else {
+            None
+        }
     }
 
     /// Returns the child that runs as `pid`, or that ran as `pid` and now waits for its next start.

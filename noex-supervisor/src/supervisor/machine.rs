@@ -118,7 +118,11 @@ impl Machine {
 
     /// Returns when the next restart is due. Returns `None` while other work is in progress.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.schedule.next().filter(|_| self.work == Work::Idle)
+        if self.work == Work::Idle {
+            self.schedule.next()
+        } else {
+            None
+        }
     }
 
     pub(super) const fn children(&self) -> &Children {

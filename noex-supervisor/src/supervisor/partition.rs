@@ -106,7 +106,9 @@ impl PartitionSupervisor {
             .iter()
             .enumerate()
             .map(move |(number, name)| {
-                let (id, name, start) = (Arc::clone(name), Arc::clone(name), Arc::clone(&start));
+                let id = Arc::clone(name);
+                let name = Arc::clone(name);
+                let start = Arc::clone(&start);
                 ChildSpec::new(id, move || start(number).name(name.to_string()))
             })
     }

@@ -119,7 +119,8 @@ impl Shell {
     fn handle_exit(&mut self, pid: Pid, reason: ExitReason) {
         let child = self.children().find_running(pid);
         let child = child.map(|child| Arc::clone(&child.spec.id));
-        let (now, exited) = (now(), reason.clone());
+        let now = now();
+        let exited = reason.clone();
         self.machine
             .handle_input(Input::Exited { pid, reason }, now);
         if let Some(child) = child {
@@ -201,7 +202,8 @@ impl Shell {
                 holder_node, "child stands by: its name is held"
             );
         }
-        let (node, supervisor) = (self.node.clone(), self.pid);
+        let node = self.node.clone();
+        let supervisor = self.pid;
         let posted = NameReleased(Arc::clone(&child));
         let mut waiting = Tasks::default();
         waiting.spawn(async move {
@@ -217,7 +219,8 @@ impl Shell {
     /// Starts a child. Returns the input that tells the machine the result. The future must be
     /// `Send`, so it can't borrow the machine, which is not `Sync`.
     fn start_child(&self, child: ChildId) -> impl Future<Output = Input> + Send + use<> {
-        let (node, supervisor) = (self.node.clone(), self.pid);
+        let node = self.node.clone();
+        let supervisor = self.pid;
         let stood_by = self.standbys.contains_key(&child);
         let start = self
             .children()

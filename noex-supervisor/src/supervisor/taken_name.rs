@@ -31,9 +31,11 @@ impl FailedStart {
     /// Classifies the error of a child's start. If the start failed because a name could not be
     /// registered, `refused_name` contains the node that refused the name, and the name itself.
     pub(super) fn new(error: StartError, refused_name: Option<(LocalNode, Box<dyn Name>)>) -> Self {
-        let refused_name = refused_name.map(|(node, name)| (node, Contained::new(name)));
-        let (&StartError::AlreadyStarted(holder), Some((node, name))) = (&error, refused_name)
-        else {
+        let Some((node, name)) = refused_name else {
+            return Self::Other(error);
+        };
+        let name = Contained::new(name);
+        let StartError::AlreadyStarted(holder) = error else {
             return Self::Other(error);
         };
         // The name can be a type of the user, and this code runs in the supervisor.

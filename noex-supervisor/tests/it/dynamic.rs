@@ -68,7 +68,8 @@ fn the_start_closure_of_a_temporary_child_is_dropped_when_the_child_runs() {
     on_a_node(async |node: LocalNode| {
         let captured = Arc::new(());
         let spec = |restart| {
-            let (ends, captured) = (EndLog::default(), Arc::clone(&captured));
+            let ends = EndLog::default();
+            let captured = Arc::clone(&captured);
             let start = move || Worker::start((Arc::strong_count(&captured), Arc::clone(&ends.0)));
             ChildSpec::new("worker", start).restart(restart)
         };

@@ -173,7 +173,8 @@ fn a_dynamic_child_that_is_asked_for_while_the_supervisor_stops_is_refused() {
 fn a_child_that_starts_while_the_supervisor_is_asked_to_stop_is_stopped_too() {
     in_time(async |world: World| {
         let supervisor = world.supervisor(&["a"]).await;
-        let (its, spec) = (supervisor.clone(), world.spec("b-start"));
+        let its = supervisor.clone();
+        let spec = world.spec("b-start");
         let asking = Task::spawn_unlinked(async move { its.start_child(spec).await });
         world.at_gate().await;
         let stopped = stop(supervisor);
@@ -191,7 +192,8 @@ fn a_child_that_starts_while_its_supervisor_is_killed_ends_too() {
     in_time(async |world: World| {
         let supervisor = world.supervisor(&["a"]).await;
         let ended = world.node.ended(world.node.whereis("a").unwrap());
-        let (its, spec) = (supervisor.clone(), world.spec("b-start"));
+        let its = supervisor.clone();
+        let spec = world.spec("b-start");
         let asking = Task::spawn_unlinked(async move { its.start_child(spec).await });
         world.at_gate().await;
         let starting = world.node.ended(world.node.whereis("b-start").unwrap());

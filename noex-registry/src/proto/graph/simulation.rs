@@ -122,7 +122,8 @@ impl Graph {
 
     /// Registers a name for a process of the node `at`.
     pub(super) fn register(&mut self, at: usize, name: &str) {
-        let (name, pid) = (Arc::from(name), Pid::new(creation(at), 1));
+        let name = Arc::from(name);
+        let pid = Pid::new(creation(at), 1);
         self.input(at, Input::Register { name, pid });
     }
 

@@ -29,7 +29,8 @@ fn crossings_max(graph: &Graph) -> usize {
 
 #[test]
 fn a_change_goes_around_a_ring_over_each_edge_at_most_twice() {
-    let (size, hops) = (100, 50);
+    let size = 100;
+    let hops = 50;
     let mut graph = graph(1, size, 1);
     assert_eq!(graph.edges(), size);
     let names = names(size);

@@ -336,7 +336,8 @@ impl Model {
         match start_result {
             StartResult::Started => {
                 self.pids += 1;
-                let (now, pid) = (self.now, pid(self.pids));
+                let now = self.now;
+                let pid = pid(self.pids);
                 let child = self.child(id);
                 child.state = State::Running(pid);
                 child.started = Some(now);
@@ -366,7 +367,8 @@ impl Model {
     /// Restarts the child and the other children that the strategy affects. Running children are
     /// stopped first.
     fn restart(&mut self, id: &str) {
-        let (now, period) = (self.now, self.settings.period);
+        let now = self.now;
+        let period = self.settings.period;
         let recent = |then: &&Instant| now.duration_since(**then) <= period;
         if self.restarts.iter().filter(recent).count() >= self.settings.restarts_max {
             return self.end("gives up");
@@ -414,7 +416,8 @@ impl Model {
 
     /// Schedules a restart of the child after its delay.
     fn wait(&mut self, id: &str) {
-        let (now, delay) = (self.now, self.settings.delay);
+        let now = self.now;
+        let delay = self.settings.delay;
         let child = self.child(id);
         if let Some(then) = child.started.take()
             && now - then >= delay.max

@@ -271,7 +271,8 @@ fn what_happens_after_an_exit_is_known_at_once() {
         strategy,
         ..Rules::default()
     };
-    let (one, all) = (with(Strategy::OneForOne), with(Strategy::OneForAll));
+    let one = with(Strategy::OneForOne);
+    let all = with(Strategy::OneForAll);
     let lasting = Restart::Permanent;
     for (rules, restart, expected) in [
         (one.clone(), lasting, AfterExit::Restarted { others: 0 }),
