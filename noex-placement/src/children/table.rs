@@ -111,7 +111,7 @@ impl Seats for Names {
     fn accept(&self, _: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>> {
         match self.whereis(&held.to.key.0) {
             Some(pid) if pid.creation() == node.creation() => held.deliver(node, pid),
-            _ => Err(Box::new(Refused(held, None))),
+            _ => Err(Box::new(Refused::NotHere(held))),
         }
     }
 

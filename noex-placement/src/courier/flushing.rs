@@ -166,8 +166,8 @@ impl Courier {
                 .map_err(|refused| *refused)
             {
                 Ok(()) => {}
-                Err(Refused(held, Some(error))) => flush.failed.push((held, error)),
-                Err(Refused(held, None)) => {
+                Err(Refused::Failed(held, error)) => flush.failed.push((held, error)),
+                Err(Refused::NotHere(held)) => {
                     queue.push_front(held);
                     return flush.retry_at(Some(now() + RETRY_DELAY));
                 }

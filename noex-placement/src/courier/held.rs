@@ -74,11 +74,14 @@ impl Held {
         self.mail.release_credit();
     }
 
-    /// Queues the message for `pid`. It is refused without an error if that process has ended.
+    /// Queues the message for `pid`. Returns [`Refused::NotHere`] if that process has ended.
     pub(crate) fn deliver(self, node: &LocalNode, pid: Pid) -> Result<(), Box<Refused>> {
         self.mail.deliver(node, pid).map_err(|(mail, error)| {
-            let error = (error != CallError::NoProcess).then_some(error);
-            Box::new(Refused(Self { mail, ..self }, error))
+            let held = Self { mail, ..self };
+            Box::new(match error {
+                CallError::NoProcess => Refused::NotHere(held),
+                error => Refused::Failed(held, error),
+            })
         })
     }
 

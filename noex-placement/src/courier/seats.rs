@@ -81,8 +81,13 @@ pub(crate) trait Seats: Send + Sync + 'static {
     fn for_each(&self, _visit: &mut dyn FnMut(u16, &EncodedKey, Pid)) {}
 }
 
-/// A message that was not taken. Without an error, the item is not on this node now.
-pub(crate) struct Refused(pub(crate) Held, pub(crate) Option<CallError>);
+/// A message that was not taken.
+pub(crate) enum Refused {
+    /// Its item is not on this node now.
+    NotHere(Held),
+    /// It must fail with this error.
+    Failed(Held, CallError),
+}
 
 /// What still has to leave a node that stops.
 #[derive(Debug, Clone, Copy, Default)]

@@ -131,14 +131,16 @@ impl Courier {
                 .map_err(|refused| *refused)
             {
                 Ok(()) => return,
-                Err(Refused(held, Some(error))) => return self.fail(node, held, &error),
-                Err(Refused(refused, None)) => held = refused,
+                Err(Refused::Failed(held, error)) => return self.fail(node, held, &error),
+                Err(Refused::NotHere(refused)) => held = refused,
             }
         }
         let receive = |route: &mut Route| self.receive_in(node, route, from, held);
         if let Err(refused) = self.with_route(to.slot, self.name_of(to), receive) {
-            let Refused(held, error) = *refused;
-            self.fail(node, held, &error.unwrap_or(CallError::NoProcess));
+            match *refused {
+                Refused::NotHere(held) => self.fail(node, held, &CallError::NoProcess),
+                Refused::Failed(held, error) => self.fail(node, held, &error),
+            }
         }
     }
 
@@ -191,8 +193,8 @@ impl Courier {
                     .map_err(|refused| *refused)
                 {
                     Ok(()) => return Ok(()),
-                    Err(Refused(held, Some(error))) => return Err((held.mail, error)),
-                    Err(Refused(held, None)) => held,
+                    Err(Refused::Failed(held, error)) => return Err((held.mail, error)),
+                    Err(Refused::NotHere(held)) => held,
                 };
             }
             Some(_) | None => {}
@@ -216,11 +218,14 @@ impl Courier {
         let held = if route.is_returning(from) {
             held
         } else if held.mail.is_call() && node.is_draining() && is_open(&held.to) {
-            return Err(Box::new(Refused(held, Some(CallError::Draining))));
+            return Err(Box::new(Refused::Failed(held, CallError::Draining)));
         } else {
-            match self.seats.accept(self, node, held) {
-                Err(refused) if refused.1.is_none() => refused.0,
-                accepted => return accepted,
+            let Err(refused) = self.seats.accept(self, node, held) else {
+                return Ok(());
+            };
+            match *refused {
+                Refused::NotHere(held) => held,
+                Refused::Failed(..) => return Err(refused),
             }
         };
         route.begin_returning(from);

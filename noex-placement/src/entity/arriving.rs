@@ -33,14 +33,14 @@ impl<'a> Entities<'a> {
             match self.forward(node, &held, message) {
                 Ok(()) => return Ok(()),
                 Err(CallError::Full | CallError::NoConnection { .. }) => {}
-                Err(error) => return Err(Box::new(Refused(held, Some(error)))),
+                Err(error) => return Err(Box::new(Refused::Failed(held, error))),
             }
         }
         if away.queue.refuses(&held) {
-            return Err(Box::new(Refused(held, Some(CallError::Full))));
+            return Err(Box::new(Refused::Failed(held, CallError::Full)));
         }
         if let Err(error) = self.courier.admit(&mut held, Some(&away.queue)) {
-            return Err(Box::new(Refused(held, Some(error))));
+            return Err(Box::new(Refused::Failed(held, error)));
         }
         away.queue.push(held);
         self.visit_soon(slot.number);

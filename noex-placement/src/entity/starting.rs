@@ -62,7 +62,7 @@ impl<'a> Entities<'a> {
     pub(super) fn accept(self, held: Held) -> Result<(), Box<Refused>> {
         let mut slot = self.table.slot(held.to.slot).lock();
         if !slot.is_open {
-            return Err(Box::new(Refused(held, None)));
+            return Err(Box::new(Refused::NotHere(held)));
         }
         let accepted = self.accept_in(&mut slot, held);
         Self::unlock(slot);
@@ -177,7 +177,7 @@ impl<'a> Entities<'a> {
     }
 
     fn accept_in(self, slot: &mut Slot, mut held: Held) -> Result<(), Box<Refused>> {
-        let refused = |held, error| Err(Box::new(Refused(held, Some(error))));
+        let refused = |held, error| Err(Box::new(Refused::Failed(held, error)));
         let key = &held.to.key;
         if let Some(pid) = slot.processes.pid(key) {
             // Only here: for a new process, the record could still be that of its predecessor.
