@@ -7,7 +7,7 @@ use noex_core::{Creation, LocalNode, NameError, Pid};
 use noex_gen_server::Name;
 
 use crate::global::registry_of;
-use crate::proto::{HandedOver, Input};
+use crate::proto::{HandedOver, Input, Interest};
 use crate::{ClaimHistory, ItemHolder, ItemRouter, Registry};
 
 /// The methods for hosts, which are the processes of a distributed supervisor.
@@ -20,7 +20,10 @@ impl Registry {
     /// posted as an [`ItemEvent`](crate::ItemEvent). Returns all items that currently have a
     /// holder.
     pub fn watch_items(&self, host: Pid) -> Vec<(Arc<str>, ItemHolder)> {
-        self.handle_now(Input::WatchItems { host, prefix: None });
+        self.handle_now(Input::WatchItems {
+            host,
+            interest: Interest::AllItems,
+        });
         self.item_holders("")
     }
 
@@ -31,7 +34,7 @@ impl Registry {
     pub fn watch_items_of(&self, prefix: &str, host: Pid) -> Vec<(Arc<str>, ItemHolder)> {
         self.handle_now(Input::WatchItems {
             host,
-            prefix: Some(prefix.to_owned()),
+            interest: Interest::Prefix(prefix.to_owned()),
         });
         self.item_holders(prefix)
     }

@@ -51,6 +51,8 @@ pub use item_observer::ItemObserver;
 #[doc(hidden)]
 pub use item_router::{Detour, ItemRouter};
 pub use items::Item;
+#[doc(hidden)]
+pub use proto::HostName;
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
 pub use published::Stats;
 pub use registry::Registry;

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use noex_core::NodeId;
 use noex_gen_server::versions::CatalogEntry;
 use noex_placement::DistributedChildInfo;
+use noex_registry::HostName;
 use serde::{Deserialize, Serialize};
 
 use super::names::{cut, short_type};
@@ -86,7 +87,7 @@ pub(super) fn update<'a>(
         items.sort_by_key(|item| (item.id.len(), &item.id));
         let mut placement = before.unwrap_or_default();
         placement.supervisor.clone_from(supervisor);
-        if let Some(protocol) = supervisor.strip_prefix("entity:") {
+        if let HostName::Entities { protocol } = HostName::parse(supervisor) {
             placement.name = short_type(protocol);
             placement.is_entity = true;
             let entry = catalog.iter().find(|entry| entry.protocol == protocol);
@@ -115,7 +116,10 @@ pub(super) fn first_named<'a>(all: &'a [Placement], names: &[String]) -> Option<
 impl Placement {
     /// Whether `name` is that of the supervisor, of its entity type, or of one of its items.
     fn is_named_by(&self, name: &str) -> bool {
-        let protocol = self.supervisor.strip_prefix("entity:");
+        let protocol = match HostName::parse(&self.supervisor) {
+            HostName::Entities { protocol } => Some(protocol),
+            HostName::Supervisor(_) => None,
+        };
         let own = [&*self.supervisor, &*self.name].into_iter();
         own.chain(protocol)
             .chain(self.server.as_deref())

@@ -1,10 +1,12 @@
 //! Pure: the names of an entity type's host and slots in the registry.
 
+use noex_registry::HostName;
+
 use crate::plan::ItemId;
 
 /// Returns the name of the distributed supervisor that hosts the entities with this protocol name.
 pub(crate) fn host_name(protocol: &str) -> String {
-    format!("entity:{protocol}")
+    HostName::Entities { protocol }.to_string()
 }
 
 /// Returns the item under which a host claims a slot.

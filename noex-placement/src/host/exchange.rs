@@ -6,6 +6,7 @@ use noex_core::log::Escaped;
 use noex_core::{Creation, Pid, task};
 use noex_durable::Store;
 use noex_gen_server::{CastError, Context, GenServer};
+use noex_registry::HostName;
 
 use super::host_store::HostStore;
 use super::message::{AllSlots, Content, HostMessage};
@@ -181,13 +182,8 @@ impl DistributedSupervisor {
         }
     }
 
-    /// Returns `true` if this is the host of an entity type.
-    fn has_slots(&self) -> bool {
-        self.name.starts_with("entity:")
-    }
-
     fn introduce(&self, node: Creation, cx: &Context<Self>) {
-        if !self.has_slots() {
+        if let HostName::Supervisor(_) = HostName::parse(&self.name) {
             return self.send_lists(node, cx);
         }
         let store = self.hosts.own_store.as_ref().map(HostStore::without_list);

@@ -8,7 +8,7 @@ use noex_core::{Creation, Pid};
 
 use super::claim::ClaimHistory;
 use super::group_event::GroupEvent;
-use super::item_table::{HandedOver, ItemEvent};
+use super::item_table::{HandedOver, Interest, ItemEvent};
 use super::message::Message;
 
 /// The current time on the monotonic clock and on the wall clock.
@@ -72,9 +72,8 @@ pub(crate) enum Input {
         asked: BTreeSet<Creation>,
         request: u64,
     },
-    /// Start reporting changes of items to a host of this node: each change of any item, or those
-    /// of the items with this prefix, together for each input.
-    WatchItems { host: Pid, prefix: Option<String> },
+    /// Start reporting changes of items to a host of this node.
+    WatchItems { host: Pid, interest: Interest },
     /// The rank of this node has changed. Ranks decide which claims survive a network partition.
     SetRank { rank: u32 },
     /// This node was paused, and may have missed changes.

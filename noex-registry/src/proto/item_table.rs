@@ -79,6 +79,15 @@ pub(crate) struct HandedOver {
     pub history: ClaimHistory,
 }
 
+/// The changes of holders that a host is told of.
+#[derive(Debug)]
+pub(crate) enum Interest {
+    /// Those of all items, each as an [`ItemEvent::Changed`].
+    AllItems,
+    /// Those of the items with this prefix, together for each input.
+    Prefix(String),
+}
+
 /// The holders of all items in the cluster, and details of the items of this node.
 #[derive(Debug, Default)]
 pub(crate) struct Items {
@@ -86,8 +95,8 @@ pub(crate) struct Items {
     local: BTreeMap<Arc<str>, LocalItem>,
     /// The item that each server runs.
     by_process: BTreeMap<Pid, Arc<str>>,
-    /// The distributed supervisors (hosts) of this node, each with the prefix of its items.
-    hosts: BTreeMap<Pid, Option<String>>,
+    /// The distributed supervisors (hosts) of this node.
+    hosts: BTreeMap<Pid, Interest>,
     /// The changes of holders that the hosts have not been told of yet.
     changes: Vec<(Arc<str>, Option<ItemHolder>)>,
 }
@@ -101,8 +110,8 @@ pub(super) struct LocalItem {
 }
 
 impl Items {
-    pub(super) fn add_host(&mut self, host: Pid, prefix: Option<String>) {
-        self.hosts.insert(host, prefix);
+    pub(super) fn add_host(&mut self, host: Pid, interest: Interest) {
+        self.hosts.insert(host, interest);
     }
 
     /// Removes a host. Returns `true` if the process was a host.
@@ -174,16 +183,17 @@ impl Items {
         let mut events = Vec::new();
         for changes in all.chunk_by(|(one, _), (next, _)| parent(one) == parent(next)) {
             let (first, _) = &changes[0];
-            for (host, prefix) in &self.hosts {
-                match prefix {
-                    Some(prefix) if first.starts_with(prefix) => {
+            for (host, interest) in &self.hosts {
+                match interest {
+                    Interest::Prefix(prefix) if first.starts_with(prefix) => {
                         let changes = changes.to_vec();
                         events.push((*host, ItemEvent::AllChanged { changes }));
                     }
-                    Some(_) => {}
-                    None => {
-                        let event = |(item, holder)| (*host, ItemEvent::Changed { item, holder });
-                        events.extend(changes.iter().cloned().map(event));
+                    Interest::Prefix(_) => {}
+                    Interest::AllItems => {
+                        for (item, holder) in changes.iter().cloned() {
+                            events.push((*host, ItemEvent::Changed { item, holder }));
+                        }
                     }
                 }
             }

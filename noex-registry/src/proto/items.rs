@@ -13,10 +13,10 @@ use noex_core::{Creation, Pid};
 use super::claim::{Claim, ClaimHistory};
 use super::entry::{Entry, Key};
 use super::event::{Now, Output};
-use super::item_table::{HandedOver, ItemEvent, ItemHolder};
+use super::item_name::SlotName;
+use super::item_table::{HandedOver, Interest, ItemEvent, ItemHolder};
 use super::machine::Machine;
 use super::node_pid::node_pid;
-use super::slots::is_slot;
 use super::table::Standing;
 
 impl Machine {
@@ -57,7 +57,7 @@ impl Machine {
         // unique, because it tells which other names belong to the child.
         let of_slots = self.clock.tick(now.wall);
         for name in items {
-            let since = if is_slot(&name) {
+            let since = if SlotName::parse(&name).is_some() {
                 of_slots
             } else {
                 self.clock.tick(now.wall)
@@ -215,9 +215,9 @@ impl Machine {
         }
     }
 
-    pub(super) fn watch_items(&mut self, host: Pid, prefix: Option<String>) {
+    pub(super) fn watch_items(&mut self, host: Pid, interest: Interest) {
         self.watch(host);
-        self.items.add_host(host, prefix);
+        self.items.add_host(host, interest);
     }
 
     /// Forgets an item of this node. Returns the other names of its server.

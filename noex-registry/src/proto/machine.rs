@@ -12,6 +12,7 @@ use super::confirmations::Confirmations;
 use super::entry::{Entry, Key};
 use super::event::{Input, Now, Output};
 use super::group_event::GroupEvent;
+use super::item_name::SlotName;
 use super::item_table::{ItemHolder, Items};
 use super::local_entries::LocalEntries;
 use super::message::{Message, Unregister};
@@ -22,7 +23,6 @@ use super::node_pid::node_pid;
 use super::origins::Origins;
 use super::rank::RANK_MAX;
 use super::sharing::Sharing;
-use super::slots::is_slot;
 use super::sync_progress::SyncProgress;
 use super::table::Table;
 use super::watchers::Watchers;
@@ -138,7 +138,7 @@ impl Machine {
                 asked,
                 request,
             } => self.announce_handover(&items, asked, request),
-            Input::WatchItems { host, prefix } => self.watch_items(host, prefix),
+            Input::WatchItems { host, interest } => self.watch_items(host, interest),
             Input::SetRank { rank } => self.set_rank(rank),
             Input::Paused => {
                 self.sync_after_pause();
@@ -458,7 +458,7 @@ impl Machine {
             .filter(|claim| is_reachable(claim) && !standing.has_predecessor)
             .and_then(|claim| claim.process());
         let is_item = winner.is_some_and(|claim| claim.host.is_some());
-        if (is_item || was_item) && holder.is_none() && is_slot(name) {
+        if (is_item || was_item) && holder.is_none() && SlotName::parse(name).is_some() {
             // A slot is not called by its name, so only observers need to know of it.
             let name = Arc::clone(name);
             let is_item = false;

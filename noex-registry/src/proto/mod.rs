@@ -12,6 +12,7 @@
 
 mod cluster_time;
 mod node_pid;
+mod item_name;
 mod claim;
 mod rank;
 mod entry;
@@ -50,12 +51,13 @@ mod asking_tests;
 
 pub use claim::ClaimHistory;
 pub use group_event::GroupEvent;
+pub use item_name::HostName;
 pub use item_table::{ItemEvent, ItemHolder};
 
 pub(crate) use claim::is_valid_name;
 pub(crate) use cluster_time::Clocks;
 pub(crate) use event::{Input, Now, Output};
-pub(crate) use item_table::{HandedOver, parent};
+pub(crate) use item_table::{HandedOver, Interest, parent};
 pub(crate) use machine::Machine;
 pub(crate) use message::{Envelope, Message};
 pub(crate) use node_pid::is_node_pid;

@@ -11,12 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::claim::{Claim, is_valid_name};
 use super::entry::{Entry, Key};
+use super::item_name::{SLOTS, SlotName};
 use super::message::{Change, Delta, Message, State};
 use super::message_budget::PART_SIZE;
-
-/// The beginning of the names of slots, which are `entity:PROTOCOL/SLOT`.
-const PREFIX: &str = "entity:";
-const SLOTS: usize = 1_024;
 
 /// One bit for each slot.
 type Bitmap = [u8; SLOTS / 8];
@@ -31,23 +28,6 @@ pub(crate) struct SlotRecord {
     slots: Bytes,
 }
 
-/// Returns `true` if `name` is that of a slot.
-pub(crate) fn is_slot(name: &str) -> bool {
-    split(name).is_some()
-}
-
-/// Returns the name of the hosts of a slot, and its number.
-fn split(name: &str) -> Option<(&str, usize)> {
-    if !name.starts_with(PREFIX) {
-        return None;
-    }
-    let (hosts, digits) = name.rsplit_once('/')?;
-    // Only one spelling of a number is a slot, because the name is made from the number again.
-    let is_plain = matches!(digits.as_bytes(), [b'0'] | [b'1'..=b'9', ..]);
-    let slot = digits.parse().ok().filter(|it| is_plain && *it < SLOTS)?;
-    Some((hosts, slot))
-}
-
 /// Collects slots into records.
 #[derive(Default)]
 struct Records<'a> {
@@ -58,7 +38,7 @@ struct Records<'a> {
 impl<'a> Records<'a> {
     /// Adds a slot, unless it was added before. Returns `false` if `name` is not that of a slot.
     fn add(&mut self, name: &'a str, claim: Option<Claim>) -> bool {
-        let Some((hosts, slot)) = split(name) else {
+        let Some(SlotName { hosts, slot }) = SlotName::parse(name) else {
             return false;
         };
         let byte = slot / 8;
@@ -98,8 +78,11 @@ fn expand(records: &[SlotRecord]) -> Option<Vec<(Arc<str>, Option<Claim>)>> {
         }
         for slot in 0..record.slots.len() * 8 {
             if record.slots[slot / 8] & (1 << (slot % 8)) != 0 {
-                let name = format!("{}/{slot}", record.hosts);
-                slots.push((name.into(), record.claim));
+                let name = SlotName {
+                    hosts: &record.hosts,
+                    slot,
+                };
+                slots.push((name.to_string().into(), record.claim));
             }
         }
     }

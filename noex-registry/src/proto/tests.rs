@@ -15,8 +15,8 @@ use super::message::{
 use super::rank::RANK_MAX;
 use super::versions::sum_of;
 use super::{
-    GroupEvent, HandedOver, Input, ItemEvent, ItemHolder, Machine, Now, Output, PART_SIZE,
-    is_valid_name,
+    GroupEvent, HandedOver, Input, Interest, ItemEvent, ItemHolder, Machine, Now, Output,
+    PART_SIZE, is_valid_name,
 };
 
 const WALL: Duration = Duration::from_secs(1_000_000);
@@ -1446,7 +1446,7 @@ fn a_free_item_is_claimed_once() {
     let mut node = Node::with_peers(1, &[2]);
     node.input(Input::WatchItems {
         host: pid(1, HOST),
-        prefix: None,
+        interest: Interest::AllItems,
     });
     let theirs = Claim::of_host(pid(2, HOST), claim(2, 1, 5).history).with_pid(pid(2, 1));
     let outputs = node.message(claimed(2, 0, &[(ITEM, theirs)]));
@@ -1467,7 +1467,7 @@ fn an_item_is_handed_over_with_the_names_of_its_process() {
     let mut new = Node::with_peers(2, &[1]);
     old.input(Input::WatchItems {
         host: pid(1, HOST),
-        prefix: None,
+        interest: Interest::AllItems,
     });
     claim_item(&mut old);
     let process = run_item(&mut old, 1);
