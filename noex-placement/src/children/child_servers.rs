@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use super::kept::report_dropped;
-use super::place::{Arrival, Place};
+use super::local_child::{Arrival, LocalChild};
 use super::route_children;
 use super::starting::{StartOutcome, Starting};
 use super::stopping::{Next, Stopping};
@@ -38,7 +38,7 @@ pub(super) struct Children {
     moves_all: bool,
     specs: BTreeMap<ItemId, PlacedSpec>,
     servers: BTreeMap<ItemId, Server>,
-    places: BTreeMap<ItemId, Place>,
+    locals: BTreeMap<ItemId, LocalChild>,
     items_by_pid: BTreeMap<Pid, ItemId>,
     /// The children that were asked to stop for a move.
     moving: BTreeSet<ItemId>,
@@ -105,7 +105,7 @@ impl Children {
             moves_all,
             specs,
             servers: BTreeMap::new(),
-            places: BTreeMap::new(),
+            locals: BTreeMap::new(),
             items_by_pid: BTreeMap::new(),
             moving: BTreeSet::new(),
             is_stopping: false,
@@ -144,12 +144,12 @@ impl Children {
         };
         match outcome {
             StartOutcome::TimedOut => {
-                self.places.entry(Arc::clone(&item)).or_default().slow_inits += 1;
+                self.locals.entry(Arc::clone(&item)).or_default().slow_inits += 1;
                 let cause = Cause::NotStarted("init took too long".to_owned());
                 self.ended(item, None, Some(cause));
             }
             StartOutcome::Running(pid) => {
-                self.places
+                self.locals
                     .entry(Arc::clone(&item))
                     .or_default()
                     .failed_starts = 0;
@@ -180,8 +180,8 @@ impl Children {
                     FailedStart::Other(StartError::Init(reason)) => reason,
                     other => ExitReason::error(other),
                 };
-                if is_logged && let Some(place) = self.places.get_mut(&item) {
-                    place.start_failed(&self.node, &reason);
+                if is_logged && let Some(local) = self.locals.get_mut(&item) {
+                    local.start_failed(&self.node, &reason);
                 }
                 let finished = if is_ignored { Some(reason) } else { None };
                 self.ended(item, finished, cause);
@@ -215,15 +215,15 @@ impl Children {
     /// Tells the host that a server has ended. `finished` is the reason if it is not restarted.
     fn ended(&mut self, item: ItemId, finished: Option<ExitReason>, cause: Option<Cause>) {
         let is_restarted = finished.is_none();
-        let place = self.places.entry(Arc::clone(&item)).or_default();
+        let local = self.locals.entry(Arc::clone(&item)).or_default();
         self.moving.remove(&item);
-        let remains = place.seat.lock();
+        let remains = local.seat.lock();
         let has_progressed = remains.has_progressed && !remains.mail.is_empty();
         drop(remains);
-        if place.is_lost {
+        if local.is_lost {
             self.left(&item, Fate::Lost);
         } else if let Some(reason) = finished {
-            place.fail(&self.node, &CallError::Exited(reason), |_| true);
+            local.fail(&self.node, &CallError::Exited(reason), |_| true);
         }
         let ended = ItemEnded {
             item,
@@ -246,11 +246,11 @@ impl Children {
         );
         self.servers
             .insert(Arc::clone(&item), Server::Starting(None));
-        let was_free = arrival.is_none() && !self.places.contains_key(&item);
-        let place = self.places.entry(Arc::clone(&item)).or_default();
-        arrival.unwrap_or_default().take_seat(&node, &place.seat);
-        let seat = place.seat.clone();
-        let slow_inits = place.slow_inits;
+        let was_free = arrival.is_none() && !self.locals.contains_key(&item);
+        let local = self.locals.entry(Arc::clone(&item)).or_default();
+        arrival.unwrap_or_default().take_seat(&node, &local.seat);
+        let seat = local.seat.clone();
+        let slow_inits = local.slow_inits;
         let claim = self.claim(&item);
         let child = Starting {
             node,
@@ -288,19 +288,19 @@ impl Drop for Children {
         let may_have_caretaker = self.may_have_caretaker();
         for (item, server) in std::mem::take(&mut self.servers) {
             if let Server::Arriving(arrival) = server {
-                arrival.take_seat(node, &self.places.entry(item).or_default().seat);
+                arrival.take_seat(node, &self.locals.entry(item).or_default().seat);
             }
         }
-        for (item, place) in &mut self.places {
+        for (item, local) in &mut self.locals {
             if may_have_caretaker {
-                place.deposit(node, item);
+                local.deposit(node, item);
             } else {
-                place.fail(
+                local.fail(
                     node,
                     &CallError::Exited(ExitReason::Shutdown),
                     Mail::is_call,
                 );
-                place.leave(node, item, Fate::Lost);
+                local.leave(node, item, Fate::Lost);
             }
         }
     }
@@ -334,8 +334,8 @@ impl Servers for Children {
         match (self.servers.get_mut(&item), end) {
             (Some(Server::Arriving(arrival)), _) => {
                 if matches!(end, End::InOrder) {
-                    let place = self.places.entry(Arc::clone(&item)).or_default();
-                    std::mem::take(arrival).take_seat(&self.node, &place.seat);
+                    let local = self.locals.entry(Arc::clone(&item)).or_default();
+                    std::mem::take(arrival).take_seat(&self.node, &local.seat);
                 }
                 self.servers.remove(&item);
                 self.ended(item, None, None);
@@ -364,8 +364,8 @@ impl Servers for Children {
     }
 
     fn pack(&mut self, item: &ItemId) -> Packed {
-        let place = self.places.entry(Arc::clone(item)).or_default();
-        let state = match place.encode_state() {
+        let local = self.locals.entry(Arc::clone(item)).or_default();
+        let state = match local.encode_state() {
             Ok(state) => state,
             Err(error) if self.is_stopping => {
                 report!(
@@ -382,31 +382,31 @@ impl Servers for Children {
                 return Box::pin(ready(None));
             }
         };
-        Box::pin(ready(place.pack(&self.node, state)))
+        Box::pin(ready(local.pack(&self.node, state)))
     }
 
     fn left(&mut self, item: &ItemId, fate: Fate) {
-        let Some(place) = self.places.get_mut(item) else {
+        let Some(local) = self.locals.get_mut(item) else {
             return;
         };
         match fate {
-            Fate::Refused => place.unpack(),
-            Fate::Unconfirmed => place.leave(&self.node, item, fate),
-            _ if self.servers.contains_key(item) => place.is_lost = true,
+            Fate::Refused => local.unpack(),
+            Fate::Unconfirmed => local.leave(&self.node, item, fate),
+            _ if self.servers.contains_key(item) => local.is_lost = true,
             Fate::Released => {
-                place.deposit(&self.node, item);
-                self.places.remove(item);
+                local.deposit(&self.node, item);
+                self.locals.remove(item);
             }
             Fate::HandedOver(_) | Fate::Lost => {
-                place.leave(&self.node, item, fate);
-                self.places.remove(item);
+                local.leave(&self.node, item, fate);
+                self.locals.remove(item);
             }
         }
     }
 
     fn holder_crashed(&mut self, item: &ItemId) {
         // No caretaker has anything of this child, so its start need not ask.
-        self.places.entry(Arc::clone(item)).or_default();
+        self.locals.entry(Arc::clone(item)).or_default();
     }
 
     fn begin_to_stop(&mut self) {
@@ -418,9 +418,9 @@ impl Servers for Children {
             let pid = match server {
                 Server::Running(pid) if self.moving.contains(item) => Some(*pid),
                 Server::Starting(Some(_)) => self
-                    .places
+                    .locals
                     .get(item)
-                    .and_then(|place| place.seat.lock().pid),
+                    .and_then(|local| local.seat.lock().pid),
                 Server::Arriving(_) | Server::Starting(None) | Server::Running(_) => None,
             };
             if let Some(pid) = pid {

@@ -4,7 +4,7 @@ mod builder;
 mod child_servers;
 mod starting;
 mod stopping;
-mod place;
+mod local_child;
 mod table;
 mod kept;
 

@@ -12,7 +12,7 @@ use noex_supervisor::parts::{FailedStart, PlacedSpec};
 use tokio::time::timeout;
 
 use super::kept::fetch;
-use super::place::Arrival;
+use super::local_child::Arrival;
 use super::table::id_of;
 use crate::courier::Key;
 use crate::log_target::CHILDREN as LOG;

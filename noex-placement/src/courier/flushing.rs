@@ -7,7 +7,7 @@ use std::time::Instant;
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, Creation, LocalNode};
 
-use super::route::Route;
+use super::item_route::ItemRoute;
 use super::{
     Contact, Control, Courier, Failed, Held, Key, Problem, Queue, RETRY_DELAY, Refused, Sent, Way,
 };
@@ -85,7 +85,7 @@ impl Courier {
         items.filter_map(|held| self.encode(node, held)).collect()
     }
 
-    fn flush(&self, node: &LocalNode, item: &Key, route: &mut Route, flush: &mut Flush) {
+    fn flush(&self, node: &LocalNode, item: &Key, route: &mut ItemRoute, flush: &mut Flush) {
         let now = now();
         let me = node.creation();
         let holder = self.seats.holder(item.slot, &item.key.0);
@@ -140,7 +140,7 @@ impl Courier {
         &self,
         node: &LocalNode,
         item: &Key,
-        route: &Route,
+        route: &ItemRoute,
         holder: Option<Creation>,
     ) -> bool {
         match holder {
@@ -178,7 +178,7 @@ impl Courier {
     fn send_queues(
         &self,
         node: &LocalNode,
-        route: &mut Route,
+        route: &mut ItemRoute,
         holder: Creation,
         flush: &mut Flush,
     ) {
@@ -197,7 +197,7 @@ impl Courier {
     fn pass_queues(
         &self,
         node: &LocalNode,
-        route: &mut Route,
+        route: &mut ItemRoute,
         holder: Option<Creation>,
         flush: &mut Flush,
     ) {

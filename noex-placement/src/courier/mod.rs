@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   sender's node                              holder's node
-//!   Route ── message ────────────────────────► Seats ──► process
+//!   ItemRoute ── message ────────────────────► Seats ──► process
 //!     ▲   ◄─ Return, if the item is not here ─   │
 //!     └───── Sync, Synced ───────────────────────┘
 //! ```
@@ -25,7 +25,7 @@ mod seats;
 mod state;
 mod held;
 mod queue;
-mod route;
+mod item_route;
 mod sending;
 mod control;
 mod channel;

@@ -10,7 +10,7 @@ use noex_core::{CallError, Creation, Encoded, LocalNode};
 use noex_gen_server::mail::Mail;
 use tokio::time::Instant;
 
-use super::route::Route;
+use super::item_route::ItemRoute;
 use super::{Contact, Courier, Held, Key, Refused, SLOTS, Way};
 
 /// The bit in the slot of a message that says that the slot's holder has forwarded it.
@@ -61,7 +61,7 @@ impl Courier {
         mail: Mail,
     ) -> Result<(), (Mail, CallError)> {
         let held = Held::own(Arc::clone(to), mail);
-        let hold = |route: &mut Route| self.hold_in(node, route, held);
+        let hold = |route: &mut ItemRoute| self.hold_in(node, route, held);
         self.with_route(to.slot, self.name_of(to), hold)
     }
 
@@ -135,7 +135,7 @@ impl Courier {
                 Err(Refused::NotHere(refused)) => held = refused,
             }
         }
-        let receive = |route: &mut Route| self.receive_in(node, route, from, held);
+        let receive = |route: &mut ItemRoute| self.receive_in(node, route, from, held);
         if let Err(refused) = self.with_route(to.slot, self.name_of(to), receive) {
             match *refused {
                 Refused::NotHere(held) => self.fail(node, held, &CallError::NoProcess),
@@ -145,7 +145,12 @@ impl Courier {
     }
 
     /// Returns `true` if the messages of a route can go to `holder`, another node.
-    pub(super) fn can_send(&self, node: &LocalNode, route: &mut Route, holder: Creation) -> bool {
+    pub(super) fn can_send(
+        &self,
+        node: &LocalNode,
+        route: &mut ItemRoute,
+        holder: Creation,
+    ) -> bool {
         if route.is_ready(holder)
             && !route.is_using(holder)
             && self.contact_or_greet(node, holder) == Contact::Open
@@ -179,7 +184,7 @@ impl Courier {
     fn hold_in(
         &self,
         node: &LocalNode,
-        route: &mut Route,
+        route: &mut ItemRoute,
         mut held: Held,
     ) -> Result<(), (Mail, CallError)> {
         let me = node.creation();
@@ -210,7 +215,7 @@ impl Courier {
     fn receive_in(
         &self,
         node: &LocalNode,
-        route: &mut Route,
+        route: &mut ItemRoute,
         from: Creation,
         held: Held,
     ) -> Result<(), Box<Refused>> {

@@ -19,8 +19,8 @@ use tokio::sync::Notify;
 use super::channel::Channels;
 use super::closing::Closing;
 use super::held::HELD_BYTES_MAX;
+use super::item_route::ItemRoute;
 use super::problems::Problems;
-use super::route::Route;
 use super::worker::Work;
 use super::{Held, Problem, Queue, Seats};
 
@@ -54,7 +54,7 @@ pub(crate) struct Courier<S: ?Sized = dyn Seats> {
 /// The routes of the items in one slot, by their names. Only the routes that are in use exist.
 #[derive(Default)]
 pub(super) struct Shard {
-    pub(super) routes: Mutex<Vec<(EncodedKey, Route)>>,
+    pub(super) routes: Mutex<Vec<(EncodedKey, ItemRoute)>>,
     /// Whether a message for this node could overtake one in a route. Written under the lock.
     is_used: AtomicBool,
 }
@@ -190,14 +190,14 @@ impl Courier {
         &self,
         slot: u16,
         name: &[u8],
-        work: impl FnOnce(&mut Route) -> T,
+        work: impl FnOnce(&mut ItemRoute) -> T,
     ) -> T {
         let shard = &self.shards[usize::from(slot)];
         let mut routes = shard.routes.lock();
         let found = routes.iter().position(|(known, _)| *known.0 == *name);
         let index = found.unwrap_or_else(|| {
             routes.reserve_exact(1);
-            routes.push((name.into(), Route::default()));
+            routes.push((name.into(), ItemRoute::default()));
             routes.len() - 1
         });
         let (_, route) = &mut routes[index];
@@ -298,7 +298,7 @@ impl<S: Seats> KeyedTable for Courier<S> {
     fn is_full(&self, to: &KeyedId) -> bool {
         let this = self.erased();
         let is_large = self.held_bytes() >= HELD_BYTES_MAX;
-        let is_full = |route: &mut Route| this.is_full(route.queues.get(&to.key));
+        let is_full = |route: &mut ItemRoute| this.is_full(route.queues.get(&to.key));
         is_large && to.slot < SLOTS && this.with_route(to.slot, this.name_of(to), is_full)
     }
 

@@ -12,8 +12,8 @@ use noex_gen_server::mail::Mail;
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout_at;
 
+use super::item_route::ItemRoute;
 use super::queue::CREDIT_DELAY;
-use super::route::Route;
 use super::{Answer, Contact, Control, Courier, Held, Key, Request, Way};
 use crate::clock::now;
 use crate::log_target::COURIER as LOG;
@@ -64,7 +64,7 @@ impl Courier {
     }
 
     /// Calls `change` with each route, and visits those for which it returns `true`.
-    pub(super) fn change_routes(&self, node: &LocalNode, change: impl Fn(&mut Route) -> bool) {
+    pub(super) fn change_routes(&self, node: &LocalNode, change: impl Fn(&mut ItemRoute) -> bool) {
         for (slot, shard) in (0..).zip(&self.shards) {
             let mut routes = shard.routes.lock();
             for (name, route) in routes.iter_mut() {

@@ -1,4 +1,4 @@
-//! `Place`: the mailbox and the state of a child between two of its processes, and how they move.
+//! `LocalChild`: the mailbox and the state of a child between its processes, and how they move.
 
 use std::mem;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::start_limits::FAILED_STARTS_MAX;
 
 /// What this node has of a child that it holds.
 #[derive(Debug, Default)]
-pub(super) struct Place {
+pub(super) struct LocalChild {
     pub(super) seat: Seat,
     /// Whether the messages in the seat were sent with the last offer.
     is_packed: bool,
@@ -104,7 +104,7 @@ impl Arrival {
     }
 }
 
-impl Place {
+impl LocalChild {
     /// Encodes the state, and keeps it.
     pub(super) fn encode_state(&self) -> Result<Option<Bytes>, CallError> {
         let state = self.seat.lock().state.take();

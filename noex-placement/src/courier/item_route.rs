@@ -1,4 +1,4 @@
-//! Pure: `Route`, which decides when the messages of this node for one item may be sent.
+//! Pure: `ItemRoute`, which decides when the messages of this node for one item may be sent.
 //!
 //! ```text
 //!            first message          another holder, or a message returns
@@ -17,7 +17,7 @@ use super::{Held, Queue, RETRY_DELAY};
 
 /// The messages of this node for one item, and the messages of other nodes that it sends back.
 #[derive(Default)]
-pub(super) struct Route {
+pub(super) struct ItemRoute {
     /// The node to which messages were sent since the last `Sync`.
     used: Option<Creation>,
     /// The node to which this stopping node has passed messages.
@@ -41,7 +41,7 @@ enum Sync {
     Closed(Instant),
 }
 
-impl Route {
+impl ItemRoute {
     /// Records that messages are sent to `holder`. The route must be [ready](Self::is_ready).
     pub(super) const fn use_node(&mut self, holder: Creation) {
         self.used = Some(holder);
@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn a_new_holder_is_only_used_after_the_old_one_has_answered_or_is_lost() {
         for is_lost in [false, true] {
-            let mut route = Route::default();
+            let mut route = ItemRoute::default();
             route.use_node(A);
             assert_eq!(route.poll_syncs(Some(A), now()), []);
             assert!(route.is_ready(A) && !route.is_ready(B));
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn a_holder_that_is_not_open_is_asked_again_while_messages_wait() {
-        let mut route = Route::default();
+        let mut route = ItemRoute::default();
         let now = now();
         route.use_node(A);
         route.stop_using(A);
