@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use noex_core::{Creation, Pid};
+use noex_core::Creation;
 
 use super::claim::{Claim, winner};
 use super::entry::{Entry, Key};

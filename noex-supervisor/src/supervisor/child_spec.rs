@@ -27,7 +27,7 @@ pub(crate) type ChildId = Arc<str>;
 type StartChild = dyn Fn(Pid, Option<Placed>) -> StartFuture + Send + Sync;
 
 /// What the host of a distributed supervisor gives to a child that it starts.
-struct Placed {
+pub(super) struct Placed {
     /// The cluster-wide name of the child.
     item: Item,
     /// The mailbox and the state that outlive its process.
