@@ -89,6 +89,16 @@ pub(crate) enum Refused {
     Failed(Held, CallError),
 }
 
+impl Refused {
+    /// Returns the message with its error, for a caller that can't try again elsewhere.
+    pub(crate) fn into_failure(self) -> (Held, CallError) {
+        match self {
+            Self::NotHere(held) => (held, CallError::NoProcess),
+            Self::Failed(held, error) => (held, error),
+        }
+    }
+}
+
 /// What still has to leave a node that stops.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Left {

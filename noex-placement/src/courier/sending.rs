@@ -137,10 +137,8 @@ impl Courier {
         }
         let receive = |route: &mut ItemRoute| self.receive_in(node, route, from, held);
         if let Err(refused) = self.with_route(to.slot, self.name_of(to), receive) {
-            match *refused {
-                Refused::NotHere(held) => self.fail(node, held, &CallError::NoProcess),
-                Refused::Failed(held, error) => self.fail(node, held, &error),
-            }
+            let (held, error) = refused.into_failure();
+            self.fail(node, held, &error);
         }
     }
 

@@ -78,9 +78,7 @@ impl<'a> Entities<'a> {
                 slot.parked.entry(key.clone()).or_insert_with(parked);
             }
             if let Err(refused) = self.accept_in(slot, held) {
-                later
-                    .failed
-                    .push((refused.0, refused.1.unwrap_or(CallError::NoProcess)));
+                later.failed.push(refused.into_failure());
             }
         });
     }
@@ -133,9 +131,7 @@ impl<'a> Entities<'a> {
         };
         while let Some(held) = parked.queue.pop() {
             if let Err(refused) = self.deliver(pid, held) {
-                later
-                    .failed
-                    .push((refused.0, refused.1.unwrap_or(CallError::NoProcess)));
+                later.failed.push(refused.into_failure());
             }
         }
         true
@@ -225,9 +221,9 @@ impl<'a> Entities<'a> {
     }
 
     fn deliver(self, pid: Pid, held: Held) -> Result<(), Box<Refused>> {
-        held.deliver(self.node, pid).map_err(|mut refused| {
-            refused.1.get_or_insert(CallError::NoProcess);
-            refused
+        held.deliver(self.node, pid).map_err(|refused| {
+            let (held, error) = refused.into_failure();
+            Box::new(Refused::Failed(held, error))
         })
     }
 
