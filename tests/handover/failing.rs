@@ -118,7 +118,7 @@ fn contract_c67_casts_wait_while_init_fails_three_times() {
         world(|world| {
             world
                 .inits
-                .extend(KEYS.map(|key| (key, vec![Init::Fails; 3])))
+                .extend(KEYS.map(|key| (key, vec![Init::Fails; 3])));
         });
         if kind == Kind::Child {
             // The children are already running.
@@ -140,7 +140,7 @@ fn casts_of_a_process_follow_a_child_that_has_lost_its_name() {
         let cluster = Cluster::start(kind, &["a", "b", "c"]).await;
         let places = cluster.call_all(&KEYS, READ).await;
         let node = &places[0].node;
-        let keys = KEYS.iter().zip(&places);
+        let mut keys = KEYS.iter().zip(&places);
         let sender = keys
             .find(|(_, answer)| answer.node != *node)
             .map(|(key, _)| *key)
