@@ -41,7 +41,8 @@ main() {
     seed_build
     copy_tree
     rm -rf "$log" "$originals" "$programs"
-    mkdir -p "$log" "$originals" "$programs"
+    mkdir -p "$log" "$programs"
+    cp -a "$tree" "$originals"
 
     for row in "${all[@]}"; do
         IFS=$'\t' read -r id package _ _ file _ <<<"$row"
@@ -49,7 +50,6 @@ main() {
             say "$id" 'not yet'
         elif changed_file "$row" >/dev/null; then
             rows+=("$row")
-            (cd "$tree" && cp --parents "$file" "$originals")
         else
             reject "$id" "broken: the old text is not in $file exactly once"
         fi
@@ -134,51 +134,64 @@ copy_tree() {
 }
 
 # Builds the tests of the rows, and lists the rows that have a switch in $log/switched. If the
-# compiler rejects a file, its switches are left out.
+# compiler rejects a file, the next attempt leaves out the switches of that file, or else those of
+# its crate, or else all.
 build_with_switches() {
-    local candidates=("$@") remaining row file
+    local candidates=("$@") in_other_files in_other_crates row file
     while true; do
-        printf '%s\n' ${candidates[@]+"${candidates[@]}"} | add_switches >"$log/switched"
+        printf '%s\n' "${candidates[@]}" | add_switches >"$log/switched"
         if build "$@" 2>"$log/build"; then
             return
         fi
+        grep -E '(^| )error' "$log/build" >&2 || true
         if [[ ${#candidates[@]} -eq 0 ]]; then
-            cat "$log/build" >&2
-            echo "the tests can't be built without a change" >&2
+            echo "the tests can't be built without a change, see $log/build" >&2
             exit 1
         fi
-        remaining=()
+        in_other_files=() in_other_crates=()
         for row in "${candidates[@]}"; do
             IFS=$'\t' read -r _ _ _ _ file _ <<<"$row"
-            grep -q "^$file:[0-9:]* error" "$log/build" || remaining+=("$row")
+            grep -q "^$file:[0-9:]* error" "$log/build" || in_other_files+=("$row")
+            grep -q "^${file%%/*}/[^ ]* error" "$log/build" || in_other_crates+=("$row")
         done
-        [[ ${#remaining[@]} -lt ${#candidates[@]} ]] || remaining=()
-        grep -E '(^| )error' "$log/build" >&2 || true
-        echo "building again, with switches for at most ${#remaining[@]} rows" >&2
-        candidates=(${remaining[@]+"${remaining[@]}"})
+        if [[ ${#in_other_files[@]} -lt ${#candidates[@]} ]]; then
+            candidates=("${in_other_files[@]}")
+        elif [[ ${#in_other_crates[@]} -lt ${#candidates[@]} ]]; then
+            candidates=("${in_other_crates[@]}")
+        else
+            candidates=()
+        fi
+        echo "building again, with switches for at most ${#candidates[@]} rows" >&2
     done
 }
 
 # Reads rows, and gives a switch to each function that one of them changes. Earlier switches are
 # removed. Prints the ids of the rows that got one. Functions are found by rustfmt's indentation.
 add_switches() {
-    (cd "$originals" && find . -type f -printf '%P\n') >"$log/files"
     # shellcheck disable=SC2016 # The variables are those of Perl.
     perl -e '
-        my ($originals, $tree, $files) = @ARGV;
+        use strict;
+        use File::Find;
+        my ($originals, $tree) = @ARGV;
         sub text { open my $in, "<", $_[0] or die "$_[0]: $!"; local $/; <$in> }
-        my %changes;
+        my $function = qr/^(?<head>(?<indent>\ *)(?:pub\b[^\n]*?\ )?(?:const\ |async\ )*fn\ (?<name>\w+)
+            (?:(?![;}]\n).)*?\{\n)(?<body>.*?)(?=^\k<indent>\})/msx;
+
+        my (%texts, %changes, @no_longer_const);
+        chdir $originals or die;
+        find({ no_chdir => 1, wanted => sub { $texts{s|^\./||r} = text($_) if /\.rs$/ } }, ".");
         while (<STDIN>) {
             chomp;
             my ($id, undef, undef, undef, $file, $old, $new) = split /\t/;
-            push @{$changes{$file}}, [$id, $old, $new] if $file =~ /\.rs$/;
+            push @{$changes{$file}}, [$id, $old, $new];
         }
+
         sub with_switches {
-            my ($file, $head, $body) = @_;
+            my ($file, $name, $head, $body) = @_;
             # The two bodies could have different types.
             return "$head$body" if $head =~ /->.*\bimpl\b/s;
             my $branches = "";
-            for (@{$changes{$file}}) {
+            for (@{$changes{$file} // []}) {
                 my ($id, $old, $new) = @$_;
                 (my $changed = $body) =~ s/\Q$old\E/$new/ or next;
                 $branches .= qq[if {
@@ -190,17 +203,29 @@ add_switches() {
                 print "$id\n";
             }
             return "$head$body" unless $branches;
-            $head =~ s/\bconst fn\b/fn/;
+            push @no_longer_const, $name if $head =~ s/\bconst fn\b/fn/;
             return "$head$branches\{\n$body}\n";
         }
-        for my $file (split /\n/, text($files)) {
-            my $text = text("$originals/$file");
-            $text =~ s/^(( *)(?:pub\b[^\n]*? )?(?:const |async )*fn (?:(?![;}]\n).)*?\{\n)(.*?)(?=^\2\})/
-                with_switches($file, "$1", "$3")/gmse;
-            next if $text eq text("$tree/$file");
+        for my $file (keys %changes) {
+            $texts{$file} =~ s/$function/with_switches($file, "$+{name}", "$+{head}", "$+{body}")/ge
+                if $file =~ /\.rs$/;
+        }
+
+        # A function with a switch is not `const`, and so its callers are not.
+        sub as_caller {
+            my ($callee, $name, $head, $body) = @_;
+            push @no_longer_const, $name if $body =~ /\b$callee\(/ && $head =~ s/\bconst fn\b/fn/;
+            return "$head$body";
+        }
+        while (my $callee = shift @no_longer_const) {
+            s/$function/as_caller($callee, "$+{name}", "$+{head}", "$+{body}")/ge
+                for grep /\b$callee\(/, values %texts;
+        }
+
+        for my $file (grep { $texts{$_} ne text("$tree/$_") } keys %texts) {
             open my $out, ">", "$tree/$file" or die "$file: $!";
-            print $out $text;
-        }' "$originals" "$tree" "$log/files"
+            print $out $texts{$file};
+        }' "$originals" "$tree"
 }
 
 has_switch() {
@@ -230,7 +255,7 @@ check_with_build() {
     # Otherwise the test has failed without the change.
     [[ -e $log/$id.patience ]] || return 0
     cp "$tree/$file" "$place/before"
-    changed_file "$1" "$originals" >"$tree/$file"
+    changed_file "$1" >"$tree/$file"
     if build "$1" 2>"$log/$id.red"; then
         check_red "$1"
     else
@@ -316,11 +341,11 @@ said() {
 
 # Prints the row's file with the change. The old text must be in the file exactly once.
 changed_file() {
-    local folder=${2-$tree} file old new
+    local file old new
     IFS=$'\t' read -r _ _ _ _ file old new <<<"$1"
     OLD=$old NEW=$new perl -0777 -ne '
         exit 1 unless length $ENV{OLD} && s/\Q$ENV{OLD}\E/$ENV{NEW}/g == 1;
-        print' <"$folder/$file"
+        print' <"$originals/$file"
 }
 
 say() {
