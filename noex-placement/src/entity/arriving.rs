@@ -12,7 +12,7 @@ use noex_registry::Registry;
 
 use super::entities::{Entities, Later};
 use super::names::slot_name;
-use super::slot::{Away, Parked, Slot, Step};
+use super::slot::{Away, Slot, Step, WaitingKey};
 use crate::clock::now;
 use crate::courier::{Contact, FORWARDED, Held, Key, KeyMessage, Leave, Refused, Sent, Way};
 use crate::host::{PassOn, local_name};
@@ -58,9 +58,9 @@ impl<'a> Entities<'a> {
                 .is_some_and(|it| it.node == self.node.creation());
         let is_gone = |_: &_, away: &mut Away| away.node.is_none() && !is_opening;
         for (key, mut away) in slot.away.extract_if(.., is_gone) {
-            if is_open && !slot.parked.contains_key(&key) && slot.processes.pid(&key).is_none() {
-                slot.parked
-                    .insert(key, Parked::new(Step::Ready(now), None, away.queue));
+            if is_open && !slot.waiting.contains_key(&key) && slot.processes.pid(&key).is_none() {
+                slot.waiting
+                    .insert(key, WaitingKey::new(Step::Ready(now), None, away.queue));
             } else {
                 later.then(move || self.courier.adopt(self.node, away.queue.take().into_iter()));
             }
@@ -118,8 +118,10 @@ impl<'a> Entities<'a> {
                     from,
                     is_told: true,
                 };
-                slot.parked
-                    .insert(key.key.clone(), Parked::new(step, state.take(), away.queue));
+                slot.waiting.insert(
+                    key.key.clone(),
+                    WaitingKey::new(step, state.take(), away.queue),
+                );
                 KeyMessage::Accepted(key.clone())
             })
         });
@@ -128,8 +130,8 @@ impl<'a> Entities<'a> {
 
     pub(super) fn accept_earlier(self, from: Creation, held: Held) {
         self.locked(held.to.slot, |slot, later| {
-            match slot.parked.get_mut(&held.to.key) {
-                Some(parked) if is_arriving(parked, from) => parked.earlier.push(held),
+            match slot.waiting.get_mut(&held.to.key) {
+                Some(waiting) if is_arriving(waiting, from) => waiting.earlier.push(held),
                 _ => later.then(move || self.courier.adopt_next(self.node, held)),
             }
         });
@@ -137,9 +139,9 @@ impl<'a> Entities<'a> {
 
     pub(super) fn handle_left(self, from: Creation, key: &Key) {
         self.locked(key.slot, |slot, _| {
-            let parked = slot.parked.get_mut(&key.key);
-            if let Some(parked) = parked.filter(|it| is_arriving(it, from)) {
-                parked.arrived(now());
+            let waiting = slot.waiting.get_mut(&key.key);
+            if let Some(waiting) = waiting.filter(|it| is_arriving(it, from)) {
+                waiting.arrived(now());
                 self.visit_soon(key.slot);
             }
         });
@@ -157,8 +159,8 @@ impl<'a> Entities<'a> {
     }
 
     /// Sends `Accepted` again, if it may have been lost.
-    pub(super) fn repeat_accepted(self, slot: u16, key: &EncodedKey, parked: &mut Parked) {
-        if let Step::Arriving { from, is_told } = &mut parked.step
+    pub(super) fn repeat_accepted(self, slot: u16, key: &EncodedKey, waiting: &mut WaitingKey) {
+        if let Step::Arriving { from, is_told } = &mut waiting.step
             && !std::mem::replace(is_told, true)
         {
             self.tell(*from, KeyMessage::Accepted(Key::new(slot, &key.0)));
@@ -186,7 +188,7 @@ impl<'a> Entities<'a> {
     /// Returns the answer to a `Leave`, unless that depends on its state.
     fn answer(slot: &mut Slot, from: Creation, key: &Key) -> Option<KeyMessage> {
         if slot
-            .parked
+            .waiting
             .get(&key.key)
             .is_some_and(|it| is_arriving(it, from))
         {
@@ -259,6 +261,6 @@ impl<'a> Entities<'a> {
     }
 }
 
-fn is_arriving(parked: &Parked, node: Creation) -> bool {
-    matches!(parked.step, Step::Arriving { from, .. } if from == node)
+fn is_arriving(waiting: &WaitingKey, node: Creation) -> bool {
+    matches!(waiting.step, Step::Arriving { from, .. } if from == node)
 }

@@ -191,7 +191,7 @@ impl<'a> Entities<'a> {
             }
             let now = now();
             self.tend_away(slot, later, now);
-            self.tend_parked(slot, later, now);
+            self.tend_waiting(slot, later, now);
             if !slot.is_open {
                 self.tend_residents(slot, later, now);
             }

@@ -19,7 +19,7 @@ use noex_gen_server::moving::{State, stop_request};
 use super::departure::Urgency;
 use super::entities::{Entities, Later};
 use super::names::slot_name;
-use super::slot::{Parked, Slot, Step};
+use super::slot::{Slot, Step, WaitingKey};
 use crate::clock::now;
 use crate::courier::{
     CONTROL_SIZE_MAX, Contact, Key, KeyMessage, Leave, Problem, RETRY_DELAY, Way,
@@ -38,7 +38,7 @@ impl<'a> Entities<'a> {
         if slot.holder.is_none() {
             // An earlier holder may have listed an empty key, so the next one needs its `Leave`.
             let is_listed = slot.released_at.is_some();
-            slot.parked
+            slot.waiting
                 .retain(|_, it| is_listed || it.is_moving() || !it.is_empty());
             if let Some(at) = slot
                 .released_at
@@ -63,13 +63,13 @@ impl<'a> Entities<'a> {
         }
         self.ask_to_stop(slot, later, self.common.is_movable, now);
         self.report_staying(slot, later, heir, now);
-        for (key, parked) in &mut slot.parked {
-            match parked.step {
+        for (key, waiting) in &mut slot.waiting {
+            match waiting.step {
                 Step::Ready(at) if at > now => later.retry_at(Some(at)),
                 Step::Ready(_) | Step::NoRoom => {
-                    parked.step = Step::Asked(heir);
-                    let (key, state) = (Key::new(slot.number, &key.0), parked.state.take());
-                    let refused_by = parked.refused_by.clone();
+                    waiting.step = Step::Asked(heir);
+                    let (key, state) = (Key::new(slot.number, &key.0), waiting.state.take());
+                    let refused_by = waiting.refused_by.clone();
                     later.then(move || self.send_leave(heir, key, state, refused_by));
                 }
                 Step::Asked(_) | Step::Arriving { .. } => {}
@@ -78,15 +78,15 @@ impl<'a> Entities<'a> {
     }
 
     pub(super) fn handle_accepted(self, from: Creation, key: Key) {
-        let parked = self.locked(key.slot, |slot, _| {
-            let has_asked = |it: &Parked| matches!(it.step, Step::Asked(_) | Step::Ready(_));
-            let is_leaving = slot.parked.get(&key.key).is_some_and(has_asked);
+        let waiting = self.locked(key.slot, |slot, _| {
+            let has_asked = |it: &WaitingKey| matches!(it.step, Step::Asked(_) | Step::Ready(_));
+            let is_leaving = slot.waiting.get(&key.key).is_some_and(has_asked);
             is_leaving.then(|| Self::remove(slot, &key.key)).flatten()
         });
-        if let Some(mut parked) = parked {
+        if let Some(mut waiting) = waiting {
             // Its destructor has finished before the entity starts on the other node.
-            parked.state = None;
-            for held in parked.queue.take() {
+            waiting.state = None;
+            for held in waiting.queue.take() {
                 self.courier.send_mail(self.node, from, held, Way::Mailbox);
             }
         }
@@ -96,11 +96,11 @@ impl<'a> Entities<'a> {
     pub(super) fn handle_refused(self, from: Creation, key: &Key) {
         self.answered(from, key, |slot, later| {
             if !self.stay(slot, &key.key, later)
-                && let Some(parked) = slot.parked.get_mut(&key.key)
+                && let Some(waiting) = slot.waiting.get_mut(&key.key)
             {
-                parked.step = Step::Ready(now() + REFUSED_DELAY);
-                parked.refused_by.retain(|it| *it != from);
-                parked.refused_by.push(from);
+                waiting.step = Step::Ready(now() + REFUSED_DELAY);
+                waiting.refused_by.retain(|it| *it != from);
+                waiting.refused_by.push(from);
             }
         });
     }
@@ -108,17 +108,17 @@ impl<'a> Entities<'a> {
     pub(super) fn handle_later(self, from: Creation, key: &Key) {
         self.answered(from, key, |slot, _| {
             // Each attempt sends the state, so the delay grows.
-            let parked = slot.parked.get_mut(&key.key).expect("it has asked");
-            let delay = RETRY_DELAY * (u32::from(!slot.is_open) << parked.postponed);
-            (parked.step, parked.postponed) =
-                (Step::Ready(now() + delay), 4.min(parked.postponed + 1));
+            let waiting = slot.waiting.get_mut(&key.key).expect("it has asked");
+            let delay = RETRY_DELAY * (u32::from(!slot.is_open) << waiting.postponed);
+            (waiting.step, waiting.postponed) =
+                (Step::Ready(now() + delay), 4.min(waiting.postponed + 1));
         });
     }
 
     pub(super) fn handle_unknown(self, from: Creation, key: &Key) {
         self.answered(from, key, |slot, later| {
-            let parked = Self::remove(slot, &key.key).expect("it has asked");
-            self.give_up(parked, later);
+            let waiting = Self::remove(slot, &key.key).expect("it has asked");
+            self.give_up(waiting, later);
         });
     }
 
@@ -140,24 +140,24 @@ impl<'a> Entities<'a> {
     pub(super) fn handle_keep(self, key: &Key, state: Option<Bytes>) {
         self.locked(key.slot, |slot, _| {
             let is_running = slot.processes.pid(&key.key).is_some();
-            if is_running || slot.parked.contains_key(&key.key) {
+            if is_running || slot.waiting.contains_key(&key.key) {
                 return self.courier.count(self.node, Problem::Conflict);
             }
             let queue = slot.away.remove(&key.key).unwrap_or_default().queue;
-            let parked = Parked::new(Step::Ready(now()), state.map(State::encoded), queue);
-            slot.parked.insert(key.key.clone(), parked);
+            let waiting = WaitingKey::new(Step::Ready(now()), state.map(State::encoded), queue);
+            slot.waiting.insert(key.key.clone(), waiting);
             self.visit_soon(key.slot);
         });
     }
 
     /// Drops the state of a key that has another copy, and sends its messages there.
-    fn give_up(self, mut parked: Parked, later: &mut Later<'a>) {
-        if parked.state.is_some() {
+    fn give_up(self, mut waiting: WaitingKey, later: &mut Later<'a>) {
+        if waiting.state.is_some() {
             self.courier.count(self.node, Problem::Conflict);
         }
         later.then(move || {
             self.courier
-                .adopt(self.node, parked.queue.take().into_iter());
+                .adopt(self.node, waiting.queue.take().into_iter());
         });
     }
 
@@ -233,12 +233,12 @@ impl<'a> Entities<'a> {
             state.take_if(|_| must_go);
         }
         let stays = self.locked(key.slot, |slot, later| {
-            let parked = slot.parked.get_mut(&key.key)?;
-            parked.state = state.take();
+            let waiting = slot.waiting.get_mut(&key.key)?;
+            waiting.state = state.take();
             if encoded.is_ok() || must_go {
                 return Some(false);
             }
-            parked.step = Step::Ready(now());
+            waiting.step = Step::Ready(now());
             self.visit_soon(key.slot);
             self.stay(slot, &key.key, later);
             Some(true)
@@ -258,7 +258,7 @@ impl<'a> Entities<'a> {
 
     /// Continues a key on this node with the state that it has. Fails if the key can't stay.
     fn stay(self, slot: &mut Slot, key: &EncodedKey, later: &mut Later<'a>) -> bool {
-        let stays = !self.common.must_go() && self.start_parked(slot, key, later);
+        let stays = !self.common.must_go() && self.start_waiting(slot, key, later);
         if stays && !slot.is_open {
             slot.departure.stay(key.clone());
         }
@@ -266,18 +266,19 @@ impl<'a> Entities<'a> {
     }
 
     fn deposit(self, slot: &mut Slot, later: &mut Later<'a>, caretaker: Creation) {
-        slot.parked.retain(|_, it| it.is_moving() || !it.is_empty());
-        for (key, mut parked) in slot.parked.extract_if(.., |_, it| !it.is_moving()) {
+        slot.waiting
+            .retain(|_, it| it.is_moving() || !it.is_empty());
+        for (key, mut waiting) in slot.waiting.extract_if(.., |_, it| !it.is_moving()) {
             let key = Key::new(slot.number, &key.0);
             // Counted now, so that this node is not done before the key has left.
             self.courier.count_deposit(0);
             later.then(move || {
-                let state = parked.state.take().map(|state| encode(&state)).transpose();
+                let state = waiting.state.take().map(|state| encode(&state)).transpose();
                 let state = state.inspect_err(|it| self.report_unencodable(&key.key, it, true));
                 let state = state.unwrap_or_default();
                 let size = state.as_ref().map_or(0, Bytes::len);
                 self.tell(caretaker, KeyMessage::Keep(key, state));
-                for held in parked.queue.take() {
+                for held in waiting.queue.take() {
                     self.courier
                         .send_mail(self.node, caretaker, held, Way::Forward);
                 }
@@ -307,7 +308,7 @@ impl<'a> Entities<'a> {
     fn answered(self, from: Creation, key: &Key, work: impl FnOnce(&mut Slot, &mut Later<'a>)) {
         self.locked(key.slot, |slot, later| {
             if slot
-                .parked
+                .waiting
                 .get(&key.key)
                 .is_some_and(|it| it.step == Step::Asked(from))
             {
@@ -317,9 +318,9 @@ impl<'a> Entities<'a> {
         });
     }
 
-    fn remove(slot: &mut Slot, key: &EncodedKey) -> Option<Parked> {
+    fn remove(slot: &mut Slot, key: &EncodedKey) -> Option<WaitingKey> {
         slot.failures.remove(key);
-        slot.parked.remove(key)
+        slot.waiting.remove(key)
     }
 }
 

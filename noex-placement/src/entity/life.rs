@@ -21,7 +21,7 @@ use super::departure::Urgency;
 use super::entities::Entities;
 use super::failures::Mailbox;
 use super::names::{host_name, slot_name};
-use super::slot::{Parked, Slot, Step};
+use super::slot::{Slot, Step, WaitingKey};
 use super::table::Table;
 use super::wake_ups::entity_slot;
 use crate::clock::now;
@@ -138,7 +138,8 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
                     Mailbox::Passed | Mailbox::Delayed(_) => ending.mail(),
                     Mailbox::CastsWait(_) | Mailbox::Dropped => ending.casts(),
                 };
-                dropped = entities.park(&mut *slot, &key, mailbox, mail, ending.state.take());
+                dropped =
+                    entities.keep_waiting(&mut *slot, &key, mailbox, mail, ending.state.take());
             }
         }
         entities.common.running.fetch_sub(1, Ordering::SeqCst);
@@ -165,7 +166,7 @@ impl Entities<'_> {
     }
 
     /// Keeps what a process has left behind. Returns the messages that are dropped instead.
-    fn park(
+    fn keep_waiting(
         self,
         slot: &mut Slot,
         key: &EncodedKey,
@@ -188,9 +189,9 @@ impl Entities<'_> {
             Mailbox::Delayed(at) | Mailbox::CastsWait(at) if slot.is_open => at,
             _ => now(),
         };
-        // A resident is parked even without messages, because its holder has to forget it.
-        slot.parked
-            .insert(key.clone(), Parked::new(Step::Ready(at), state, queue));
+        // A resident is kept even without messages, because its holder has to forget it.
+        slot.waiting
+            .insert(key.clone(), WaitingKey::new(Step::Ready(at), state, queue));
         self.visit_soon(slot.number);
         dropped
     }

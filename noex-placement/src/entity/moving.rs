@@ -19,7 +19,7 @@ use crate::log_target::entity::SLOTS as LOG;
 /// How often a slot that is about to move checks whether its keys have come to rest.
 pub(super) const REST_INTERVAL: Duration = Duration::from_millis(2);
 
-/// What moves with a slot: the keys that are running or parked, with their nodes.
+/// What moves with a slot: the keys that are running or waiting, with their nodes.
 pub(super) type Residents = Vec<(Creation, Vec<Bytes>)>;
 
 impl Entities<'_> {
@@ -62,13 +62,13 @@ impl Entities<'_> {
     /// by a message from the next holder.
     pub(super) async fn pack(self, number: u16) -> Bytes {
         let is_at_rest = |slot: &Slot| {
-            let mut parked = slot.parked.values();
+            let mut waiting = slot.waiting.values();
             slot.opens_after_asking.is_none()
                 && slot
                     .away
                     .values()
                     .all(|it| it.node.is_none() || it.queue.is_empty())
-                && !parked.any(|it| matches!(it.step, Step::Arriving { .. }))
+                && !waiting.any(|it| matches!(it.step, Step::Arriving { .. }))
         };
         while !is_at_rest(&self.table.slot(number).lock()) {
             sleep(REST_INTERVAL).await;
@@ -113,7 +113,7 @@ impl dyn AnyTable + '_ {
                 Step::Asked(holder) => holder != asker,
                 other => matches!(other, Step::Arriving { .. }),
             };
-            if slot.parked.values().any(|it| is_between_nodes(it.step)) {
+            if slot.waiting.values().any(|it| is_between_nodes(it.step)) {
                 return None;
             }
             if !slot.is_open && slot.has_keys() {
@@ -128,14 +128,14 @@ impl dyn AnyTable + '_ {
         for number in 0..SLOTS {
             let slot = self.slot(number).lock();
             let has_keys = slot.has_keys() || !slot.away.is_empty();
-            let is_moving = slot.parked.values().any(|it| it.is_moving());
+            let is_moving = slot.waiting.values().any(|it| it.is_moving());
             left.for_holders |= is_moving || (has_keys && slot.holder.is_some());
             left.for_caretaker |= has_keys && slot.holder.is_none();
         }
         left
     }
 
-    /// Kills the entities. Their mailboxes are parked.
+    /// Kills the entities. Their mailboxes are kept.
     pub(super) fn kill(&self, node: &LocalNode) {
         let mut count = 0_usize;
         for number in 0..SLOTS {
@@ -164,9 +164,9 @@ impl dyn AnyTable + '_ {
             slot.is_open = false;
             slot.processes
                 .for_each(&mut |_, pid, _| node.end_process(pid, ExitReason::Killed));
-            for mut parked in std::mem::take(&mut slot.parked).into_values() {
-                left.extend(parked.earlier.drain(..).chain(parked.queue.take()));
-                states.extend(parked.state);
+            for mut waiting in std::mem::take(&mut slot.waiting).into_values() {
+                left.extend(waiting.earlier.drain(..).chain(waiting.queue.take()));
+                states.extend(waiting.state);
             }
             left.extend(slot.away.values_mut().flat_map(|it| it.queue.take()));
         }

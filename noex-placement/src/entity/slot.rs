@@ -4,13 +4,13 @@
 //!
 //! ```text
 //!             its process ends with messages or a state
-//!   running ◄───────────────────────────────────────────► parked ── Leave, Accepted ──► gone
+//!   running ◄───────────────────────────────────────────► waiting ─ Leave, Accepted ──► gone
 //!             it starts again, if the slot is open          ▲
 //!                                                   away ───┘ its node sends Leave
 //! ```
 //!
 //! Only the holder has keys that are *away*. On their own node these are *residents*: keys that are
-//! running or parked in a slot that is not open.
+//! running or waiting in a slot that is not open.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -38,7 +38,7 @@ pub(super) struct Slot<P: ?Sized = dyn Processes> {
     /// Set while this node asks the others for residents. Says whether the slot opens after that.
     pub(super) opens_after_asking: Option<bool>,
     pub(super) away: BTreeMap<EncodedKey, Away>,
-    pub(super) parked: BTreeMap<EncodedKey, Parked>,
+    pub(super) waiting: BTreeMap<EncodedKey, WaitingKey>,
     /// The keys that were started again, because they have not handled a message yet.
     pub(super) failures: BTreeMap<EncodedKey, Failures>,
     pub(super) departure: Departure,
@@ -88,8 +88,8 @@ pub(super) struct Away {
     pub(super) queue: Queue,
 }
 
-/// A key that is on this node, but has no process.
-pub(super) struct Parked {
+/// A key that is on this node, but has no process. It waits to start or to move.
+pub(super) struct WaitingKey {
     pub(super) step: Step,
     pub(super) state: Option<State>,
     pub(super) queue: Queue,
@@ -101,7 +101,7 @@ pub(super) struct Parked {
     pub(super) postponed: u8,
 }
 
-/// What a parked key waits for.
+/// What a key without a process waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
     /// From this time on, it starts if the slot is open, and asks to leave otherwise.
@@ -114,7 +114,7 @@ pub(super) enum Step {
     Arriving { from: Creation, is_told: bool },
 }
 
-impl Parked {
+impl WaitingKey {
     pub(super) fn new(step: Step, state: Option<State>, queue: Queue) -> Self {
         Self {
             step,
@@ -152,7 +152,7 @@ impl<P> Slot<P> {
             opened_at: None,
             opens_after_asking: None,
             away: BTreeMap::new(),
-            parked: BTreeMap::new(),
+            waiting: BTreeMap::new(),
             failures: BTreeMap::new(),
             departure: Departure::default(),
             new: Vec::new(),
@@ -173,14 +173,14 @@ impl Slot {
     pub(super) fn close(&mut self, now: Instant) {
         self.is_open = false;
         self.opens_after_asking = self.opens_after_asking.map(|_| false);
-        for parked in self.parked.values_mut().filter(|it| !it.is_moving()) {
-            parked.step = Step::Ready(now);
+        for waiting in self.waiting.values_mut().filter(|it| !it.is_moving()) {
+            waiting.step = Step::Ready(now);
         }
     }
 
     /// Records that a key is on `node`, another one. Returns `false` if it is somewhere else.
     pub(super) fn note_away(&mut self, key: &EncodedKey, node: Creation, stays: bool) -> bool {
-        if self.parked.contains_key(key) || self.processes.pid(key).is_some() {
+        if self.waiting.contains_key(key) || self.processes.pid(key).is_some() {
             return false;
         }
         let away = self.away.entry(key.clone()).or_default();
@@ -212,11 +212,11 @@ impl Slot {
         for away in self.away.values_mut() {
             away.node.take_if(|it| *it == peer && !is_up);
         }
-        for parked in self.parked.values_mut() {
-            match &mut parked.step {
-                Step::Asked(to) if *to == peer => parked.step = Step::Ready(now),
+        for waiting in self.waiting.values_mut() {
+            match &mut waiting.step {
+                Step::Asked(to) if *to == peer => waiting.step = Step::Ready(now),
                 Step::Arriving { from, is_told } if *from == peer && is_up => *is_told = false,
-                Step::Arriving { from, .. } if *from == peer => parked.arrived(now),
+                Step::Arriving { from, .. } if *from == peer => waiting.arrived(now),
                 _ => {}
             }
         }
@@ -242,15 +242,15 @@ impl Slot {
     /// Returns the keys that are on this node.
     pub(super) fn keys(&self) -> impl Iterator<Item = EncodedKey> {
         let running = self.running().into_iter().map(|(key, _)| key);
-        running.chain(self.parked.keys().cloned())
+        running.chain(self.waiting.keys().cloned())
     }
 
     pub(super) fn has_keys(&self) -> bool {
-        self.processes.count() > 0 || !self.parked.is_empty()
+        self.processes.count() > 0 || !self.waiting.is_empty()
     }
 
     /// Returns `true` if the worker may have something to do here.
     pub(super) fn has_work(&self) -> bool {
-        !self.away.is_empty() || !self.parked.is_empty() || (!self.is_open && self.has_keys())
+        !self.away.is_empty() || !self.waiting.is_empty() || (!self.is_open && self.has_keys())
     }
 }

@@ -241,7 +241,7 @@ impl Servers for Slots {
             let (entities, until) = (table.entities(), now() + BATCH_DELAY_MAX);
             let keys_of = |slot: &u16| {
                 let slot = entities.table.slot(*slot).lock();
-                slot.processes.count() + slot.parked.len()
+                slot.processes.count() + slot.waiting.len()
             };
             while slots.iter().map(keys_of).sum::<usize>() > LEAVING_MAX && now() < until {
                 sleep(REST_INTERVAL).await;

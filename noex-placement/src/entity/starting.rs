@@ -10,7 +10,7 @@ use noex_durable::Store;
 use noex_gen_server::moving::State;
 
 use super::entities::{Entities, Found, Later};
-use super::slot::{Parked, Slot, Step};
+use super::slot::{Slot, Step, WaitingKey};
 use crate::clock::now;
 use crate::courier::{Held, Problem, Queue, Refused, SLOTS};
 
@@ -44,10 +44,10 @@ impl<'a> Entities<'a> {
         if !slot.is_open {
             return Err(self.not_here(slot.number));
         }
-        match (slot.away.get(key), slot.parked.get(key)) {
+        match (slot.away.get(key), slot.waiting.get(key)) {
             (Some(away), _) if away.stays => return Err(Found::Elsewhere),
             (None, None) => {}
-            (_, Some(parked)) if parked.step == Step::NoRoom && self.refuses_new(slot) => {
+            (_, Some(waiting)) if waiting.step == Step::NoRoom && self.refuses_new(slot) => {
                 return Err(Found::Error(CallError::TooManyEntities));
             }
             _ => return Err(Found::NotYet),
@@ -74,8 +74,8 @@ impl<'a> Entities<'a> {
             let key = &held.to.key;
             if !slot.is_open && slot.processes.pid(key).is_none() {
                 // If the key has ended here, the holder learns that from its `Leave`.
-                let parked = || Parked::new(Step::Ready(now()), None, Queue::default());
-                slot.parked.entry(key.clone()).or_insert_with(parked);
+                let waiting = || WaitingKey::new(Step::Ready(now()), None, Queue::default());
+                slot.waiting.entry(key.clone()).or_insert_with(waiting);
             }
             if let Err(refused) = self.accept_in(slot, held) {
                 later.failed.push(refused.into_failure());
@@ -83,53 +83,53 @@ impl<'a> Entities<'a> {
         });
     }
 
-    /// Starts the parked keys of an open slot that are ready, and fails the calls that have expired.
-    pub(super) fn tend_parked(self, slot: &mut Slot, later: &mut Later<'a>, now: Instant) {
+    /// Starts the waiting keys of an open slot that are ready, and fails the calls that have expired.
+    pub(super) fn tend_waiting(self, slot: &mut Slot, later: &mut Later<'a>, now: Instant) {
         let mut ready = Vec::new();
-        for (key, parked) in &mut slot.parked {
-            let error = match parked.step {
+        for (key, waiting) in &mut slot.waiting {
+            let error = match waiting.step {
                 Step::NoRoom => CallError::TooManyEntities,
                 _ => CallError::NoHost,
             };
-            let sweep_at = parked
+            let sweep_at = waiting
                 .queue
                 .sweep(self.node, now, &error, &mut later.failed);
             later.retry_at(sweep_at);
-            self.repeat_accepted(slot.number, key, parked);
-            match parked.step {
-                Step::Ready(at) if at > now && !parked.is_empty() => later.retry_at(Some(at)),
+            self.repeat_accepted(slot.number, key, waiting);
+            match waiting.step {
+                Step::Ready(at) if at > now && !waiting.is_empty() => later.retry_at(Some(at)),
                 Step::Ready(_) | Step::NoRoom if slot.is_open => ready.push(key.clone()),
                 _ => {}
             }
         }
         let mut can_free = self.common.is_durable;
         for key in ready {
-            let parked = &slot.parked[&key];
-            if parked.is_empty() {
-                slot.parked.remove(&key);
+            let waiting = &slot.waiting[&key];
+            if waiting.is_empty() {
+                slot.waiting.remove(&key);
                 slot.failures.remove(&key);
-            } else if parked.step == Step::NoRoom && self.is_full(slot) {
+            } else if waiting.step == Step::NoRoom && self.is_full(slot) {
                 can_free = can_free && self.free_room(slot);
                 later.retry_at(Some(now + if can_free { FREED_DELAY } else { ROOM_DELAY }));
-            } else if !self.start_parked(slot, &key, later) {
+            } else if !self.start_waiting(slot, &key, later) {
                 later.retry_at(Some(now + ROOM_DELAY));
             }
         }
     }
 
-    /// Starts a parked key with its state and its messages. Returns `false` if this node is no host.
-    pub(super) fn start_parked(
+    /// Starts a waiting key with its state and its messages. Returns `false` if this node is no host.
+    pub(super) fn start_waiting(
         self,
         slot: &mut Slot,
         key: &EncodedKey,
         later: &mut Later<'a>,
     ) -> bool {
-        let mut parked = slot.parked.remove(key).expect("the key is parked");
-        let Some(pid) = self.start(slot, key, &mut parked.state) else {
-            slot.parked.insert(key.clone(), parked);
+        let mut waiting = slot.waiting.remove(key).expect("the key is waiting");
+        let Some(pid) = self.start(slot, key, &mut waiting.state) else {
+            slot.waiting.insert(key.clone(), waiting);
             return false;
         };
-        while let Some(held) = parked.queue.pop() {
+        while let Some(held) = waiting.queue.pop() {
             if let Err(refused) = self.deliver(pid, held) {
                 later.failed.push(refused.into_failure());
             }
@@ -186,7 +186,7 @@ impl<'a> Entities<'a> {
         if slot.away.contains_key(key) && slot.is_open {
             return self.accept_for_away(slot, held);
         }
-        let step = match slot.parked.get(key).map(|it| it.step) {
+        let step = match slot.waiting.get(key).map(|it| it.step) {
             Some(step) => step,
             None => match self.start_new(slot, key) {
                 Ok(pid) => return self.deliver(pid, held),
@@ -199,7 +199,7 @@ impl<'a> Entities<'a> {
         if waits_for_an_end && (held.mail.is_call() || !held.mail.is_accepted() || is_over()) {
             return refused(held, CallError::TooManyEntities);
         }
-        let queue = slot.parked.get(&held.to.key).map(|it| &it.queue);
+        let queue = slot.waiting.get(&held.to.key).map(|it| &it.queue);
         if let Err(error) = self.courier.admit(&mut held, queue) {
             return refused(held, error);
         }
@@ -209,13 +209,13 @@ impl<'a> Entities<'a> {
             held.baggage_size = 0;
             held.charge(&self.common.limited_bytes);
         }
-        let new = || Parked::new(step, None, Queue::default());
-        let parked = slot.parked.entry(held.to.key.clone()).or_insert_with(new);
+        let new = || WaitingKey::new(step, None, Queue::default());
+        let waiting = slot.waiting.entry(held.to.key.clone()).or_insert_with(new);
         if held.mail.is_call() && slot.is_open && matches!(step, Step::Ready(_)) {
             // A caller does not wait for the back-off after a failed start.
-            parked.step = Step::Ready(now());
+            waiting.step = Step::Ready(now());
         }
-        parked.queue.push(held);
+        waiting.queue.push(held);
         self.visit_soon(slot.number);
         Ok(())
     }
