@@ -12,6 +12,7 @@ use noex_registry::Registry;
 
 use super::entities::{Entities, Later};
 use super::names::slot_name;
+use super::phase::Input;
 use super::slot::{Away, Slot, Step, WaitingKey};
 use crate::clock::now;
 use crate::courier::{Contact, FORWARDED, Held, Key, KeyMessage, Leave, Refused, Sent, Way};
@@ -49,13 +50,10 @@ impl<'a> Entities<'a> {
 
     /// Empties the queues of the keys that are away, as far as that is possible.
     pub(super) fn tend_away(self, slot: &mut Slot, later: &mut Later<'a>, now: Instant) {
-        let (number, is_open) = (slot.number, slot.is_open);
+        let (number, is_open) = (slot.number, slot.is_open());
         self.forget_strangers(slot, later, now);
         // While the slot is about to open, it is not known yet where these keys are.
-        let is_opening = !is_open
-            && slot
-                .holder
-                .is_some_and(|it| it.node == self.node.creation());
+        let is_opening = !is_open && slot.phase().is_claimed_here();
         let is_gone = |_: &_, away: &mut Away| away.node.is_none() && !is_opening;
         for (key, mut away) in slot.away.extract_if(.., is_gone) {
             if is_open && !slot.waiting.contains_key(&key) && slot.processes.pid(&key).is_none() {
@@ -149,7 +147,7 @@ impl<'a> Entities<'a> {
 
     pub(super) fn handle_here(self, from: Creation, number: u16, mut keys: Vec<Bytes>) {
         let unknown = self.locked(number, |slot, _| {
-            slot.is_open.then(|| {
+            slot.is_open().then(|| {
                 keys.retain(|key| !slot.note_away(&EncodedKey::from(&**key), from, true));
                 self.visit_if_needed(slot);
                 keys
@@ -170,19 +168,22 @@ impl<'a> Entities<'a> {
     /// Forgets the residents on nodes that are not members. The previous holder may have listed a
     /// node that has just gone down, or one of which this node has not heard yet.
     fn forget_strangers(self, slot: &mut Slot, later: &mut Later<'a>, now: Instant) {
-        let Some(opened_at) = slot.opened_at else {
+        let Some(since) = slot.phase().unchecked_since() else {
             return;
         };
         let is_stranger = |node: &Creation| self.node.node_of(*node).is_none();
-        let until = opened_at + self.node.router().silence_max();
+        let until = since + self.node.router().silence_max();
         let is_lost = |node: &Creation| now >= until || self.courier.was_lost(*node);
         let mut has_strangers = false;
         for away in slot.away.values_mut() {
             away.node.take_if(|node| is_stranger(node) && is_lost(node));
             has_strangers |= away.node.as_ref().is_some_and(is_stranger);
         }
-        slot.opened_at = has_strangers.then_some(opened_at);
-        later.retry_at(has_strangers.then_some(until));
+        if has_strangers {
+            later.retry_at(Some(until));
+        } else {
+            slot.handle_input(Input::ResidentNodesChecked, now);
+        }
     }
 
     /// Returns the answer to a `Leave`, unless that depends on its state.
@@ -193,7 +194,7 @@ impl<'a> Entities<'a> {
             .is_some_and(|it| is_arriving(it, from))
         {
             Some(KeyMessage::Accepted(key.clone()))
-        } else if !slot.is_open {
+        } else if !slot.is_open() {
             Some(KeyMessage::Later(key.clone()))
         } else if !slot.note_away(&key.key, from, false) {
             Some(KeyMessage::Unknown(key.clone()))

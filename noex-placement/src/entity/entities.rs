@@ -12,6 +12,7 @@ use noex_gen_server::moving::State;
 use noex_registry::ItemHolder;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
+use super::phase::{Claim, Input, Output};
 use super::slot::Slot;
 use crate::clock::now;
 use crate::courier::{Control, Courier, Failed, Key, KeyMessage, Problem, SLOTS};
@@ -74,6 +75,14 @@ impl Common {
     pub(super) fn holder(&self, slot: u16) -> Option<Creation> {
         let bits = self.holders[usize::from(slot)].load(Ordering::Acquire);
         (bits != 0).then(|| Creation::from_bits(bits))
+    }
+
+    fn set_holder(&self, slot: u16, holder: Option<Creation>) {
+        let bits = match holder {
+            Some(node) => node.bits(),
+            None => 0,
+        };
+        self.holders[usize::from(slot)].store(bits, Ordering::Release);
     }
 
     pub(super) fn host(&self) -> Option<Pid> {
@@ -192,7 +201,7 @@ impl<'a> Entities<'a> {
             let now = now();
             self.tend_away(slot, later, now);
             self.tend_waiting(slot, later, now);
-            if !slot.is_open {
+            if !slot.is_open() {
                 self.tend_residents(slot, later, now);
             }
             later.next
@@ -216,15 +225,19 @@ impl<'a> Entities<'a> {
 
     /// Called by the registry, under its lock.
     pub(super) fn holder_changed(self, number: u16, claim: Option<(ItemHolder, Pid)>) {
-        let holder = claim.map(|it| it.0);
-        let is_ready = |it: &ItemHolder| !it.is_draining && !it.is_arriving;
-        let bits = holder.filter(is_ready).map_or(0, |it| it.node.bits());
+        let input = match claim {
+            Some((holder, _)) => Input::Claimed(Claim::new(holder, self.node.creation())),
+            None => Input::Released,
+        };
+        let receiver = match claim {
+            Some((holder, _)) if !holder.is_draining && !holder.is_arriving => Some(holder.node),
+            Some(_) | None => None,
+        };
         let mut slot = self.table.slot(number).lock();
-        self.common.holders[usize::from(number)].store(bits, Ordering::Release);
-        if slot.holder_changed(holder, self.node.creation(), now)
+        self.common.set_holder(number, receiver);
+        if slot.handle_input(input, now()) == Some(Output::Conflict)
             && let Some((_, winner)) = claim
         {
-            slot.close(now());
             for (key, _) in slot.running() {
                 self.evict(&mut slot, &key, winner);
             }

@@ -19,6 +19,7 @@ use noex_gen_server::moving::{State, stop_request};
 use super::departure::Urgency;
 use super::entities::{Entities, Later};
 use super::names::slot_name;
+use super::phase::{Claim, Holder};
 use super::slot::{Slot, Step, WaitingKey};
 use crate::clock::now;
 use crate::courier::{
@@ -35,27 +36,34 @@ const CLAIM_DELAY: Duration = Duration::from_secs(1);
 impl<'a> Entities<'a> {
     /// Moves the keys of a slot that is not open towards its holder, or else towards a caretaker.
     pub(super) fn tend_residents(self, slot: &mut Slot, later: &mut Later<'a>, now: Instant) {
-        if slot.holder.is_none() {
-            // An earlier holder may have listed an empty key, so the next one needs its `Leave`.
-            let is_listed = slot.released_at.is_some();
-            slot.waiting
-                .retain(|_, it| is_listed || it.is_moving() || !it.is_empty());
-            if let Some(at) = slot
-                .released_at
-                .map(|it| it + CLAIM_DELAY)
-                .filter(|at| *at > now)
-            {
-                later.retry_at(Some(at));
-            } else if let Some(caretaker) = self.courier.caretaker(self.node) {
-                slot.departure.update(caretaker, true);
-                self.ask_to_stop(slot, later, false, now);
-                self.deposit(slot, later, caretaker);
+        match slot.phase().holder() {
+            Holder::Claimed(Claim::Other(heir)) => self.move_to_heir(slot, later, heir, now),
+            Holder::Claimed(Claim::Own | Claim::InTransit) => {}
+            Holder::Released(at) if now < at + CLAIM_DELAY => {
+                later.retry_at(Some(at + CLAIM_DELAY));
             }
+            Holder::Released(_) => self.move_to_caretaker(slot, later, now),
+            Holder::None => {
+                // Only here: another holder may have listed an empty key, and then the next one
+                // needs its `Leave`.
+                slot.forget_empty_keys();
+                self.move_to_caretaker(slot, later, now);
+            }
+        }
+    }
+
+    fn move_to_caretaker(self, slot: &mut Slot, later: &mut Later<'a>, now: Instant) {
+        if let Some(caretaker) = self.courier.caretaker(self.node) {
+            slot.departure.update(caretaker, true);
+            self.ask_to_stop(slot, later, false, now);
+            self.deposit(slot, later, caretaker);
+        }
+    }
+
+    fn move_to_heir(self, slot: &mut Slot, later: &mut Later<'a>, heir: Creation, now: Instant) {
+        if !slot.has_keys() {
             return;
         }
-        let Some(heir) = slot.heir(self.node.creation()).filter(|_| slot.has_keys()) else {
-            return;
-        };
         slot.departure.update(heir, self.common.must_go());
         match self.courier.contact_or_greet(self.node, heir) {
             Contact::Open if self.common.check_store(self.node, heir).is_ok() => {}
@@ -109,7 +117,7 @@ impl<'a> Entities<'a> {
         self.answered(from, key, |slot, _| {
             // Each attempt sends the state, so the delay grows.
             let waiting = slot.waiting.get_mut(&key.key).expect("it has asked");
-            let delay = RETRY_DELAY * (u32::from(!slot.is_open) << waiting.postponed);
+            let delay = RETRY_DELAY * (u32::from(!slot.is_open()) << waiting.postponed);
             (waiting.step, waiting.postponed) =
                 (Step::Ready(now() + delay), 4.min(waiting.postponed + 1));
         });
@@ -124,7 +132,7 @@ impl<'a> Entities<'a> {
 
     pub(super) fn handle_checked(self, from: Creation, number: u16, unknown: Option<Vec<Bytes>>) {
         self.locked(number, |slot, _| match unknown {
-            Some(keys) if !slot.is_open && slot.heir(self.node.creation()) == Some(from) => {
+            Some(keys) if !slot.is_open() && slot.phase().heir() == Some(from) => {
                 for key in keys {
                     self.evict(slot, &EncodedKey::from(&*key), Pid::new(from, 0));
                 }
@@ -259,15 +267,14 @@ impl<'a> Entities<'a> {
     /// Continues a key on this node with the state that it has. Fails if the key can't stay.
     fn stay(self, slot: &mut Slot, key: &EncodedKey, later: &mut Later<'a>) -> bool {
         let stays = !self.common.must_go() && self.start_waiting(slot, key, later);
-        if stays && !slot.is_open {
+        if stays && !slot.is_open() {
             slot.departure.stay(key.clone());
         }
         stays
     }
 
     fn deposit(self, slot: &mut Slot, later: &mut Later<'a>, caretaker: Creation) {
-        slot.waiting
-            .retain(|_, it| it.is_moving() || !it.is_empty());
+        slot.forget_empty_keys();
         for (key, mut waiting) in slot.waiting.extract_if(.., |_, it| !it.is_moving()) {
             let key = Key::new(slot.number, &key.0);
             // Counted now, so that this node is not done before the key has left.

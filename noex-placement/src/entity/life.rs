@@ -120,7 +120,7 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
             let count = ending.take();
             let mailbox = Entities::note_end(&mut *slot, &key, cause, has_progressed);
             let restarts = mailbox == Mailbox::Passed
-                && if slot.is_open {
+                && if slot.is_open() {
                     count > 0 || ending.state.is_some()
                 } else {
                     // It works off its mailbox here, as it would have done without this end.
@@ -174,7 +174,7 @@ impl Entities<'_> {
         mail: Vec<Mail>,
         state: Option<State>,
     ) -> Vec<Held> {
-        if slot.is_open && mail.is_empty() && state.is_none() {
+        if slot.is_open() && mail.is_empty() && state.is_none() {
             slot.failures.remove(key);
             return Vec::new();
         }
@@ -186,7 +186,7 @@ impl Entities<'_> {
             _ => queue.prepend(mail),
         }
         let at = match mailbox {
-            Mailbox::Delayed(at) | Mailbox::CastsWait(at) if slot.is_open => at,
+            Mailbox::Delayed(at) | Mailbox::CastsWait(at) if slot.is_open() => at,
             _ => now(),
         };
         // A resident is kept even without messages, because its holder has to forget it.
@@ -226,10 +226,8 @@ impl Entities<'_> {
         let slot = self.table.slot(slot).lock();
         let urgency = slot.departure.urgency;
         // The next holder may already have the claim in the store, and keep it.
-        let has_moved = slot
-            .holder
-            .is_some_and(|it| it.node != self.node.creation());
-        !slot.is_open
+        let has_moved = slot.phase().is_claimed_elsewhere();
+        !slot.is_open()
             && match phase {
                 Phase::Load => has_moved || urgency >= Urgency::Now,
                 Phase::Init => urgency == Urgency::EvenInInit,

@@ -19,6 +19,7 @@ mod names;
 mod table;
 mod processes;
 mod slot;
+mod phase;
 mod entities;
 mod starting;
 mod life;

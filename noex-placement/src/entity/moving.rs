@@ -11,6 +11,7 @@ use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report};
 use tokio::time::sleep;
 
 use super::entities::{AnyTable, Entities};
+use super::phase::Input;
 use super::slot::{Slot, Step};
 use crate::clock::now;
 use crate::courier::{Held, Key, Left, Request, SLOTS};
@@ -23,18 +24,19 @@ pub(super) const REST_INTERVAL: Duration = Duration::from_millis(2);
 pub(super) type Residents = Vec<(Creation, Vec<Bytes>)>;
 
 impl Entities<'_> {
-    /// Opens a slot. `residents` are the keys that are in use, besides those that this node knows.
+    /// Opens a slot with [`Input::Open`] or [`Input::Answered`]. `residents` are the keys that are
+    /// in use, besides those that this node knows.
     pub(super) fn open(
         self,
         slot: &mut Slot,
+        input: Input,
         residents: impl Iterator<Item = (EncodedKey, Creation)>,
     ) {
         let (me, stays) = (self.node.creation(), !self.common.is_movable);
         for (key, node) in residents.filter(|(_, node)| *node != me) {
             slot.note_away(&key, node, stays);
         }
-        slot.opened_at = Some(now());
-        slot.open(me);
+        slot.handle_input(input, now());
         if slot.has_work() || !self.courier.is_clear(slot.number) {
             self.visit_soon(slot.number);
         }
@@ -42,7 +44,7 @@ impl Entities<'_> {
 
     pub(super) fn close(self, slot: u16) {
         self.locked(slot, |slot, _| {
-            slot.close(now());
+            slot.handle_input(Input::Close, now());
             self.visit_if_needed(slot);
         });
     }
@@ -50,7 +52,7 @@ impl Entities<'_> {
     /// Closes a slot, and asks its entities to stop after their messages. Returns their pids.
     pub(super) fn stop(self, slot: u16, request: &dyn Fn() -> Info) -> Vec<Pid> {
         self.locked(slot, |slot, _| {
-            slot.close(now());
+            slot.handle_input(Input::Close, now());
             slot.departure.begin(now());
             self.visit_if_needed(slot);
             let pids = slot.running().into_iter().map(|(_, pid)| pid);
@@ -63,7 +65,7 @@ impl Entities<'_> {
     pub(super) async fn pack(self, number: u16) -> Bytes {
         let is_at_rest = |slot: &Slot| {
             let mut waiting = slot.waiting.values();
-            slot.opens_after_asking.is_none()
+            !slot.phase().is_asking()
                 && slot
                     .away
                     .values()
@@ -116,7 +118,7 @@ impl dyn AnyTable + '_ {
             if slot.waiting.values().any(|it| is_between_nodes(it.step)) {
                 return None;
             }
-            if !slot.is_open && slot.has_keys() {
+            if !slot.is_open() && slot.has_keys() {
                 keys.extend(slot.keys().map(|key| Key { slot: number, key }));
             }
         }
@@ -129,8 +131,8 @@ impl dyn AnyTable + '_ {
             let slot = self.slot(number).lock();
             let has_keys = slot.has_keys() || !slot.away.is_empty();
             let is_moving = slot.waiting.values().any(|it| it.is_moving());
-            left.for_holders |= is_moving || (has_keys && slot.holder.is_some());
-            left.for_caretaker |= has_keys && slot.holder.is_none();
+            left.for_holders |= is_moving || (has_keys && slot.phase().is_claimed());
+            left.for_caretaker |= has_keys && !slot.phase().is_claimed();
         }
         left
     }
@@ -140,7 +142,7 @@ impl dyn AnyTable + '_ {
         let mut count = 0_usize;
         for number in 0..SLOTS {
             let mut slot = self.slot(number).lock();
-            slot.close(now());
+            slot.handle_input(Input::Close, now());
             slot.processes.for_each(&mut |_, pid, _| {
                 node.end_process(pid, ExitReason::Killed);
                 count += 1;
@@ -161,7 +163,7 @@ impl dyn AnyTable + '_ {
         *self.common().host.write() = None;
         for number in 0..SLOTS {
             let mut slot = self.slot(number).lock();
-            slot.is_open = false;
+            slot.handle_input(Input::Abandon, now());
             slot.processes
                 .for_each(&mut |_, pid, _| node.end_process(pid, ExitReason::Killed));
             for mut waiting in std::mem::take(&mut slot.waiting).into_values() {

@@ -18,25 +18,16 @@ use std::time::Instant;
 use noex_core::id::EncodedKey;
 use noex_core::{Creation, LocalNode, Pid};
 use noex_gen_server::moving::State;
-use noex_registry::ItemHolder;
 
 use super::departure::Departure;
 use super::failures::Failures;
+use super::phase::{Input, Output, SlotPhase};
 use crate::courier::{Held, Queue};
 
 /// This node's view of one slot. `P` contains the processes.
 pub(super) struct Slot<P: ?Sized = dyn Processes> {
     pub(super) number: u16,
-    pub(super) holder: Option<ItemHolder>,
-    /// Since when there is no holder, if another node was the last one. It may only seem so, because
-    /// the claim of the next holder is late.
-    pub(super) released_at: Option<Instant>,
-    /// Whether this node takes the messages for the slot.
-    pub(super) is_open: bool,
-    /// When the slot was opened, until the nodes of its residents are known to be members.
-    pub(super) opened_at: Option<Instant>,
-    /// Set while this node asks the others for residents. Says whether the slot opens after that.
-    pub(super) opens_after_asking: Option<bool>,
+    phase: SlotPhase,
     pub(super) away: BTreeMap<EncodedKey, Away>,
     pub(super) waiting: BTreeMap<EncodedKey, WaitingKey>,
     /// The keys that were started again, because they have not handled a message yet.
@@ -146,11 +137,7 @@ impl<P> Slot<P> {
     pub(super) fn new(number: u16, processes: P) -> Self {
         Self {
             number,
-            holder: None,
-            released_at: None,
-            is_open: false,
-            opened_at: None,
-            opens_after_asking: None,
+            phase: SlotPhase::new(),
             away: BTreeMap::new(),
             waiting: BTreeMap::new(),
             failures: BTreeMap::new(),
@@ -161,21 +148,42 @@ impl<P> Slot<P> {
     }
 }
 
-impl Slot {
-    /// Opens the slot, unless this node, `me`, has lost its claim in the meantime.
-    pub(super) fn open(&mut self, me: Creation) {
-        self.is_open = self.holder.is_some_and(|it| it.node == me);
-        if self.is_open {
-            self.departure = Departure::default();
-        }
+impl<P: ?Sized> Slot<P> {
+    pub(super) const fn phase(&self) -> &SlotPhase {
+        &self.phase
     }
 
-    pub(super) fn close(&mut self, now: Instant) {
-        self.is_open = false;
-        self.opens_after_asking = self.opens_after_asking.map(|_| false);
-        for waiting in self.waiting.values_mut().filter(|it| !it.is_moving()) {
-            waiting.step = Step::Ready(now);
+    /// Returns `true` if this node takes the messages for the slot.
+    #[inline]
+    pub(super) fn is_open(&self) -> bool {
+        self.phase.is_open()
+    }
+}
+
+impl Slot {
+    /// Advances the phase of the slot, and updates its keys. After [`Output::Conflict`], the caller
+    /// must end the running entities.
+    pub(super) fn handle_input(&mut self, input: Input, now: Instant) -> Option<Output> {
+        let output = self.phase.handle_input(input, now);
+        if output == Some(Output::CancelDeparture) {
+            self.departure = Departure::default();
         }
+        if matches!(input, Input::Claimed(_) | Input::Released) && !self.phase.is_claimed_here() {
+            // Only the holder knows where the residents are.
+            for away in self.away.values_mut() {
+                away.node = None;
+                away.stays = false;
+            }
+        }
+        if input == Input::Close || output == Some(Output::Conflict) {
+            // These keys leave now, so they no longer wait for room or for a restart.
+            for waiting in self.waiting.values_mut() {
+                if !waiting.is_moving() {
+                    waiting.step = Step::Ready(now);
+                }
+            }
+        }
+        output
     }
 
     /// Records that a key is on `node`, another one. Returns `false` if it is somewhere else.
@@ -190,21 +198,10 @@ impl Slot {
         away.node == Some(node)
     }
 
-    /// Records the holder. Returns `true` if this node, `me`, has lost the slot in a conflict.
-    pub(super) fn holder_changed(
-        &mut self,
-        holder: Option<ItemHolder>,
-        me: Creation,
-        now: fn() -> Instant,
-    ) -> bool {
-        if let Some(last) = std::mem::replace(&mut self.holder, holder) {
-            self.released_at = (holder.is_none() && last.node != me).then(now);
-        }
-        if holder.is_none_or(|it| it.node != me) {
-            let forget = |away: &mut Away| (away.node, away.stays) = (None, false);
-            self.away.values_mut().for_each(forget);
-        }
-        self.is_open && holder.is_some_and(|it| it.node != me)
+    /// Forgets the waiting keys that have neither a state nor a message, unless they are moving.
+    pub(super) fn forget_empty_keys(&mut self) {
+        self.waiting
+            .retain(|_, waiting| waiting.is_moving() || !waiting.is_empty());
     }
 
     /// Repeats what may have been lost with the session to `peer`. Returns `true` if there is work.
@@ -222,12 +219,6 @@ impl Slot {
         }
         self.departure.check_again(peer, now);
         self.has_work()
-    }
-
-    /// Returns the node to which residents go. While the slot moves, there is none.
-    pub(super) fn heir(&self, me: Creation) -> Option<Creation> {
-        let holder = self.holder.filter(|it| !it.is_draining && !it.is_arriving);
-        holder.map(|it| it.node).filter(|it| *it != me)
     }
 
     /// Returns the current processes.
@@ -251,6 +242,6 @@ impl Slot {
 
     /// Returns `true` if the worker may have something to do here.
     pub(super) fn has_work(&self) -> bool {
-        !self.away.is_empty() || !self.waiting.is_empty() || (!self.is_open && self.has_keys())
+        !self.away.is_empty() || !self.waiting.is_empty() || (!self.is_open() && self.has_keys())
     }
 }

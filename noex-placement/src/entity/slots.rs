@@ -22,6 +22,7 @@ use tokio::time::{sleep, timeout};
 use super::entities::Entities;
 use super::moving::{REST_INTERVAL, Residents};
 use super::names::{slot_name, slot_of};
+use super::phase::Input;
 use crate::clock::now;
 use crate::courier::{SLOTS, ask};
 use crate::host::{AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Servers};
@@ -113,7 +114,7 @@ impl Slots {
         let mut to_ask = self.to_ask.lock();
         self.table
             .entities()
-            .locked(slot, |slot, _| slot.opens_after_asking = Some(true));
+            .locked(slot, |slot, _| slot.handle_input(Input::Ask, now()));
         if to_ask.is_none() {
             let asking = ask_and_open(self.table.clone(), Arc::clone(&self.to_ask));
             // The task ends when each member has answered or is down.
@@ -153,9 +154,12 @@ async fn ask_and_open(table: TableRef, to_ask: Arc<Mutex<Option<BTreeSet<u16>>>>
             let own = residents[residents.partition_point(|it| it.0.slot < number)..].iter();
             let own = own.take_while(|it| it.0.slot == number);
             entities.locked(number, |slot, _| {
-                if let Some(opens) = slot.opens_after_asking.take() {
-                    entities.open(slot, own.map(|(key, node)| (key.key.clone(), *node)));
-                    slot.is_open &= opens;
+                if slot.phase().is_asking() {
+                    entities.open(
+                        slot,
+                        Input::Answered,
+                        own.map(|(key, node)| (key.key.clone(), *node)),
+                    );
                 }
             });
         }
@@ -200,8 +204,7 @@ impl Servers for Slots {
                 .map(|key: &Bytes| (EncodedKey::from(&**key), *node))
         });
         entities.locked(number, |slot, _| {
-            slot.opens_after_asking = None;
-            entities.open(slot, residents);
+            entities.open(slot, Input::Open, residents)
         });
     }
 
@@ -322,11 +325,11 @@ impl Servers for Slots {
         let (table, moved_since_start) = (self.table.clone(), self.handed_over);
         let is_news = self.started.is_empty() && !std::mem::replace(&mut self.is_reported, true);
         Box::pin(async move {
-            let (entities, me) = (table.entities(), table.node.creation());
+            let entities = table.entities();
             for number in 0..SLOTS {
                 let is_leaving = || {
                     let slot = entities.table.slot(number).lock();
-                    slot.has_keys() && slot.holder.is_some_and(|it| it.node != me)
+                    slot.has_keys() && slot.phase().is_claimed_elsewhere()
                 };
                 while is_leaving() {
                     sleep(LEFT_INTERVAL).await;

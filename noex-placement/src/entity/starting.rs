@@ -41,7 +41,7 @@ impl<'a> Entities<'a> {
     /// Starts an entity that has no process, for a message of this node.
     #[inline(never)]
     pub(super) fn start_on_first_use(self, slot: &mut Slot, key: &EncodedKey) -> Result<(), Found> {
-        if !slot.is_open {
+        if !slot.is_open() {
             return Err(self.not_here(slot.number));
         }
         match (slot.away.get(key), slot.waiting.get(key)) {
@@ -61,7 +61,7 @@ impl<'a> Entities<'a> {
 
     pub(super) fn accept(self, held: Held) -> Result<(), Box<Refused>> {
         let mut slot = self.table.slot(held.to.slot).lock();
-        if !slot.is_open {
+        if !slot.is_open() {
             return Err(Box::new(Refused::NotHere(held)));
         }
         let accepted = self.accept_in(&mut slot, held);
@@ -72,7 +72,7 @@ impl<'a> Entities<'a> {
     pub(super) fn accept_forwarded(self, held: Held) {
         self.locked(held.to.slot, |slot, later| {
             let key = &held.to.key;
-            if !slot.is_open && slot.processes.pid(key).is_none() {
+            if !slot.is_open() && slot.processes.pid(key).is_none() {
                 // If the key has ended here, the holder learns that from its `Leave`.
                 let waiting = || WaitingKey::new(Step::Ready(now()), None, Queue::default());
                 slot.waiting.entry(key.clone()).or_insert_with(waiting);
@@ -98,7 +98,7 @@ impl<'a> Entities<'a> {
             self.repeat_accepted(slot.number, key, waiting);
             match waiting.step {
                 Step::Ready(at) if at > now && !waiting.is_empty() => later.retry_at(Some(at)),
-                Step::Ready(_) | Step::NoRoom if slot.is_open => ready.push(key.clone()),
+                Step::Ready(_) | Step::NoRoom if slot.is_open() => ready.push(key.clone()),
                 _ => {}
             }
         }
@@ -166,7 +166,7 @@ impl<'a> Entities<'a> {
                 return locked.processes.idle();
             }
             let slot = self.table.slot(number).try_lock()?;
-            slot.processes.idle().filter(|_| slot.is_open)
+            slot.processes.idle().filter(|_| slot.is_open())
         });
         *self.common.next_search.lock() = idle.is_none().then(|| now() + SEARCH_DELAY);
         idle.is_some_and(|pid| self.node.post(pid, Info::Stop(ExitReason::Normal)))
@@ -183,7 +183,7 @@ impl<'a> Entities<'a> {
             }
             return self.deliver(pid, held);
         }
-        if slot.away.contains_key(key) && slot.is_open {
+        if slot.away.contains_key(key) && slot.is_open() {
             return self.accept_for_away(slot, held);
         }
         let step = match slot.waiting.get(key).map(|it| it.step) {
@@ -211,7 +211,7 @@ impl<'a> Entities<'a> {
         }
         let new = || WaitingKey::new(step, None, Queue::default());
         let waiting = slot.waiting.entry(held.to.key.clone()).or_insert_with(new);
-        if held.mail.is_call() && slot.is_open && matches!(step, Step::Ready(_)) {
+        if held.mail.is_call() && slot.is_open() && matches!(step, Step::Ready(_)) {
             // A caller does not wait for the back-off after a failed start.
             waiting.step = Step::Ready(now());
         }
@@ -230,7 +230,7 @@ impl<'a> Entities<'a> {
     /// If the node is at its limit, asks an idle entity to stop, and returns `true`.
     pub(super) fn make_room(self, slot: u16) -> bool {
         let slot = self.table.slot(slot).lock();
-        let is_full = slot.is_open && self.is_full(&slot);
+        let is_full = slot.is_open() && self.is_full(&slot);
         let _tried_again_otherwise = is_full && self.free_room(&slot);
         is_full
     }

@@ -107,7 +107,7 @@ impl<E: Entity> Table<E> {
             .processes
             .0
             .find(&id.key)
-            .filter(|it| slot.is_open || it.is_current())
+            .filter(|it| slot.is_open() || it.is_current())
         {
             return Ok(Arc::clone(process));
         }
@@ -131,7 +131,7 @@ impl<E: Entity> Table<E> {
         let slot = self.seats.slots[usize::from(id.slot)].lock();
         let process = slot.processes.0.find(&id.key);
         process
-            .filter(|it| slot.is_open || it.is_current())
+            .filter(|it| slot.is_open() || it.is_current())
             .cloned()
     }
 
@@ -223,7 +223,7 @@ impl<E: Entity> Seats for Keys<E> {
     }
 
     fn is_open(&self, _node: &LocalNode, slot: u16, _name: &[u8]) -> bool {
-        self.slot(slot).lock().is_open
+        self.slot(slot).lock().is_open()
     }
 
     fn accept(&self, courier: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>> {
