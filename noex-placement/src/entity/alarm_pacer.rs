@@ -45,12 +45,17 @@ pub(super) enum Progress {
 pub(super) struct AlarmPacer<P> {
     /// How many entities may be started and not done. The rest of the limit is left to calls.
     share: usize,
-    /// The keys to start, with the times of their alarms.
-    waiting: VecDeque<(EncodedKey, u64)>,
+    /// The alarms whose entities are not started yet.
+    waiting: VecDeque<Alarm>,
     loading: BTreeMap<EncodedKey, Started<P>>,
     loaded: BTreeMap<EncodedKey, Started<P>>,
     failed: BTreeMap<EncodedKey, Failure>,
     pause: Duration,
+}
+
+struct Alarm {
+    key: EncodedKey,
+    due: u64,
 }
 
 struct Started<P> {
@@ -82,16 +87,22 @@ impl<P> AlarmPacer<P> {
     pub(super) fn begin_scan(&mut self, look: impl Fn(&P, u64) -> Progress, now: Instant) {
         self.look_at_loading(&look, now);
         self.look_at_loaded(&look, now);
-        self.failed.retain(|_, it| now < it.retry_at + BACKOFF_MAX);
+        self.failed
+            .retain(|_, failure| now < failure.retry_at + BACKOFF_MAX);
     }
 
     /// Adds an alarm that the scan has found.
     pub(super) fn add(&mut self, key: EncodedKey, due: u64, now: Instant) {
-        let is_started = self.loading.contains_key(&key) || self.loaded.contains_key(&key);
-        let failure = self.failed.get(&key).filter(|it| it.due == due);
-        if !is_started && failure.is_none_or(|it| it.retry_at <= now) {
-            self.waiting.push_back((key, due));
+        if self.loading.contains_key(&key) || self.loaded.contains_key(&key) {
+            return;
         }
+        if let Some(failure) = self.failed.get(&key)
+            && failure.due == due
+            && now < failure.retry_at
+        {
+            return;
+        }
+        self.waiting.push_back(Alarm { key, due });
     }
 
     /// Starts as many entities as there is room for. If alarms are left, returns how long to wait
@@ -106,30 +117,42 @@ impl<P> AlarmPacer<P> {
         if self.room() < LOADING_MAX - self.loading.len() {
             self.look_at_loaded(&look, now);
         }
-        let (mut started, mut refused) = (0, Vec::new());
+        let mut started = 0;
+        let mut refused = Vec::new();
         // Each refusal stops an idle entity, so their number follows that of the starts.
         while refused.len() < self.room()
             && refused.len() < REFUSALS_MIN + 2 * started
-            && let Some((key, due)) = self.waiting.pop_front()
+            && let Some(Alarm { key, due }) = self.waiting.pop_front()
         {
             match start(&key) {
                 Attempt::Started(process) => {
-                    let at = now;
-                    self.loading.insert(key, Started { process, due, at });
+                    self.loading.insert(
+                        key,
+                        Started {
+                            process,
+                            due,
+                            at: now,
+                        },
+                    );
                     started += 1;
                 }
-                Attempt::NoRoom => refused.push((key, due)),
+                Attempt::NoRoom => refused.push(Alarm { key, due }),
                 Attempt::NotNeeded => {}
             }
         }
         for alarm in refused.into_iter().rev() {
             self.waiting.push_front(alarm);
         }
-        self.pause = match started {
-            0 => PAUSE_MAX.min(self.pause * 3 / 2),
-            _ => PAUSE_MIN,
+        self.pause = if started == 0 {
+            PAUSE_MAX.min(self.pause * 3 / 2)
+        } else {
+            PAUSE_MIN
         };
-        (!self.waiting.is_empty()).then_some(self.pause)
+        if self.waiting.is_empty() {
+            None
+        } else {
+            Some(self.pause)
+        }
     }
 
     /// Returns how many more entities may start now.
@@ -139,38 +162,37 @@ impl<P> AlarmPacer<P> {
     }
 
     fn look_at_loading(&mut self, look: &impl Fn(&P, u64) -> Progress, now: Instant) {
-        let has_ended = |_: &EncodedKey, it: &mut Started<P>| {
-            now >= it.at + LOAD_TIME || look(&it.process, it.due) != Progress::Loading
+        let has_ended = |_: &EncodedKey, started: &mut Started<P>| {
+            now >= started.at + LOAD_TIME
+                || look(&started.process, started.due) != Progress::Loading
         };
         self.loaded.extend(self.loading.extract_if(.., has_ended));
     }
 
     fn look_at_loaded(&mut self, look: &impl Fn(&P, u64) -> Progress, now: Instant) {
-        self.loaded.retain(
-            |key,
-             &mut Started {
-                 ref process, due, ..
-             }| {
-                match look(process, due) {
-                    Progress::Loading | Progress::Loaded => return true,
-                    Progress::Done => self.failed.remove(key),
-                    Progress::Failed => {
-                        let failure = Failure::after(self.failed.get(key), due, now);
-                        self.failed.insert(key.clone(), failure)
-                    }
-                };
-                false
-            },
-        );
+        self.loaded
+            .retain(|key, started| match look(&started.process, started.due) {
+                Progress::Loading | Progress::Loaded => true,
+                Progress::Done => {
+                    self.failed.remove(key);
+                    false
+                }
+                Progress::Failed => {
+                    let failure = Failure::after(self.failed.get(key), started.due, now);
+                    self.failed.insert(key.clone(), failure);
+                    false
+                }
+            });
     }
 }
 
 impl Failure {
     /// Returns the failure of the alarm for `due`. `last` is the previous one of the same key.
     fn after(last: Option<&Self>, due: u64, now: Instant) -> Self {
-        let doubled = |it: &Self| (2 * it.backoff).clamp(BACKOFF_MIN, BACKOFF_MAX);
-        let last = last.filter(|it| it.due == due);
-        let backoff = last.map_or(Duration::ZERO, doubled);
+        let backoff = match last {
+            Some(last) if last.due == due => (2 * last.backoff).clamp(BACKOFF_MIN, BACKOFF_MAX),
+            Some(_) | None => Duration::ZERO,
+        };
         Self {
             due,
             backoff,
@@ -206,22 +228,26 @@ mod tests {
     #[test]
     fn loads_are_limited_and_unfinished_alarms_take_half_of_the_limit() {
         use Progress::{Done, Loaded, Loading};
-        let (mut pacer, now) = (pacer(500, 1_000), now());
+        let mut pacer = pacer(500, 1_000);
+        let now = now();
         let steps = [Loading, Loading, Loaded, Loaded, Done];
-        let counts = steps.map(|it| starts(&mut pacer, it, now));
+        let counts = steps.map(|progress| starts(&mut pacer, progress, now));
         assert_eq!(counts, [128, 0, 122, 0, 128]);
     }
 
     #[test]
     fn loads_that_hang_do_not_stop_other_alarms() {
-        let (mut pacer, now) = (pacer(usize::MAX, 1_000), now());
+        let mut pacer = pacer(usize::MAX, 1_000);
+        let now = now();
         let counts = [now, now + LOAD_TIME].map(|at| starts(&mut pacer, Progress::Loading, at));
         assert_eq!(counts, [128, 128]);
     }
 
     #[test]
     fn at_the_limit_refusals_follow_the_starts_and_no_alarm_is_skipped() {
-        let (mut pacer, mut room, mut keys) = (pacer(500, 200), 0, Vec::new());
+        let mut pacer = pacer(500, 200);
+        let mut room = 0;
+        let mut keys = Vec::new();
         for expected in [16, 48, 80] {
             let mut refused = 0;
             let start = |key: &EncodedKey| {
@@ -241,14 +267,15 @@ mod tests {
 
     #[test]
     fn the_delay_after_a_failure_doubles_until_the_alarm_is_another_one() {
-        let (mut pacer, began) = (pacer(10, 0), now());
+        let mut pacer = pacer(10, 0);
+        let began = now();
         let mut is_started = |second, due| {
             let now = began + Duration::from_secs(second);
             pacer.begin_scan(|(), _| Progress::Failed, now);
             pacer.add(EncodedKey::default(), due, now);
             starts(&mut pacer, Progress::Failed, now) == 1
         };
-        let seconds = Vec::from_iter((0..25).filter(|it| is_started(*it, 0)));
+        let seconds = Vec::from_iter((0..25).filter(|second| is_started(*second, 0)));
         assert_eq!(seconds, [0, 1, 3, 6, 11, 20]);
         assert!(is_started(25, 1));
     }

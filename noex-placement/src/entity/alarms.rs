@@ -39,7 +39,8 @@ pub(crate) async fn start_due<E: Entity>(node: LocalNode, store: Store, limit: u
     loop {
         sleep(SCAN_INTERVAL).await;
         pacer.begin_scan(look, now());
-        let (mut after, due_by) = (None, Some(due_of(node.wall_clock() + LEAD_TIME)));
+        let due_by = Some(due_of(node.wall_clock() + LEAD_TIME));
+        let mut after = None;
         // Errors can be ignored here, because the next scan finds the same alarms again. The store
         // logs its own outages, and the table logs the entities that it can't start.
         while let Ok(page) = store.scan(E::protocol(), due_by, after).await

@@ -1,7 +1,6 @@
 //! The holder's side of residents: it forwards their messages, and takes them when they leave.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -13,11 +12,23 @@ use noex_registry::Registry;
 use super::entities::{Entities, Later};
 use super::names::slot_name;
 use super::phase::Input;
-use super::slot::{Away, Slot, Step, WaitingKey};
+use super::slot::{Slot, Step, WaitingKey};
 use crate::clock::now;
 use crate::courier::{Contact, FORWARDED, Held, Key, KeyMessage, Leave, Refused, Sent, Way};
 use crate::host::{PassOn, local_name};
 use crate::log_target::entity::SLOTS as LOG;
+
+/// What happens to the messages for a key that is away, once they are encoded.
+#[derive(Clone, Copy)]
+enum AfterEncoding {
+    /// They return to their queue, and are forwarded when there is credit.
+    Queue,
+    /// They go to this node without waiting for credit, because the slot is about to move.
+    SendTo(Creation),
+}
+
+/// This node does not take the state of a resident, and leaves it to another one.
+struct StateRefused;
 
 impl<'a> Entities<'a> {
     /// Forwards or queues a message for a key that is away.
@@ -27,10 +38,13 @@ impl<'a> Entities<'a> {
         mut held: Held,
     ) -> Result<(), Box<Refused>> {
         let away = slot.away.get_mut(&held.to.key).expect("the key is away");
-        if let Some(node) = away.node.filter(|_| away.stays && away.queue.is_empty())
+        if let Some(node) = away.node
+            && away.stays
+            && away.queue.is_empty()
             && let Some(mut message) = held.mail.to_message()
         {
-            (message.flow.can_wait, away.is_used) = (false, true);
+            message.flow.can_wait = false;
+            away.is_used = true;
             match self.forward(node, &held, message) {
                 Ok(()) => return Ok(()),
                 Err(CallError::Full | CallError::NoConnection { .. }) => {}
@@ -50,54 +64,78 @@ impl<'a> Entities<'a> {
 
     /// Empties the queues of the keys that are away, as far as that is possible.
     pub(super) fn tend_away(self, slot: &mut Slot, later: &mut Later<'a>, now: Instant) {
-        let (number, is_open) = (slot.number, slot.is_open());
         self.forget_strangers(slot, later, now);
         // While the slot is about to open, it is not known yet where these keys are.
-        let is_opening = !is_open && slot.phase().is_claimed_here();
-        let is_gone = |_: &_, away: &mut Away| away.node.is_none() && !is_opening;
-        for (key, mut away) in slot.away.extract_if(.., is_gone) {
-            if is_open && !slot.waiting.contains_key(&key) && slot.processes.pid(&key).is_none() {
-                slot.waiting
-                    .insert(key, WaitingKey::new(Step::Ready(now), None, away.queue));
-            } else {
-                later.then(move || self.courier.adopt(self.node, away.queue.take().into_iter()));
-            }
+        let is_opening = !slot.is_open() && slot.phase().is_claimed_here();
+        if !is_opening {
+            self.take_back_queues(slot, later, now);
         }
-        for (key, away) in slot.away.iter_mut().filter(|(_, it)| !it.queue.is_empty()) {
+        let number = slot.number;
+        let is_open = slot.is_open();
+        for (key, away) in &mut slot.away {
+            if away.queue.is_empty() {
+                continue;
+            }
             let sweep_at = away
                 .queue
                 .sweep(self.node, now, &CallError::NoHost, &mut later.failed);
             later.retry_at(sweep_at);
-            let Some(node) = away.node.filter(|_| away.stays || !is_open) else {
+            let Some(node) = away.node else { continue };
+            if is_open && !away.stays {
+                // The messages wait until the key has arrived.
                 continue;
-            };
+            }
             away.is_used = true;
-            let forward = |held: &Held, message| self.forward(node, held, message);
-            // The slot is about to move, and does not wait for credit.
-            match is_open.then(|| away.queue.send(self.node, &mut later.failed, forward)) {
-                Some(Sent::All) => {}
-                Some(Sent::Blocked(delay)) => later.retry_at(Some(now + delay)),
-                Some(Sent::UpToUnencoded) | None => {
-                    let (key, items) = (key.clone(), away.queue.lend());
-                    let at_once = (!is_open).then_some(node);
-                    later.then(move || {
-                        self.encode_for_away(Key { slot: number, key }, items, at_once);
-                    });
+            let after = if is_open {
+                let forward = |held: &Held, message| self.forward(node, held, message);
+                match away.queue.send(self.node, &mut later.failed, forward) {
+                    Sent::All => continue,
+                    Sent::Blocked(delay) => {
+                        later.retry_at(Some(now + delay));
+                        continue;
+                    }
+                    Sent::UpToUnencoded => AfterEncoding::Queue,
                 }
+            } else {
+                AfterEncoding::SendTo(node)
+            };
+            let key = Key {
+                slot: number,
+                key: key.clone(),
+            };
+            let lent = away.queue.lend();
+            later.then(move || self.encode_for_away(key, lent, after));
+        }
+    }
+
+    /// Takes back the messages for the keys that are no longer on another node. Such a key starts
+    /// here if it can. Otherwise its messages are sent like new ones.
+    fn take_back_queues(self, slot: &mut Slot, later: &mut Later<'a>, now: Instant) {
+        let is_open = slot.is_open();
+        for (key, mut away) in slot.away.extract_if(.., |_, away| away.node.is_none()) {
+            if is_open && !slot.waiting.contains_key(&key) && slot.processes.pid(&key).is_none() {
+                let waiting = WaitingKey::new(Step::Ready(now), None, away.queue);
+                slot.waiting.insert(key, waiting);
+            } else {
+                later.then(move || self.courier.adopt(self.node, away.queue.take().into_iter()));
             }
         }
     }
 
-    /// Encodes the messages that were lent from the queue of a key. Sends them to the node `at_once`,
-    /// or else gives them back.
-    fn encode_for_away(self, key: Key, items: VecDeque<Held>, at_once: Option<Creation>) {
-        let mut items = self.courier.encode_all(self.node, items);
-        if let Some(node) = at_once {
-            let send = |held| self.courier.send_mail(self.node, node, held, Way::Forward);
-            items.drain(..).for_each(send);
+    /// Encodes the messages that were lent from the queue of a key.
+    fn encode_for_away(self, key: Key, lent: VecDeque<Held>, after: AfterEncoding) {
+        let mut encoded = self.courier.encode_all(self.node, lent);
+        if let AfterEncoding::SendTo(node) = after {
+            for held in encoded.drain(..) {
+                self.courier.send_mail(self.node, node, held, Way::Forward);
+            }
         }
         let mut slot = self.table.slot(key.slot).lock();
-        slot.away.entry(key.key).or_default().queue.give_back(items);
+        slot.away
+            .entry(key.key)
+            .or_default()
+            .queue
+            .give_back(encoded);
         self.visit_soon(key.slot);
     }
 
@@ -110,18 +148,18 @@ impl<'a> Entities<'a> {
             return self.tell(from, KeyMessage::Refused(key));
         };
         let answer = self.locked(key.slot, |slot, _| {
-            Self::answer(slot, from, &key).unwrap_or_else(|| {
-                let away = slot.away.remove(&key.key).expect("`answer` has noted it");
-                let step = Step::Arriving {
-                    from,
-                    is_told: true,
-                };
-                slot.waiting.insert(
-                    key.key.clone(),
-                    WaitingKey::new(step, state.take(), away.queue),
-                );
-                KeyMessage::Accepted(key.clone())
-            })
+            // The slot may have changed while the state was decoded.
+            if let Some(answer) = Self::answer(slot, from, &key) {
+                return answer;
+            }
+            let away = slot.away.remove(&key.key).expect("`answer` has noted it");
+            let step = Step::Arriving {
+                from,
+                is_told: true,
+            };
+            let waiting = WaitingKey::new(step, state.take(), away.queue);
+            slot.waiting.insert(key.key.clone(), waiting);
+            KeyMessage::Accepted(key.clone())
         });
         self.tell(from, answer);
     }
@@ -129,16 +167,17 @@ impl<'a> Entities<'a> {
     pub(super) fn accept_earlier(self, from: Creation, held: Held) {
         self.locked(held.to.slot, |slot, later| {
             match slot.waiting.get_mut(&held.to.key) {
-                Some(waiting) if is_arriving(waiting, from) => waiting.earlier.push(held),
-                _ => later.then(move || self.courier.adopt_next(self.node, held)),
+                Some(waiting) if waiting.is_arriving_from(from) => waiting.earlier.push(held),
+                Some(_) | None => later.then(move || self.courier.adopt_next(self.node, held)),
             }
         });
     }
 
     pub(super) fn handle_left(self, from: Creation, key: &Key) {
         self.locked(key.slot, |slot, _| {
-            let waiting = slot.waiting.get_mut(&key.key);
-            if let Some(waiting) = waiting.filter(|it| is_arriving(it, from)) {
+            if let Some(waiting) = slot.waiting.get_mut(&key.key)
+                && waiting.is_arriving_from(from)
+            {
                 waiting.arrived(now());
                 self.visit_soon(key.slot);
             }
@@ -147,11 +186,13 @@ impl<'a> Entities<'a> {
 
     pub(super) fn handle_here(self, from: Creation, number: u16, mut keys: Vec<Bytes>) {
         let unknown = self.locked(number, |slot, _| {
-            slot.is_open().then(|| {
-                keys.retain(|key| !slot.note_away(&EncodedKey::from(&**key), from, true));
-                self.visit_if_needed(slot);
-                keys
-            })
+            if !slot.is_open() {
+                return None;
+            }
+            // The keys that are left have another copy.
+            keys.retain(|key| !slot.note_away(&EncodedKey::from(&**key), from, true));
+            self.visit_if_needed(slot);
+            Some(keys)
         });
         self.tell(from, KeyMessage::Checked(number, unknown));
     }
@@ -159,8 +200,9 @@ impl<'a> Entities<'a> {
     /// Sends `Accepted` again, if it may have been lost.
     pub(super) fn repeat_accepted(self, slot: u16, key: &EncodedKey, waiting: &mut WaitingKey) {
         if let Step::Arriving { from, is_told } = &mut waiting.step
-            && !std::mem::replace(is_told, true)
+            && !*is_told
         {
+            *is_told = true;
             self.tell(*from, KeyMessage::Accepted(Key::new(slot, &key.0)));
         }
     }
@@ -171,13 +213,18 @@ impl<'a> Entities<'a> {
         let Some(since) = slot.phase().unchecked_since() else {
             return;
         };
-        let is_stranger = |node: &Creation| self.node.node_of(*node).is_none();
         let until = since + self.node.router().silence_max();
-        let is_lost = |node: &Creation| now >= until || self.courier.was_lost(*node);
         let mut has_strangers = false;
         for away in slot.away.values_mut() {
-            away.node.take_if(|node| is_stranger(node) && is_lost(node));
-            has_strangers |= away.node.as_ref().is_some_and(is_stranger);
+            let Some(node) = away.node else { continue };
+            if self.node.node_of(node).is_some() {
+                continue;
+            }
+            if now >= until || self.courier.was_lost(node) {
+                away.node = None;
+            } else {
+                has_strangers = true;
+            }
         }
         if has_strangers {
             later.retry_at(Some(until));
@@ -188,10 +235,8 @@ impl<'a> Entities<'a> {
 
     /// Returns the answer to a `Leave`, unless that depends on its state.
     fn answer(slot: &mut Slot, from: Creation, key: &Key) -> Option<KeyMessage> {
-        if slot
-            .waiting
-            .get(&key.key)
-            .is_some_and(|it| is_arriving(it, from))
+        if let Some(waiting) = slot.waiting.get(&key.key)
+            && waiting.is_arriving_from(from)
         {
             Some(KeyMessage::Accepted(key.clone()))
         } else if !slot.is_open() {
@@ -204,22 +249,30 @@ impl<'a> Entities<'a> {
     }
 
     /// Decodes the state of a resident. If that fails, refuses it, unless no node can keep it.
-    fn take_state(self, from: Creation, leave: Leave) -> Result<Option<State>, ()> {
-        let (me, entity, key) = (self.node.creation(), self.common.name, &leave.key.key);
-        if !leave.refused_by.contains(&me) {
-            let decoded = leave.state.map(|it| self.table.decode(&it)).transpose();
-            return decoded.map_err(|error| {
-                let from = self.node.node_of(from);
-                report!(
-                    target: LOG, warn, self.node, EventKind::StateRefused, entity, ?key, from?, %error,
-                    "state can't be decoded: leaving it to other nodes; check that both nodes use \
-                     compatible versions of the server"
-                );
-            });
+    fn take_state(self, from: Creation, leave: Leave) -> Result<Option<State>, StateRefused> {
+        let entity = self.common.name;
+        let key = &leave.key.key;
+        if !leave.refused_by.contains(&self.node.creation()) {
+            let Some(encoded) = leave.state else {
+                return Ok(None);
+            };
+            return match self.table.decode(&encoded) {
+                Ok(state) => Ok(Some(state)),
+                Err(error) => {
+                    let from = self.node.node_of(from);
+                    report!(
+                        target: LOG, warn, self.node, EventKind::StateRefused,
+                        entity, ?key, from?, %error,
+                        "state can't be decoded: leaving it to other nodes; check that both nodes \
+                         use compatible versions of the server"
+                    );
+                    Err(StateRefused)
+                }
+            };
         }
         // If this node stops too, the next holder or a caretaker may take the state.
         if self.common.must_go() || self.pass_slot_on(leave.key.slot, &leave.refused_by) {
-            return Err(());
+            return Err(StateRefused);
         }
         report!(
             target: LOG, error, self.node, EventKind::StateLost, entity, ?key,
@@ -229,39 +282,42 @@ impl<'a> Entities<'a> {
         Ok(None)
     }
 
-    /// Asks the host to give a slot to a host that is not in `except`. Fails if there is none.
+    /// Asks the host to give a slot to a host that is not in `except`. Returns `false` if there is
+    /// none.
     fn pass_slot_on(self, slot: u16, except: &[Creation]) -> bool {
-        let (Some(registry), Some(host)) = (Registry::of(self.node), self.common.host()) else {
+        let Some(registry) = Registry::of(self.node) else {
             return true;
         };
-        let hosts = registry.members(&local_name(&self.common.host_name));
-        let hosts = hosts.into_iter().map(|it| it.creation());
-        let hosts = hosts.filter(|it| !except.contains(it));
-        let mut hosts = hosts.map(|it| (it, self.courier.contact_or_greet(self.node, it)));
-        match hosts.find(|(_, contact)| *contact != Contact::Closed) {
-            Some((to, Contact::Open)) => {
-                let item = slot_name(&self.common.host_name, slot);
-                PassOn { item, to }.post(self.node, host);
+        let Some(own_host) = self.common.host() else {
+            return true;
+        };
+        for host in registry.members(&local_name(&self.common.host_name)) {
+            let to = host.creation();
+            if except.contains(&to) {
+                continue;
             }
-            Some(_not_known_yet) => {}
-            None => return false,
+            match self.courier.contact_or_greet(self.node, to) {
+                Contact::Open => {
+                    let item = slot_name(&self.common.host_name, slot);
+                    PassOn { item, to }.post(self.node, own_host);
+                    return true;
+                }
+                // The resident sends `Leave` again, and the contact may be known by then.
+                Contact::Unknown | Contact::Greeting => return true,
+                Contact::Closed => {}
+            }
         }
-        true
+        false
     }
 
     fn forward(self, to: Creation, held: &Held, mut message: Encoded) -> Result<(), CallError> {
         // All forwarded messages of a slot share one stream, and so keep their order.
         message.from = None;
-        let id: Arc<_> = self
+        let id = self
             .courier
             .id(held.to.slot | FORWARDED, held.to.key.clone());
-        let sent = self
-            .node
-            .redirect_message(&Target::Keyed { node: to, id }, message);
-        Ok(sent.map(drop)?)
+        self.node
+            .redirect_message(&Target::Keyed { node: to, id }, message)?;
+        Ok(())
     }
-}
-
-fn is_arriving(waiting: &WaitingKey, node: Creation) -> bool {
-    matches!(waiting.step, Step::Arriving { from, .. } if from == node)
 }

@@ -30,13 +30,33 @@ pub(super) enum Urgency {
 
 /// Whether the holder knows which residents stay.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Check {
+pub(super) enum Check {
+    /// It must be told now.
     #[default]
     Due,
+    /// It must be told at this time.
     At(Instant),
     Sent,
 }
 
+/// What becomes of the residents that stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Leaving {
+    /// They continue with their states on a host.
+    Moving,
+    /// They can't move, or there is no host. So they only stop if they can't stay.
+    Ending,
+}
+
+/// The result of [`Departure::poll`].
+#[derive(Debug, Default)]
+pub(super) struct StopRequests {
+    /// The request to make now.
+    pub(super) due: Option<Urgency>,
+    pub(super) next_at: Option<Instant>,
+}
+
+/// How far the residents of one slot have come with leaving this node.
 #[derive(Debug, Default)]
 pub(super) struct Departure {
     heir: Option<Creation>,
@@ -51,12 +71,17 @@ pub(super) struct Departure {
 impl Departure {
     /// Records the node to which the residents can go, and whether they have to.
     pub(super) fn update(&mut self, heir: Creation, must_go: bool) {
-        if (self.heir, self.must_go) == (Some(heir), must_go) {
+        if self.heir == Some(heir) && self.must_go == must_go {
             return;
         }
-        (self.heir, self.must_go, self.check) = (Some(heir), must_go, Check::Due);
-        if !std::mem::take(&mut self.staying).is_empty() {
-            (self.since, self.urgency) = (None, Urgency::NotAsked);
+        self.heir = Some(heir);
+        self.must_go = must_go;
+        self.check = Check::Due;
+        if !self.staying.is_empty() {
+            // The residents that have stayed try again.
+            self.staying.clear();
+            self.since = None;
+            self.urgency = Urgency::NotAsked;
         }
     }
 
@@ -67,35 +92,40 @@ impl Departure {
         self.urgency = self.urgency.max(Urgency::InOrder);
     }
 
-    /// Returns the request that is due, and when the next one is. `moves` says whether the
-    /// residents continue with their states on a host. `stopping` is when the node began to stop.
+    /// Returns the request that is due, and when the next one is. `stopping` is when the node began
+    /// to stop.
     pub(super) fn poll(
         &mut self,
-        moves: bool,
+        leaving: Leaving,
         stopping: Option<Instant>,
         now: Instant,
-    ) -> (Option<Urgency>, Option<Instant>) {
-        if !moves && !self.must_go {
-            return (None, None);
+    ) -> StopRequests {
+        let mut requests = StopRequests::default();
+        if leaving == Leaving::Ending && !self.must_go {
+            return requests;
         }
         let since = *self.since.get_or_insert(now);
-        let stop_at = stopping.map_or(since, |it| it.min(since)) + STOP_DELAY;
-        let steps = [
-            (Urgency::InOrder, Some(since)),
-            (
-                Urgency::Now,
-                Some(if moves { since + MOVE_DELAY } else { stop_at }),
-            ),
-            (Urgency::EvenInInit, self.must_go.then_some(stop_at)),
-        ];
-        let (mut due, mut next) = (None, None);
-        for (urgency, at) in steps {
-            match at.filter(|_| urgency > self.urgency) {
-                Some(at) if at <= now => (due, self.urgency) = (Some(urgency), urgency),
-                at => next = next.or(at),
+        let stop_at = match stopping {
+            Some(stopping) => stopping.min(since) + STOP_DELAY,
+            None => since + STOP_DELAY,
+        };
+        for urgency in [Urgency::InOrder, Urgency::Now, Urgency::EvenInInit] {
+            let at = match urgency {
+                _ if urgency <= self.urgency => continue,
+                Urgency::NotAsked | Urgency::InOrder => since,
+                Urgency::Now if leaving == Leaving::Moving => since + MOVE_DELAY,
+                Urgency::Now => stop_at,
+                Urgency::EvenInInit if self.must_go => stop_at,
+                Urgency::EvenInInit => continue,
+            };
+            if at <= now {
+                self.urgency = urgency;
+                requests.due = Some(urgency);
+            } else if requests.next_at.is_none() {
+                requests.next_at = Some(at);
             }
         }
-        (due, next)
+        requests
     }
 
     /// Records that a resident continues here.
@@ -104,14 +134,17 @@ impl Departure {
         self.check = Check::Due;
     }
 
-    /// Returns `Ok` if the holder must be told now which residents stay, or else when it must.
-    pub(super) fn poll_check(&mut self, now: Instant) -> Result<(), Option<Instant>> {
+    /// Returns whether the holder must be told which residents stay. A check that is due counts as
+    /// sent from then on.
+    pub(super) fn poll_check(&mut self, now: Instant) -> Check {
         match self.check {
-            Check::Sent => return Err(None),
-            Check::At(at) if at > now => return Err(Some(at)),
-            Check::At(_) | Check::Due => self.check = Check::Sent,
+            Check::Sent => Check::Sent,
+            Check::At(at) if at > now => Check::At(at),
+            Check::At(_) | Check::Due => {
+                self.check = Check::Sent;
+                Check::Due
+            }
         }
-        Ok(())
     }
 
     /// Makes the check due at the time `at`, because `peer` has not taken it.
@@ -128,27 +161,31 @@ mod tests {
     use super::*;
 
     /// Returns the requests with their times in milliseconds.
-    fn requests((moves, must_go): (bool, bool)) -> Vec<(Urgency, u128)> {
-        let (mut departure, began) = (Departure::default(), crate::clock::now());
+    fn requests(leaving: Leaving, must_go: bool) -> Vec<(Urgency, u128)> {
+        let mut departure = Departure::default();
         departure.update(Creation::from_bits(1), must_go);
-        let (mut requests, mut at) = (Vec::new(), Some(began));
-        while let Some(now) = at {
-            let (due, next) = departure.poll(moves, None, now);
-            requests.extend(due.map(|it| (it, (now - began).as_millis())));
-            at = next;
+        let began = crate::clock::now();
+        let mut requests = Vec::new();
+        let mut next_at = Some(began);
+        while let Some(now) = next_at {
+            let polled = departure.poll(leaving, None, now);
+            if let Some(urgency) = polled.due {
+                requests.push((urgency, (now - began).as_millis()));
+            }
+            next_at = polled.next_at;
         }
         requests
     }
 
     #[test]
     fn residents_are_asked_to_stop_if_they_can_move_or_their_node_stops() {
-        assert_eq!(requests((false, false)), []);
-        assert_eq!(requests((true, false)), [(InOrder, 0), (Now, 100)]);
+        assert_eq!(requests(Leaving::Ending, false), []);
+        assert_eq!(requests(Leaving::Moving, false), [(InOrder, 0), (Now, 100)]);
         assert_eq!(
-            requests((false, true)),
+            requests(Leaving::Ending, true),
             [(InOrder, 0), (EvenInInit, 10_000)]
         );
         let all = [(InOrder, 0), (Now, 100), (EvenInInit, 10_000)];
-        assert_eq!(requests((true, true)), all);
+        assert_eq!(requests(Leaving::Moving, true), all);
     }
 }

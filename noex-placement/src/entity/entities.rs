@@ -8,6 +8,8 @@ use std::time::Instant;
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid};
 use noex_durable::Store;
+use noex_gen_server::GenServer;
+use noex_gen_server::durable::is_durable;
 use noex_gen_server::moving::State;
 use noex_registry::ItemHolder;
 use parking_lot::{Mutex, MutexGuard, RwLock};
@@ -29,9 +31,7 @@ pub(super) trait AnyTable: Send + Sync {
 pub(super) struct Common {
     pub(super) name: &'static str,
     pub(super) host_name: String,
-    /// Whether the entities keep their states when they move, which durable ones do too.
-    pub(super) is_movable: bool,
-    pub(super) is_durable: bool,
+    kind: StateKind,
     /// The node that takes the messages for each slot, or 0.
     holders: Box<[AtomicU64]>,
     pub(super) host: RwLock<Option<Pid>>,
@@ -50,13 +50,35 @@ pub(super) struct Common {
     pub(super) next_search: Mutex<Option<Instant>>,
 }
 
+/// What happens to the state of an entity when its slot moves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum StateKind {
+    /// It can't move, so the entity stays on its node for as long as possible.
+    Local,
+    /// It is sent to the next node.
+    Movable,
+    /// The next node loads it from the store.
+    Durable,
+}
+
+impl StateKind {
+    pub(super) const fn of<S: GenServer>() -> Self {
+        if is_durable::<S>() {
+            Self::Durable
+        } else if S::STATE_CODEC.is_some() {
+            Self::Movable
+        } else {
+            Self::Local
+        }
+    }
+}
+
 impl Common {
-    pub(super) fn new(name: &'static str, is_movable: bool, format: Option<u32>) -> Self {
+    pub(super) fn new(name: &'static str, kind: StateKind) -> Self {
         let host_name = super::names::host_name(name);
         Self {
             name,
-            is_movable,
-            is_durable: format.is_some(),
+            kind,
             holders: (0..SLOTS).map(|_| AtomicU64::new(0)).collect(),
             host: RwLock::new(None),
             is_host: AtomicBool::new(false),
@@ -74,7 +96,11 @@ impl Common {
     #[inline]
     pub(super) fn holder(&self, slot: u16) -> Option<Creation> {
         let bits = self.holders[usize::from(slot)].load(Ordering::Acquire);
-        (bits != 0).then(|| Creation::from_bits(bits))
+        if bits == 0 {
+            None
+        } else {
+            Some(Creation::from_bits(bits))
+        }
     }
 
     fn set_holder(&self, slot: u16, holder: Option<Creation>) {
@@ -83,6 +109,15 @@ impl Common {
             None => 0,
         };
         self.holders[usize::from(slot)].store(bits, Ordering::Release);
+    }
+
+    /// Returns `true` if the entities keep their states when they move, which durable ones do too.
+    pub(super) fn is_movable(&self) -> bool {
+        self.kind != StateKind::Local
+    }
+
+    pub(super) fn is_durable(&self) -> bool {
+        self.kind == StateKind::Durable
     }
 
     pub(super) fn host(&self) -> Option<Pid> {
@@ -99,15 +134,15 @@ impl Common {
 
     /// Returns `true` if the node does not use these entities, because of a node with another store.
     pub(super) fn is_refused(&self, node: &LocalNode) -> bool {
-        let store = || node.extension::<Store>();
-        self.is_durable && store().is_some_and(|it| it.refuses_entities(self.name))
+        self.store(node)
+            .is_some_and(|store| store.refuses_entities(self.name))
     }
 
     /// Fails if this node has a store for these entities, and `holder` is not known to have the
     /// same one or none. After [`CallError::NoConnection`], the message is held until that is
     /// known, or until the slot has another holder.
     pub(super) fn check_store(&self, node: &LocalNode, holder: Creation) -> Result<(), CallError> {
-        let Some(store) = self.is_durable.then(|| node.extension::<Store>()).flatten() else {
+        let Some(store) = self.store(node) else {
             return Ok(());
         };
         if store.refuses_entities(self.name) {
@@ -118,6 +153,15 @@ impl Common {
             return Err(CallError::NoConnection { sent: false });
         }
         Ok(())
+    }
+
+    /// Returns the store of the node, if it has one and the entities are durable.
+    fn store(&self, node: &LocalNode) -> Option<Arc<Store>> {
+        if self.is_durable() {
+            node.extension::<Store>()
+        } else {
+            None
+        }
     }
 }
 
@@ -153,8 +197,13 @@ impl<'a> Later<'a> {
         self.steps.push(Box::new(step));
     }
 
+    /// Makes sure that the slot is visited again no later than `at`.
     pub(super) fn retry_at(&mut self, at: Option<Instant>) {
-        self.next = self.next.into_iter().chain(at).min();
+        if let Some(at) = at
+            && self.next.is_none_or(|next| at < next)
+        {
+            self.next = Some(at);
+        }
     }
 }
 
@@ -175,13 +224,16 @@ impl<'a> Entities<'a> {
         slot: u16,
         work: impl FnOnce(&mut Slot, &mut Later<'a>) -> T,
     ) -> T {
-        let (mut slot, mut later) = (self.table.slot(slot).lock(), Later::default());
+        let mut slot = self.table.slot(slot).lock();
+        let mut later = Later::default();
         let result = work(&mut slot, &mut later);
         Self::unlock(slot);
         for (held, error) in later.failed {
             self.courier.fail(self.node, held, &error);
         }
-        later.steps.into_iter().for_each(|step| step());
+        for step in later.steps {
+            step();
+        }
         result
     }
 
@@ -189,7 +241,9 @@ impl<'a> Entities<'a> {
     pub(super) fn unlock<P: ?Sized>(mut slot: MutexGuard<'_, Slot<P>>) {
         let new = std::mem::take(&mut slot.new);
         drop(slot);
-        new.into_iter().for_each(|spawn| spawn());
+        for spawn in new {
+            spawn();
+        }
     }
 
     /// Does the work that is due in a slot. Returns when to visit it again.
@@ -248,14 +302,15 @@ impl<'a> Entities<'a> {
     }
 
     pub(super) fn session_lost(self, peer: Creation) {
-        let (is_up, now) = (self.node.node_of(peer).is_some(), now());
+        let is_up = self.node.node_of(peer).is_some();
+        let now = now();
         for number in 0..SLOTS {
-            if self
+            let has_work = self
                 .table
                 .slot(number)
                 .lock()
-                .session_lost(peer, is_up, now)
-            {
+                .session_lost(peer, is_up, now);
+            if has_work {
                 self.visit_soon(number);
             }
         }

@@ -139,9 +139,13 @@ impl<E: Entity> Dest<E> for EntityRef<E> {
     }
 
     fn route_encoded(&self) -> Result<Address<E>, CallError> {
-        let (node, id) = (LocalNode::current().ok_or(CallError::NoNode)?, self.id()?);
-        let process = Table::<E>::with_protocol(&node, id.protocol)?.running_process(&node, id);
-        Ok(process.map_or_else(|| table_address(node, id), Address::Local))
+        let node = LocalNode::current().ok_or(CallError::NoNode)?;
+        let id = self.id()?;
+        let table = Table::<E>::with_protocol(&node, id.protocol)?;
+        match table.running_process(&node, id) {
+            Some(process) => Ok(Address::Local(process)),
+            None => Ok(table_address(node, id)),
+        }
     }
 
     fn as_entity(&self) -> Option<&KeyedId> {
@@ -152,10 +156,13 @@ impl<E: Entity> Dest<E> for EntityRef<E> {
         let Ok(id) = &self.id else {
             return Addressee::default();
         };
-        let holder = LocalNode::current().and_then(|node| {
-            let table = Table::<E>::with_protocol(&node, id.protocol).ok()?;
+        let holder = if let Some(node) = LocalNode::current()
+            && let Ok(table) = Table::<E>::with_protocol(&node, id.protocol)
+        {
             table.seats.common.holder(id.slot)
-        });
+        } else {
+            None
+        };
         Addressee::on_run(&id.key, holder)
     }
 

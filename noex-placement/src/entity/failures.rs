@@ -72,9 +72,12 @@ mod tests {
 
     #[test]
     fn casts_are_dropped_after_the_tenth_failed_start_in_a_row() {
-        let (mut failures, mut now, mut starts) = (Failures::default(), now(), 1);
+        let mut failures = Failures::default();
+        let mut now = now();
+        let mut starts = 1;
         while let Mailbox::CastsWait(at) = failures.ended(Cause::Itself, false, now) {
-            (now, starts) = (at, starts + 1);
+            now = at;
+            starts += 1;
         }
         assert_eq!(starts, 10);
         assert_eq!(failures.ended(Cause::Itself, true, now), Mailbox::Passed);
@@ -83,7 +86,8 @@ mod tests {
 
     #[test]
     fn many_calls_that_fail_to_start_a_key_do_not_drop_its_casts() {
-        let (mut failures, now) = (Failures::default(), now());
+        let mut failures = Failures::default();
+        let now = now();
         assert!((0..1_000).all(|_| failures.ended(Cause::Itself, false, now) != Mailbox::Dropped));
     }
 

@@ -5,9 +5,9 @@ use std::fmt;
 use std::pin::Pin;
 
 use noex_core::process::Contained;
-use noex_core::{ExitReason, LocalNode, task};
+use noex_core::{ExitReason, LocalNode, Pid, task};
 use noex_durable::Store;
-use noex_gen_server::durable::{format_of, has_history};
+use noex_gen_server::durable::{format_of, has_history, is_durable};
 use noex_gen_server::{ServerRef, Start, StartError};
 
 use super::Entity;
@@ -97,7 +97,6 @@ impl<E: Entity> Host<E> {
 
     /// Returns a `Start` for the distributed supervisor of this host, to be used with
     /// [`ChildSpec::supervisor`](noex_supervisor::ChildSpec::supervisor).
-    #[expect(clippy::missing_panics_doc, reason = "a table is never removed")]
     pub fn start(self) -> Start<DistributedSupervisor> {
         let Self {
             shared,
@@ -109,35 +108,11 @@ impl<E: Entity> Host<E> {
             rebalances: true,
             batch_size: BATCH_SIZE,
         };
-        start_host(
-            host_name(E::protocol()).into(),
-            settings,
-            move |node, host| {
-                let shared = Contained::new(shared);
-                let store = format_of::<E>().map(|format| Store::of(node).map(|it| (it, format)));
-                let store = store.transpose().map_err(ExitReason::error)?;
-                table::<E>(node)?.set_shared(shared.into_inner());
-                let table = TableRef {
-                    node: node.clone(),
-                    find: |node| {
-                        table::<E>(node)
-                            .expect("it was found before")
-                            .entities(node)
-                    },
-                };
-                let mut slots = Slots::new(table, host, limit);
-                slots.durable = store.map(|(store, format)| Durable {
-                    scans: [
-                        task::spawn(node, start_due::<E>(node.clone(), store.clone(), limit)),
-                        task::spawn(node, wake_due::<E>(node.clone(), store.clone(), limit)),
-                    ],
-                    store,
-                    format,
-                    has_history: has_history::<E>(),
-                });
-                Ok(Box::new(slots))
-            },
-        )
+        let name = host_name(E::protocol()).into();
+        start_host(name, settings, move |node, host| {
+            let slots = start_slots::<E>(node, host, shared, limit)?;
+            Ok(Box::new(slots))
+        })
     }
 }
 
@@ -162,9 +137,49 @@ impl<E: Entity> fmt::Debug for Host<E> {
     }
 }
 
+/// Makes `node` run entities for the supervisor `host`.
+fn start_slots<E: Entity>(
+    node: &LocalNode,
+    host: Pid,
+    shared: E::Shared,
+    limit: usize,
+) -> Result<Slots, ExitReason> {
+    let shared = Contained::new(shared);
+    let store = if is_durable::<E>() {
+        Some(Store::of(node).map_err(ExitReason::error)?)
+    } else {
+        None
+    };
+    table::<E>(node)?.set_shared(shared.into_inner());
+    let table = TableRef {
+        node: node.clone(),
+        find: |node| {
+            table::<E>(node)
+                .expect("it was found before")
+                .entities(node)
+        },
+    };
+    let mut slots = Slots::new(table, host, limit);
+    if let Some(store) = store
+        && let Some(format) = format_of::<E>()
+    {
+        slots.durable = Some(Durable {
+            scans: [
+                task::spawn(node, start_due::<E>(node.clone(), store.clone(), limit)),
+                task::spawn(node, wake_due::<E>(node.clone(), store.clone(), limit)),
+            ],
+            store,
+            format,
+            has_history: has_history::<E>(),
+        });
+    }
+    Ok(slots)
+}
+
 fn table<E: Entity>(node: &LocalNode) -> Result<&Table<E>, ExitReason> {
     Table::of(node).map_err(|_other_type| {
-        let (server, protocol) = (type_name::<E>(), E::protocol());
+        let server = type_name::<E>();
+        let protocol = E::protocol();
         ExitReason::error(format_args!(
             "`{server}` and another entity type both have the protocol name `{protocol}`"
         ))

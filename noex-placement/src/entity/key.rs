@@ -107,7 +107,11 @@ fn settle<K: Wire + Eq>(key: &K, compact: Compact) -> Result<(EncodedKey, u16), 
         let entry = cache[index].try_borrow().ok()?;
         let entry = entry.as_ref()?;
         let is_same = entry.compact == *compact.bytes.0 && entry.copy.downcast_ref() == Some(key);
-        is_same.then(|| (entry.other.clone(), entry.slot))
+        if is_same {
+            Some((entry.other.clone(), entry.slot))
+        } else {
+            None
+        }
     });
     if let Ok(Some((other, slot))) = cached {
         return Ok((other.unwrap_or(compact.bytes), slot));
@@ -116,12 +120,20 @@ fn settle<K: Wire + Eq>(key: &K, compact: Compact) -> Result<(EncodedKey, u16), 
     let slot = slot_of(&bytes.0);
     let _skipped = CACHE.try_with(|cache| {
         if let Ok(mut entry) = cache[index].try_borrow_mut() {
-            let mut buffer = entry.take().map(|old| old.compact).unwrap_or_default();
+            let mut buffer = match entry.take() {
+                Some(old) => old.compact,
+                None => Vec::new(),
+            };
             compact.bytes.0[..].clone_into(&mut buffer);
+            let other = if bytes == compact.bytes {
+                None
+            } else {
+                Some(bytes.clone())
+            };
             *entry = Some(Settled {
                 compact: buffer,
                 copy: Contained::new(Box::new(copy)),
-                other: (bytes != compact.bytes).then(|| bytes.clone()),
+                other,
                 slot,
             });
         }

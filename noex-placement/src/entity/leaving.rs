@@ -16,7 +16,7 @@ use noex_core::{CallError, Creation, EventKind, ExitReason, Pid, report};
 use noex_durable::Store;
 use noex_gen_server::moving::{State, stop_request};
 
-use super::departure::Urgency;
+use super::departure::{Check, Leaving, Urgency};
 use super::entities::{Entities, Later};
 use super::names::slot_name;
 use super::phase::{Claim, Holder};
@@ -29,6 +29,9 @@ use crate::log_target::entity::SLOTS as LOG;
 
 /// How long a key that can't stay waits for the next holder, after one has refused its state.
 const REFUSED_DELAY: Duration = Duration::from_millis(50);
+
+/// How often the delay doubles before a key that was answered with `Later` asks again.
+const DOUBLINGS_MAX: u8 = 4;
 
 /// How long keys wait for the claim of the next holder before they go to a caretaker.
 const CLAIM_DELAY: Duration = Duration::from_secs(1);
@@ -55,7 +58,7 @@ impl<'a> Entities<'a> {
     fn move_to_caretaker(self, slot: &mut Slot, later: &mut Later<'a>, now: Instant) {
         if let Some(caretaker) = self.courier.caretaker(self.node) {
             slot.departure.update(caretaker, true);
-            self.ask_to_stop(slot, later, false, now);
+            self.ask_to_stop(slot, later, Leaving::Ending, now);
             self.deposit(slot, later, caretaker);
         }
     }
@@ -65,18 +68,25 @@ impl<'a> Entities<'a> {
             return;
         }
         slot.departure.update(heir, self.common.must_go());
-        match self.courier.contact_or_greet(self.node, heir) {
-            Contact::Open if self.common.check_store(self.node, heir).is_ok() => {}
-            _ => return later.retry_at(Some(now + RETRY_DELAY)),
+        if self.courier.contact_or_greet(self.node, heir) != Contact::Open
+            || self.common.check_store(self.node, heir).is_err()
+        {
+            return later.retry_at(Some(now + RETRY_DELAY));
         }
-        self.ask_to_stop(slot, later, self.common.is_movable, now);
+        let leaving = if self.common.is_movable() {
+            Leaving::Moving
+        } else {
+            Leaving::Ending
+        };
+        self.ask_to_stop(slot, later, leaving, now);
         self.report_staying(slot, later, heir, now);
         for (key, waiting) in &mut slot.waiting {
             match waiting.step {
                 Step::Ready(at) if at > now => later.retry_at(Some(at)),
                 Step::Ready(_) | Step::NoRoom => {
                     waiting.step = Step::Asked(heir);
-                    let (key, state) = (Key::new(slot.number, &key.0), waiting.state.take());
+                    let key = Key::new(slot.number, &key.0);
+                    let state = waiting.state.take();
                     let refused_by = waiting.refused_by.clone();
                     later.then(move || self.send_leave(heir, key, state, refused_by));
                 }
@@ -86,10 +96,9 @@ impl<'a> Entities<'a> {
     }
 
     pub(super) fn handle_accepted(self, from: Creation, key: Key) {
-        let waiting = self.locked(key.slot, |slot, _| {
-            let has_asked = |it: &WaitingKey| matches!(it.step, Step::Asked(_) | Step::Ready(_));
-            let is_leaving = slot.waiting.get(&key.key).is_some_and(has_asked);
-            is_leaving.then(|| Self::remove(slot, &key.key)).flatten()
+        let waiting = self.locked(key.slot, |slot, _| match slot.waiting.get(&key.key)?.step {
+            Step::Asked(_) | Step::Ready(_) => Self::remove(slot, &key.key),
+            Step::NoRoom | Step::Arriving { .. } => None,
         });
         if let Some(mut waiting) = waiting {
             // Its destructor has finished before the entity starts on the other node.
@@ -107,7 +116,7 @@ impl<'a> Entities<'a> {
                 && let Some(waiting) = slot.waiting.get_mut(&key.key)
             {
                 waiting.step = Step::Ready(now() + REFUSED_DELAY);
-                waiting.refused_by.retain(|it| *it != from);
+                waiting.refused_by.retain(|host| *host != from);
                 waiting.refused_by.push(from);
             }
         });
@@ -115,11 +124,17 @@ impl<'a> Entities<'a> {
 
     pub(super) fn handle_later(self, from: Creation, key: &Key) {
         self.answered(from, key, |slot, _| {
-            // Each attempt sends the state, so the delay grows.
+            let is_open = slot.is_open();
             let waiting = slot.waiting.get_mut(&key.key).expect("it has asked");
-            let delay = RETRY_DELAY * (u32::from(!slot.is_open()) << waiting.postponed);
-            (waiting.step, waiting.postponed) =
-                (Step::Ready(now() + delay), 4.min(waiting.postponed + 1));
+            let delay = if is_open {
+                // The slot has come back, so the key can start here.
+                Duration::ZERO
+            } else {
+                // Each attempt sends the state, so the delay grows.
+                RETRY_DELAY * (1 << waiting.postponed)
+            };
+            waiting.step = Step::Ready(now() + delay);
+            waiting.postponed = DOUBLINGS_MAX.min(waiting.postponed + 1);
         });
     }
 
@@ -137,7 +152,7 @@ impl<'a> Entities<'a> {
                     self.evict(slot, &EncodedKey::from(&*key), Pid::new(from, 0));
                 }
             }
-            _ => {
+            Some(_) | None => {
                 slot.departure.check_again(from, now() + RETRY_DELAY);
                 self.visit_if_needed(slot);
             }
@@ -169,61 +184,64 @@ impl<'a> Entities<'a> {
         });
     }
 
-    /// Asks the running residents to stop, if that is due. `moves` says whether they continue with
-    /// their states on a host.
-    fn ask_to_stop(self, slot: &mut Slot, later: &mut Later<'a>, moves: bool, now: Instant) {
+    /// Asks the running residents to stop, if that is due.
+    fn ask_to_stop(self, slot: &mut Slot, later: &mut Later<'a>, leaving: Leaving, now: Instant) {
         if slot.processes.count() == 0 {
             return;
         }
-        let (due, next) = slot
-            .departure
-            .poll(moves, *self.common.stopping.lock(), now);
-        later.retry_at(next);
-        let Some(urgency) = due else { return };
-        let reason = if moves {
-            ExitReason::Moved
-        } else {
-            ExitReason::Shutdown
+        let stopping = *self.common.stopping.lock();
+        let requests = slot.departure.poll(leaving, stopping, now);
+        later.retry_at(requests.next_at);
+        let Some(urgency) = requests.due else { return };
+        let reason = match leaving {
+            Leaving::Moving => ExitReason::Moved,
+            Leaving::Ending => ExitReason::Shutdown,
         };
         for (key, pid) in slot.running() {
+            if slot.departure.staying.contains(&key) {
+                continue;
+            }
+            let request = stop_request(reason.clone());
             match urgency {
-                _ if slot.departure.staying.contains(&key) => continue,
-                Urgency::NotAsked | Urgency::InOrder => {
-                    self.node.post(pid, stop_request(reason.clone()))
-                }
-                Urgency::Now | Urgency::EvenInInit => {
-                    self.node.post_urgent(pid, stop_request(reason.clone()))
-                }
+                Urgency::NotAsked | Urgency::InOrder => self.node.post(pid, request),
+                Urgency::Now | Urgency::EvenInInit => self.node.post_urgent(pid, request),
             };
         }
-        if self.common.is_durable && moves && urgency >= Urgency::Now {
+        if self.common.is_durable() && leaving == Leaving::Moving && urgency >= Urgency::Now {
             let item = slot_name(&self.common.host_name, slot.number);
             // The other keys of the slot must not wait for these handlers.
             later.then(move || {
-                Store::of(self.node)
-                    .iter()
-                    .for_each(|it| it.release_claim(&item));
+                if let Ok(store) = Store::of(self.node) {
+                    store.release_claim(&item);
+                }
             });
         }
     }
 
     /// Tells the holder which residents stay, unless it knows that.
     fn report_staying(self, slot: &mut Slot, later: &mut Later<'a>, heir: Creation, now: Instant) {
-        let (is_movable, departure) = (self.common.is_movable, &mut slot.departure);
-        if is_movable && departure.staying.is_empty() {
+        let is_movable = self.common.is_movable();
+        if is_movable && slot.departure.staying.is_empty() {
             return;
         }
-        if let Err(at) = departure.poll_check(now) {
-            return later.retry_at(at);
+        match slot.departure.poll_check(now) {
+            Check::Due => {}
+            Check::At(at) => return later.retry_at(Some(at)),
+            Check::Sent => return,
         }
-        let running = slot.running().into_iter().map(|(key, _)| key);
-        let staying = running.filter(|key| !is_movable || slot.departure.staying.contains(key));
-        let keys: Vec<_> = staying.map(|key| Bytes::copy_from_slice(&key.0)).collect();
+        let mut keys = Vec::new();
+        for (key, _) in slot.running() {
+            if !is_movable || slot.departure.staying.contains(&key) {
+                keys.push(Bytes::copy_from_slice(&key.0));
+            }
+        }
         if !keys.is_empty() {
             self.tell(heir, KeyMessage::Here(slot.number, keys));
         }
     }
 
+    /// Encodes the state of a key, and asks `heir` to take it. The key keeps its state until that
+    /// is accepted.
     fn send_leave(
         self,
         heir: Creation,
@@ -232,39 +250,40 @@ impl<'a> Entities<'a> {
         refused_by: Vec<Creation>,
     ) {
         let encoded = match &state {
-            Some(state) if !refused_by.contains(&heir) => Some(encode(state)).transpose(),
+            Some(state) if !refused_by.contains(&heir) => encode(state).map(Some),
             Some(_) | None => Ok(None),
         };
         let must_go = self.common.must_go();
         if let Err(error) = &encoded {
             self.report_unencodable(&key.key, error, must_go);
-            state.take_if(|_| must_go);
+            if must_go {
+                state = None;
+            }
         }
-        let stays = self.locked(key.slot, |slot, later| {
-            let waiting = slot.waiting.get_mut(&key.key)?;
+        let leaves = self.locked(key.slot, |slot, later| {
+            let Some(waiting) = slot.waiting.get_mut(&key.key) else {
+                return false;
+            };
             waiting.state = state.take();
             if encoded.is_ok() || must_go {
-                return Some(false);
+                return true;
             }
             waiting.step = Step::Ready(now());
             self.visit_soon(key.slot);
             self.stay(slot, &key.key, later);
-            Some(true)
+            false
         });
-        if stays == Some(false) {
-            let state = encoded.unwrap_or_default();
-            self.tell(
-                heir,
-                KeyMessage::Leave(Leave {
-                    key,
-                    state,
-                    refused_by,
-                }),
-            );
+        if leaves {
+            let leave = Leave {
+                key,
+                state: encoded.unwrap_or_default(),
+                refused_by,
+            };
+            self.tell(heir, KeyMessage::Leave(leave));
         }
     }
 
-    /// Continues a key on this node with the state that it has. Fails if the key can't stay.
+    /// Continues a key on this node with the state that it has. Returns `false` if it can't stay.
     fn stay(self, slot: &mut Slot, key: &EncodedKey, later: &mut Later<'a>) -> bool {
         let stays = !self.common.must_go() && self.start_waiting(slot, key, later);
         if stays && !slot.is_open() {
@@ -273,25 +292,35 @@ impl<'a> Entities<'a> {
         stays
     }
 
+    /// Gives the waiting keys that are not moving to a caretaker.
     fn deposit(self, slot: &mut Slot, later: &mut Later<'a>, caretaker: Creation) {
         slot.forget_empty_keys();
-        for (key, mut waiting) in slot.waiting.extract_if(.., |_, it| !it.is_moving()) {
+        for (key, waiting) in slot
+            .waiting
+            .extract_if(.., |_, waiting| !waiting.is_moving())
+        {
             let key = Key::new(slot.number, &key.0);
             // Counted now, so that this node is not done before the key has left.
             self.courier.count_deposit(0);
-            later.then(move || {
-                let state = waiting.state.take().map(|state| encode(&state)).transpose();
-                let state = state.inspect_err(|it| self.report_unencodable(&key.key, it, true));
-                let state = state.unwrap_or_default();
-                let size = state.as_ref().map_or(0, Bytes::len);
-                self.tell(caretaker, KeyMessage::Keep(key, state));
-                for held in waiting.queue.take() {
-                    self.courier
-                        .send_mail(self.node, caretaker, held, Way::Forward);
-                }
-                self.courier.count_deposit(size);
-            });
+            later.then(move || self.send_keep(caretaker, key, waiting));
         }
+    }
+
+    fn send_keep(self, caretaker: Creation, key: Key, mut waiting: WaitingKey) {
+        let mut encoded = None;
+        if let Some(state) = waiting.state.take() {
+            match encode(&state) {
+                Ok(bytes) => encoded = Some(bytes),
+                Err(error) => self.report_unencodable(&key.key, &error, true),
+            }
+        }
+        let size = encoded.as_ref().map_or(0, Bytes::len);
+        self.tell(caretaker, KeyMessage::Keep(key, encoded));
+        for held in waiting.queue.take() {
+            self.courier
+                .send_mail(self.node, caretaker, held, Way::Forward);
+        }
+        self.courier.count_deposit(size);
     }
 
     fn report_unencodable(self, key: &EncodedKey, error: &CallError, is_lost: bool) {
@@ -314,10 +343,8 @@ impl<'a> Entities<'a> {
     /// Runs `work` if the key waits for an answer from the node `from`.
     fn answered(self, from: Creation, key: &Key, work: impl FnOnce(&mut Slot, &mut Later<'a>)) {
         self.locked(key.slot, |slot, later| {
-            if slot
-                .waiting
-                .get(&key.key)
-                .is_some_and(|it| it.step == Step::Asked(from))
+            if let Some(waiting) = slot.waiting.get(&key.key)
+                && waiting.step == Step::Asked(from)
             {
                 work(slot, later);
                 self.visit_if_needed(slot);
@@ -334,7 +361,8 @@ impl<'a> Entities<'a> {
 fn encode(state: &State) -> Result<Bytes, CallError> {
     let bytes = state.encode()?;
     // The rest of the message is much smaller than this margin.
-    let (size, limit) = (bytes.len(), CONTROL_SIZE_MAX - (1 << 20));
+    let limit = CONTROL_SIZE_MAX - (1 << 20);
+    let size = bytes.len();
     if size > limit {
         return Err(CallError::TooLarge { size, limit });
     }

@@ -1,6 +1,7 @@
 //! Starts the process of an entity, and passes its mailbox on when the process ends.
 
 use std::marker::PhantomData;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -50,13 +51,15 @@ impl<E: Entity> NewEntity<E> {
             host,
             init_timeout,
         } = self;
-        let place = guard.place().filter(|_| is_durable::<E>());
-        let place = place.map(|(slot, _)| StateLocation {
-            item: slot_name(&host_name(E::protocol()), slot),
-            key: key.clone(),
-            host: Some(host),
-            home: Home::Entity(entity_slot::<E>(slot)),
-        });
+        let location = match guard.entry() {
+            Some(Entry { slot, .. }) if is_durable::<E>() => Some(StateLocation {
+                item: slot_name(&host_name(E::protocol()), slot),
+                key: key.clone(),
+                host: Some(host),
+                home: Home::Entity(entity_slot::<E>(slot)),
+            }),
+            Some(_) | None => None,
+        };
         let args = move || {
             let invalid = |error| ExitReason::error(format_args!("invalid key {key:?}: {error}"));
             Ok(E::init_args(
@@ -65,8 +68,8 @@ impl<E: Entity> NewEntity<E> {
             ))
         };
         if const { is_durable::<E>() } {
-            let place = place.expect("`place` is always set for a durable entity");
-            start_durable(process, place, args, init_timeout, guard);
+            let location = location.expect("a durable entity has a location");
+            start_durable(process, location, args, init_timeout, guard);
         } else {
             start(process, state, args, init_timeout, guard);
         }
@@ -75,23 +78,35 @@ impl<E: Entity> NewEntity<E> {
 
 /// The hook of an entity's process, which removes the process from the table.
 pub(super) struct EntryGuard<E: Entity> {
-    /// The slot and the number of the process in that slot, packed into one integer, or `u32::MAX`
-    /// after the end. The guard has no pointer to the table, to keep idle entities small.
-    place: u32,
+    /// The [`Entry`] of the process, packed into one integer, or `None` after the end. The guard has
+    /// no pointer to the table, to keep idle entities small.
+    entry: Option<NonZeroU32>,
     entity: PhantomData<fn() -> E>,
+}
+
+/// Where a process is in its table.
+#[derive(Clone, Copy)]
+struct Entry {
+    slot: u16,
+    /// The number of the process in that slot.
+    number: u32,
 }
 
 impl<E: Entity> EntryGuard<E> {
     pub(super) fn new(slot: u16, number: u32) -> Self {
+        let packed = number * u32::from(SLOTS) + u32::from(slot);
         Self {
-            place: number * u32::from(SLOTS) + u32::from(slot),
+            entry: Some(NonZeroU32::MIN.saturating_add(packed)),
             entity: PhantomData,
         }
     }
 
-    fn place(&self) -> Option<(u16, u32)> {
-        let (place, slots) = (self.place, u32::from(SLOTS));
-        (place != u32::MAX).then_some(((place % slots) as u16, place / slots))
+    fn entry(&self) -> Option<Entry> {
+        let packed = self.entry?.get() - 1;
+        Some(Entry {
+            slot: (packed % u32::from(SLOTS)) as u16,
+            number: packed / u32::from(SLOTS),
+        })
     }
 }
 
@@ -99,40 +114,44 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
     const IDLE_TIMEOUT: Option<Duration> = E::IDLE_TIMEOUT;
 
     fn ended(&mut self, ending: &mut Ending<'_, E>) {
-        let Some((number, index)) = self.place() else {
+        let Some(entry) = self.entry() else {
             return;
         };
-        self.place = u32::MAX;
+        self.entry = None;
         let node = ending.process().node();
         let table = Table::<E>::of(node).expect("the table that created this guard still exists");
-        let (entities, has_progressed) = (
-            table.entities(node),
-            ending.process().mailbox().handled() > 0,
-        );
+        let entities = table.entities(node);
+        let has_progressed = ending.process().mailbox().handled() > 0;
         let cause = match ending.reason {
             Some(reason) if Blame::of(reason) == Blame::Eviction => Cause::Killed,
-            _ => ending.cause,
+            Some(_) | None => ending.cause,
         };
-        let mut slot = table.seats.slots[usize::from(number)].lock();
-        let (key, was_current) = slot.processes.0.remove(index);
+        let mut slot = table.seats.slots[usize::from(entry.slot)].lock();
+        let (key, was_current) = slot.processes.running.remove(entry.number);
         let mut dropped = Vec::new();
         if was_current && !table.erased().is_abandoned() {
             let count = ending.take();
             let mailbox = Entities::note_end(&mut *slot, &key, cause, has_progressed);
-            let restarts = mailbox == Mailbox::Passed
-                && if slot.is_open() {
-                    count > 0 || ending.state.is_some()
-                } else {
-                    // It works off its mailbox here, as it would have done without this end.
-                    let is_urgent = slot.departure.urgency >= Urgency::Now;
-                    cause == Cause::Itself && !is_urgent && ending.has_work_before_stop()
-                };
+            let restarts = if mailbox != Mailbox::Passed {
+                false
+            } else if slot.is_open() {
+                count > 0 || ending.state.is_some()
+            } else {
+                // A resident works off its mailbox here, as it would have done without this end.
+                let is_urgent = slot.departure.urgency >= Urgency::Now;
+                cause == Cause::Itself && !is_urgent && ending.has_work_before_stop()
+            };
             if restarts
                 && entities
                     .start(&mut *slot, &key, &mut ending.state)
                     .is_some()
             {
-                ending.pass_to(slot.processes.0.find(&key).expect("it was just started"));
+                ending.pass_to(
+                    slot.processes
+                        .running
+                        .find(&key)
+                        .expect("it was just started"),
+                );
             } else {
                 let mail = match mailbox {
                     Mailbox::Passed | Mailbox::Delayed(_) => ending.mail(),
@@ -144,14 +163,16 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
         }
         entities.common.running.fetch_sub(1, Ordering::SeqCst);
         Entities::unlock(slot);
-        entities.report_end(&key, (ending.cause, ending.reason), dropped);
+        entities.report_end(&key, ending.cause, ending.reason, dropped);
     }
 
     fn interrupts(&self, phase: Phase) -> bool {
         let node = LocalNode::current().expect("a guard is only used inside a process");
         let table = Table::<E>::of(&node).expect("the table that created this guard still exists");
-        let place = self.place();
-        place.is_some_and(|(slot, _)| table.entities(&node).interrupts(slot, phase))
+        match self.entry() {
+            Some(entry) => table.entities(&node).interrupts(entry.slot, phase),
+            None => false,
+        }
     }
 }
 
@@ -179,15 +200,21 @@ impl Entities<'_> {
             return Vec::new();
         }
         let to = self.courier.id(slot.number, key.clone());
-        let mail = mail.into_iter().map(|it| Held::new(Arc::clone(&to), it));
-        let (mut queue, mut dropped) = (Queue::default(), Vec::new());
-        match mailbox {
-            Mailbox::Dropped => dropped.extend(mail),
-            _ => queue.prepend(mail),
+        let mail = mail
+            .into_iter()
+            .map(|mail| Held::new(Arc::clone(&to), mail));
+        let mut queue = Queue::default();
+        let mut dropped = Vec::new();
+        if mailbox == Mailbox::Dropped {
+            dropped.extend(mail);
+        } else {
+            queue.prepend(mail);
         }
         let at = match mailbox {
             Mailbox::Delayed(at) | Mailbox::CastsWait(at) if slot.is_open() => at,
-            _ => now(),
+            Mailbox::Passed | Mailbox::Delayed(_) | Mailbox::CastsWait(_) | Mailbox::Dropped => {
+                now()
+            }
         };
         // A resident is kept even without messages, because its holder has to forget it.
         slot.waiting
@@ -196,16 +223,25 @@ impl Entities<'_> {
         dropped
     }
 
-    fn report_end(self, key: &EncodedKey, end: (Cause, Option<&ExitReason>), dropped: Vec<Held>) {
-        let reason = match end {
-            (_, Some(ExitReason::NameConflict(_))) | (Cause::Killed, None) => None,
-            (_, Some(reason)) => (!reason.is_orderly()).then(|| reason.to_string()),
-            (_, None) => Some("panicked".to_owned()),
+    /// Logs the end of a process if it has failed, and fails the `dropped` messages.
+    fn report_end(
+        self,
+        key: &EncodedKey,
+        cause: Cause,
+        exit: Option<&ExitReason>,
+        dropped: Vec<Held>,
+    ) {
+        let failure = match exit {
+            Some(ExitReason::NameConflict(_)) => None,
+            Some(reason) if reason.is_orderly() => None,
+            Some(reason) => Some(reason.to_string()),
+            None if cause == Cause::Killed => None,
+            None => Some("panicked".to_owned()),
         };
-        if let Some(reason) = reason {
-            let (entity, is_durable) = (self.common.name, self.common.is_durable);
+        if let Some(reason) = failure {
+            let entity = self.common.name;
             let dropped = dropped.len();
-            let state = if is_durable {
+            let state = if self.common.is_durable() {
                 "unstored changes"
             } else {
                 "state"
@@ -216,21 +252,23 @@ impl Entities<'_> {
                 "entity failed: dropping its {state}; its other messages wait for its next start"
             );
         }
-        let error = CallError::Exited(end.1.cloned().unwrap_or(ExitReason::Killed));
+        let error = CallError::Exited(exit.cloned().unwrap_or(ExitReason::Killed));
         for held in dropped {
             self.courier.fail(self.node, held, &error);
         }
     }
 
+    /// Returns `true` if an entity of this slot must give up its start, which is in this `phase`.
     fn interrupts(self, slot: u16, phase: Phase) -> bool {
         let slot = self.table.slot(slot).lock();
+        if slot.is_open() {
+            return false;
+        }
         let urgency = slot.departure.urgency;
-        // The next holder may already have the claim in the store, and keep it.
-        let has_moved = slot.phase().is_claimed_elsewhere();
-        !slot.is_open()
-            && match phase {
-                Phase::Load => has_moved || urgency >= Urgency::Now,
-                Phase::Init => urgency == Urgency::EvenInInit,
-            }
+        match phase {
+            // The next holder may already have the claim in the store, and keep it.
+            Phase::Load => slot.phase().is_claimed_elsewhere() || urgency >= Urgency::Now,
+            Phase::Init => urgency == Urgency::EvenInInit,
+        }
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::entities::{AnyTable, Entities};
 use super::phase::Input;
-use super::slot::{Slot, Step};
+use super::slot::{Away, Slot, Step, WaitingKey};
 use crate::clock::now;
 use crate::courier::{Held, Key, Left, Request, SLOTS};
 use crate::log_target::entity::SLOTS as LOG;
@@ -32,9 +32,11 @@ impl Entities<'_> {
         input: Input,
         residents: impl Iterator<Item = (EncodedKey, Creation)>,
     ) {
-        let (me, stays) = (self.node.creation(), !self.common.is_movable);
-        for (key, node) in residents.filter(|(_, node)| *node != me) {
-            slot.note_away(&key, node, stays);
+        let stays = !self.common.is_movable();
+        for (key, node) in residents {
+            if node != self.node.creation() {
+                slot.note_away(&key, node, stays);
+            }
         }
         slot.handle_input(input, now());
         if slot.has_work() || !self.courier.is_clear(slot.number) {
@@ -55,67 +57,84 @@ impl Entities<'_> {
             slot.handle_input(Input::Close, now());
             slot.departure.begin(now());
             self.visit_if_needed(slot);
-            let pids = slot.running().into_iter().map(|(_, pid)| pid);
-            pids.filter(|pid| self.node.post(*pid, request())).collect()
+            let mut asked = Vec::new();
+            for (_, pid) in slot.running() {
+                if self.node.post(pid, request()) {
+                    asked.push(pid);
+                }
+            }
+            asked
         })
     }
 
     /// Returns the keys of a closed slot, once nothing that this node has forwarded can be overtaken
     /// by a message from the next holder.
     pub(super) async fn pack(self, number: u16) -> Bytes {
-        let is_at_rest = |slot: &Slot| {
-            let mut waiting = slot.waiting.values();
-            !slot.phase().is_asking()
-                && slot
-                    .away
-                    .values()
-                    .all(|it| it.node.is_none() || it.queue.is_empty())
-                && !waiting.any(|it| matches!(it.step, Step::Arriving { .. }))
-        };
-        while !is_at_rest(&self.table.slot(number).lock()) {
+        let slot = self.table.slot(number);
+        while !slot.lock().is_at_rest() {
             sleep(REST_INTERVAL).await;
         }
-        let used: BTreeSet<Creation> = {
-            let slot = self.table.slot(number).lock();
-            slot.away
-                .values()
-                .filter(|it| it.is_used)
-                .filter_map(|it| it.node)
-                .collect()
-        };
-        for peer in used {
+        let forwarded_to = slot.lock().forwarded_to();
+        for peer in forwarded_to {
             self.courier.request(self.node, peer, Request::Flush).await;
         }
-        let (mut residents, me) = (BTreeMap::<_, Vec<_>>::new(), self.node.creation());
-        let slot = self.table.slot(number).lock();
-        let away = slot
-            .away
-            .iter()
-            .filter_map(|(key, it)| Some((key.clone(), it.node?)));
-        for (key, node) in slot.keys().map(|key| (key, me)).chain(away) {
-            residents
-                .entry(node)
-                .or_default()
-                .push(Bytes::copy_from_slice(&key.0));
-        }
-        drop(slot);
+        let residents = slot.lock().residents(self.node.creation());
         if residents.is_empty() {
             return Bytes::new();
         }
-        encode_value(&Residents::from_iter(residents)).expect("plain data can be encoded")
+        encode_value(&residents).expect("plain data can be encoded")
+    }
+}
+
+impl Slot {
+    /// Returns `true` if the residents are known, no key is arriving, and no message waits to be
+    /// forwarded.
+    fn is_at_rest(&self) -> bool {
+        let is_forwarding = |away: &Away| away.node.is_some() && !away.queue.is_empty();
+        let is_arriving = |waiting: &WaitingKey| matches!(waiting.step, Step::Arriving { .. });
+        !self.phase().is_asking()
+            && !self.away.values().any(is_forwarding)
+            && !self.waiting.values().any(is_arriving)
+    }
+
+    /// Returns the nodes of the residents to which messages were forwarded.
+    fn forwarded_to(&self) -> BTreeSet<Creation> {
+        let used = self.away.values().filter(|away| away.is_used);
+        used.filter_map(|away| away.node).collect()
+    }
+
+    /// Returns the keys that are in use, on this node, `me`, and on others.
+    fn residents(&self, me: Creation) -> Residents {
+        let mut by_node = BTreeMap::<Creation, Vec<Bytes>>::new();
+        for key in self.keys() {
+            by_node
+                .entry(me)
+                .or_default()
+                .push(Bytes::copy_from_slice(&key.0));
+        }
+        for (key, away) in &self.away {
+            if let Some(node) = away.node {
+                by_node
+                    .entry(node)
+                    .or_default()
+                    .push(Bytes::copy_from_slice(&key.0));
+            }
+        }
+        by_node.into_iter().collect()
     }
 }
 
 impl dyn AnyTable + '_ {
     pub(super) fn residents(&self, slots: &[u16], asker: Creation) -> Option<Vec<Key>> {
         let mut keys = Vec::new();
-        for &number in slots.iter().filter(|it| **it < SLOTS) {
+        for &number in slots.iter().filter(|number| **number < SLOTS) {
             let slot = self.slot(number).lock();
-            let is_between_nodes = |step| match step {
+            let is_between_nodes = |waiting: &WaitingKey| match waiting.step {
                 Step::Asked(holder) => holder != asker,
-                other => matches!(other, Step::Arriving { .. }),
+                Step::Arriving { .. } => true,
+                Step::Ready(_) | Step::NoRoom => false,
             };
-            if slot.waiting.values().any(|it| is_between_nodes(it.step)) {
+            if slot.waiting.values().any(is_between_nodes) {
                 return None;
             }
             if !slot.is_open() && slot.has_keys() {
@@ -130,7 +149,7 @@ impl dyn AnyTable + '_ {
         for number in 0..SLOTS {
             let slot = self.slot(number).lock();
             let has_keys = slot.has_keys() || !slot.away.is_empty();
-            let is_moving = slot.waiting.values().any(|it| it.is_moving());
+            let is_moving = slot.waiting.values().any(WaitingKey::is_moving);
             left.for_holders |= is_moving || (has_keys && slot.phase().is_claimed());
             left.for_caretaker |= has_keys && !slot.phase().is_claimed();
         }
@@ -159,7 +178,8 @@ impl dyn AnyTable + '_ {
     }
 
     pub(super) fn abandon(&self, node: &LocalNode) -> Vec<Held> {
-        let (mut left, mut states) = (Vec::new(), Vec::new());
+        let mut left = Vec::new();
+        let mut states = Vec::new();
         *self.common().host.write() = None;
         for number in 0..SLOTS {
             let mut slot = self.slot(number).lock();
@@ -167,12 +187,16 @@ impl dyn AnyTable + '_ {
             slot.processes
                 .for_each(&mut |_, pid, _| node.end_process(pid, ExitReason::Killed));
             for mut waiting in std::mem::take(&mut slot.waiting).into_values() {
-                left.extend(waiting.earlier.drain(..).chain(waiting.queue.take()));
+                left.append(&mut waiting.earlier);
+                left.extend(waiting.queue.take());
                 states.extend(waiting.state);
             }
-            left.extend(slot.away.values_mut().flat_map(|it| it.queue.take()));
+            for away in slot.away.values_mut() {
+                left.extend(away.queue.take());
+            }
         }
-        let (entity, count) = (self.common().name, states.len());
+        let entity = self.common().name;
+        let count = states.len();
         if count > 0 {
             report!(
                 target: LOG, warn, node, EventKind::StateLost, entity, count,

@@ -11,12 +11,17 @@ use slab::Slab;
 pub(super) struct Running<P> {
     /// The processes that have not ended, with their keys. The index in the slab is the *number* of
     /// a process.
-    processes: Slab<(EncodedKey, P)>,
+    processes: Slab<Entry<P>>,
     /// Maps each key to the process that receives its new messages, as an index into `processes`.
     /// The table stores only the indices, not the keys. This saves memory, because up to half of
     /// its buckets are empty.
     current: HashTable<u32>,
     hasher: RandomState,
+}
+
+struct Entry<P> {
+    key: EncodedKey,
+    process: P,
 }
 
 impl<P> Running<P> {
@@ -31,29 +36,36 @@ impl<P> Running<P> {
     /// Adds a process for a key that has no current process. Returns the number of the new process.
     pub(super) fn insert(&mut self, key: EncodedKey, process: P) -> u32 {
         let hash = self.hasher.hash_one(&key);
-        let number = self.processes.insert((key, process));
+        let number = self.processes.insert(Entry { key, process });
         let number = u32::try_from(number).expect("memory limits the number of processes");
-        let hash_of = |number: &u32| self.hasher.hash_one(&self.processes[*number as usize].0);
+        let hash_of = |number: &u32| self.hasher.hash_one(&self.processes[*number as usize].key);
         self.current.insert_unique(hash, number, hash_of);
         number
     }
 
     /// Stops routing new messages to the current process of a key, and returns it.
     pub(super) fn retire(&mut self, key: &EncodedKey) -> Option<&P> {
-        let is_key = |number: &u32| self.processes[*number as usize].0 == *key;
+        let is_key = |number: &u32| self.processes[*number as usize].key == *key;
         let entry = self.current.find_entry(self.hasher.hash_one(key), is_key);
-        Some(&self.processes[entry.ok()?.remove().0 as usize].1)
+        let (number, _) = entry.ok()?.remove();
+        Some(&self.processes[number as usize].process)
     }
 
     /// Forgets a process that has ended. Returns its key, and whether it was the current process.
     pub(super) fn remove(&mut self, number: u32) -> (EncodedKey, bool) {
-        let (key, _) = self.processes.remove(number as usize);
-        let entry = self
-            .current
-            .find_entry(self.hasher.hash_one(&key), |it| *it == number);
-        let was_current = entry.map(|entry| entry.remove()).is_ok();
+        let key = self.processes.remove(number as usize).key;
+        let hash = self.hasher.hash_one(&key);
+        let was_current = match self.current.find_entry(hash, |current| *current == number) {
+            Ok(entry) => {
+                entry.remove();
+                true
+            }
+            Err(_) => false,
+        };
         if self.processes.is_empty() {
-            (self.processes, self.current) = Default::default();
+            // An empty slot keeps no memory.
+            self.processes = Slab::new();
+            self.current = HashTable::new();
         }
         (key, was_current)
     }
@@ -61,19 +73,24 @@ impl<P> Running<P> {
     /// Returns the current process for a key.
     #[inline]
     pub(super) fn find(&self, key: &EncodedKey) -> Option<&P> {
-        let is_key = |number: &u32| self.processes[*number as usize].0 == *key;
+        let is_key = |number: &u32| self.processes[*number as usize].key == *key;
         let number = self.current.find(self.hasher.hash_one(key), is_key)?;
-        Some(&self.processes[*number as usize].1)
+        Some(&self.processes[*number as usize].process)
     }
 
     /// Returns all processes that have not ended, each with whether it is the current one. Their
     /// order does not depend on the hasher, so that tests with the same seed are reproducible.
     pub(super) fn entries(&self) -> impl Iterator<Item = (&EncodedKey, &P, bool)> {
         let are_all_current = self.current.len() == self.processes.len();
-        self.processes.iter().map(move |(_, (key, process))| {
-            let is_current = || self.find(key).is_some_and(|it| std::ptr::eq(it, process));
-            (key, process, are_all_current || is_current())
-        })
+        self.processes
+            .iter()
+            .map(move |(_, Entry { key, process })| {
+                let is_current = || {
+                    self.find(key)
+                        .is_some_and(|current| std::ptr::eq(current, process))
+                };
+                (key, process, are_all_current || is_current())
+            })
     }
 
     pub(super) fn len(&self) -> usize {
@@ -87,12 +104,17 @@ mod tests {
 
     #[test]
     fn the_end_of_a_retired_process_does_not_affect_the_next_one() {
-        let (mut slot, key) = (Running::new(), EncodedKey::from(&b"key"[..]));
+        let mut slot = Running::new();
+        let key = EncodedKey::from(&b"key"[..]);
         let old = slot.insert(key.clone(), "old");
         assert_eq!(slot.retire(&key), Some(&"old"));
         assert_eq!(slot.find(&key), None);
         slot.insert(key.clone(), "new");
-        assert!(slot.entries().map(|it| it.2).eq([false, true]));
+        assert!(
+            slot.entries()
+                .map(|(_, _, is_current)| is_current)
+                .eq([false, true])
+        );
         assert_eq!(slot.remove(old), (key.clone(), false));
         assert_eq!(slot.find(&key), Some(&"new"));
     }

@@ -61,7 +61,8 @@ pub(super) trait Processes: Send {
     fn add(
         &mut self,
         node: &LocalNode,
-        place: (u16, &EncodedKey),
+        slot: u16,
+        key: &EncodedKey,
         state: &mut Option<State>,
         failures: Failures,
     ) -> Option<(Pid, Spawn)>;
@@ -117,6 +118,11 @@ impl WaitingKey {
         }
     }
 
+    /// Creates a key without a state and without messages.
+    pub(super) fn empty(step: Step) -> Self {
+        Self::new(step, None, Queue::default())
+    }
+
     /// Returns `true` if the key has neither a state nor a message.
     pub(super) fn is_empty(&self) -> bool {
         self.state.is_none() && self.queue.is_empty()
@@ -124,6 +130,11 @@ impl WaitingKey {
 
     pub(super) const fn is_moving(&self) -> bool {
         !matches!(self.step, Step::Ready(_) | Step::NoRoom)
+    }
+
+    /// Returns `true` if its state was accepted from `node`, and its mailbox follows.
+    pub(super) fn is_arriving_from(&self, node: Creation) -> bool {
+        matches!(self.step, Step::Arriving { from, .. } if from == node)
     }
 
     /// Records that all of its mailbox has arrived.
@@ -192,10 +203,12 @@ impl Slot {
             return false;
         }
         let away = self.away.entry(key.clone()).or_default();
-        if *away.node.get_or_insert(node) == node {
-            away.stays |= stays;
+        let known = *away.node.get_or_insert(node);
+        if known != node {
+            return false;
         }
-        away.node == Some(node)
+        away.stays |= stays;
+        true
     }
 
     /// Forgets the waiting keys that have neither a state nor a message, unless they are moving.
@@ -207,14 +220,16 @@ impl Slot {
     /// Repeats what may have been lost with the session to `peer`. Returns `true` if there is work.
     pub(super) fn session_lost(&mut self, peer: Creation, is_up: bool, now: Instant) -> bool {
         for away in self.away.values_mut() {
-            away.node.take_if(|it| *it == peer && !is_up);
+            if away.node == Some(peer) && !is_up {
+                away.node = None;
+            }
         }
         for waiting in self.waiting.values_mut() {
             match &mut waiting.step {
                 Step::Asked(to) if *to == peer => waiting.step = Step::Ready(now),
                 Step::Arriving { from, is_told } if *from == peer && is_up => *is_told = false,
                 Step::Arriving { from, .. } if *from == peer => waiting.arrived(now),
-                _ => {}
+                Step::Ready(_) | Step::NoRoom | Step::Asked(_) | Step::Arriving { .. } => {}
             }
         }
         self.departure.check_again(peer, now);
@@ -225,7 +240,9 @@ impl Slot {
     pub(super) fn running(&self) -> Vec<(EncodedKey, Pid)> {
         let mut running = Vec::new();
         self.processes.for_each(&mut |key, pid, is_current| {
-            running.extend(is_current.then(|| (key.clone(), pid)));
+            if is_current {
+                running.push((key.clone(), pid));
+            }
         });
         running
     }

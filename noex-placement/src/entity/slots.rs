@@ -1,6 +1,6 @@
 //! `Slots`: opens and closes the slots that the host of this node owns.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,9 +10,8 @@ use bytes::Bytes;
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
 use noex_core::mailbox::Info;
-use noex_core::{EventKind, ExitReason, LocalNode, Pid, report, task};
-use noex_durable::States;
-use noex_durable::Store;
+use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report, task};
+use noex_durable::{States, Store};
 use noex_gen_server::moving::stop_request;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
@@ -24,7 +23,7 @@ use super::moving::{REST_INTERVAL, Residents};
 use super::names::{slot_name, slot_of};
 use super::phase::Input;
 use crate::clock::now;
-use crate::courier::{SLOTS, ask};
+use crate::courier::{Key, SLOTS, ask};
 use crate::host::{AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Servers};
 use crate::log_target::entity::SLOTS as LOG;
 use crate::plan::ItemId;
@@ -64,8 +63,7 @@ pub(super) struct Slots {
     host: Pid,
     /// The slots that were started, and not stopped since then.
     started: BTreeSet<u16>,
-    /// The slots for the next round of asking for residents. `None` if no task asks.
-    to_ask: Arc<Mutex<Option<BTreeSet<u16>>>>,
+    asking: Arc<Mutex<Asking>>,
     /// The slots that were stopped since the last batch began.
     last_batch: Vec<u16>,
     /// How many entities were running in the slots that this host has given away.
@@ -74,6 +72,14 @@ pub(super) struct Slots {
     is_reported: bool,
     /// Only set if the entity type is durable.
     pub(super) durable: Option<Durable>,
+}
+
+/// The task that asks the other nodes for their residents, in rounds.
+#[derive(Default)]
+struct Asking {
+    is_running: bool,
+    /// The slots for its next round.
+    next: BTreeSet<u16>,
 }
 
 /// A test can add this to its nodes, so that their hosts place only these slots. This makes the start
@@ -101,7 +107,7 @@ impl Slots {
             table,
             host,
             started: BTreeSet::new(),
-            to_ask: Arc::default(),
+            asking: Arc::default(),
             last_batch: Vec::new(),
             handed_over: 0,
             is_reported: false,
@@ -111,16 +117,17 @@ impl Slots {
 
     /// Opens a slot that had no holder, once the other nodes have named their residents in it.
     fn open_after_asking(&self, slot: u16) {
-        let mut to_ask = self.to_ask.lock();
+        let mut asking = self.asking.lock();
         self.table
             .entities()
             .locked(slot, |slot, _| slot.handle_input(Input::Ask, now()));
-        if to_ask.is_none() {
-            let asking = ask_and_open(self.table.clone(), Arc::clone(&self.to_ask));
+        asking.next.insert(slot);
+        if !asking.is_running {
+            asking.is_running = true;
+            let rounds = ask_and_open(self.table.clone(), Arc::clone(&self.asking));
             // The task ends when each member has answered or is down.
-            drop(task::spawn(&self.table.node, asking));
+            drop(task::spawn(&self.table.node, rounds));
         }
-        to_ask.get_or_insert_default().insert(slot);
     }
 }
 
@@ -134,32 +141,31 @@ fn last_request(node: &LocalNode) -> Info {
     }
 }
 
-async fn ask_and_open(table: TableRef, to_ask: Arc<Mutex<Option<BTreeSet<u16>>>>) {
+async fn ask_and_open(table: TableRef, asking: Arc<Mutex<Asking>>) {
     let entities = table.entities();
     loop {
         let slots: Vec<u16> = {
-            let mut to_ask = to_ask.lock();
-            to_ask.take_if(|slots| slots.is_empty());
-            let Some(slots) = &mut *to_ask else { return };
-            std::mem::take(slots).into_iter().collect()
+            let mut asking = asking.lock();
+            if asking.next.is_empty() {
+                asking.is_running = false;
+                return;
+            }
+            std::mem::take(&mut asking.next).into_iter().collect()
         };
-        let mut residents = ask(entities.courier, entities.node, &slots).await;
-        residents.sort_by_key(|(key, _)| key.slot);
-        let to_ask = to_ask.lock();
-        // A slot that was lost and claimed again in the meantime waits for the next round.
-        for &number in slots
-            .iter()
-            .filter(|it| !to_ask.iter().any(|next| next.contains(it)))
-        {
-            let own = residents[residents.partition_point(|it| it.0.slot < number)..].iter();
-            let own = own.take_while(|it| it.0.slot == number);
+        let mut residents = BTreeMap::<u16, Vec<(EncodedKey, Creation)>>::new();
+        for (Key { slot, key }, node) in ask(entities.courier, entities.node, &slots).await {
+            residents.entry(slot).or_default().push((key, node));
+        }
+        let asking = asking.lock();
+        for number in slots {
+            // A slot that was lost and claimed again in the meantime waits for the next round.
+            if asking.next.contains(&number) {
+                continue;
+            }
+            let residents = residents.remove(&number).unwrap_or_default();
             entities.locked(number, |slot, _| {
                 if slot.phase().is_asking() {
-                    entities.open(
-                        slot,
-                        Input::Answered,
-                        own.map(|(key, node)| (key.key.clone(), *node)),
-                    );
+                    entities.open(slot, Input::Answered, residents.into_iter());
                 }
             });
         }
@@ -170,34 +176,39 @@ impl Servers for Slots {
     fn items(&self) -> Vec<ItemId> {
         let host_name = &self.table.entities().common.host_name;
         let placed = self.table.node.extension::<PlacedSlots>();
-        let slots = (0..SLOTS).filter(|slot| placed.as_ref().is_none_or(|it| it.0.contains(slot)));
+        let slots =
+            (0..SLOTS).filter(|slot| placed.as_ref().is_none_or(|placed| placed.0.contains(slot)));
         slots.map(|slot| slot_name(host_name, slot)).collect()
     }
 
     fn store(&self) -> Option<&Store> {
-        self.durable.as_ref().map(|it| &it.store)
+        self.durable.as_ref().map(|durable| &durable.store)
     }
 
     fn has_history(&self) -> bool {
-        self.durable.as_ref().is_some_and(|it| it.has_history)
+        self.durable
+            .as_ref()
+            .is_some_and(|durable| durable.has_history)
     }
 
     fn format(&self, _item: &str) -> Option<u32> {
-        self.durable.as_ref().map(|it| it.format)
+        self.durable.as_ref().map(|durable| durable.format)
     }
 
     fn states(&self) -> Vec<States> {
-        let (kind, name) = (self.table.entities().common.name.into(), None);
-        vec![States { kind, name }]
+        let kind = self.table.entities().common.name.into();
+        vec![States { kind, name: None }]
     }
 
     fn start(&mut self, item: ItemId, state: Option<AnyState>) {
-        let (number, entities) = (slot_of(&item), self.table.entities());
+        let number = slot_of(&item);
+        let entities = self.table.entities();
         self.started.insert(number);
-        let residents = match state.map(|state| state.downcast::<Residents>()) {
+        let residents = match state {
             None if !entities.node.peers().is_empty() => return self.open_after_asking(number),
-            Some(Ok(residents)) => *residents,
-            None | Some(Err(_)) => Residents::new(),
+            None => Residents::new(),
+            // A slot without residents moves without a state.
+            Some(state) => *state.downcast::<Residents>().unwrap_or_default(),
         };
         let residents = residents.iter().flat_map(|(node, keys)| {
             keys.iter()
@@ -209,7 +220,8 @@ impl Servers for Slots {
     }
 
     fn stop(&mut self, item: ItemId, _end: End) {
-        let (slot, entities) = (slot_of(&item), self.table.entities());
+        let slot = slot_of(&item);
+        let entities = self.table.entities();
         if self.started.remove(&slot) {
             // The entities continue, as residents. If the slot is lost in a conflict, the registry
             // has already told the table, which has ended them.
@@ -221,7 +233,8 @@ impl Servers for Slots {
     }
 
     fn pack(&mut self, item: &ItemId) -> Packed {
-        let (slot, table) = (slot_of(item), self.table.clone());
+        let slot = slot_of(item);
+        let table = self.table.clone();
         Box::pin(async move { Some(table.entities().pack(slot).await) })
     }
 
@@ -239,9 +252,11 @@ impl Servers for Slots {
     }
 
     fn ready_for_more(&mut self) -> Done {
-        let (table, slots) = (self.table.clone(), std::mem::take(&mut self.last_batch));
+        let table = self.table.clone();
+        let slots = std::mem::take(&mut self.last_batch);
         Box::pin(async move {
-            let (entities, until) = (table.entities(), now() + BATCH_DELAY_MAX);
+            let entities = table.entities();
+            let until = now() + BATCH_DELAY_MAX;
             let keys_of = |slot: &u16| {
                 let slot = entities.table.slot(*slot).lock();
                 slot.processes.count() + slot.waiting.len()
@@ -256,13 +271,17 @@ impl Servers for Slots {
         let entities = self.table.entities();
         entities.common.stopping.lock().get_or_insert_with(now);
         entities.common.must_go.store(true, Ordering::SeqCst);
-        (0..SLOTS).for_each(|slot| entities.visit_if_needed(&entities.table.slot(slot).lock()));
+        for slot in 0..SLOTS {
+            entities.visit_if_needed(&entities.table.slot(slot).lock());
+        }
     }
 
     fn stop_all(&mut self) -> Done {
         let table = self.table.clone();
         Box::pin(async move {
-            let (entities, node, mut pids) = (table.entities(), &table.node, Vec::new());
+            let entities = table.entities();
+            let node = &table.node;
+            let mut pids = Vec::new();
             entities.common.must_go.store(true, Ordering::SeqCst);
             for slot in 0..SLOTS {
                 pids.extend(entities.stop(slot, &|| last_request(node)));
@@ -278,9 +297,10 @@ impl Servers for Slots {
                 }
             };
             if timeout(BACKLOG_TIMEOUT, ended()).await.is_err() && !node.is_draining() {
-                let running = |slot| entities.locked(slot, |slot, _| slot.running());
-                for (_, pid) in (0..SLOTS).flat_map(running) {
-                    node.post_urgent(pid, last_request(node));
+                for slot in 0..SLOTS {
+                    for (_, pid) in entities.locked(slot, |slot, _| slot.running()) {
+                        node.post_urgent(pid, last_request(node));
+                    }
                 }
                 let _killed_otherwise = timeout(HANDLER_TIMEOUT, ended()).await;
             }
@@ -289,15 +309,21 @@ impl Servers for Slots {
 
     fn busy(&self) -> BTreeSet<ItemId> {
         let entities = self.table.entities();
-        let stay = !entities.common.is_movable;
-        let is_busy = |slot: &&u16| stay && entities.table.slot(**slot).lock().has_keys();
-        let busy = self.started.iter().filter(is_busy);
-        busy.map(|slot| slot_name(&entities.common.host_name, *slot))
-            .collect()
+        let mut busy = BTreeSet::new();
+        if entities.common.is_movable() {
+            return busy;
+        }
+        for &slot in &self.started {
+            if entities.table.slot(slot).lock().has_keys() {
+                busy.insert(slot_name(&entities.common.host_name, slot));
+            }
+        }
+        busy
     }
 
     fn log(&self, change: Change, items: &[ItemId]) {
-        let (entity, slots) = (self.table.entities().common.name, items.len());
+        let entity = self.table.entities().common.name;
+        let slots = items.len();
         let states = if self.durable.is_some() {
             "their stored"
         } else {
@@ -322,8 +348,12 @@ impl Servers for Slots {
     }
 
     fn finish_handover(&mut self) -> Done {
-        let (table, moved_since_start) = (self.table.clone(), self.handed_over);
-        let is_news = self.started.is_empty() && !std::mem::replace(&mut self.is_reported, true);
+        let table = self.table.clone();
+        let moved_since_start = self.handed_over;
+        let is_news = self.started.is_empty() && !self.is_reported;
+        if is_news {
+            self.is_reported = true;
+        }
         Box::pin(async move {
             let entities = table.entities();
             for number in 0..SLOTS {
@@ -350,13 +380,16 @@ impl Servers for Slots {
 impl Drop for Slots {
     fn drop(&mut self) {
         let entities = self.table.entities();
-        self.durable
-            .iter()
-            .flat_map(|it| &it.scans)
-            .for_each(JoinHandle::abort);
+        if let Some(durable) = &self.durable {
+            for scan in &durable.scans {
+                scan.abort();
+            }
+        }
         entities.common.must_go.store(true, Ordering::SeqCst);
         if entities.node.is_draining() && !entities.courier.is_abandoned() {
-            (0..SLOTS).for_each(|slot| drop(entities.stop(slot, &|| last_request(entities.node))));
+            for slot in 0..SLOTS {
+                entities.stop(slot, &|| last_request(entities.node));
+            }
         } else {
             *entities.common.host.write() = None;
             entities.table.kill(entities.node);

@@ -12,7 +12,7 @@ use noex_gen_server::moving::State;
 use super::entities::{Entities, Found, Later};
 use super::slot::{Slot, Step, WaitingKey};
 use crate::clock::now;
-use crate::courier::{Held, Problem, Queue, Refused, SLOTS};
+use crate::courier::{Held, Problem, Refused, SLOTS};
 
 /// The maximum number of entities in one slot. In practice, it is only reached if keys are
 /// deliberately chosen to hash to the same slot.
@@ -31,8 +31,11 @@ const SEARCH_DELAY: Duration = Duration::from_millis(10);
 impl<'a> Entities<'a> {
     /// Returns what happens to a message of this node if it can't go straight to a process.
     pub(super) fn not_here(self, slot: u16) -> Found {
-        match self.common.holder(slot) {
-            _ if self.common.is_refused(self.node) => Found::Error(CallError::NoHost),
+        let holder = self.common.holder(slot);
+        if self.common.is_refused(self.node) {
+            return Found::Error(CallError::NoHost);
+        }
+        match holder {
             Some(holder) if holder != self.node.creation() => Found::Elsewhere,
             Some(_) | None => Found::NotYet,
         }
@@ -44,21 +47,28 @@ impl<'a> Entities<'a> {
         if !slot.is_open() {
             return Err(self.not_here(slot.number));
         }
-        match (slot.away.get(key), slot.waiting.get(key)) {
-            (Some(away), _) if away.stays => return Err(Found::Elsewhere),
-            (None, None) => {}
-            (_, Some(waiting)) if waiting.step == Step::NoRoom && self.refuses_new(slot) => {
+        let away = slot.away.get(key);
+        if away.is_some_and(|away| away.stays) {
+            return Err(Found::Elsewhere);
+        }
+        if let Some(waiting) = slot.waiting.get(key) {
+            if waiting.step == Step::NoRoom && self.refuses_new(slot) {
                 return Err(Found::Error(CallError::TooManyEntities));
             }
-            _ => return Err(Found::NotYet),
+            return Err(Found::NotYet);
+        }
+        if away.is_some() {
+            // The key is about to arrive.
+            return Err(Found::NotYet);
         }
         match self.start_new(slot, key) {
             Ok(_) => Ok(()),
-            Err(CallError::TooManyEntities) if self.common.is_durable => Err(Found::NotYet),
+            Err(CallError::TooManyEntities) if self.common.is_durable() => Err(Found::NotYet),
             Err(error) => Err(Found::Error(error)),
         }
     }
 
+    /// Takes a message for a slot of this node.
     pub(super) fn accept(self, held: Held) -> Result<(), Box<Refused>> {
         let mut slot = self.table.slot(held.to.slot).lock();
         if !slot.is_open() {
@@ -69,13 +79,15 @@ impl<'a> Entities<'a> {
         accepted
     }
 
+    /// Takes a message that the holder of the slot has forwarded to a resident.
     pub(super) fn accept_forwarded(self, held: Held) {
         self.locked(held.to.slot, |slot, later| {
             let key = &held.to.key;
             if !slot.is_open() && slot.processes.pid(key).is_none() {
                 // If the key has ended here, the holder learns that from its `Leave`.
-                let waiting = || WaitingKey::new(Step::Ready(now()), None, Queue::default());
-                slot.waiting.entry(key.clone()).or_insert_with(waiting);
+                slot.waiting
+                    .entry(key.clone())
+                    .or_insert_with(|| WaitingKey::empty(Step::Ready(now())));
             }
             if let Err(refused) = self.accept_in(slot, held) {
                 later.failed.push(refused.into_failure());
@@ -89,7 +101,7 @@ impl<'a> Entities<'a> {
         for (key, waiting) in &mut slot.waiting {
             let error = match waiting.step {
                 Step::NoRoom => CallError::TooManyEntities,
-                _ => CallError::NoHost,
+                Step::Ready(_) | Step::Asked(_) | Step::Arriving { .. } => CallError::NoHost,
             };
             let sweep_at = waiting
                 .queue
@@ -99,18 +111,22 @@ impl<'a> Entities<'a> {
             match waiting.step {
                 Step::Ready(at) if at > now && !waiting.is_empty() => later.retry_at(Some(at)),
                 Step::Ready(_) | Step::NoRoom if slot.is_open() => ready.push(key.clone()),
-                _ => {}
+                Step::Ready(_) | Step::NoRoom | Step::Asked(_) | Step::Arriving { .. } => {}
             }
         }
-        let mut can_free = self.common.is_durable;
+        // Only durable entities are stopped to make room.
+        let mut can_free = self.common.is_durable();
         for key in ready {
             let waiting = &slot.waiting[&key];
             if waiting.is_empty() {
                 slot.waiting.remove(&key);
                 slot.failures.remove(&key);
             } else if waiting.step == Step::NoRoom && self.is_full(slot) {
-                can_free = can_free && self.free_room(slot);
-                later.retry_at(Some(now + if can_free { FREED_DELAY } else { ROOM_DELAY }));
+                if can_free {
+                    can_free = self.free_room(slot);
+                }
+                let delay = if can_free { FREED_DELAY } else { ROOM_DELAY };
+                later.retry_at(Some(now + delay));
             } else if !self.start_waiting(slot, &key, later) {
                 later.retry_at(Some(now + ROOM_DELAY));
             }
@@ -148,37 +164,67 @@ impl<'a> Entities<'a> {
         let failures = slot.failures.get(key).copied().unwrap_or_default();
         let (pid, spawn) = slot
             .processes
-            .add(self.node, (slot.number, key), state, failures)?;
+            .add(self.node, slot.number, key, state, failures)?;
         self.common.running.fetch_add(1, Ordering::SeqCst);
         slot.new.push(spawn);
         Some(pid)
     }
 
-    /// Asks an idle durable entity to stop, in `locked` or in a slot that no other thread has locked.
-    /// Returns `false` if there is none.
-    pub(super) fn free_room(self, locked: &Slot) -> bool {
-        if *self.common.next_search.lock() > Some(now()) {
+    /// If the node is at its limit, asks an idle entity to stop, and returns `true`.
+    pub(super) fn make_room(self, slot: u16) -> bool {
+        let slot = self.table.slot(slot).lock();
+        if !slot.is_open() || !self.is_full(&slot) {
             return false;
         }
-        let idle = (0..SLOTS).find_map(|_| {
-            let number = self.common.next_to_free.fetch_add(1, Ordering::Relaxed) % SLOTS;
-            if number == locked.number {
-                return locked.processes.idle();
-            }
-            let slot = self.table.slot(number).try_lock()?;
-            slot.processes.idle().filter(|_| slot.is_open())
-        });
-        *self.common.next_search.lock() = idle.is_none().then(|| now() + SEARCH_DELAY);
-        idle.is_some_and(|pid| self.node.post(pid, Info::Stop(ExitReason::Normal)))
+        // If no entity is idle, the caller tries again later.
+        self.free_room(&slot);
+        true
     }
 
-    fn accept_in(self, slot: &mut Slot, mut held: Held) -> Result<(), Box<Refused>> {
-        let refused = |held, error| Err(Box::new(Refused::Failed(held, error)));
+    /// Asks an idle durable entity to stop. Returns `false` if there is none.
+    fn free_room(self, locked: &Slot) -> bool {
+        let next_search = *self.common.next_search.lock();
+        if next_search.is_some_and(|at| at > now()) {
+            return false;
+        }
+        let Some(pid) = self.find_idle(locked) else {
+            *self.common.next_search.lock() = Some(now() + SEARCH_DELAY);
+            return false;
+        };
+        *self.common.next_search.lock() = None;
+        self.node.post(pid, Info::Stop(ExitReason::Normal))
+    }
+
+    /// Returns an idle entity, in `locked` or in an open slot that no other thread has locked.
+    fn find_idle(self, locked: &Slot) -> Option<Pid> {
+        for _ in 0..SLOTS {
+            let number = self.common.next_to_free.fetch_add(1, Ordering::Relaxed) % SLOTS;
+            let idle = if number == locked.number {
+                locked.processes.idle()
+            } else if let Some(slot) = self.table.slot(number).try_lock()
+                && slot.is_open()
+            {
+                slot.processes.idle()
+            } else {
+                None
+            };
+            if idle.is_some() {
+                return idle;
+            }
+        }
+        None
+    }
+
+    /// Delivers, forwards or queues a message, depending on where its key is.
+    fn accept_in(self, slot: &mut Slot, held: Held) -> Result<(), Box<Refused>> {
         let key = &held.to.key;
         if let Some(pid) = slot.processes.pid(key) {
-            // Only here: for a new process, the record could still be that of its predecessor.
-            let wakes = |store: Store| store.wake(self.common.name, key);
-            if held.mail.is_wake_up() && Store::of(self.node).is_ok_and(wakes) {
+            // A wake-up goes straight to the record of a running entity. A new process gets it as a
+            // message, because the record could still be that of its predecessor.
+            if held.mail.is_wake_up()
+                && let Ok(store) = Store::of(self.node)
+                && store.wake(self.common.name, key)
+            {
                 return Ok(());
             }
             return self.deliver(pid, held);
@@ -186,22 +232,31 @@ impl<'a> Entities<'a> {
         if slot.away.contains_key(key) && slot.is_open() {
             return self.accept_for_away(slot, held);
         }
-        let step = match slot.waiting.get(key).map(|it| it.step) {
-            Some(step) => step,
-            None => match self.start_new(slot, key) {
-                Ok(pid) => return self.deliver(pid, held),
-                Err(CallError::TooManyEntities) => Step::NoRoom,
-                Err(error) => return refused(held, error),
-            },
-        };
-        let waits_for_an_end = step == Step::NoRoom && self.refuses_new(slot);
-        let is_over = || self.common.limited_bytes.load(Ordering::Relaxed) >= LIMITED_BYTES_MAX;
-        if waits_for_an_end && (held.mail.is_call() || !held.mail.is_accepted() || is_over()) {
-            return refused(held, CallError::TooManyEntities);
+        if let Some(waiting) = slot.waiting.get(key) {
+            let step = waiting.step;
+            return self.queue_for_waiting(slot, step, held);
         }
-        let queue = slot.waiting.get(&held.to.key).map(|it| &it.queue);
+        match self.start_new(slot, key) {
+            Ok(pid) => self.deliver(pid, held),
+            Err(CallError::TooManyEntities) => self.queue_for_waiting(slot, Step::NoRoom, held),
+            Err(error) => Err(Box::new(Refused::Failed(held, error))),
+        }
+    }
+
+    /// Queues a message for a key that has no process, and is at this `step`.
+    fn queue_for_waiting(
+        self,
+        slot: &mut Slot,
+        step: Step,
+        mut held: Held,
+    ) -> Result<(), Box<Refused>> {
+        let waits_for_an_end = step == Step::NoRoom && self.refuses_new(slot);
+        if waits_for_an_end && !self.may_wait_for_an_end(&held) {
+            return Err(Box::new(Refused::Failed(held, CallError::TooManyEntities)));
+        }
+        let queue = slot.waiting.get(&held.to.key).map(|waiting| &waiting.queue);
         if let Err(error) = self.courier.admit(&mut held, queue) {
-            return refused(held, error);
+            return Err(Box::new(Refused::Failed(held, error)));
         }
         if waits_for_an_end {
             // The wait can be long, and must not use up the credit of the sender's session.
@@ -209,15 +264,26 @@ impl<'a> Entities<'a> {
             held.baggage_size = 0;
             held.charge(&self.common.limited_bytes);
         }
-        let new = || WaitingKey::new(step, None, Queue::default());
-        let waiting = slot.waiting.entry(held.to.key.clone()).or_insert_with(new);
-        if held.mail.is_call() && slot.is_open() && matches!(step, Step::Ready(_)) {
+        let is_open = slot.is_open();
+        let waiting = slot
+            .waiting
+            .entry(held.to.key.clone())
+            .or_insert_with(|| WaitingKey::empty(step));
+        if held.mail.is_call() && is_open && matches!(step, Step::Ready(_)) {
             // A caller does not wait for the back-off after a failed start.
             waiting.step = Step::Ready(now());
         }
         waiting.queue.push(held);
         self.visit_soon(slot.number);
         Ok(())
+    }
+
+    /// Returns `true` if a message may wait until another entity ends. That is only for casts
+    /// that were already accepted, because their senders would not learn of a refusal.
+    fn may_wait_for_an_end(self, held: &Held) -> bool {
+        !held.mail.is_call()
+            && held.mail.is_accepted()
+            && self.common.limited_bytes.load(Ordering::Relaxed) < LIMITED_BYTES_MAX
     }
 
     fn deliver(self, pid: Pid, held: Held) -> Result<(), Box<Refused>> {
@@ -227,20 +293,12 @@ impl<'a> Entities<'a> {
         })
     }
 
-    /// If the node is at its limit, asks an idle entity to stop, and returns `true`.
-    pub(super) fn make_room(self, slot: u16) -> bool {
-        let slot = self.table.slot(slot).lock();
-        let is_full = slot.is_open() && self.is_full(&slot);
-        let _tried_again_otherwise = is_full && self.free_room(&slot);
-        is_full
-    }
-
     fn start_new(self, slot: &mut Slot, key: &EncodedKey) -> Result<Pid, CallError> {
         if self.common.is_refused(self.node) {
             return Err(CallError::NoHost);
         }
         if self.is_full(slot) {
-            if !self.common.is_durable {
+            if !self.common.is_durable() {
                 self.courier.count(self.node, Problem::LimitReached);
             }
             return Err(CallError::TooManyEntities);
@@ -250,7 +308,7 @@ impl<'a> Entities<'a> {
 
     /// Returns `true` if a new entity must wait until another one ends by itself.
     fn refuses_new(self, slot: &Slot) -> bool {
-        !self.common.is_durable && self.is_full(slot)
+        !self.common.is_durable() && self.is_full(slot)
     }
 
     fn is_full(self, slot: &Slot) -> bool {

@@ -10,7 +10,6 @@ use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::process::{Contained, Process, current_pid};
 use noex_core::{CallError, Creation, LocalNode, Pid, Target};
 use noex_gen_server::Request;
-use noex_gen_server::durable::format_of;
 use noex_gen_server::entity::{create, protocol_of};
 use noex_gen_server::moving::State;
 use noex_gen_server::versions::Catalog;
@@ -18,7 +17,7 @@ use noex_registry::{ItemHolder, ItemObserver, Registry};
 use parking_lot::{Mutex, RwLock};
 
 use super::Entity;
-use super::entities::{AnyTable, Common, Entities, Found};
+use super::entities::{AnyTable, Common, Entities, Found, StateKind};
 use super::failures::Failures;
 use super::life::{EntryGuard, NewEntity};
 use super::processes::Running;
@@ -28,7 +27,9 @@ use crate::courier::{Courier, Held, Key, KeyMessage, Left, Refused, SLOTS, Seats
 pub(super) type EntityProcess<E> = Arc<Process<Request<E>>>;
 
 /// The processes of one slot.
-pub(super) struct Typed<E: Entity>(pub(super) Running<EntityProcess<E>>);
+pub(super) struct Typed<E: Entity> {
+    pub(super) running: Running<EntityProcess<E>>,
+}
 
 /// The entities of one type on this node, within the courier that brings their messages.
 pub(super) type Table<E> = Courier<Keys<E>>;
@@ -58,9 +59,16 @@ impl<E: Entity> Table<E> {
 
     fn create(node: &LocalNode) -> Arc<Self> {
         Catalog::note::<E>(node);
-        let slot = |number| Mutex::new(Slot::new(number, Typed(Running::new())));
+        let slot = |number| {
+            Mutex::new(Slot::new(
+                number,
+                Typed {
+                    running: Running::new(),
+                },
+            ))
+        };
         let keys = Keys {
-            common: Common::new(E::protocol(), E::STATE_CODEC.is_some(), format_of::<E>()),
+            common: Common::new(E::protocol(), StateKind::of::<E>()),
             slots: (0..SLOTS).map(slot).collect(),
             shared: RwLock::new(None),
         };
@@ -96,24 +104,19 @@ impl<E: Entity> Table<E> {
         node: &LocalNode,
         id: &KeyedId,
     ) -> Result<EntityProcess<E>, Found> {
-        let is_here = self.seats.common.holder(id.slot) == Some(node.creation());
-        if !is_here || !self.erased().is_clear(id.slot) {
-            return self
-                .own_process(id)
-                .ok_or_else(|| self.entities(node).not_here(id.slot));
+        if !self.is_direct(node, id.slot) {
+            return match self.own_process(id) {
+                Some(process) => Ok(process),
+                None => Err(self.entities(node).not_here(id.slot)),
+            };
         }
         let mut slot = self.seats.slots[usize::from(id.slot)].lock();
-        if let Some(process) = slot
-            .processes
-            .0
-            .find(&id.key)
-            .filter(|it| slot.is_open() || it.is_current())
-        {
+        if let Some(process) = slot.receiver(&id.key) {
             return Ok(Arc::clone(process));
         }
         self.entities(node)
             .start_on_first_use(&mut *slot, &id.key)?;
-        let process = slot.processes.0.find(&id.key).map(Arc::clone);
+        let process = slot.processes.running.find(&id.key).map(Arc::clone);
         Entities::unlock(slot);
         Ok(process.expect("it was just started"))
     }
@@ -124,52 +127,72 @@ impl<E: Entity> Table<E> {
         node: &LocalNode,
         id: &KeyedId,
     ) -> Option<EntityProcess<E>> {
-        let is_here = self.seats.common.holder(id.slot) == Some(node.creation());
-        if !is_here || !self.erased().is_clear(id.slot) {
+        if !self.is_direct(node, id.slot) {
             return self.own_process(id);
         }
         let slot = self.seats.slots[usize::from(id.slot)].lock();
-        let process = slot.processes.0.find(&id.key);
-        process
-            .filter(|it| slot.is_open() || it.is_current())
-            .cloned()
+        slot.receiver(&id.key).cloned()
+    }
+
+    /// Returns `true` if the slot is on this node, and no message for it waits in the courier.
+    #[inline]
+    fn is_direct(&self, node: &LocalNode, slot: u16) -> bool {
+        self.seats.common.holder(slot) == Some(node.creation()) && self.erased().is_clear(slot)
     }
 
     /// Returns the process of an entity that addresses itself. It may be a resident.
     fn own_process(&self, id: &KeyedId) -> Option<EntityProcess<E>> {
         let pid = current_pid()?;
         let slot = self.seats.slots[usize::from(id.slot)].lock();
-        slot.processes
-            .0
-            .find(&id.key)
-            .filter(|it| it.pid() == pid)
-            .cloned()
+        let process = slot.processes.running.find(&id.key)?;
+        if process.pid() == pid {
+            Some(Arc::clone(process))
+        } else {
+            None
+        }
+    }
+}
+
+impl<E: Entity> Slot<Typed<E>> {
+    /// Returns the process that takes a message of this node for `key`. In a slot that is not open,
+    /// an entity only takes its own messages.
+    #[inline]
+    fn receiver(&self, key: &EncodedKey) -> Option<&EntityProcess<E>> {
+        let process = self.processes.running.find(key)?;
+        if self.is_open() || process.is_current() {
+            Some(process)
+        } else {
+            None
+        }
     }
 }
 
 impl<E: Entity> Processes for Typed<E> {
     fn pid(&self, key: &EncodedKey) -> Option<Pid> {
-        self.0.find(key).map(|it| it.pid())
+        self.running.find(key).map(|process| process.pid())
     }
 
     fn for_each(&self, visit: &mut dyn FnMut(&EncodedKey, Pid, bool)) {
-        for (key, process, is_current) in self.0.entries() {
+        for (key, process, is_current) in self.running.entries() {
             visit(key, process.pid(), is_current);
         }
     }
 
     fn count(&self) -> usize {
-        self.0.len()
+        self.running.len()
     }
 
     fn idle(&self) -> Option<Pid> {
-        let mut processes = self.0.entries().map(|(_, process, _)| process);
-        let idle = processes.find(|it| it.mailbox().is_receiver_waiting());
-        idle.map(|it| it.pid())
+        for (_, process, _) in self.running.entries() {
+            if process.mailbox().is_receiver_waiting() {
+                return Some(process.pid());
+            }
+        }
+        None
     }
 
     fn evict(&mut self, key: &EncodedKey) -> Option<Pid> {
-        let process = self.0.retire(key)?;
+        let process = self.running.retire(key)?;
         process.mailbox().seal();
         Some(process.pid())
     }
@@ -177,17 +200,22 @@ impl<E: Entity> Processes for Typed<E> {
     fn add(
         &mut self,
         node: &LocalNode,
-        (slot, key): (u16, &EncodedKey),
+        slot: u16,
+        key: &EncodedKey,
         state: &mut Option<State>,
         failures: Failures,
     ) -> Option<(Pid, Spawn)> {
         let table = Table::<E>::of(node).ok()?;
-        let (shared, host) = (table.shared()?, table.seats.common.host()?);
+        let shared = table.shared()?;
+        let host = table.seats.common.host()?;
         let process = create(node, host, key.clone());
-        let (pid, handle) = (process.process().pid(), Arc::clone(process.process()));
+        let pid = process.process().pid();
+        let number = self
+            .running
+            .insert(key.clone(), Arc::clone(process.process()));
         let new = NewEntity::<E> {
             process,
-            guard: EntryGuard::new(slot, self.0.insert(key.clone(), handle)),
+            guard: EntryGuard::new(slot, number),
             key: key.clone(),
             state: state.take(),
             shared,

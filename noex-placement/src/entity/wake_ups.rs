@@ -88,15 +88,22 @@ fn start<E: Entity>(
     let id = key::id_of_encoded(protocol_of::<E>(), key.clone());
     let entities = table.entities(node);
     let mut slot = table.seats.slots[usize::from(id.slot)].lock();
-    if slot.processes.0.find(key).is_some() {
+    if slot.processes.running.find(key).is_some() {
         // It is loading, or ending. The next scan finds it again.
         return Attempt::NotNeeded;
     }
-    let started = entities.start_on_first_use(&mut *slot, key).map(|()| {
-        let process = slot.processes.0.find(key).expect("it was just started");
-        let _found_again_otherwise = node.try_deliver(process.pid(), wake_up());
-        Arc::clone(process)
-    });
+    let started = match entities.start_on_first_use(&mut *slot, key) {
+        Ok(()) => {
+            let process = slot
+                .processes
+                .running
+                .find(key)
+                .expect("it was just started");
+            let _found_again_otherwise = node.try_deliver(process.pid(), wake_up());
+            Ok(Arc::clone(process))
+        }
+        Err(found) => Err(found),
+    };
     Entities::unlock(slot);
     match started {
         Ok(process) => Attempt::Started(process),
