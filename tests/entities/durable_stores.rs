@@ -14,7 +14,7 @@ use noex_durable::backend::{
 };
 use tokio::time::{sleep, timeout};
 
-use crate::durable::{Purse, PurseClient};
+use crate::durable::{Purse, PurseClient, host};
 use crate::support::{events, millis, secs};
 
 /// A durable server of another kind than [`Purse`].
@@ -393,4 +393,16 @@ async fn the_sides_of_a_partition_are_not_refused() {
     net.heal();
     sleep(secs(30)).await;
     assert_eq!(net.run_on("b", Purse::of(1).add(1)).await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_calls_a_host_whose_node_names_no_store() {
+    let net = cluster(2).await;
+    host(&net, "b").await;
+    net.run_on("b", Purse::of(1).add(100)).await.unwrap();
+    let node = net.node("b");
+    let comparer = node.local().whereis("noex.store").unwrap();
+    node.local().end_process(comparer, ExitReason::Killed);
+    net.open_store("a").await.unwrap();
+    assert_eq!(net.run_on("a", Purse::of(1).coins()).await, Ok(100));
 }

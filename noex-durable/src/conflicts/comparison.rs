@@ -58,7 +58,7 @@ pub(crate) struct Comparisons {
 enum OtherStore {
     Asked,
     Id(u64),
-    /// The node does not answer such questions, because it has no store.
+    /// The node did not answer, because it had no store when it was asked.
     Unknown,
 }
 
@@ -142,10 +142,18 @@ impl Store {
         self.store_of(node, other) == OtherStore::Id(self.backend().id())
     }
 
-    /// Returns `true` if the store of `other` is not known, because that node does not tell it.
+    /// Returns `true` if the node `other` had no store when it was asked.
     #[must_use]
     pub fn is_silent(&self, other: Creation) -> bool {
         self.comparisons.others.lock().get(&other) == Some(&OtherStore::Unknown)
+    }
+
+    /// Forgets that the node `other` had no store, so that it is asked again.
+    pub fn forget_silence(&self, other: Creation) {
+        let mut others = self.comparisons.others.lock();
+        if others.get(&other) == Some(&OtherStore::Unknown) {
+            others.remove(&other);
+        }
     }
 
     /// Fails if this node runs, or wants to run, a durable server with the cluster-wide `name`, and

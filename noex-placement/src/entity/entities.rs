@@ -1,6 +1,7 @@
 //! `Entities`: what a table does independently of its type. The next files of this folder add its
 //! methods for each kind of work.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
@@ -48,6 +49,8 @@ pub(super) struct Common {
     /// The next slot in which an idle entity is looked for.
     pub(super) next_to_free: AtomicU16,
     pub(super) next_search: Mutex<Option<Instant>>,
+    /// The holders that seemed to have no store, and were asked again.
+    asked_again: Mutex<BTreeSet<Creation>>,
 }
 
 /// What happens to the state of an entity when its slot moves.
@@ -89,6 +92,7 @@ impl Common {
             limited_bytes: Arc::default(),
             next_to_free: AtomicU16::new(0),
             next_search: Mutex::new(None),
+            asked_again: Mutex::default(),
             host_name,
         }
     }
@@ -149,10 +153,29 @@ impl Common {
             return Err(CallError::NoHost);
         }
         let is_for_entities = self.host().is_some() || store.had_states_of(self.name);
-        if is_for_entities && !store.is_used_by(node, holder) && !store.is_silent(holder) {
+        if is_for_entities
+            && !store.is_used_by(node, holder)
+            && !self.has_no_store(node, &store, holder)
+        {
             return Err(CallError::NoConnection { sent: false });
         }
         Ok(())
+    }
+
+    /// Returns `true` if `holder` has no store, because the type is not durable in its program.
+    fn has_no_store(&self, node: &LocalNode, store: &Store, holder: Creation) -> bool {
+        if !store.is_silent(holder) {
+            return false;
+        }
+        let mut asked_again = self.asked_again.lock();
+        if asked_again.contains(&holder) {
+            return true;
+        }
+        // The node may have opened a store between its last answer and the start of its host.
+        store.forget_silence(holder);
+        asked_again.retain(|other| node.node_of(*other).is_some());
+        asked_again.insert(holder);
+        false
     }
 
     /// Returns the store of the node, if it has one and the entities are durable.
