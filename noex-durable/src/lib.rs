@@ -43,6 +43,6 @@ pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
 pub use conflicts::{ClusterName, States};
 pub use leases::{Claim, LEAD_TIME};
 pub use messages::MessageScanner;
-pub use records::NewerFormat;
+pub use records::{DueWork, NewerFormat, WorkStatus};
 pub use store::encode_key;
 pub use tools::{Details, MessageRef, ParkedPages, Shown, StateType};

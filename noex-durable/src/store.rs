@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
-use noex_core::{EventKind, ExitReason, LocalNode, report, task};
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{describe_formats, own_format};
 use noex_gen_server::{GenServer, durable, versions};
@@ -20,6 +20,7 @@ use crate::backend::{Backend, BackendError, CLAIMS, Key, Scan, StateInfo, due_of
 use crate::conflicts::{Comparisons, HOLDER_CHECK, OwnHosts, Partition, roster};
 use crate::leases::{Claim, Connection, Lease, StoreStats};
 use crate::log::Followers;
+use crate::records::{DueWork, WorkStatus};
 use crate::{Eviction, StoreError};
 
 /// The released log target, on which users filter.
@@ -264,6 +265,23 @@ impl Store {
             key: key.clone(),
         };
         self.lease().is_some_and(|lease| lease.wake(&key))
+    }
+
+    /// Returns how far the entity `pid` has come with the `work` for which it was started. The
+    /// entity must be running. The caller must hold no lock, because this may drop its record.
+    #[must_use]
+    pub fn status_of(&self, kind: &str, key: &EncodedKey, pid: Pid, work: DueWork) -> WorkStatus {
+        let key = Key {
+            kind: kind.into(),
+            key: key.clone(),
+        };
+        if let Some(lease) = self.lease()
+            && let Some(writer) = lease.writer_of(&key, pid)
+        {
+            writer.status_of(work)
+        } else {
+            WorkStatus::Loading
+        }
     }
 
     /// Stops using the store at once.

@@ -22,6 +22,7 @@ use super::stall::Stall;
 use super::write_queue::WriteQueue;
 use crate::backend::auxiliary_tables::AuxiliaryTables;
 use crate::backend::{Backend, BackendError, Commit, Key, Row, StoredRow};
+use crate::records::{DueWork, WorkStatus};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::lease";
@@ -50,6 +51,11 @@ pub(crate) trait Writer: Send + Sync {
 
     /// Called when the store may have messages for the writer's key.
     fn woken(self: Arc<Self>) {}
+
+    /// Returns how far the server of the writer's key has come with this `work`.
+    fn status_of(&self, _work: DueWork) -> WorkStatus {
+        WorkStatus::Done
+    }
 }
 
 /// The use of a key by a server.
@@ -257,6 +263,16 @@ impl Lease {
         };
         writer.woken();
         true
+    }
+
+    /// Returns the writer of a key, if the server `pid` has locked the key and set one.
+    pub(crate) fn writer_of(&self, key: &Key, pid: Pid) -> Option<Arc<dyn Writer>> {
+        let state = self.state.lock();
+        let locked = state.as_ref()?.locked.get(key)?;
+        if locked.pid != pid {
+            return None;
+        }
+        locked.writer.as_ref()?.upgrade()
     }
 
     pub(crate) fn has_ended(&self) -> bool {

@@ -54,6 +54,12 @@ impl Post {
         self.intake.is_handling()
     }
 
+    /// Returns `true` if rows may be due, and the handling of none of them is stored yet. A server
+    /// with a steady flow of messages may never run out of them.
+    pub(crate) fn is_at_first_row(&self) -> bool {
+        (self.intake.has_work() || self.intake.is_handling()) && !self.intake.has_progressed()
+    }
+
     /// See [`Intake::is_committing`].
     pub(crate) fn is_committing(&self) -> bool {
         self.intake.is_committing()

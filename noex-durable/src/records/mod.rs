@@ -5,6 +5,7 @@
 mod state;
 mod last_row;
 mod alarm;
+mod progress;
 mod collected;
 mod history;
 mod record;
@@ -14,6 +15,7 @@ mod history_start;
 mod newer_format;
 
 pub use newer_format::NewerFormat;
+pub use progress::{DueWork, WorkStatus};
 
 pub(crate) use record::Record;
 pub(crate) use state::Remains;

@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 
 use super::collected::Collected;
 use super::last_row::LastRow;
+use super::progress::{DueWork, WorkStatus};
 use super::state::{RecordState, Snapshot, Wait};
 use crate::backend::{Key, Row, due_of, time_of};
 use crate::blame::blame_message;
@@ -456,6 +457,15 @@ impl Writer for Record {
 
     fn has_failed(&self) -> bool {
         self.is_refused.load(Ordering::Relaxed)
+    }
+
+    fn status_of(&self, work: DueWork) -> WorkStatus {
+        let now = self.now();
+        // A slow view holds the lock, and must not delay the scan.
+        match self.state.try_lock() {
+            Some(state) => state.status_of(work, now),
+            None => WorkStatus::Pending,
+        }
     }
 
     fn woken(self: Arc<Self>) {

@@ -19,6 +19,7 @@ use noex_gen_server::versions::{EncodedState, Storable};
 use super::alarm::Alarm;
 use super::collected::Collected;
 use super::last_row::LastRow;
+use super::progress::{DueWork, Progress, WorkStatus};
 use crate::backend::auxiliary::{AuxiliaryRows, Load};
 use crate::backend::{Commit, Key, Row};
 use crate::messages::Post;
@@ -35,6 +36,7 @@ pub(super) struct RecordState {
     alarm: Alarm,
     access: Access,
     fate: Fate,
+    progress: Progress,
     /// Exists from the first auxiliary row on.
     collected: Option<Box<Collected>>,
     /// Exists from the first message, timer or wake-up on.
@@ -115,6 +117,7 @@ impl RecordState {
             alarm: Alarm::Off,
             access: Access::Write,
             fate: Fate::Healthy,
+            progress: Progress::Starting,
             collected: None,
             post: None,
         }
@@ -133,7 +136,11 @@ impl RecordState {
 
     /// Returns `true` if the server has to handle its alarm `now`.
     pub(super) const fn ring(&mut self, now: u64) -> bool {
-        self.alarm.ring(now)
+        let is_due = self.alarm.ring(now);
+        if is_due {
+            self.progress.ring();
+        }
+        is_due
     }
 
     pub(super) const fn set_read_only(&mut self) {
@@ -167,6 +174,7 @@ impl RecordState {
     /// has changed.
     pub(super) fn end_handler(&mut self) -> bool {
         self.alarm.end_handler();
+        self.progress.end_handler();
         match self.access {
             Access::Write | Access::Delete => true,
             Access::Read => {
@@ -306,6 +314,24 @@ impl RecordState {
     /// Returns the time of an alarm that has yet to ring.
     pub(super) const fn alarm(&self) -> Option<u64> {
         self.alarm.pending()
+    }
+
+    /// Returns how far the server has come with the `work` for which it was started.
+    pub(super) fn status_of(&self, work: DueWork, now: u64) -> WorkStatus {
+        let is_pending = match (self.progress, work) {
+            (Progress::Starting, _) => return WorkStatus::Loading,
+            (Progress::Started, DueWork::Alarm(due)) => self.last_alarm == Some(due),
+            (Progress::FirstAlarm, DueWork::Alarm(_)) => true,
+            (Progress::PastFirstAlarm, DueWork::Alarm(_)) => false,
+            (_, DueWork::Messages(due)) => {
+                now < due || self.post.as_deref().is_some_and(Post::is_at_first_row)
+            }
+        };
+        if is_pending {
+            WorkStatus::Pending
+        } else {
+            WorkStatus::Done
+        }
     }
 
     pub(super) const fn is_deleted(&self) -> bool {

@@ -2,24 +2,19 @@
 //! timer fires the alarm.
 
 use std::pin::pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use noex_core::LocalNode;
 use noex_core::id::EncodedKey;
-use noex_core::inspect::Status;
-use noex_core::process::Process;
-use noex_durable::Blame;
-use noex_durable::Store;
 use noex_durable::backend::due_of;
-use noex_gen_server::Request;
+use noex_durable::{Blame, DueWork, Store, WorkStatus};
 use noex_gen_server::entity::protocol_of;
 use tokio::time::sleep;
 
 use super::alarm_pacer::{AlarmPacer, Attempt, Progress};
 use super::entities::Found;
-use super::table::Table;
+use super::table::{EntityProcess, Table};
 use super::{Entity, key};
 use crate::clock::now;
 
@@ -35,7 +30,7 @@ pub(crate) async fn start_due<E: Entity>(node: LocalNode, store: Store, limit: u
     let table = Table::<E>::of(&node).expect("the host has found it");
     let mut pacer = AlarmPacer::new(limit);
     let start = |key: &EncodedKey| start::<E>(&node, table, key);
-    let look = |process: &Arc<Process<Request<E>>>, due| progress(&node, process, due);
+    let look = |started: &StartedEntity<E>, due| started.progress(&store, DueWork::Alarm(due));
     loop {
         sleep(SCAN_INTERVAL).await;
         pacer.begin_scan(look, now());
@@ -61,37 +56,42 @@ fn start<E: Entity>(
     node: &LocalNode,
     table: &Table<E>,
     key: &EncodedKey,
-) -> Attempt<Arc<Process<Request<E>>>> {
+) -> Attempt<StartedEntity<E>> {
     let id = key::id_of_encoded(protocol_of::<E>(), key.clone());
     match table.local_process(node, &id) {
-        Ok(process) if process.mailbox().handled() == 0 => Attempt::Started(process),
+        // An entity that has taken a message was started for that, and has its own timer.
+        Ok(process) if process.mailbox().handled() == 0 => Attempt::Started(StartedEntity {
+            key: id.key,
+            process,
+        }),
         Err(Found::NotYet) if table.entities(node).make_room(id.slot) => Attempt::NoRoom,
         Ok(_) | Err(_) => Attempt::NotNeeded,
     }
 }
 
-/// Returns how far an entity has come with its alarm for the time `due`.
-pub(super) fn progress<M: Send + 'static>(
-    node: &LocalNode,
-    process: &Process<M>,
-    due: u64,
-) -> Progress {
-    let Some(info) = node.process_info(process.pid()) else {
-        return match pin!(process.ended()).poll(&mut Context::from_waker(Waker::noop())) {
+/// An entity that a scan has started.
+pub(super) struct StartedEntity<E: Entity> {
+    pub(super) key: EncodedKey,
+    pub(super) process: EntityProcess<E>,
+}
+
+impl<E: Entity> StartedEntity<E> {
+    /// Returns how far the entity has come with the `work` for which it was started.
+    pub(super) fn progress(&self, store: &Store, work: DueWork) -> Progress {
+        let pid = self.process.pid();
+        if self.process.node().is_alive(pid) {
+            return match store.status_of(E::protocol(), &self.key, pid, work) {
+                WorkStatus::Loading => Progress::Loading,
+                WorkStatus::Pending => Progress::Loaded,
+                WorkStatus::Done => Progress::Done,
+            };
+        }
+        match pin!(self.process.ended()).poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(reason) if reason.is_orderly() || Blame::of(&reason) == Blame::Eviction => {
                 Progress::Done
             }
             Poll::Ready(_) => Progress::Failed,
             Poll::Pending => Progress::Loaded,
-        };
-    };
-    let is_due = Duration::from_millis(due) <= node.wall_clock();
-    match (info.mailbox.handled, info.status == Status::Waiting) {
-        (0, false) => Progress::Loading,
-        // The scan was out of date: the state has no such alarm.
-        (0, true) if is_due && info.uptime > LEAD_TIME + SCAN_INTERVAL => Progress::Done,
-        // An entity that handles further messages may never wait.
-        (1, true) | (2.., _) if is_due => Progress::Done,
-        _ => Progress::Loaded,
+        }
     }
 }

@@ -7,15 +7,15 @@ use std::time::Duration;
 use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{LocalNode, Target};
 use noex_durable::MessageScanner;
-use noex_durable::Store;
+use noex_durable::{DueWork, Store};
 use noex_gen_server::durable::{EntitySlot, has_casts, wake_up};
 use noex_gen_server::entity::protocol_of;
 use tokio::time::sleep;
 
 use super::alarm_pacer::{AlarmPacer, Attempt, Progress};
-use super::alarms::progress;
+use super::alarms::StartedEntity;
 use super::entities::{Entities, Found};
-use super::table::{EntityProcess, Table};
+use super::table::Table;
 use super::{Entity, key};
 use crate::clock::now;
 use crate::courier::{Problem, SLOTS};
@@ -55,11 +55,12 @@ pub(super) async fn wake_due<E: Entity>(node: LocalNode, store: Store, limit: us
     let table = Table::<E>::of(&node).expect("the host has found it");
     let mut pacer = AlarmPacer::new(limit);
     let start = |key: &EncodedKey| start::<E>(&node, table, key);
-    let look = |process: &EntityProcess<E>, due| match progress(&node, process, due) {
-        // A message that fails has a delay of its own, which must not hold back others.
-        Progress::Failed if process.mailbox().handled() > 0 => Progress::Done,
-        other => other,
-    };
+    let look =
+        |started: &StartedEntity<E>, due| match started.progress(&store, DueWork::Messages(due)) {
+            // A message that fails has a delay of its own, which must not hold back others.
+            Progress::Failed if started.process.mailbox().handled() > 0 => Progress::Done,
+            other => other,
+        };
     let is_own = |slot: &u16| table.seats.common.holder(*slot) == Some(node.creation());
     while has_casts::<E>() {
         sleep(SCAN_INTERVAL).await;
@@ -84,7 +85,7 @@ fn start<E: Entity>(
     node: &LocalNode,
     table: &Table<E>,
     key: &EncodedKey,
-) -> Attempt<EntityProcess<E>> {
+) -> Attempt<StartedEntity<E>> {
     let id = key::id_of_encoded(protocol_of::<E>(), key.clone());
     let entities = table.entities(node);
     let mut slot = table.seats.slots[usize::from(id.slot)].lock();
@@ -106,7 +107,10 @@ fn start<E: Entity>(
     };
     Entities::unlock(slot);
     match started {
-        Ok(process) => Attempt::Started(process),
+        Ok(process) => Attempt::Started(StartedEntity {
+            key: id.key,
+            process,
+        }),
         Err(Found::NotYet) if entities.make_room(id.slot) => Attempt::NoRoom,
         // The entity stays on the previous node of its slot, which does not scan for it.
         Err(Found::Elsewhere) => {
