@@ -65,7 +65,7 @@ pub(super) enum StateKind {
 }
 
 impl StateKind {
-    pub(super) const fn of<S: GenServer>() -> Self {
+    pub(super) fn of<S: GenServer>() -> Self {
         if is_durable::<S>() {
             Self::Durable
         } else if S::STATE_CODEC.is_some() {

@@ -131,7 +131,7 @@ impl<'a> Entities<'a> {
                 Duration::ZERO
             } else {
                 // Each attempt sends the state, so the delay grows.
-                RETRY_DELAY * (1 << waiting.postponed)
+                RETRY_DELAY * (1_u32 << waiting.postponed)
             };
             waiting.step = Step::Ready(now() + delay);
             waiting.postponed = DOUBLINGS_MAX.min(waiting.postponed + 1);

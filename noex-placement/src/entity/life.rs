@@ -78,8 +78,8 @@ impl<E: Entity> NewEntity<E> {
 
 /// The hook of an entity's process, which removes the process from the table.
 pub(super) struct EntryGuard<E: Entity> {
-    /// The [`Entry`] of the process, packed into one integer, or `None` after the end. The guard has
-    /// no pointer to the table, to keep idle entities small.
+    /// The [`Entry`] of the process, packed into one integer, or `None` after the end. The guard
+    /// has no pointer to the table, to keep idle entities small.
     entry: Option<NonZeroU32>,
     entity: PhantomData<fn() -> E>,
 }

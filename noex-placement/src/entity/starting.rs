@@ -97,6 +97,7 @@ impl<'a> Entities<'a> {
 
     /// Starts the waiting keys of an open slot that are ready, and fails the calls that have expired.
     pub(super) fn tend_waiting(self, slot: &mut Slot, later: &mut Later<'a>, now: Instant) {
+        let is_open = slot.is_open();
         let mut ready = Vec::new();
         for (key, waiting) in &mut slot.waiting {
             let error = match waiting.step {
@@ -110,7 +111,7 @@ impl<'a> Entities<'a> {
             self.repeat_accepted(slot.number, key, waiting);
             match waiting.step {
                 Step::Ready(at) if at > now && !waiting.is_empty() => later.retry_at(Some(at)),
-                Step::Ready(_) | Step::NoRoom if slot.is_open() => ready.push(key.clone()),
+                Step::Ready(_) | Step::NoRoom if is_open => ready.push(key.clone()),
                 Step::Ready(_) | Step::NoRoom | Step::Asked(_) | Step::Arriving { .. } => {}
             }
         }

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{LocalNode, Target};
-use noex_durable::MessageScanner;
-use noex_durable::{DueWork, Store};
+use noex_durable::{DueWork, MessageScanner, Store};
 use noex_gen_server::durable::{EntitySlot, has_casts, wake_up};
 use noex_gen_server::entity::protocol_of;
 use tokio::time::sleep;
