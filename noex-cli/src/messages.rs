@@ -3,7 +3,7 @@
 use std::io::{Write, stderr, stdout};
 use std::process::ExitCode;
 
-use noex_durable::backend::auxiliary::{Message, PARKED};
+use noex_durable::backend::auxiliary::Message;
 use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, Verdict};
 use noex_durable::backend::{Key, NO_LEASE};
 use noex_durable::{MessageRef, MessageSource, ParkedPages, StoreError};
@@ -139,7 +139,7 @@ impl<'a> Line<'a> {
                 _of_a_later_release => json!({}),
             },
             since: message.since,
-            parked: message.due == PARKED,
+            parked: message.due.is_parked(),
             failures: message.failures,
             error: message.error.as_deref(),
             cast: data.get("cast").cloned().unwrap_or(data),

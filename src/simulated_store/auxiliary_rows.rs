@@ -8,7 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{
-    AuxiliaryRows, Message, MessageId, PARKED, Receipt, Receiver, RequestHash, View,
+    AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt, Receipt, Receiver, ReceiverSlot,
+    RequestHash, View,
 };
 use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, Verdict,
@@ -22,7 +23,7 @@ use super::table::Table;
 pub(super) struct AuxiliaryData {
     receipts: Table<(Key, RequestHash, u8), Receipt>,
     /// Each message with the slot of its receiver.
-    messages: Table<(Key, MessageId), (i16, Message)>,
+    messages: Table<(Key, MessageId), (ReceiverSlot, Message)>,
     last_number: u64,
     entries: Table<(Key, u64), Bytes>,
     trims: Table<Key, u64>,
@@ -55,7 +56,7 @@ impl AuxiliaryData {
         for (to, message) in &rows.sent {
             let mut message = message.clone();
             self.last_number += 1;
-            message.id.number = self.last_number;
+            message.id.number = MessageNumber::from_stored(self.last_number);
             self.messages.set(
                 (to.key.clone(), message.id.clone()),
                 Some((to.slot, message)),
@@ -90,11 +91,12 @@ impl AuxiliaryData {
     }
 
     pub(super) fn settle(&mut self, row: (Key, MessageId), verdict: Verdict) -> bool {
-        let parked = self.messages.get(&row).filter(|it| it.1.due == PARKED);
+        let parked = self.messages.get(&row).filter(|it| it.1.due.is_parked());
         let Some((slot, mut message)) = parked.cloned() else {
             return false;
         };
-        (message.due, message.failures) = (1, 1);
+        message.due = NextAttempt::EARLIEST;
+        message.failures = 1;
         self.messages
             .set(row, (verdict == Verdict::Retry).then_some((slot, message)));
         true
@@ -120,8 +122,8 @@ impl AuxiliaryData {
     }
 
     pub(super) fn messages(&self, of: &Receiver, due_by: u64) -> Vec<Message> {
-        let ready = self.ready(&of.key).filter(|it| it.due <= due_by);
-        let (mut timed, mut new): (Vec<_>, Vec<_>) = ready.partition(|it| it.due > 0);
+        let ready = self.ready(&of.key).filter(|it| it.due.is_due_by(due_by));
+        let (mut timed, mut new): (Vec<_>, Vec<_>) = ready.partition(|it| !it.due.is_at_once());
         timed.sort_by_key(|it| it.due);
         new.sort_by_key(|it| it.id.number);
         let pages = [timed, new].map(|part| page_of(part, |it| it.data.len()));
@@ -140,7 +142,7 @@ impl AuxiliaryData {
                 let dues = self
                     .ready(key)
                     .map(|it| it.due)
-                    .filter(|it| *it <= scan.due_by);
+                    .filter(|it| it.is_due_by(scan.due_by));
                 found.extend(dues.map(|due| DueMessage {
                     slot,
                     due,
@@ -165,7 +167,7 @@ impl AuxiliaryData {
         let selected = self.messages.iter().filter(|((key, id), (_, message))| {
             key.kind == list.kind
                 && Some((&key.key, id)) > after
-                && (message.due == PARKED || !list.is_parked_only)
+                && (message.due.is_parked() || !list.is_parked_only)
         });
         let rows = selected.map(|((key, _), (slot, message))| {
             (
@@ -185,14 +187,14 @@ impl AuxiliaryData {
             .messages
             .iter()
             .map(|((key, _), (_, it))| (&key.kind, it));
-        for (kind, message) in all.filter(|(_, it)| it.due <= now || it.failures > 0) {
+        for (kind, message) in all.filter(|(_, it)| it.due.is_due_by(now) || it.failures > 0) {
             let backlog = kinds.entry(kind).or_insert_with(|| Backlog {
                 kind: Arc::clone(kind),
                 waiting: 0,
                 oldest: None,
                 parked: 0,
             });
-            if message.due == PARKED {
+            if message.due.is_parked() {
                 backlog.parked += 1;
             } else {
                 backlog.waiting += 1;
@@ -239,11 +241,7 @@ impl AuxiliaryData {
 
     /// Returns the messages and timers of a server, ordered by id.
     fn messages_of<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a Message> {
-        let lowest = MessageId {
-            lane: Bytes::new(),
-            number: 0,
-        };
-        let rows = self.messages.range((key.clone(), lowest)..);
+        let rows = self.messages.range((key.clone(), MessageId::MIN)..);
         rows.map_while(move |((it, _), (_, message))| (it == key).then_some(message))
     }
 

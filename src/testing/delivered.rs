@@ -64,7 +64,7 @@ async fn describe(
         let all = tables.list_messages(&list).await?;
         let due = all
             .iter()
-            .filter(|(_, it)| it.due <= now || it.failures > 0);
+            .filter(|(_, it)| it.due.is_due_by(now) || it.failures > 0);
         for (to, message) in due.take(LISTED_MAX) {
             let _infallible = write!(text, "\n    to {:?}", to.key.key);
             if let Some(error) = &message.error {

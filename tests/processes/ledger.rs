@@ -1,7 +1,9 @@
 //! A stored server with a log, a view and parked messages, and how the dashboard shows it.
 
 use noex_core::codec::encode_value;
-use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, MessageId, PARKED, View};
+use noex_durable::backend::auxiliary::{
+    AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt, View,
+};
 use noex_durable::backend::{Commit, Key, Row};
 use noex_durable::encode_key;
 use serde_json::json;
@@ -19,8 +21,11 @@ pub(crate) async fn write(url: &str) {
         (&b"\x01invoice\xff\x07"[..]).into(),
     ];
     let messages = lanes.into_iter().zip(0..).map(|(lane, number)| Message {
-        id: MessageId { lane, number },
-        due: PARKED,
+        id: MessageId {
+            lane,
+            number: MessageNumber::from_stored(number),
+        },
+        due: NextAttempt::PARKED,
         since: 1,
         failures: 20,
         error: Some(format!("panicked: {MARKUP}").into()),

@@ -13,11 +13,9 @@ use super::interface::Key;
 
 pub use noex_gen_server::durable::View;
 
-/// The slot of a server that is not an entity.
-pub const NO_SLOT: i16 = -1;
-
-/// The `due` of a message that is not tried again until an operator says so.
-pub const PARKED: u64 = i64::MAX.unsigned_abs();
+pub use super::message_number::MessageNumber;
+pub use super::next_attempt::NextAttempt;
+pub use super::receiver_slot::ReceiverSlot;
 
 /// What a commit changes besides the state. All rows except `sent` belong to the state's key.
 ///
@@ -33,7 +31,7 @@ pub struct AuxiliaryRows {
     /// The messages and timers for this server that are stored or replaced (`Some`), or removed.
     pub own: BTreeMap<MessageId, Option<Message>>,
     /// The slot of this server, for the rows in `own`.
-    pub slot: i16,
+    pub slot: ReceiverSlot,
     /// New entries of the log, with their numbers.
     pub entries: Vec<(u64, Bytes)>,
     /// The number below which the log is trimmed. It is higher than the stored one.
@@ -128,8 +126,8 @@ pub struct Receipt {
 pub struct Receiver {
     /// The key of its state.
     pub key: Key,
-    /// The slot of the entity, or [`NO_SLOT`].
-    pub slot: i16,
+    /// The slot under which its messages are stored.
+    pub slot: ReceiverSlot,
 }
 
 /// Identifies a message among those for one server.
@@ -137,15 +135,21 @@ pub struct Receiver {
 pub struct MessageId {
     /// Stands for the sender of a message, or for the name of a timer.
     pub lane: Bytes,
-    /// Orders the messages of a lane. 0 for a timer, and for a message that is not stored yet.
-    pub number: u64,
+    /// Orders the messages of a lane.
+    pub number: MessageNumber,
 }
 
 impl MessageId {
+    /// The id that sorts before all others.
+    pub const MIN: Self = Self {
+        lane: Bytes::new(),
+        number: MessageNumber::TIMER,
+    };
+
     /// Returns `true` if this stored row is a timer.
     #[must_use]
     pub const fn is_timer(&self) -> bool {
-        self.number == 0
+        self.number.is_timer()
     }
 }
 
@@ -156,9 +160,8 @@ impl MessageId {
 pub struct Message {
     /// Identifies it.
     pub id: MessageId,
-    /// When it is tried next: 0 for a message that has not failed, at least 1 for a timer, or
-    /// [`PARKED`].
-    pub due: u64,
+    /// When it is tried next. Only a message that has not failed is tried at once.
+    pub due: NextAttempt,
     /// When the message was sent, or the time for which the timer was set.
     pub since: u64,
     /// How often its handling has failed.

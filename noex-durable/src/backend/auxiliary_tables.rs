@@ -12,7 +12,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
 
-use super::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
+use super::auxiliary::{
+    Message, MessageId, NextAttempt, Receipt, Receiver, ReceiverSlot, RequestHash, View,
+};
 use super::interface::{Answer, Key};
 
 /// The limits of a page of messages or entries. A page ends with the row that reaches `PAGE_BYTES`.
@@ -33,9 +35,9 @@ pub trait AuxiliaryTables: Send + Sync {
     /// Returns the receipts of each call, ordered by part, including those that have expired.
     fn receipts<'a>(&'a self, calls: &'a [(Key, RequestHash)]) -> Answer<'a, Vec<Vec<Receipt>>>;
 
-    /// Returns the first page of the ready messages of each receiver. It has those with a `due` from
-    /// 1 to `due_by`, ordered by `due`, and then those with a `due` of 0, ordered by number. The
-    /// limits of a page hold for each of these two parts.
+    /// Returns the first page of the ready messages of each receiver. It has those that wait for
+    /// a time up to `due_by`, ordered by time, and then those that are tried at once, ordered by
+    /// number. The limits of a page hold for each of these two parts.
     fn messages<'a>(
         &'a self,
         lease: u64,
@@ -80,8 +82,8 @@ pub struct MessageScan {
     /// The protocol name of the receivers.
     pub kind: Arc<str>,
     /// Their slots, sorted.
-    pub slots: Vec<i16>,
-    /// The highest `due`.
+    pub slots: Vec<ReceiverSlot>,
+    /// The time by which the messages are due.
     pub due_by: u64,
     /// The last entry of the previous page.
     pub after: Option<DueMessage>,
@@ -93,9 +95,9 @@ pub struct MessageScan {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DueMessage {
     /// The slot of the server.
-    pub slot: i16,
+    pub slot: ReceiverSlot,
     /// See [`Message::due`].
-    pub due: u64,
+    pub due: NextAttempt,
     /// The key of the server.
     pub key: EncodedKey,
 }
@@ -114,7 +116,7 @@ pub struct MessageList {
 /// What happens to a parked message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Its `due` and its `failures` become 1.
+    /// Its `due` becomes [`NextAttempt::EARLIEST`], and its `failures` 1.
     Retry,
     /// It is removed.
     Discard,

@@ -7,6 +7,9 @@
 
 mod interface;
 pub mod auxiliary;
+mod message_number;
+mod next_attempt;
+mod receiver_slot;
 pub mod auxiliary_tables;
 pub mod pages;
 

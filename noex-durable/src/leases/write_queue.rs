@@ -147,7 +147,9 @@ mod tests {
     use std::ops::Range;
 
     use super::*;
-    use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId};
+    use crate::backend::auxiliary::{
+        AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt,
+    };
 
     fn now() -> Instant {
         tokio::time::Instant::now().into_std()
@@ -253,11 +255,11 @@ mod tests {
     fn auxiliary_rows_add_up_and_the_last_change_of_a_timer_counts() {
         let id = MessageId {
             lane: Bytes::from_static(b"timer"),
-            number: 0,
+            number: MessageNumber::TIMER,
         };
         let timer = Message {
             id: id.clone(),
-            due: 1,
+            due: NextAttempt::at(1),
             since: 1,
             failures: 0,
             error: None,

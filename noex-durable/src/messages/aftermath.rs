@@ -9,7 +9,7 @@ use super::Post;
 use super::failure::after_failure;
 use super::post_shell::slot_of;
 use crate::MessageSource;
-use crate::backend::auxiliary::{AuxiliaryRows, Message, PARKED};
+use crate::backend::auxiliary::{AuxiliaryRows, Message};
 use crate::backend::{Commit, Key, Row, due_of};
 use crate::leases::OpenKey;
 use crate::records::Remains;
@@ -108,7 +108,7 @@ pub(super) fn report_failure(node: &LocalNode, Key { kind, key }: &Key, row: &Me
     let reason = row.error.as_deref().unwrap_or_default();
     let trace = trace_of(&row.data).unwrap_or_default();
     let (trace_id, baggage) = (trace.trace_id(), trace.baggage_text());
-    if row.due == PARKED {
+    if row.due.is_parked() {
         report!(
             target: LOG, error, node, EventKind::MessageParked, %kind, ?key, %from, failures, reason,
             trace_id, baggage,

@@ -1,6 +1,6 @@
 //! Pure: what is stored for a message or a timer that has failed.
 
-use crate::backend::auxiliary::{Message, PARKED};
+use crate::backend::auxiliary::{Message, NextAttempt};
 
 /// The limits of the delay before the next attempt, in milliseconds.
 const BACKOFF_MIN: u64 = 1_000;
@@ -15,9 +15,10 @@ const ERROR_BYTES_MAX: usize = 1_024;
 /// Returns the row of a message after it has failed at the time `now`.
 pub(super) fn after_failure(message: Message, cause: &str, now: u64) -> Message {
     let failures = message.failures.saturating_add(1);
-    let due = match failures {
-        FAILURES_MAX.. => PARKED,
-        _ => now + (BACKOFF_MIN << message.failures).min(BACKOFF_MAX),
+    let due = if failures >= FAILURES_MAX {
+        NextAttempt::PARKED
+    } else {
+        NextAttempt::at(now + (BACKOFF_MIN << message.failures).min(BACKOFF_MAX))
     };
     // PostgreSQL refuses a text with a zero byte.
     let cause = cause[..cause.floor_char_boundary(ERROR_BYTES_MAX)].replace('\0', " ");
@@ -36,14 +37,14 @@ mod tests {
 
     #[test]
     fn the_delay_doubles_up_to_five_minutes_and_the_twentieth_failure_parks() {
-        let next = |it: &Message| Some(after_failure(it.clone(), "", 0));
+        let next = |message: &Message| Some(after_failure(message.clone(), "", 0));
         let dues: Vec<_> = std::iter::successors(Some(row(1, 1, 0)), next)
-            .map(|it| it.due)
+            .map(|message| message.due)
             .take(21)
             .collect();
-        assert_eq!(dues[1..4], [1_000, 2_000, 4_000]);
-        assert_eq!(dues[9..11], [256_000, 300_000]);
-        assert_eq!(dues[19..], [300_000, PARKED]);
+        assert_eq!(dues[1..4], [1_000, 2_000, 4_000].map(NextAttempt::at));
+        assert_eq!(dues[9..11], [256_000, 300_000].map(NextAttempt::at));
+        assert_eq!(dues[19..], [NextAttempt::at(300_000), NextAttempt::PARKED]);
     }
 
     #[test]

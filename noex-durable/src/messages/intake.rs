@@ -99,8 +99,8 @@ impl Intake {
     pub(super) fn handle_page(&mut self, page: Vec<Message>, now: u64) {
         let bytes: usize = page.iter().map(|it| it.data.len()).sum();
         let is_full = page.len() >= PAGE_ROWS || bytes >= PAGE_BYTES;
-        let (due, later): (Vec<_>, Vec<_>) = page.into_iter().partition(|it| it.due <= now);
-        if let Some(next) = later.iter().map(|it| it.due).min() {
+        let (due, later): (Vec<_>, Vec<_>) = page.into_iter().partition(|it| it.due.is_due_by(now));
+        if let Some(next) = later.iter().map(|it| it.due.time()).min() {
             self.expect(next, now);
         }
         self.phase = if due.is_empty() {
@@ -147,7 +147,7 @@ impl Intake {
         let timers = own.keys().filter(|it| it.is_timer());
         self.changed
             .extend(timers.map(|it| (it.lane.clone(), version)));
-        let first = own.values().flatten().map(|it| it.due).min();
+        let first = own.values().flatten().map(|it| it.due.time()).min();
         self.dues.extend(first.map(|due| (version, due)));
     }
 
@@ -245,13 +245,16 @@ impl Intake {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::backend::auxiliary::MessageId;
+    use crate::backend::auxiliary::{MessageId, MessageNumber, NextAttempt};
 
     pub(in super::super) fn row(lane: u8, number: u64, due: u64) -> Message {
         let lane = vec![lane].into();
         Message {
-            id: MessageId { lane, number },
-            due,
+            id: MessageId {
+                lane,
+                number: MessageNumber::from_stored(number),
+            },
+            due: NextAttempt::from_stored(due),
             since: 0,
             failures: 0,
             error: None,
@@ -267,7 +270,7 @@ pub(super) mod tests {
     }
 
     fn take(intake: &mut Intake) -> Option<u64> {
-        intake.take().map(|it| it.id.number)
+        intake.take().map(|it| it.id.number.to_stored())
     }
 
     #[test]

@@ -1,9 +1,14 @@
 //! Pure: the lanes of messages and timers, as they are stored.
+//!
+//! | of | bytes |
+//! |---|---|
+//! | a timer | `TIMER`, the name |
+//! | a message | `SENDER`, the kind of the sender, `SEPARATOR`, its key |
 
 use bytes::Bytes;
 
 use crate::backend::Key;
-use crate::backend::auxiliary::MessageId;
+use crate::backend::auxiliary::{MessageId, MessageNumber};
 
 /// The first byte of a lane.
 const TIMER: u8 = 0;
@@ -14,6 +19,27 @@ const SEPARATOR: u8 = 0xff;
 
 const TIMER_NAME_MAX: usize = 256;
 
+/// The parts of a stored lane.
+pub(crate) enum Lane<'a> {
+    Timer { name: &'a [u8] },
+    Sender { kind: &'a [u8], key: &'a [u8] },
+}
+
+impl<'a> Lane<'a> {
+    /// Accepts any bytes. A lane that is not a timer's is a sender's, and its missing parts are empty.
+    pub(crate) fn parse(lane: &'a [u8]) -> Self {
+        if let [TIMER, name @ ..] = lane {
+            return Self::Timer { name };
+        }
+        let sender = lane.get(1..).unwrap_or_default();
+        let mut parts = sender.splitn(2, |byte| *byte == SEPARATOR);
+        Self::Sender {
+            kind: parts.next().unwrap_or_default(),
+            key: parts.next().unwrap_or_default(),
+        }
+    }
+}
+
 pub(super) fn timer_id(name: &str) -> Result<MessageId, String> {
     let size = name.len();
     if size > TIMER_NAME_MAX {
@@ -22,7 +48,10 @@ pub(super) fn timer_id(name: &str) -> Result<MessageId, String> {
         ));
     }
     let lane = [&[TIMER], name.as_bytes()].concat().into();
-    Ok(MessageId { lane, number: 0 })
+    Ok(MessageId {
+        lane,
+        number: MessageNumber::TIMER,
+    })
 }
 
 pub(super) fn lane_of_sender(sender: &Key) -> Bytes {

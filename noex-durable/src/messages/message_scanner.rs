@@ -5,6 +5,7 @@ use std::time::Duration;
 use noex_core::LocalNode;
 use tokio::time::sleep;
 
+use crate::backend::auxiliary::ReceiverSlot;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, DueMessage, MessageScan};
 use crate::backend::due_of;
 use crate::leases::LEAD_TIME;
@@ -21,7 +22,7 @@ pub struct MessageScanner(MessageScan);
 impl MessageScanner {
     /// Begins a pass over the servers of one `kind` in these sorted `slots`.
     #[must_use]
-    pub fn new(node: &LocalNode, kind: &str, slots: Vec<i16>) -> Self {
+    pub fn new(node: &LocalNode, kind: &str, slots: Vec<ReceiverSlot>) -> Self {
         Self(MessageScan {
             kind: kind.into(),
             slots,

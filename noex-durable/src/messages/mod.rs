@@ -21,6 +21,7 @@ mod named_scan;
 pub use message_scanner::MessageScanner;
 
 pub(crate) use aftermath::Aftermath;
+pub(crate) use lanes::Lane;
 pub(crate) use named_scan::scan_for_names;
 pub(crate) use post::Post;
 pub(crate) use post_shell::{PostShell, Prompt};

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::message_scanner::MessageScanner;
 use crate::backend::Key;
-use crate::backend::auxiliary::NO_SLOT;
+use crate::backend::auxiliary::ReceiverSlot;
 use crate::leases::Lease;
 
 /// The pause between two scans.
@@ -27,7 +27,7 @@ pub(crate) fn scan_for_names(lease: &Arc<Lease>, kind: &Arc<str>) {
             let Some(lease) = weak.upgrade().filter(|it| !it.has_ended()) else {
                 return;
             };
-            let mut scanner = MessageScanner::new(&lease.node, &kind, vec![NO_SLOT]);
+            let mut scanner = MessageScanner::new(&lease.node, &kind, vec![ReceiverSlot::NAMED]);
             while let Some(page) = scanner.next(lease.auxiliary()).await {
                 for found in page {
                     let (kind, key) = (Arc::clone(&kind), found.key);

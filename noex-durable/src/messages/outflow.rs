@@ -84,12 +84,14 @@ impl<W> Outflow<W> {
 mod tests {
     use super::*;
     use crate::backend::Key;
+    use crate::backend::auxiliary::ReceiverSlot;
 
     #[test]
     fn a_receiver_is_woken_once_for_each_commit_after_it_is_stored() {
         let mut outflow = Outflow::new();
         for (version, slot) in [(1, 7), (1, 7), (1, 8), (2, 7)] {
             let key = Key::claim(b"");
+            let slot = ReceiverSlot::entity(slot);
             outflow.handle_sent(Receiver { key, slot }, ());
             outflow.handle_queued(version);
         }

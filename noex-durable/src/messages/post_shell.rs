@@ -15,7 +15,9 @@ use super::failure::after_failure;
 use super::intake::Output;
 use super::lanes::{lane_of_sender, timer_id};
 use super::outflow::LANE_MAX;
-use crate::backend::auxiliary::{Message, MessageId, NO_SLOT, PARKED, Receiver};
+use crate::backend::auxiliary::{
+    Message, MessageId, MessageNumber, NextAttempt, Receiver, ReceiverSlot,
+};
 use crate::backend::{BackendError, Key, due_of};
 use crate::records::Record;
 
@@ -125,8 +127,8 @@ impl PostShell<'_> {
             key: to.key,
         };
         let slot = match &to.wake_up {
-            WakeUp::Named(_) => NO_SLOT,
-            WakeUp::Entity(slot) => slot.number.cast_signed(),
+            WakeUp::Named(_) => ReceiverSlot::NAMED,
+            WakeUp::Entity(slot) => ReceiverSlot::entity(slot.number),
         };
         let receiver = Receiver {
             key: key.clone(),
@@ -137,9 +139,9 @@ impl PostShell<'_> {
         let message = Message {
             id: MessageId {
                 lane: lane.clone(),
-                number: 0,
+                number: MessageNumber::UNASSIGNED,
             },
-            due: 0,
+            due: NextAttempt::AT_ONCE,
             since: record.now(),
             failures: 0,
             error: None,
@@ -162,13 +164,13 @@ impl PostShell<'_> {
 
     /// Lets the commit of the running handler set the timer `name`.
     pub(crate) fn set_timer(self, name: &str, due: Duration, cast: Bytes) {
-        let due = due_of(due).clamp(1, PARKED - 1);
+        let due = NextAttempt::at(due_of(due));
         match timer_id(name) {
             Ok(id) => {
                 let timer = Message {
                     id: id.clone(),
                     due,
-                    since: due,
+                    since: due.time(),
                     failures: 0,
                     error: None,
                     data: cast,
@@ -278,10 +280,10 @@ impl PostShell<'_> {
 }
 
 /// Returns the slot under which the messages of a server are stored.
-pub(super) const fn slot_of(home: Home) -> i16 {
+pub(super) const fn slot_of(home: Home) -> ReceiverSlot {
     match home {
-        Home::Named => NO_SLOT,
-        Home::Entity(slot) => slot.number.cast_signed(),
+        Home::Named => ReceiverSlot::NAMED,
+        Home::Entity(slot) => ReceiverSlot::entity(slot.number),
     }
 }
 

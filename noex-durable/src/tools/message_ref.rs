@@ -5,7 +5,7 @@ use std::fmt;
 
 use noex_core::id::EncodedKey;
 
-use crate::backend::auxiliary::MessageId;
+use crate::backend::auxiliary::{MessageId, MessageNumber};
 
 /// Identifies a message among those of one kind. Its text is the key of the receiver and the lane in
 /// hexadecimal, and the number, separated by dots.
@@ -20,15 +20,14 @@ impl MessageRef {
         let mut parts = text.splitn(3, '.');
         let (key, lane) = (bytes_of(parts.next()?)?, bytes_of(parts.next()?)?.into());
         let number: i64 = parts.next()?.parse().ok()?;
-        let number = number.try_into().ok()?;
+        let number = MessageNumber::from_stored(number.try_into().ok()?);
         Some(Self(key[..].into(), MessageId { lane, number }))
     }
 
     /// Returns the position in a list that is just before the messages for the server `key`.
     #[must_use]
     pub const fn before(key: EncodedKey) -> Self {
-        let lane = bytes::Bytes::new();
-        Self(key, MessageId { lane, number: 0 })
+        Self(key, MessageId::MIN)
     }
 }
 
@@ -45,7 +44,7 @@ impl fmt::Display for MessageRef {
             bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
             f.write_str(".")?;
         }
-        write!(f, "{}", id.number)
+        write!(f, "{}", id.number.to_stored())
     }
 }
 

@@ -14,6 +14,7 @@ use super::shown::Shown;
 use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::auxiliary_tables::{MessageList, Verdict};
 use crate::backend::{Key, time_of};
+use crate::messages::Lane;
 use crate::{Store, StoreError};
 
 /// The size in bytes after which the text of a cast is cut.
@@ -157,15 +158,13 @@ impl MessageSource {
     #[must_use]
     pub fn of_lane(lane: &[u8]) -> Self {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-        if let [0, name @ ..] = lane {
-            return Self::Timer(text(name));
+        match Lane::parse(lane) {
+            Lane::Timer { name } => Self::Timer(text(name)),
+            Lane::Sender { kind, key } => Self::Sender(ServerId {
+                kind: text(kind),
+                key: key.into(),
+            }),
         }
-        let sender = lane.get(1..).unwrap_or_default();
-        let mut parts = sender.splitn(2, |byte| *byte == 0xff);
-        Self::Sender(ServerId {
-            kind: text(parts.next().unwrap_or_default()),
-            key: parts.next().unwrap_or_default().into(),
-        })
     }
 }
 

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use noex_core::{EventKind, LocalNode, report};
 use noex_durable::backend::Key;
-use noex_durable::backend::auxiliary::{Message, PARKED};
+use noex_durable::backend::auxiliary::Message;
 use noex_durable::backend::auxiliary_tables::Verdict;
 use noex_durable::{Backlog, ParkedMessage, Store};
 use noex_durable::{MessageRef, ParkedPages};
@@ -136,7 +136,7 @@ pub(super) fn row(receiver: &Key, message: &Message) -> Value {
     json!({
         "id": MessageRef(receiver.key.clone(), message.id.clone()).to_string(),
         "key": format!("{:?}", receiver.key), "source": shown.source.to_string(),
-        "since": message.since, "is_parked": message.due == PARKED,
+        "since": message.since, "is_parked": message.due.is_parked(),
         "failures": shown.failures, "error": shown.error, "cast": shown.cast,
     })
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{LocalNode, Target};
+use noex_durable::backend::auxiliary::ReceiverSlot;
 use noex_durable::{DueWork, MessageScanner, Store};
 use noex_gen_server::durable::{EntitySlot, has_casts, wake_up};
 use noex_gen_server::entity::protocol_of;
@@ -64,12 +65,15 @@ pub(super) async fn wake_due<E: Entity>(node: LocalNode, store: Store, limit: us
     while has_casts::<E>() {
         sleep(SCAN_INTERVAL).await;
         pacer.begin_scan(look, now());
-        let slots = (0..SLOTS).filter(is_own).map(u16::cast_signed).collect();
+        let slots = (0..SLOTS)
+            .filter(is_own)
+            .map(ReceiverSlot::entity)
+            .collect();
         let mut scanner = MessageScanner::new(&node, E::protocol(), slots);
         while let Some(page) = scanner.next(store.backend().auxiliary()).await {
             for found in page {
                 if !store.wake(E::protocol(), &found.key) {
-                    pacer.add(found.key, found.due, now());
+                    pacer.add(found.key, found.due.time(), now());
                 }
             }
             while let Some(pause) = pacer.advance(start, look, now()) {

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use noex::prelude::*;
-use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, MessageId};
+use noex_durable::backend::auxiliary::{
+    AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt, ReceiverSlot,
+};
 use noex_durable::backend::auxiliary_tables::MessageScan;
 use noex_durable::backend::{Commit, due_of};
 use tokio::time::sleep;
@@ -59,7 +61,7 @@ pub(crate) async fn measure(place: &Place) {
     let scan = async |kind: &str| {
         let scan = MessageScan {
             kind: kind.into(),
-            slots: (0..SLOTS as i16).collect(),
+            slots: (0..SLOTS as u16).map(ReceiverSlot::entity).collect(),
             due_by: now,
             after: None,
             limit: 1_000,
@@ -112,11 +114,11 @@ async fn fill(place: &Place, kind: &str, count: u64, due: u64) {
 fn timer(kind: &Arc<str>, key: u64, due: u64) -> Commit {
     let id = MessageId {
         lane: b"\0ring"[..].into(),
-        number: 0,
+        number: MessageNumber::TIMER,
     };
     let timer = Message {
         id: id.clone(),
-        due: due + key,
+        due: NextAttempt::at(due + key),
         since: due + key,
         failures: 0,
         error: None,
@@ -124,7 +126,7 @@ fn timer(kind: &Arc<str>, key: u64, due: u64) -> Commit {
     };
     let rows = AuxiliaryRows {
         own: [(id, Some(timer))].into(),
-        slot: (key % SLOTS) as i16,
+        slot: ReceiverSlot::entity((key % SLOTS) as u16),
         ..AuxiliaryRows::default()
     };
     commit(kind, key, 1, rows)

@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
-use noex_durable::backend::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
+use noex_durable::backend::auxiliary::{
+    Message, MessageId, MessageNumber, NextAttempt, Receipt, Receiver, ReceiverSlot, RequestHash,
+    View,
+};
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
     PAGE_ROWS, Verdict, ViewList,
@@ -116,7 +119,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
             let parameters: Parameters<'_> = &[
                 &column(receivers, |it| kind_of(&it.key.kind)),
                 &column(receivers, |it| &*it.key.key.0),
-                &column(receivers, |it| it.slot),
+                &column(receivers, |it| it.slot.to_stored()),
                 &signed(due_by),
             ];
             let count = receivers.len();
@@ -132,20 +135,21 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
         Box::pin(async move {
             let after = scan.after.as_ref();
-            let first = after.map_or(i16::MIN, |it| it.slot);
+            let first = after.map_or(i16::MIN, |it| it.slot.to_stored());
+            let done = scan.slots.partition_point(|slot| slot.to_stored() < first);
             let parameters: Parameters<'_> = &[
                 &kind_of(&scan.kind),
-                &&scan.slots[scan.slots.partition_point(|slot| *slot < first)..],
+                &column(&scan.slots[done..], |slot| slot.to_stored()),
                 &signed(scan.due_by),
                 &first,
-                &after.map_or(-1, |it| signed(it.due)),
+                &after.map_or(-1, |it| signed(it.due.to_stored())),
                 &after.map_or(&[][..], |it| &*it.key.0),
                 &signed(scan.limit.max(SCAN_ROWS) as u64),
             ];
             let rows = self.scan(IfDenied::Empty, &sql::SCAN, parameters).await?;
             let mut found = column(&rows, |row| DueMessage {
-                slot: row.get(0),
-                due: number(row, 1),
+                slot: ReceiverSlot::from_stored(row.get(0)),
+                due: NextAttempt::from_stored(number(row, 1)),
                 key: row.get::<_, &[u8]>(2).into(),
             });
             found.dedup();
@@ -166,7 +170,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     fn list_messages<'a>(&'a self, list: &'a MessageList) -> Answer<'a, Vec<(Receiver, Message)>> {
         Box::pin(async move {
             let (key, lane, after) = match &list.after {
-                Some((key, id)) => (&*key.0, &*id.lane, signed(id.number)),
+                Some((key, id)) => (&*key.0, &*id.lane, signed(id.number.to_stored())),
                 None => (&[][..], &[][..], -1),
             };
             let statement = if list.is_parked_only {
@@ -181,7 +185,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                     kind: Arc::clone(&list.kind),
                     key: row.get::<_, &[u8]>(8).into(),
                 };
-                let slot = row.get(7);
+                let slot = ReceiverSlot::from_stored(row.get(7));
                 (Receiver { key, slot }, message_of(row))
             }))
         })
@@ -193,7 +197,8 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                 Verdict::Retry => &sql::RETRY,
                 Verdict::Discard => &sql::DISCARD,
             };
-            let (kind, number) = (kind_of(&key.kind), id.number.cast_signed());
+            let kind = kind_of(&key.kind);
+            let number = id.number.to_stored().cast_signed();
             let parameters: Parameters<'_> = &[&kind, &&*key.key.0, &&*id.lane, &number];
             let changed = self.scan(IfDenied::Fail, statement, parameters).await?;
             Ok(!changed.is_empty())
@@ -306,9 +311,9 @@ pub(super) fn message_of(row: &Row) -> Message {
     Message {
         id: MessageId {
             lane: bytes_of(row, 0),
-            number: number(row, 1),
+            number: MessageNumber::from_stored(number(row, 1)),
         },
-        due: number(row, 2),
+        due: NextAttempt::from_stored(number(row, 2)),
         since: number(row, 3),
         failures: number(row, 4) as u32,
         error: error.map(|it| String::from_utf8_lossy(it).into()),

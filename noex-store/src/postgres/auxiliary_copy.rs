@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use noex_durable::backend::auxiliary::Receiver;
+use noex_durable::backend::auxiliary::{Receiver, ReceiverSlot};
 use noex_durable::backend::{Answer, BackendError, Key};
 use tokio_postgres::Row;
 
@@ -57,11 +57,11 @@ impl Portable for PostgresStore {
             }
             let highest = all.put.iter().map(|(_, _, (_, id, _))| id.number).max();
             let frame = match highest {
-                Some(1..) => &sql::IMPORT_MESSAGES,
-                Some(0) | None => &sql::IMPORT,
+                Some(number) if !number.is_timer() => &sql::IMPORT_MESSAGES,
+                Some(_) | None => &sql::IMPORT,
             };
-            let parameters: Parameters<'_> =
-                &[&lease.cast_signed(), &highest.map(u64::cast_signed)];
+            let highest = highest.map(|number| number.to_stored().cast_signed());
+            let parameters: Parameters<'_> = &[&lease.cast_signed(), &highest];
             self.writer(lease).run(frame, parameters, all).await?;
             Ok(())
         })
@@ -87,7 +87,7 @@ impl Portable for PostgresStore {
 fn position_of(row: &AuxiliaryRow) -> Position<'_> {
     let (key, bytes, number): (_, &[u8], _) = match row {
         AuxiliaryRow::Receipt(key, it) => (key, &it.id, it.part.into()),
-        AuxiliaryRow::Message(to, it) => (&to.key, &it.id.lane, it.id.number),
+        AuxiliaryRow::Message(to, it) => (&to.key, &it.id.lane, it.id.number.to_stored()),
         AuxiliaryRow::Entry(key, number, _) => (key, &[], *number),
         AuxiliaryRow::Trim(key, _) | AuxiliaryRow::View(key, _) => (key, &[], 0),
     };
@@ -106,7 +106,7 @@ fn row_of(table: AuxiliaryTable, row: &Row) -> Result<AuxiliaryRow, BackendError
             AuxiliaryRow::Receipt(key, receipt_of(row, id))
         }
         AuxiliaryTable::Messages => {
-            let slot = row.get("slot");
+            let slot = ReceiverSlot::from_stored(row.get("slot"));
             AuxiliaryRow::Message(Receiver { key, slot }, message_of(row))
         }
         AuxiliaryTable::Trims => AuxiliaryRow::Trim(key, number(row, 0)),

@@ -3,7 +3,9 @@
 //! The statement only has the parts that its rows need. So it locks no other table, and a server
 //! that plans it for each request has less to do.
 
-use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, MessageId, Receipt, View};
+use noex_durable::backend::auxiliary::{
+    AuxiliaryRows, Message, MessageId, Receipt, ReceiverSlot, View,
+};
 use noex_durable::backend::{Key, Row};
 use tokio_postgres::types::{ToSql, Type};
 
@@ -77,9 +79,9 @@ type Rows<'a, T> = Vec<(i64, &'a Key, T)>;
 pub(super) struct AuxiliaryWrites<'a> {
     pub(super) receipts: Rows<'a, &'a Receipt>,
     /// New messages, with their slots.
-    sent: Rows<'a, (i16, &'a MessageId, &'a Message)>,
+    sent: Rows<'a, (ReceiverSlot, &'a MessageId, &'a Message)>,
     /// Messages that have a number, with their slots.
-    pub(super) put: Rows<'a, (i16, &'a MessageId, &'a Message)>,
+    pub(super) put: Rows<'a, (ReceiverSlot, &'a MessageId, &'a Message)>,
     taken: Rows<'a, &'a MessageId>,
     /// The deleted states. Their timers and views go with them.
     deleted: Rows<'a, ()>,
@@ -153,7 +155,7 @@ impl<'a> AuxiliaryWrites<'a> {
         draft.add(TAKEN, &self.taken, |rows| {
             vec![
                 column("lane", rows, |it| &it.lane[..]),
-                column("number", rows, |it| it.number.cast_signed()),
+                column("number", rows, |it| it.number.to_stored().cast_signed()),
             ]
         });
         draft.add(DELETED, &self.deleted, |_| Vec::new());
@@ -249,13 +251,13 @@ fn column<'a, T: Copy, V: Element + 'a>(
 }
 
 fn message_columns<'a>(
-    rows: &[(i64, &'a Key, (i16, &'a MessageId, &'a Message))],
+    rows: &[(i64, &'a Key, (ReceiverSlot, &'a MessageId, &'a Message))],
 ) -> Vec<Column<'a>> {
     vec![
-        column("slot", rows, |it| it.0),
+        column("slot", rows, |it| it.0.to_stored()),
         column("lane", rows, |it| &it.1.lane[..]),
-        column("number", rows, |it| it.1.number.cast_signed()),
-        column("due", rows, |it| it.2.due.cast_signed()),
+        column("number", rows, |it| it.1.number.to_stored().cast_signed()),
+        column("due", rows, |it| it.2.due.to_stored().cast_signed()),
         column("since", rows, |it| it.2.since.cast_signed()),
         column("failures", rows, |it| i64::from(it.2.failures)),
         column("error", rows, |it| it.2.error.as_deref().map(str::as_bytes)),

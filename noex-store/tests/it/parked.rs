@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use noex::store::{MessageSource, Store, StoreError};
 use noex::testing::cluster;
-use noex_durable::backend::auxiliary::PARKED;
+use noex_durable::backend::auxiliary::NextAttempt;
 
 use crate::waiting::{SINCE, account, accounts, commit, message};
 
@@ -54,7 +54,12 @@ async fn contract_c68_retry_and_discard_change_only_a_message_that_is_still_park
 async fn parked_messages_come_in_pages_and_have_no_age() {
     let net = cluster(1).await;
     let store = net.open_store("a").await.unwrap();
-    let all = |key| account(key, (0..100).map(|sender| message(sender, 1, PARKED)));
+    let all = |key| {
+        account(
+            key,
+            (0..100).map(|sender| message(sender, 1, NextAttempt::PARKED)),
+        )
+    };
     commit(store.backend(), [1, 2, 3].map(all)).await;
 
     let first = store.parked("account", None).await.unwrap();

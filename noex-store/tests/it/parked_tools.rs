@@ -4,7 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 
 use noex::prelude::*;
-use noex_durable::backend::auxiliary::PARKED;
+use noex_durable::backend::auxiliary::NextAttempt;
 use noex_durable::backend::{Commit, Row};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -24,7 +24,10 @@ const ID: &str = "01.0173686f70ff09.4";
 
 /// Writes `accounts`, and 300 parked messages for account 3, which has no state.
 async fn fill(url: &str) {
-    let third = account(3, (1..=300).map(|number| message(0, number, PARKED)));
+    let third = account(
+        3,
+        (1..=300).map(|number| message(0, number, NextAttempt::PARKED)),
+    );
     let row = Row {
         data: None,
         ..third.row

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use noex_durable::backend::auxiliary::{
-    AuxiliaryRows, Message, MessageId, Receipt, Receiver, View,
+    AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt, Receipt, Receiver, ReceiverSlot,
+    View,
 };
 use noex_durable::backend::auxiliary_tables::{LogPosition, LogRead, ViewList};
 use noex_durable::backend::{Backend, BackendError, Commit, Key, Row};
@@ -50,7 +51,10 @@ impl Writer {
     }
 
     async fn messages(&self, key: Key) -> Vec<Message> {
-        let receivers = [Receiver { key, slot: 7 }];
+        let receivers = [Receiver {
+            key,
+            slot: ReceiverSlot::entity(7),
+        }];
         let pages = self.store.auxiliary().messages(self.lease, &receivers, 1);
         pages.await.unwrap().remove(0)
     }
@@ -72,15 +76,16 @@ fn all_rows(kind: &str) -> AuxiliaryRows {
     let message = Message {
         id: MessageId {
             lane: Bytes::from_static(b"lane"),
-            number: 0,
+            number: MessageNumber::UNASSIGNED,
         },
-        due: 0,
+        due: NextAttempt::AT_ONCE,
         since: 1,
         failures: 0,
         error: None,
         data: Bytes::new(),
     };
-    let (key, slot) = (key(kind), 7);
+    let key = key(kind);
+    let slot = ReceiverSlot::entity(7);
     AuxiliaryRows {
         receipts: vec![receipt],
         sent: vec![(Receiver { key, slot }, message)],

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use noex_core::codec::encode_value;
-use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, MessageId, PARKED, View};
+use noex_durable::backend::auxiliary::{
+    AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt, View,
+};
 use noex_durable::backend::{Backend, Commit};
 use serde_json::json;
 
@@ -13,23 +15,29 @@ use crate::stored_wallets::state;
 pub(crate) const SINCE: u64 = 1_000;
 
 /// A deposit from the shop `sender`.
-pub(crate) fn message(sender: u8, number: u64, due: u64) -> Message {
+pub(crate) fn message(sender: u8, number: u64, due: NextAttempt) -> Message {
     let lane = [&b"\x01shop\xff"[..], &[sender]].concat().into();
     let data = json!({ "cast": { "Deposit": { "cents": number } }, "trace": "t" });
     Message {
-        id: MessageId { lane, number },
+        id: MessageId {
+            lane,
+            number: MessageNumber::from_stored(number),
+        },
         due,
         since: SINCE,
-        failures: if due == PARKED { 20 } else { 0 },
-        error: (due == PARKED).then(|| "too poor".into()),
+        failures: if due.is_parked() { 20 } else { 0 },
+        error: due.is_parked().then(|| "too poor".into()),
         data: encode_value(&data).unwrap(),
     }
 }
 
-pub(crate) fn timer(name: &str, due: u64) -> Message {
+pub(crate) fn timer(name: &str, due: NextAttempt) -> Message {
     let lane = format!("\0{name}").into();
     Message {
-        id: MessageId { lane, number: 0 },
+        id: MessageId {
+            lane,
+            number: MessageNumber::TIMER,
+        },
         ..message(0, 0, due)
     }
 }
@@ -50,8 +58,15 @@ pub(crate) fn account(key: u8, messages: impl IntoIterator<Item = Message>) -> C
 /// Account 1 has a parked message with a later one after it, a timer that is not due, a view, and a
 /// log with the entries 3 to 300. Account 2 has a parked timer that does not decode.
 pub(crate) fn accounts() -> [Commit; 2] {
-    let later = timer("fee", PARKED - 1);
-    let mut first = account(1, [message(9, 4, PARKED), message(9, 5, 0), later]);
+    let later = timer("fee", NextAttempt::LATEST);
+    let mut first = account(
+        1,
+        [
+            message(9, 4, NextAttempt::PARKED),
+            message(9, 5, NextAttempt::AT_ONCE),
+            later,
+        ],
+    );
     let auxiliary = Arc::make_mut(first.auxiliary.as_mut().unwrap());
     let entry = |number: u64| encode_value(&json!({ "Paid": number })).unwrap();
     auxiliary.entries = (1..=300).map(|it| (it, entry(it))).collect();
@@ -62,7 +77,7 @@ pub(crate) fn accounts() -> [Commit; 2] {
     });
     let damaged = Message {
         data: vec![0xc1].into(),
-        ..timer("hold/17", PARKED)
+        ..timer("hold/17", NextAttempt::PARKED)
     };
     [first, account(2, [damaged])]
 }

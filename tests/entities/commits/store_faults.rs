@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use noex::testing::{Fate, Interceptor};
-use noex_durable::backend::auxiliary::{AuxiliaryRows, PARKED};
+use noex_durable::backend::auxiliary::AuxiliaryRows;
 use noex_durable::backend::{Commit, is_state};
 use tokio::time::Instant;
 
@@ -116,7 +116,7 @@ fn damage(rows: &mut AuxiliaryRows, world: &mut World) {
         }
     }
     for message in rows.own.values_mut().flatten() {
-        if message.due == PARKED {
+        if message.due.is_parked() {
             world.count("parked");
         } else if message.failures > 0 && world.is_lasting(id_in(&message.data)) {
             message.failures = message.failures.max(FAILURES_MAX);

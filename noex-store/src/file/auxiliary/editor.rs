@@ -114,7 +114,7 @@ impl<'a> Editor<'a> {
         match row {
             AuxiliaryRow::Receipt(key, receipt) => self.add_receipt(key, receipt),
             AuxiliaryRow::Message(to, message) => {
-                self.last_number = Some(self.last_number()?.max(message.id.number));
+                self.last_number = Some(self.last_number()?.max(message.id.number.to_stored()));
                 self.set_message(to, &message.id, Some(message))
             }
             AuxiliaryRow::Trim(key, first) => self.trim(key, *first),

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use noex_durable::backend::Key;
-use noex_durable::backend::auxiliary::{Message, MessageId, PARKED, Receipt, Receiver, View};
+use noex_durable::backend::auxiliary::{
+    Message, MessageId, MessageNumber, NextAttempt, Receipt, Receiver, ReceiverSlot, View,
+};
 use redb::Error;
 
 /// A part of the table. The comments give the fields of the name, and then those of the value. A
@@ -22,7 +24,7 @@ pub(super) enum Section {
     Messages = 2,
     /// An index of the ready messages. Kind, slot, due, key, number, lane → since, failures.
     Ready = 3,
-    /// An index of the ready messages with a `due` above 0. Server, due, lane, number → none.
+    /// An index of the ready messages that wait for a time. Server, due, lane, number → none.
     Timed = 4,
     /// An index of the messages that have failed or are not ready. Server, lane, number → due, since,
     /// failures.
@@ -57,7 +59,7 @@ impl Section {
     }
 
     pub(super) fn of_message(self, server: &Key, id: &MessageId) -> Fields {
-        self.of(server).text(&id.lane).number(id.number)
+        self.of(server).text(&id.lane).message_number(id.number)
     }
 }
 
@@ -70,8 +72,17 @@ impl Fields {
         self.raw(&number.to_be_bytes())
     }
 
-    pub(super) fn slot(self, slot: i16) -> Self {
-        self.raw(&(slot ^ i16::MIN).to_be_bytes())
+    pub(super) fn message_number(self, number: MessageNumber) -> Self {
+        self.number(number.to_stored())
+    }
+
+    pub(super) fn due(self, due: NextAttempt) -> Self {
+        self.number(due.to_stored())
+    }
+
+    /// Adds a slot. Its sign bit is flipped, so that the bytes sort like the slots.
+    pub(super) fn slot(self, slot: ReceiverSlot) -> Self {
+        self.raw(&(slot.to_stored() ^ i16::MIN).to_be_bytes())
     }
 
     /// Adds bytes of any length. They end with two zeros, so each zero in them is followed by 0xff.
@@ -144,8 +155,16 @@ impl Parser<'_> {
         self.0.get_u64()
     }
 
-    pub(super) fn slot(&mut self) -> i16 {
-        self.0.get_i16() ^ i16::MIN
+    pub(super) fn message_number(&mut self) -> MessageNumber {
+        MessageNumber::from_stored(self.number())
+    }
+
+    pub(super) fn due(&mut self) -> NextAttempt {
+        NextAttempt::from_stored(self.number())
+    }
+
+    pub(super) fn slot(&mut self) -> ReceiverSlot {
+        ReceiverSlot::from_stored(self.0.get_i16() ^ i16::MIN)
     }
 
     pub(super) fn text(&mut self) -> Vec<u8> {
@@ -173,7 +192,7 @@ impl Parser<'_> {
     pub(super) fn message_id(&mut self) -> MessageId {
         MessageId {
             lane: self.text().into(),
-            number: self.number(),
+            number: self.message_number(),
         }
     }
 
@@ -211,7 +230,7 @@ impl Record {
         let (key, slot) = (name.server(), value.slot());
         let message = Message {
             id: name.message_id(),
-            due: value.number(),
+            due: value.due(),
             since: value.number(),
             failures: value.0.get_u32(),
             error: value.flag().then(|| value.string()),
@@ -247,8 +266,8 @@ pub(super) fn receipt_value(receipt: &Receipt) -> Fields {
     value.raw(receipt.reply.as_deref().unwrap_or_default())
 }
 
-pub(super) fn message_value(slot: i16, message: &Message) -> Fields {
-    let value = Fields::default().slot(slot).number(message.due);
+pub(super) fn message_value(slot: ReceiverSlot, message: &Message) -> Fields {
+    let value = Fields::default().slot(slot).due(message.due);
     let value = value.number(message.since);
     let value = value.raw(&message.failures.to_be_bytes());
     let value = match &message.error {
@@ -264,14 +283,14 @@ pub(super) fn view_value(view: &View) -> Fields {
 }
 
 /// Returns the beginning of the names in `Ready` of one receiver and one `due`.
-pub(super) fn ready_name(kind: &str, slot: i16, due: u64, key: &[u8]) -> Fields {
+pub(super) fn ready_name(kind: &str, slot: ReceiverSlot, due: NextAttempt, key: &[u8]) -> Fields {
     let name = Section::Ready.of_kind(kind).slot(slot);
-    name.number(due).text(key)
+    name.due(due).text(key)
 }
 
 /// Returns `true` if this message blocks the later ones of its lane.
 pub(super) const fn has_failed(message: &Message) -> bool {
-    message.failures > 0 || message.due == PARKED
+    message.failures > 0 || message.due.is_parked()
 }
 
 /// Returns the names and values that a message has in the indexes.
@@ -284,15 +303,18 @@ pub(super) fn index_rows(
     let with_age = |value: Fields| value.number(message.since).number(message.failures.into());
     let ready = is_ready.then(|| {
         let name = ready_name(&key.kind, *slot, *due, &key.key.0);
-        let name = name.number(id.number).text(&id.lane);
+        let name = name.message_number(id.number).text(&id.lane);
         (name, with_age(Fields::default()))
     });
-    let timed = (is_ready && *due > 0).then(|| {
-        let name = Section::Timed.of(key).number(*due);
-        (name.text(&id.lane).number(id.number), Fields::default())
+    let timed = (is_ready && !due.is_at_once()).then(|| {
+        let name = Section::Timed.of(key).due(*due);
+        (
+            name.text(&id.lane).message_number(id.number),
+            Fields::default(),
+        )
     });
     let stuck = (!is_ready || has_failed(message)).then(|| {
-        let value = with_age(Fields::default().number(*due));
+        let value = with_age(Fields::default().due(*due));
         (Section::Stuck.of_message(key, id), value)
     });
     [ready, timed, stuck].into_iter().flatten()

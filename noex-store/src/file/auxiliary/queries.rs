@@ -7,7 +7,7 @@ use std::sync::Arc;
 use noex_core::id::EncodedKey;
 use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary::{
-    Message, MessageId, PARKED, Receipt, Receiver, RequestHash, View,
+    Message, MessageId, NextAttempt, Receipt, Receiver, RequestHash, View,
 };
 use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, ViewList,
@@ -45,11 +45,12 @@ impl AuxiliaryView {
             Ok(self.indexed(key, &id)?.1)
         });
         let mut messages = page(rows, size)?;
-        let new = ready_name(&key.kind, of.slot, 0, &key.key.0);
+        let new = ready_name(&key.kind, of.slot, NextAttempt::AT_ONCE, &key.key.0);
         let rows = self.under(&new)?.map(|row| {
             let row = row?;
             let mut name = Parser(&row.name.0[new.0.len()..]);
-            let (number, lane) = (name.number(), name.text().into());
+            let number = name.message_number();
+            let lane = name.text().into();
             Ok(self.indexed(key, &MessageId { lane, number })?.1)
         });
         messages.extend(page(rows, size)?);
@@ -66,8 +67,10 @@ impl AuxiliaryView {
             && let Some(row) = self.first(&start, &end)?
         {
             let mut name = Parser(&row.name.0[kind.0.len()..]);
-            let (slot, due, key) = (name.slot(), name.number(), name.text()[..].into());
-            if due <= scan.due_by && scan.slots.binary_search(&slot).is_ok() {
+            let slot = name.slot();
+            let due = name.due();
+            let key = name.text()[..].into();
+            if due.is_due_by(scan.due_by) && scan.slots.binary_search(&slot).is_ok() {
                 let message = DueMessage { slot, due, key };
                 start = after(&message);
                 found.push(message);
@@ -89,14 +92,14 @@ impl AuxiliaryView {
             let kind = section.of_kind(&list.kind);
             let after = list.after.as_ref().map(|(key, id)| {
                 let name = kind.clone().text(&key.0).text(&id.lane);
-                name.number(id.number).end()
+                name.message_number(id.number).end()
             });
             self.range(after.as_ref().unwrap_or(&kind), &kind.clone().end())
         };
         if !list.is_parked_only {
             return page(rows(Section::Messages)?.map(|it| Ok(it?.message())), size);
         }
-        let is_parked = |row: &Record| row.fields().number() == PARKED;
+        let is_parked = |row: &Record| row.fields().due().is_parked();
         let parked = rows(Section::Stuck)?.filter(|it| it.as_ref().map_or(true, is_parked));
         let parked = parked.map(|row| {
             let row = row?;
@@ -113,7 +116,7 @@ impl AuxiliaryView {
             let mut name = row.name.parse();
             let kind = name.string();
             let slot = Section::Ready.of_kind(&kind).slot(name.slot());
-            let due_by = now.min(PARKED - 1);
+            let due_by = now.min(NextAttempt::LATEST.time());
             for row in self.range(&slot, &slot.clone().number(due_by).end())? {
                 let row = row?;
                 let mut value = row.fields();
@@ -127,9 +130,11 @@ impl AuxiliaryView {
         for row in self.under(&Section::Stuck.name())? {
             let row = row?;
             let mut value = row.fields();
-            let (due, since, failures) = (value.number(), value.number(), value.number());
-            if due <= now || failures > 0 {
-                let since = (due != PARKED).then_some(since);
+            let due = value.due();
+            let since = value.number();
+            let failures = value.number();
+            if due.is_due_by(now) || failures > 0 {
+                let since = if due.is_parked() { None } else { Some(since) };
                 count(&mut kinds, &row.name.parse().string(), since);
             }
         }

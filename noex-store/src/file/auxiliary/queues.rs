@@ -4,7 +4,7 @@
 //! nothing. In exchange, a lane is indexed again when it becomes blocked or free.
 
 use noex_durable::backend::Key;
-use noex_durable::backend::auxiliary::{Message, MessageId, PARKED, Receiver};
+use noex_durable::backend::auxiliary::{Message, MessageId, MessageNumber, NextAttempt, Receiver};
 use noex_durable::backend::auxiliary_tables::Verdict;
 use redb::Error;
 
@@ -20,11 +20,12 @@ impl Editor<'_> {
         verdict: Verdict,
     ) -> Result<bool, Error> {
         let row = self.rows.get(Section::Messages.of_message(key, id))?;
-        let parked = row.map(|it| it.message()).filter(|it| it.1.due == PARKED);
+        let parked = row.map(|it| it.message()).filter(|it| it.1.due.is_parked());
         let Some((to, mut message)) = parked else {
             return Ok(false);
         };
-        (message.due, message.failures) = (1, 1);
+        message.due = NextAttempt::EARLIEST;
+        message.failures = 1;
         self.set_message(&to, id, (verdict == Verdict::Retry).then_some(&message))?;
         self.traces.has_deleted_auxiliary |= verdict == Verdict::Discard;
         Ok(true)
@@ -32,8 +33,9 @@ impl Editor<'_> {
 
     pub(super) fn send(&mut self, to: &Receiver, message: &Message) -> Result<(), Error> {
         let mut message = message.clone();
-        message.id.number = self.last_number()? + 1;
-        self.last_number = Some(message.id.number);
+        let number = self.last_number()? + 1;
+        self.last_number = Some(number);
+        message.id.number = MessageNumber::from_stored(number);
         self.set_message(to, &message.id, Some(&message))
     }
 
@@ -51,7 +53,10 @@ impl Editor<'_> {
         };
         let old = old.map(|it| it.message());
         let lane = Section::Stuck.of(&to.key).text(&id.lane);
-        let earlier = || self.rows.first(&lane, &lane.clone().number(id.number));
+        let earlier = || {
+            self.rows
+                .first(&lane, &lane.clone().message_number(id.number))
+        };
         let is_ready = id.is_timer() || earlier()?.is_none();
         if let Some((to, old)) = &old {
             self.unindex(to, old, is_ready)?;

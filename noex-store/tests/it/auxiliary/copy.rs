@@ -6,7 +6,7 @@ use std::ops::Bound::Unbounded;
 use std::pin::pin;
 
 use noex_durable::backend::NO_LEASE;
-use noex_durable::backend::auxiliary::{AuxiliaryRows, PARKED, Receipt};
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Receipt};
 use noex_store::{CopyError, Progress, Step};
 use tempfile::TempDir;
 
@@ -42,7 +42,7 @@ async fn fill(writer: &Writer<'_>) {
     rows.append(&trim(4));
     rows.append(&view(9, r#"{"z":1,"a":[2]}"#));
     writer.commit(&b, rows).await;
-    writer.fail(&a, "sent 1", PARKED).await;
+    writer.park(&a, "sent 1").await;
     writer.fail(&last, "sent 1", 5).await;
     writer.delete(&deleted, trim(3)).await;
 }

@@ -1,12 +1,14 @@
 //! How messages and timers are stored, read, scanned, listed and settled.
 
-use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, NO_SLOT, PARKED, Receiver};
+use noex_durable::backend::auxiliary::{
+    AuxiliaryRows, Message, MessageNumber, NextAttempt, Receiver, ReceiverSlot,
+};
 use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, MessageList, PAGE_BYTES, PAGE_ROWS, Verdict,
 };
 
 use super::writer::{
-    FAR, SLOT, Writer, failed, key, message, removal, sent_rows, set, text, timer, to,
+    FAR, SLOT, Writer, key, message, parked, removal, sent_rows, set, text, timer, to,
 };
 
 pub(super) async fn conform(writer: &Writer<'_>) {
@@ -38,7 +40,7 @@ async fn numbers_rise_in_the_order_of_sending(writer: &Writer<'_>) {
     let texts = pages.iter().map(|it| it.iter().map(text).collect());
     assert_eq!(Vec::<String>::from_iter(texts), ["135", "", "2", "135"]);
     let [n1, n2, n3, n5] = [(0, 0), (2, 0), (0, 1), (0, 2)].map(|it| pages[it.0][it.1].id.number);
-    assert!([0, n1, n2, n3, highest, n5].is_sorted_by(|a, b| a < b));
+    assert!([MessageNumber::TIMER, n1, n2, n3, highest, n5].is_sorted_by(|a, b| a < b));
     let mut expected = message("\0", "5");
     expected.id.number = n5;
     assert_eq!(pages[0][2], expected);
@@ -51,13 +53,20 @@ async fn a_page_has_the_due_rows_and_then_the_new_ones(writer: &Writer<'_>) {
         .send(&[(&key, "a", "new"), (&key, "b", "failed")])
         .await;
     let failed = writer.fail(&key, "failed", 20).await;
-    let timers = [timer("a", 300), timer("b", 1), timer("c", PARKED - 1)];
+    let timers = [
+        timer("a", 300),
+        timer("b", 1),
+        timer("c", NextAttempt::LATEST.time()),
+    ];
     writer.commit(&key, set(timers.clone())).await;
     assert_eq!(reader.ready(&key, 0).await, ["new"]);
     assert_eq!(reader.ready(&key, 299).await, ["b", "failed", "new"]);
     let expected = [timers[1].clone(), failed, timers[0].clone()];
     assert_eq!(reader.messages(&key, 300).await[..3], expected);
-    assert_eq!(reader.ready(&key, PARKED - 1).await.len(), 5);
+    assert_eq!(
+        reader.ready(&key, NextAttempt::LATEST.time()).await.len(),
+        5
+    );
 
     let mut rows = set([Message {
         data: "moved".into(),
@@ -112,7 +121,7 @@ async fn the_limits_hold_for_each_part_of_a_page(writer: &Writer<'_>) {
         writer.commit(&key, rows).await;
         let page = writer.reader().messages(&key, FAR).await;
         let dues = (1..=expected as u64).chain(vec![0; expected]);
-        assert!(page.iter().map(|it| it.due).eq(dues), "{kind}");
+        assert!(page.iter().map(|it| it.due.to_stored()).eq(dues), "{kind}");
         let list = MessageList {
             kind: kind.into(),
             is_parked_only: false,
@@ -126,11 +135,11 @@ async fn the_limits_hold_for_each_part_of_a_page(writer: &Writer<'_>) {
 
 async fn a_scan_finds_each_server_and_due_once(writer: &Writer<'_>) {
     let servers = [
-        (NO_SLOT, &b"n"[..]),
-        (0, b""),
-        (0, b"\0"),
-        (5, b"s"),
-        (1_023, b"l"),
+        (ReceiverSlot::NAMED, &b"n"[..]),
+        (ReceiverSlot::entity(0), b""),
+        (ReceiverSlot::entity(0), b"\0"),
+        (ReceiverSlot::entity(5), b"s"),
+        (ReceiverSlot::entity(1_023), b"l"),
     ];
     for (slot, name) in servers {
         let key = key("scanned", name);
@@ -158,14 +167,21 @@ async fn a_scan_finds_each_server_and_due_once(writer: &Writer<'_>) {
 
     let due = |slot, due, key: &[u8]| DueMessage {
         slot,
-        due,
+        due: NextAttempt::from_stored(due),
         key: key.into(),
     };
-    let found = servers.iter().filter(|it| it.0 != 5);
+    let found = servers.iter().filter(|it| it.0 != ReceiverSlot::entity(5));
     let mut expected =
         Vec::from_iter(found.flat_map(|it| [0, 9, 300].map(|at| due(it.0, at, it.1))));
     expected.sort();
-    let (reader, slots) = (writer.reader(), [NO_SLOT, 0, 4, SLOT, 1_023]);
+    let reader = writer.reader();
+    let slots = [
+        ReceiverSlot::NAMED,
+        ReceiverSlot::entity(0),
+        ReceiverSlot::entity(4),
+        SLOT,
+        ReceiverSlot::entity(1_023),
+    ];
     assert_eq!(reader.scan("scanned", &slots, 300).await, expected);
     assert_eq!(
         reader.scan("scanned", &[SLOT], 301).await,
@@ -188,7 +204,7 @@ async fn a_list_is_ordered_by_key_and_id(writer: &Writer<'_>) {
     writer.fail(&a, "4", 5).await;
     let mut parked = Vec::new();
     for (key, data) in [(&a, "2"), (&a, "3"), (&c, "6"), (&other, "")] {
-        parked.push((to(key), writer.fail(key, data, PARKED).await));
+        parked.push((to(key), writer.park(key, data).await));
     }
     let all = writer.reader().list("listed", false).await;
     assert_eq!(
@@ -209,43 +225,40 @@ async fn only_a_parked_message_is_settled(writer: &Writer<'_>) {
     for verdict in [Verdict::Retry, Verdict::Discard] {
         assert!(!settle(&key, &waiting, verdict).await);
     }
-    let parked = writer.fail(&key, "1", PARKED).await;
-    assert!(!settle(&other, &parked, Verdict::Discard).await);
-    assert_eq!(reader.messages(&key, PARKED - 1).await, []);
-    assert!(settle(&key, &parked, Verdict::Retry).await);
-    assert!(!settle(&key, &parked, Verdict::Discard).await);
+    let first = writer.park(&key, "1").await;
+    assert!(!settle(&other, &first, Verdict::Discard).await);
+    assert_eq!(reader.messages(&key, NextAttempt::LATEST.time()).await, []);
+    assert!(settle(&key, &first, Verdict::Retry).await);
+    assert!(!settle(&key, &first, Verdict::Discard).await);
     let retried = Message {
-        due: 1,
+        due: NextAttempt::from_stored(1),
         failures: 1,
-        ..parked.clone()
+        ..first.clone()
     };
     assert_eq!(reader.messages(&key, 1).await, [retried]);
 
-    writer.fail(&key, "1", PARKED).await;
-    assert!(settle(&key, &parked, Verdict::Discard).await);
-    assert!(!settle(&key, &parked, Verdict::Retry).await);
+    writer.park(&key, "1").await;
+    assert!(settle(&key, &first, Verdict::Discard).await);
+    assert!(!settle(&key, &first, Verdict::Retry).await);
     assert_eq!(reader.ready(&key, FAR).await, ["2"]);
-    let timer = failed(timer("timer", 5), PARKED);
+    let timer = parked(timer("timer", 5));
     writer.commit(&key, set([timer.clone()])).await;
     assert!(settle(&key, &timer, Verdict::Retry).await);
     assert_eq!(reader.ready(&key, 1).await, ["timer", "2"]);
 }
 
 async fn the_backlog_counts_what_is_due_has_failed_or_is_parked(writer: &Writer<'_>) {
-    let [mixed, parked, later] = ["backlog a", "backlog B", "backlog c"].map(|it| key(it, b""));
+    let [mixed, only_parked, later] =
+        ["backlog a", "backlog B", "backlog c"].map(|it| key(it, b""));
     writer
         .send(&["1", "2", "3"].map(|it| (&mixed, "a", it)))
         .await;
     writer.send(&[(&mixed, "b", "4"), (&mixed, "c", "5")]).await;
-    writer.fail(&mixed, "1", PARKED).await;
+    writer.park(&mixed, "1").await;
     writer.fail(&mixed, "4", FAR).await;
-    let timers = [
-        timer("a", 50),
-        timer("b", 51),
-        failed(timer("c", 1), PARKED),
-    ];
+    let timers = [timer("a", 50), timer("b", 51), parked(timer("c", 1))];
     writer.commit(&mixed, set(timers.clone())).await;
-    writer.commit(&parked, set([timers[2].clone()])).await;
+    writer.commit(&only_parked, set([timers[2].clone()])).await;
     writer.commit(&later, set([timer("a", 51)])).await;
     let backlog = |kind: &str, waiting, oldest, parked| Backlog {
         kind: kind.into(),

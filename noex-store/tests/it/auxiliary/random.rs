@@ -1,13 +1,15 @@
 //! Makes the same random changes to messages in a backend and in the simulated store.
 
-use noex_durable::backend::auxiliary::{AuxiliaryRows, Message, PARKED};
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Message};
 use noex_durable::backend::auxiliary_tables::Verdict;
 use noex_durable::backend::{Backend, Key};
 use rand::prelude::*;
 use tempfile::TempDir;
 use tokio::runtime::Builder;
 
-use super::writer::{FAR, SLOT, Writer, failed, key, message, removal, set, text, timer, to};
+use super::writer::{
+    FAR, SLOT, Writer, failed, key, message, parked, removal, set, text, timer, to,
+};
 use crate::cli::file_url;
 use crate::postgres_server::PostgresServer;
 
@@ -72,7 +74,7 @@ async fn answers(store: &dyn Backend, seed: u64) -> Vec<String> {
         let now = *[0, 50, FAR].choose(&mut rng).unwrap();
         let mut page = reader.messages(key, now).await;
         // The order of rows with the same `due` is open.
-        for same in page.chunk_by_mut(|a, b| a.due == b.due && a.due > 0) {
+        for same in page.chunk_by_mut(|a, b| a.due == b.due && !a.due.is_at_once()) {
             same.sort_by_key(text);
         }
         let page = Vec::from_iter(page.iter().map(|it| (text(it), it.due, it.failures)));
@@ -93,7 +95,7 @@ fn change(key: &Key, own: &[Message], step: u64, rng: &mut StdRng) -> AuxiliaryR
         match (rng.random_range(0..10), own.choose(rng).cloned()) {
             (0..3, Some(it)) => rows.append(&removal(&it)),
             (3, Some(it)) => rows.append(&set([failed(it, due)])),
-            (4, Some(it)) => rows.append(&set([failed(it, PARKED)])),
+            (4, Some(it)) => rows.append(&set([parked(it)])),
             (5, _) => rows.append(&set([timer(name, due)])),
             _ => rows
                 .sent

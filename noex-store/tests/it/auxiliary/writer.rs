@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use noex_durable::backend::auxiliary::{
-    AuxiliaryRows, Message, MessageId, Receipt, Receiver, View,
+    AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt, Receipt, Receiver, ReceiverSlot,
+    View,
 };
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
@@ -18,7 +19,7 @@ use crate::conformance::{read, row};
 /// A time that no clock reaches, so that no node purges rows that expire then.
 pub(super) const FAR: u64 = 1 << 46;
 
-pub(super) const SLOT: i16 = 7;
+pub(super) const SLOT: ReceiverSlot = ReceiverSlot::entity(7);
 
 pub(super) struct Writer<'a> {
     pub(super) store: &'a dyn Backend,
@@ -71,6 +72,13 @@ impl<'a> Writer<'a> {
         let failed = failed(self.find(key, data).await, due);
         self.commit(key, set([failed.clone()])).await;
         failed
+    }
+
+    /// Stores that a message has failed, and is not tried again.
+    pub(super) async fn park(&self, key: &Key, data: &str) -> Message {
+        let parked = parked(self.find(key, data).await);
+        self.commit(key, set([parked.clone()])).await;
+        parked
     }
 
     pub(super) async fn take(&self, key: &Key, data: &str) {
@@ -135,7 +143,12 @@ impl Reader<'_> {
         }
     }
 
-    pub(super) async fn scan(self, kind: &str, slots: &[i16], due_by: u64) -> Vec<DueMessage> {
+    pub(super) async fn scan(
+        self,
+        kind: &str,
+        slots: &[ReceiverSlot],
+        due_by: u64,
+    ) -> Vec<DueMessage> {
         let mut all = Vec::new();
         loop {
             let scan = MessageScan {
@@ -239,10 +252,12 @@ pub(super) fn to(key: &Key) -> Receiver {
 }
 
 pub(super) fn message(lane: &str, data: &str) -> Message {
-    let (lane, number) = ([&[1], lane.as_bytes()].concat().into(), 0);
     Message {
-        id: MessageId { lane, number },
-        due: 0,
+        id: MessageId {
+            lane: [&[1], lane.as_bytes()].concat().into(),
+            number: MessageNumber::UNASSIGNED,
+        },
+        due: NextAttempt::AT_ONCE,
         since: 1_000,
         failures: 0,
         error: None,
@@ -254,16 +269,25 @@ pub(super) fn message(lane: &str, data: &str) -> Message {
 pub(super) fn timer(name: &str, due: u64) -> Message {
     let mut timer = message(name, name);
     timer.id.lane = [&[0], name.as_bytes()].concat().into();
-    (timer.due, timer.since) = (due, due);
+    timer.id.number = MessageNumber::TIMER;
+    timer.due = NextAttempt::at(due);
+    timer.since = due;
     timer
 }
 
 pub(super) fn failed(message: Message, due: u64) -> Message {
     Message {
-        due,
+        due: NextAttempt::at(due),
         failures: message.failures + 1,
         error: Some("it's \"bäd\"".into()),
         ..message
+    }
+}
+
+pub(super) fn parked(message: Message) -> Message {
+    Message {
+        due: NextAttempt::PARKED,
+        ..failed(message, FAR)
     }
 }
 

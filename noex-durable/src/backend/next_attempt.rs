@@ -1,0 +1,84 @@
+//! Pure: `NextAttempt`, which says when a message or a timer is tried next.
+
+/// When a message or a timer is tried next: at once, at a time, or never because it is parked.
+///
+/// Values sort in this order, like their stored form. Times are in milliseconds since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NextAttempt(u64);
+
+impl NextAttempt {
+    /// A message that has not failed is tried as soon as it is ready.
+    pub const AT_ONCE: Self = Self(0);
+
+    /// The earliest time. It has always passed.
+    pub const EARLIEST: Self = Self(1);
+
+    /// The latest time.
+    pub const LATEST: Self = Self(Self::PARKED.0 - 1);
+
+    /// The row is not tried again until an operator says so.
+    pub const PARKED: Self = Self(i64::MAX.unsigned_abs());
+
+    /// Returns an attempt at `time`, which is clamped to the range from
+    /// [`EARLIEST`](Self::EARLIEST) to [`LATEST`](Self::LATEST).
+    #[must_use]
+    pub fn at(time: u64) -> Self {
+        Self(time).clamp(Self::EARLIEST, Self::LATEST)
+    }
+
+    /// Converts from the stored form. A value above that of [`PARKED`](Self::PARKED), which only a
+    /// damaged row has, is a time that never comes.
+    #[must_use]
+    pub const fn from_stored(stored: u64) -> Self {
+        Self(stored)
+    }
+
+    /// Converts to the stored form: 0 for at once, `i64::MAX` for parked, and otherwise the time.
+    #[must_use]
+    pub const fn to_stored(self) -> u64 {
+        self.0
+    }
+
+    /// Returns the time from which the row is due. No clock reaches that of a parked row.
+    #[must_use]
+    pub const fn time(self) -> u64 {
+        self.0
+    }
+
+    /// Returns `true` if the row may be tried at `time`.
+    #[must_use]
+    pub const fn is_due_by(self, time: u64) -> bool {
+        self.0 <= time
+    }
+
+    /// Returns `true` for [`AT_ONCE`](Self::AT_ONCE).
+    #[must_use]
+    pub const fn is_at_once(self) -> bool {
+        self.0 == Self::AT_ONCE.0
+    }
+
+    /// Returns `true` for [`PARKED`](Self::PARKED).
+    #[must_use]
+    pub const fn is_parked(self) -> bool {
+        self.0 == Self::PARKED.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_time_is_taken_for_at_once_or_for_parked() {
+        assert_eq!(NextAttempt::at(0).to_stored(), 1);
+        assert_eq!(NextAttempt::at(u64::MAX).to_stored(), (1 << 63) - 2);
+    }
+
+    #[test]
+    fn a_damaged_value_is_kept_and_is_neither_parked_nor_due() {
+        let damaged = NextAttempt::from_stored(u64::MAX);
+        assert_eq!(damaged.to_stored(), u64::MAX);
+        assert!(!damaged.is_parked());
+        assert!(!damaged.is_due_by(NextAttempt::LATEST.time()));
+    }
+}

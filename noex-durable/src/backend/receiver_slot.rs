@@ -1,0 +1,31 @@
+//! Pure: `ReceiverSlot`, by which a node finds the messages for the servers that it runs.
+
+/// The slot of the entity that a message is for, or [`NAMED`](Self::NAMED).
+///
+/// Values sort like their stored form, so named servers come first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ReceiverSlot(i16);
+
+impl ReceiverSlot {
+    /// The receiver is a named server, not an entity.
+    pub const NAMED: Self = Self(-1);
+
+    /// Returns the value for an entity in the slot with this `number`.
+    #[must_use]
+    pub const fn entity(number: u16) -> Self {
+        Self(number.cast_signed())
+    }
+
+    /// Converts from the stored form. No scan finds a row with a value that is neither a slot nor
+    /// that of [`NAMED`](Self::NAMED).
+    #[must_use]
+    pub const fn from_stored(stored: i16) -> Self {
+        Self(stored)
+    }
+
+    /// Converts to the stored form: -1 for a named server, and otherwise the number of the slot.
+    #[must_use]
+    pub const fn to_stored(self) -> i16 {
+        self.0
+    }
+}
