@@ -6,8 +6,8 @@ use noex_durable::backend::auxiliary::{AuxiliaryRows, Receipt, Receiver};
 use noex_durable::backend::{Key, Row, due_of};
 use redb::{Error, ReadableTable, Table, WriteTransaction};
 
-use super::layout::{Fields, Record, Section, receipt_name, receipt_value, view_value};
-use super::sections::{AUXILIARY, Raw, Sections, record};
+use super::layout::{Fields, Section, VerifiedRow, receipt_name, receipt_value, view_value};
+use super::sections::{AUXILIARY, Raw, Sections, verified_row};
 use crate::file::migrations::require_auxiliary;
 use crate::file::tables::{STATES, Traces, key_of};
 use crate::portable::AuxiliaryRow;
@@ -133,7 +133,11 @@ impl<'a> Editor<'a> {
     }
 
     /// Stores a row, and returns the one that it replaces.
-    pub(super) fn put(&mut self, name: Fields, value: Fields) -> Result<Option<Record>, Error> {
+    pub(super) fn put(
+        &mut self,
+        name: Fields,
+        value: Fields,
+    ) -> Result<Option<VerifiedRow>, Error> {
         let table = match &mut self.rows.0 {
             Some(table) => table,
             missing @ None => {
@@ -142,18 +146,20 @@ impl<'a> Editor<'a> {
             }
         };
         let old = table.insert(&*name.0, &*value.sealed(&name))?;
-        let old = old.map(|it| record(name.clone(), it.value())).transpose()?;
+        let old = old
+            .map(|it| verified_row(name.clone(), it.value()))
+            .transpose()?;
         self.traces.auxiliary.push(name);
         Ok(old)
     }
 
-    pub(super) fn remove(&mut self, name: Fields) -> Result<Option<Record>, Error> {
+    pub(super) fn remove(&mut self, name: Fields) -> Result<Option<VerifiedRow>, Error> {
         let old = self.rows.0.as_mut().map(|it| it.remove(&*name.0));
         let Some(old) = old.transpose()?.flatten() else {
             return Ok(None);
         };
         self.traces.auxiliary.push(name.clone());
-        record(name, old.value()).map(Some)
+        verified_row(name, old.value()).map(Some)
     }
 
     fn add_receipt(&mut self, key: &Key, receipt: &Receipt) -> Result<(), Error> {
@@ -201,7 +207,7 @@ impl<'a> Editor<'a> {
         let (start, end) = (Section::Trimmed.name(), Section::Trimmed.name().end());
         let mut left = STEP_ROWS;
         while left > 0
-            && let Some(Record { name, .. }) = self.rows.first(&start, &end)?
+            && let Some(VerifiedRow { name, .. }) = self.rows.first(&start, &end)?
         {
             let key = name.parse().server();
             let (log, first) = (Section::Entries.of(&key), self.rows.trim(&key)?);

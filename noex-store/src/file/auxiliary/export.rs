@@ -4,7 +4,7 @@ use std::iter::from_fn;
 
 use redb::Error;
 
-use super::layout::{Fields, Record, Section, receipt_name};
+use super::layout::{Fields, Section, VerifiedRow, receipt_name};
 use super::queries::AuxiliaryView;
 use super::sections::page;
 use crate::portable::{AuxiliaryRow, AuxiliaryTable};
@@ -26,9 +26,9 @@ impl AuxiliaryView {
         let mut start = after.map_or_else(|| section.name(), |it| name_of(it).end());
         let end = section.name().end();
         let mut next = || -> Result<Option<AuxiliaryRow>, Error> {
-            while let Some(record) = self.first(&start, &end)? {
-                start = record.name.clone().end();
-                let row = row_of(table, record);
+            while let Some(stored) = self.first(&start, &end)? {
+                start = stored.name.clone().end();
+                let row = row_of(table, stored);
                 if let AuxiliaryRow::Entry(key, number, _) = &row
                     && let first = self.trim(key)?
                     && *number < first
@@ -54,19 +54,19 @@ fn name_of(row: &AuxiliaryRow) -> Fields {
     }
 }
 
-fn row_of(table: AuxiliaryTable, record: Record) -> AuxiliaryRow {
-    let key = record.name.parse().server();
+fn row_of(table: AuxiliaryTable, stored: VerifiedRow) -> AuxiliaryRow {
+    let key = stored.name.parse().server();
     match table {
-        AuxiliaryTable::Receipts => AuxiliaryRow::Receipt(key, record.receipt().1),
+        AuxiliaryTable::Receipts => AuxiliaryRow::Receipt(key, stored.receipt().1),
         AuxiliaryTable::Messages => {
-            let (to, message) = record.message();
+            let (to, message) = stored.message();
             AuxiliaryRow::Message(to, message)
         }
-        AuxiliaryTable::Trims => AuxiliaryRow::Trim(key, record.fields().number()),
+        AuxiliaryTable::Trims => AuxiliaryRow::Trim(key, stored.fields().number()),
         AuxiliaryTable::Entries => {
-            let (number, data) = record.entry();
+            let (number, data) = stored.entry();
             AuxiliaryRow::Entry(key, number, data)
         }
-        AuxiliaryTable::Views => AuxiliaryRow::View(key, record.view().1),
+        AuxiliaryTable::Views => AuxiliaryRow::View(key, stored.view().1),
     }
 }

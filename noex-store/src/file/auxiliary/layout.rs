@@ -202,12 +202,12 @@ impl Parser<'_> {
 }
 
 /// A row with the right checksum.
-pub(super) struct Record {
+pub(super) struct VerifiedRow {
     pub(super) name: Fields,
     pub(super) value: Bytes,
 }
 
-impl Record {
+impl VerifiedRow {
     pub(super) fn fields(&self) -> Parser<'_> {
         Parser(&self.value)
     }

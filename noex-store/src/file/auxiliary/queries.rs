@@ -14,7 +14,7 @@ use noex_durable::backend::auxiliary_tables::{
 };
 use redb::{Error, ReadOnlyTable, ReadTransaction, TableError};
 
-use super::layout::{Fields, Parser, Record, Section, ready_name};
+use super::layout::{Fields, Parser, Section, VerifiedRow, ready_name};
 use super::sections::{AUXILIARY, Raw, Sections, page};
 
 pub(crate) type AuxiliaryView = Sections<ReadOnlyTable<Raw, Raw>>;
@@ -99,7 +99,7 @@ impl AuxiliaryView {
         if !list.is_parked_only {
             return page(rows(Section::Messages)?.map(|it| Ok(it?.message())), size);
         }
-        let is_parked = |row: &Record| row.fields().due().is_parked();
+        let is_parked = |row: &VerifiedRow| row.fields().due().is_parked();
         let parked = rows(Section::Stuck)?.filter(|it| it.as_ref().map_or(true, is_parked));
         let parked = parked.map(|row| {
             let row = row?;
@@ -145,7 +145,7 @@ impl AuxiliaryView {
         let log = Section::Entries.of(key);
         let between = |low: u64, high: u64| {
             let rows = self.range(&log.clone().number(low), &log.clone().number(high))?;
-            Ok::<_, Error>(rows.map(|row| row.map(Record::entry)))
+            Ok::<_, Error>(rows.map(|row| row.map(VerifiedRow::entry)))
         };
         let trim = self.trim(key)?;
         let last = between(trim, u64::MAX)?.next_back().transpose()?;

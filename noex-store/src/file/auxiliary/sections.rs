@@ -5,7 +5,7 @@ use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary_tables::page_of;
 use redb::{Error, ReadableTable, TableDefinition};
 
-use super::layout::{Fields, Record, Section, verified};
+use super::layout::{Fields, Section, VerifiedRow, verified};
 
 pub(crate) const AUXILIARY: TableDefinition<'_, Raw, Raw> = TableDefinition::new("noex_further");
 
@@ -20,22 +20,22 @@ impl<T: ReadableTable<Raw, Raw>> Sections<T> {
         if self.0.is_none() {
             return Ok(None);
         }
-        Ok(self.get(Section::Deleted.of(server))?.map(|record| {
-            let mut value = record.fields();
+        Ok(self.get(Section::Deleted.of(server))?.map(|stored| {
+            let mut value = stored.fields();
             (value.number(), value.number())
         }))
     }
 
     /// Returns the number below which a log is trimmed.
     pub(super) fn trim(&self, server: &Key) -> Result<u64, Error> {
-        let record = self.get(Section::Trims.of(server))?;
-        Ok(record.map_or(1, |it| it.fields().number()))
+        let stored = self.get(Section::Trims.of(server))?;
+        Ok(stored.map_or(1, |it| it.fields().number()))
     }
 
-    pub(super) fn get(&self, name: Fields) -> Result<Option<Record>, Error> {
+    pub(super) fn get(&self, name: Fields) -> Result<Option<VerifiedRow>, Error> {
         let stored = self.0.as_ref().map(|it| it.get(&*name.0)).transpose()?;
-        let record = stored.flatten().map(|it| record(name, it.value()));
-        record.transpose()
+        let stored = stored.flatten().map(|it| verified_row(name, it.value()));
+        stored.transpose()
     }
 
     /// Returns the rows from the name `start`, up to but not including `end`.
@@ -43,12 +43,13 @@ impl<T: ReadableTable<Raw, Raw>> Sections<T> {
         &'a self,
         start: &Fields,
         end: &Fields,
-    ) -> Result<impl DoubleEndedIterator<Item = Result<Record, Error>> + use<'a, T>, Error> {
+    ) -> Result<impl DoubleEndedIterator<Item = Result<VerifiedRow, Error>> + use<'a, T>, Error>
+    {
         let table = self.0.as_ref().filter(|_| start < end);
         let range = table.map(|it| it.range(&*start.0..&*end.0)).transpose()?;
         Ok(range.into_iter().flatten().map(|row| {
             let (name, stored) = row?;
-            record(Fields(name.value().into()), stored.value())
+            verified_row(Fields(name.value().into()), stored.value())
         }))
     }
 
@@ -56,11 +57,12 @@ impl<T: ReadableTable<Raw, Raw>> Sections<T> {
     pub(super) fn under<'a>(
         &'a self,
         start: &Fields,
-    ) -> Result<impl DoubleEndedIterator<Item = Result<Record, Error>> + use<'a, T>, Error> {
+    ) -> Result<impl DoubleEndedIterator<Item = Result<VerifiedRow, Error>> + use<'a, T>, Error>
+    {
         self.range(start, &start.clone().end())
     }
 
-    pub(super) fn first(&self, start: &Fields, end: &Fields) -> Result<Option<Record>, Error> {
+    pub(super) fn first(&self, start: &Fields, end: &Fields) -> Result<Option<VerifiedRow>, Error> {
         self.range(start, end)?.next().transpose()
     }
 
@@ -73,9 +75,9 @@ impl<T: ReadableTable<Raw, Raw>> Sections<T> {
     }
 }
 
-pub(super) fn record(name: Fields, stored: &[u8]) -> Result<Record, Error> {
+pub(super) fn verified_row(name: Fields, stored: &[u8]) -> Result<VerifiedRow, Error> {
     let value = Bytes::copy_from_slice(verified(&name.0, stored)?);
-    Ok(Record { name, value })
+    Ok(VerifiedRow { name, value })
 }
 
 /// Like [`page_of`], for rows that can fail to be read.
