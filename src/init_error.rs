@@ -32,7 +32,7 @@ impl<E: Error + 'static> InitError<E> {
     /// Returns the exit reason. An [`ExitReason`] stays as it is.
     #[must_use]
     pub fn reason(&self) -> ExitReason {
-        let error = &self.0.0.0;
+        let Self(BoxedError(TextError(error))) = self;
         match (error as &dyn Any).downcast_ref::<ExitReason>() {
             Some(reason) => reason.clone(),
             None => ExitReason::with_causes(error),
@@ -44,7 +44,8 @@ impl<E: Deref<Target: Error>> BoxedError<E> {
     /// Returns the exit reason.
     #[must_use]
     pub fn reason(&self) -> ExitReason {
-        ExitReason::with_causes(&*self.0.0)
+        let Self(TextError(error)) = self;
+        ExitReason::with_causes(&**error)
     }
 }
 

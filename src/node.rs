@@ -337,8 +337,8 @@ impl Node {
         let deadline = began.min(Instant::now()) + PROCESSES_DEADLINE;
         // Subtract the duration of the handover from the later time-outs, so that the node still
         // stops in time.
-        let (less_for_calls, less_for_application) =
-            (began.elapsed() * 7 / 20, began.elapsed() * 3 / 5);
+        let less_for_calls = began.elapsed() * 7 / 20;
+        let less_for_application = began.elapsed() * 3 / 5;
         if timeout(NAMES_TIMEOUT, registry.drain()).await.is_err() {
             report!(
                 warn, local, EventKind::UncleanStop, node = %self.id(),
@@ -361,7 +361,8 @@ impl Node {
                 hand_over_children(local, limit).await;
             }
         };
-        if tokio::join!(timeout(limit, quiet), last_moves).0.is_err() {
+        let (waited, ()) = tokio::join!(timeout(limit, quiet), last_moves);
+        if waited.is_err() {
             let calls = local.calls_in_flight();
             report!(
                 warn, local, EventKind::UncleanStop, node = %self.id(), calls,
@@ -454,7 +455,7 @@ async fn close_tables(node: &LocalNode, began: Instant) {
         let kill_at = (began + ENTITIES_DEADLINE).into_std();
         let closing = node
             .all_tables()
-            .map(|it| task::within(node, it.close(node, kill_at)));
+            .map(|table| task::within(node, table.close(node, kill_at)));
         closing.collect::<JoinSet<()>>().join_all().await;
     };
     let close_twice = async {

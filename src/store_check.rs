@@ -81,7 +81,7 @@ impl DurableType {
     #[must_use]
     pub fn catalog() -> Catalog {
         let all = inventory::iter::<Self>.into_iter();
-        all.map(|it| (it.entry)()).collect()
+        all.map(|durable_type| (durable_type.entry)()).collect()
     }
 }
 
@@ -144,7 +144,10 @@ pub(crate) fn run_if_requested() -> Option<ExitCode> {
 
 fn is_requested() -> Result<bool, String> {
     let value = variable("NOEX_CHECK_STORE").map_err(|error| error.to_string())?;
-    match value.map(|it| clean(&it).to_ascii_lowercase()).as_deref() {
+    match value
+        .map(|value| clean(&value).to_ascii_lowercase())
+        .as_deref()
+    {
         Some("true" | "yes" | "on" | "1") => Ok(true),
         Some("false" | "no" | "off" | "0") | None => Ok(false),
         Some(_) => Err("NOEX_CHECK_STORE: write `true` or `false`".into()),
@@ -163,18 +166,19 @@ fn run() -> Result<Verdict, String> {
 
 async fn check_all(rows: &dyn Rows) -> Result<Verdict, StoreError> {
     let types = inventory::iter::<DurableType>.into_iter();
-    let mut types = Vec::from_iter(types.map(|it| it.state_type));
-    types.sort_by_key(|it| (it.kind(), it.name()));
-    types.dedup_by_key(|it| (it.kind(), it.name()));
+    let mut types = Vec::from_iter(types.map(|durable_type| durable_type.state_type));
+    types.sort_by_key(|state_type| (state_type.kind(), state_type.name()));
+    types.dedup_by_key(|state_type| (state_type.kind(), state_type.name()));
     let mut verdict = Verdict::Passed;
     for state_type in &types {
-        let (kind, name) = (state_type.kind(), state_type.name());
+        let kind = state_type.kind();
+        let name = state_type.name();
         let report = state_type.check(rows, &progress(kind)).await?;
         print(&mut stdout(), &format!("{kind} ({name}): {report}"));
         verdict = verdict.max(Verdict::of(&report));
     }
     for kind in rows.kinds_with_states().await? {
-        if types.iter().all(|it| it.kind() != kind) {
+        if types.iter().all(|state_type| state_type.kind() != kind) {
             let line = format!(
                 "{}: not checked: no durable type of this program has this protocol name; a \
                  hand-written server needs `noex::store::register_durable!`",

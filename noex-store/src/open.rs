@@ -66,11 +66,20 @@ pub(crate) fn file_of(url: &str) -> Option<PathBuf> {
         rest.strip_prefix("//").unwrap_or(rest)
     }
     let (scheme, rest) = clean(url).split_once(':')?;
-    let cleaned = scheme
-        .eq_ignore_ascii_case("file")
-        .then(|| clean(path_of(rest)))?;
-    let path = setting::path(url.strip_prefix("file:").map_or(cleaned, path_of), cleaned);
-    (!path.as_os_str().is_empty()).then(|| path.into())
+    if !scheme.eq_ignore_ascii_case("file") {
+        return None;
+    }
+    let cleaned = clean(path_of(rest));
+    let written = match url.strip_prefix("file:") {
+        Some(rest) => path_of(rest),
+        None => cleaned,
+    };
+    let path = setting::path(written, cleaned);
+    if path.as_os_str().is_empty() {
+        None
+    } else {
+        Some(path.into())
+    }
 }
 
 /// Opens a store that is not a file, even if it is an unfinished copy.
@@ -96,8 +105,13 @@ fn database_of(url: &str) -> Result<(&str, String), StoreError> {
 
 /// Returns whether `text` begins like PostgreSQL's `host=… dbname=…`.
 fn is_keywords(text: &str) -> bool {
-    let is_word = |it: &str| it.bytes().all(|it| it.is_ascii_lowercase() || it == b'_');
-    (text.split_once('=')).is_some_and(|(keyword, _)| is_word(keyword.trim()))
+    let Some((keyword, _)) = text.split_once('=') else {
+        return false;
+    };
+    keyword
+        .trim()
+        .bytes()
+        .all(|byte| byte.is_ascii_lowercase() || byte == b'_')
 }
 
 fn invalid() -> StoreError {

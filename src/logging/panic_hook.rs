@@ -33,11 +33,13 @@ fn log_panic(info: &PanicHookInfo<'_>) {
     let location = info.location().map(|location| location.to_string().into());
     let reason = Panic::new(message.into(), location).to_string();
     let backtrace = Backtrace::capture();
-    let is_captured = backtrace.status() == BacktraceStatus::Captured;
-    let backtrace = is_captured.then(|| match env::var("RUST_BACKTRACE").as_deref() {
-        Ok("full") => backtrace.to_string(),
-        _ => shorten(&backtrace.to_string()),
-    });
+    let backtrace = if backtrace.status() != BacktraceStatus::Captured {
+        None
+    } else if env::var("RUST_BACKTRACE").as_deref() == Ok("full") {
+        Some(backtrace.to_string())
+    } else {
+        Some(shorten(&backtrace.to_string()))
+    };
     let Some(pid) = current_pid() else {
         let thread = std::thread::current();
         let thread = thread.name();

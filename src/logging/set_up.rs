@@ -40,8 +40,11 @@ pub(crate) fn init() {
             "RUST_LOG is not a filter such as `info,noex_cluster=debug`: using `info`"
         );
     }
-    let format = variable("NOEX_LOG").map(|it| it.to_lowercase());
-    if let Some(value) = format.filter(|it| it != "json" && it != "text") {
+    let format = variable("NOEX_LOG").map(|format| format.to_lowercase());
+    if let Some(value) = format
+        && value != "json"
+        && value != "text"
+    {
         report!(
             warn,
             EventKind::BadSetting,
@@ -72,17 +75,19 @@ fn parse_filter(text: &str) -> Option<Targets> {
         if is_warning { "warn" } else { word }
     }
     let directives = text.split([',', ';', '\n']).map(clean);
-    let directives = directives.filter(|it| !it.is_empty()).map(|directive| {
-        // In `info shop=debug`, the comma is missing.
-        let (first, rest) = directive.split_once(' ').unwrap_or_default();
-        if first.parse::<Level>().is_ok() && !rest.starts_with('=') || directive == "\u{fffd}" {
-            return None;
-        }
-        Some(match directive.split_once('=') {
-            Some((target, word)) => format!("{}={}", clean(target), level(clean(word))),
-            None => level(directive).to_owned(),
-        })
-    });
+    let directives = directives
+        .filter(|directive| !directive.is_empty())
+        .map(|directive| {
+            // In `info shop=debug`, the comma is missing.
+            let (first, rest) = directive.split_once(' ').unwrap_or_default();
+            if first.parse::<Level>().is_ok() && !rest.starts_with('=') || directive == "\u{fffd}" {
+                return None;
+            }
+            Some(match directive.split_once('=') {
+                Some((target, word)) => format!("{}={}", clean(target), level(clean(word))),
+                None => level(directive).to_owned(),
+            })
+        });
     match directives.collect::<Option<Vec<_>>>()?.as_slice() {
         [] => Some(default_filter()),
         directives => directives.join(",").parse().ok(),

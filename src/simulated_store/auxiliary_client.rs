@@ -27,7 +27,9 @@ impl Client {
                 database.check_lease(lease)?;
             }
             Ok(Vec::from_iter(
-                questions.iter().map(|it| answer(&database.auxiliary, it)),
+                questions
+                    .iter()
+                    .map(|question| answer(&database.auxiliary, question)),
             ))
         })
     }
@@ -48,7 +50,7 @@ impl AuxiliaryTables for Client {
         receivers: &'a [Receiver],
         due_by: u64,
     ) -> Answer<'a, Vec<Vec<Message>>> {
-        self.answer_each(lease, receivers, move |rows, it| rows.messages(it, due_by))
+        self.answer_each(lease, receivers, move |rows, to| rows.messages(to, due_by))
     }
 
     fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
@@ -57,7 +59,8 @@ impl AuxiliaryTables for Client {
     }
 
     fn lane_length<'a>(&'a self, key: &'a Key, lane: &'a [u8], limit: usize) -> Answer<'a, usize> {
-        let (key, lane) = (key.clone(), lane.to_vec());
+        let key = key.clone();
+        let lane = lane.to_vec();
         self.request(move |database| Ok(database.auxiliary.lane_length(&key, &lane).min(limit)))
     }
 
@@ -81,7 +84,7 @@ impl AuxiliaryTables for Client {
 
     fn view_digests<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<u64>>> {
         self.answer_each(NO_LEASE, keys, |rows, key| {
-            rows.views.get(key).map(|it| it.digest)
+            rows.views.get(key).map(|view| view.digest)
         })
     }
 

@@ -35,13 +35,16 @@ impl AuxiliaryData {
     pub(super) fn check(&self, key: &Key, rows: &AuxiliaryRows) -> Result<(), BackendError> {
         let refuse = |cause: &str| Err(BackendError::BadData(cause.into()));
         let mut new = BTreeSet::new();
-        let mut receipts = rows.receipts.iter().map(|it| (key.clone(), it.id, it.part));
-        if receipts.any(|it| self.receipts.contains_key(&it) || !new.insert(it)) {
-            return refuse("a receipt for this request id is already stored");
+        for receipt in &rows.receipts {
+            let name = (key.clone(), receipt.id, receipt.part);
+            if self.receipts.contains_key(&name) || !new.insert(name) {
+                return refuse("a receipt for this request id is already stored");
+            }
         }
-        let mut entries = rows.entries.iter().map(|it| (key.clone(), it.0));
-        if entries.any(|it| self.entries.contains_key(&it)) {
-            return refuse("the log already has an entry with this number");
+        for (number, _) in &rows.entries {
+            if self.entries.contains_key(&(key.clone(), *number)) {
+                return refuse("the log already has an entry with this number");
+            }
         }
         Ok(())
     }
@@ -49,9 +52,11 @@ impl AuxiliaryData {
     /// Writes the rows that go with `state`.
     pub(super) fn write(&mut self, state: &Row, rows: &AuxiliaryRows) {
         let key = &state.key;
-        for it in &rows.receipts {
-            self.receipts
-                .set((key.clone(), it.id, it.part), Some(it.clone()));
+        for receipt in &rows.receipts {
+            self.receipts.set(
+                (key.clone(), receipt.id, receipt.part),
+                Some(receipt.clone()),
+            );
         }
         for (to, message) in &rows.sent {
             let mut message = message.clone();
@@ -63,21 +68,25 @@ impl AuxiliaryData {
             );
         }
         for (id, message) in &rows.own {
-            let row = message.clone().map(|it| (rows.slot, it));
+            let row = message.clone().map(|message| (rows.slot, message));
             self.messages.set((key.clone(), id.clone()), row);
         }
         for (number, data) in &rows.entries {
             self.entries.set((key.clone(), *number), Some(data.clone()));
         }
-        if rows.first.is_some() {
-            self.trims.set(key.clone(), rows.first);
+        if let Some(first) = rows.first {
+            self.trims.set(key.clone(), Some(first));
         }
         if rows.view.is_some() || state.data.is_none() {
             self.views.set(key.clone(), rows.view.clone());
         }
         if state.data.is_none() {
-            let timers = self.messages_of(key).filter(|it| it.id.is_timer());
-            let timers = timers.map(|it| (key.clone(), it.id.clone())).collect();
+            let timers = self
+                .messages_of(key)
+                .filter(|message| message.id.is_timer());
+            let timers = timers
+                .map(|message| (key.clone(), message.id.clone()))
+                .collect();
             self.messages.remove_all(timers);
         }
     }
@@ -91,19 +100,28 @@ impl AuxiliaryData {
     }
 
     pub(super) fn settle(&mut self, row: (Key, MessageId), verdict: Verdict) -> bool {
-        let parked = self.messages.get(&row).filter(|it| it.1.due.is_parked());
-        let Some((slot, mut message)) = parked.cloned() else {
+        let Some((slot, mut message)) = self.messages.get(&row).cloned() else {
             return false;
         };
-        message.due = NextAttempt::EARLIEST;
-        message.failures = 1;
-        self.messages
-            .set(row, (verdict == Verdict::Retry).then_some((slot, message)));
+        if !message.due.is_parked() {
+            return false;
+        }
+        match verdict {
+            Verdict::Retry => {
+                message.due = NextAttempt::EARLIEST;
+                message.failures = 1;
+                self.messages.set(row, Some((slot, message)));
+            }
+            Verdict::Discard => self.messages.set(row, None),
+        }
         true
     }
 
     pub(super) fn purge(&mut self, now: u64) {
-        let expired = self.receipts.iter().filter(|(_, it)| it.expires <= now);
+        let expired = self
+            .receipts
+            .iter()
+            .filter(|(_, receipt)| receipt.expires <= now);
         let expired = expired.map(|(key, _)| key.clone()).collect();
         self.receipts.remove_all(expired);
         let below = |(key, first): (&Key, &u64)| {
@@ -118,15 +136,18 @@ impl AuxiliaryData {
         let parts = self
             .receipts
             .range((key.clone(), *id, 0)..=(key.clone(), *id, u8::MAX));
-        parts.map(|(_, it)| it.clone()).collect()
+        parts.map(|(_, receipt)| receipt.clone()).collect()
     }
 
     pub(super) fn messages(&self, of: &Receiver, due_by: u64) -> Vec<Message> {
-        let ready = self.ready(&of.key).filter(|it| it.due.is_due_by(due_by));
-        let (mut timed, mut new): (Vec<_>, Vec<_>) = ready.partition(|it| !it.due.is_at_once());
-        timed.sort_by_key(|it| it.due);
-        new.sort_by_key(|it| it.id.number);
-        let pages = [timed, new].map(|part| page_of(part, |it| it.data.len()));
+        let ready = self
+            .ready(&of.key)
+            .filter(|message| message.due.is_due_by(due_by));
+        let (mut timed, mut new): (Vec<_>, Vec<_>) =
+            ready.partition(|message| !message.due.is_at_once());
+        timed.sort_by_key(|message| message.due);
+        new.sort_by_key(|message| message.id.number);
+        let pages = [timed, new].map(|part| page_of(part, |message| message.data.len()));
         pages.into_iter().flatten().cloned().collect()
     }
 
@@ -134,31 +155,31 @@ impl AuxiliaryData {
         let receivers: BTreeSet<_> = self
             .messages
             .iter()
-            .map(|((key, _), it)| (key, it.0))
+            .map(|((key, _), (slot, _))| (key, *slot))
             .collect();
         let mut found = BTreeSet::new();
         for (key, slot) in receivers {
             if key.kind == scan.kind && scan.slots.binary_search(&slot).is_ok() {
-                let dues = self
-                    .ready(key)
-                    .map(|it| it.due)
-                    .filter(|it| it.is_due_by(scan.due_by));
-                found.extend(dues.map(|due| DueMessage {
-                    slot,
-                    due,
-                    key: key.key.clone(),
-                }));
+                for message in self.ready(key) {
+                    if message.due.is_due_by(scan.due_by) {
+                        found.insert(DueMessage {
+                            slot,
+                            due: message.due,
+                            key: key.key.clone(),
+                        });
+                    }
+                }
             }
         }
         let later = found
             .into_iter()
-            .filter(|it| Some(it) > scan.after.as_ref());
+            .filter(|found| Some(found) > scan.after.as_ref());
         later.take(scan.limit).collect()
     }
 
     pub(super) fn lane_length(&self, key: &Key, lane: &[u8]) -> usize {
         self.messages_of(key)
-            .filter(|it| it.id.lane == lane)
+            .filter(|message| message.id.lane == lane)
             .count()
     }
 
@@ -178,16 +199,16 @@ impl AuxiliaryData {
                 message.clone(),
             )
         });
-        page_of(rows, |it| it.1.data.len())
+        page_of(rows, |(_, message)| message.data.len())
     }
 
     pub(super) fn backlog(&self, now: u64) -> Vec<Backlog> {
         let mut kinds = BTreeMap::new();
-        let all = self
-            .messages
-            .iter()
-            .map(|((key, _), (_, it))| (&key.kind, it));
-        for (kind, message) in all.filter(|(_, it)| it.due.is_due_by(now) || it.failures > 0) {
+        for ((key, _), (_, message)) in self.messages.iter() {
+            if !message.due.is_due_by(now) && message.failures == 0 {
+                continue;
+            }
+            let kind = &key.kind;
             let backlog = kinds.entry(kind).or_insert_with(|| Backlog {
                 kind: Arc::clone(kind),
                 waiting: 0,
@@ -204,7 +225,8 @@ impl AuxiliaryData {
         kinds.into_values().collect()
     }
 
-    pub(super) fn entries(&self, LogRead { key, from, limit }: &LogRead) -> LogPage {
+    pub(super) fn entries(&self, read: &LogRead) -> LogPage {
+        let LogRead { key, from, limit } = read;
         let between = |low: u64, high: u64| {
             let rows = self
                 .entries
@@ -212,11 +234,15 @@ impl AuxiliaryData {
             rows.map(|((_, number), data)| (*number, data.clone()))
         };
         let trim = self.trims.get(key).copied().unwrap_or(1);
-        let next = between(trim, u64::MAX)
-            .next_back()
-            .map_or(trim, |it| it.0 + 1);
-        let first = between(trim, next).next().map_or(next, |it| it.0);
-        let size = |it: &(u64, Bytes)| it.1.len();
+        let next = match between(trim, u64::MAX).next_back() {
+            Some((newest, _)) => newest + 1,
+            None => trim,
+        };
+        let first = match between(trim, next).next() {
+            Some((oldest, _)) => oldest,
+            None => next,
+        };
+        let size = |(_, data): &(u64, Bytes)| data.len();
         let entries = match *from {
             LogPosition::After(last) => {
                 page_of(between(first.max(last + 1), next).take(*limit), size)
@@ -232,25 +258,26 @@ impl AuxiliaryData {
 
     pub(super) fn views(&self, list: &ViewList) -> Vec<(EncodedKey, View)> {
         let keys = (list.from.as_ref(), Bound::Unbounded);
-        let selected = self.views.iter().filter(|(it, _)| {
-            it.kind == list.kind && RangeBounds::<EncodedKey>::contains(&keys, &it.key)
+        let selected = self.views.iter().filter(|(server, _)| {
+            server.kind == list.kind && RangeBounds::<EncodedKey>::contains(&keys, &server.key)
         });
-        let rows = selected.map(|(it, view)| (it.key.clone(), view.clone()));
-        page_of(rows.take(list.limit), |it| it.1.json.len())
+        let rows = selected.map(|(server, view)| (server.key.clone(), view.clone()));
+        page_of(rows.take(list.limit), |(_, view)| view.json.len())
     }
 
     /// Returns the messages and timers of a server, ordered by id.
     fn messages_of<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a Message> {
         let rows = self.messages.range((key.clone(), MessageId::MIN)..);
-        rows.map_while(move |((it, _), (_, message))| (it == key).then_some(message))
+        rows.take_while(move |((receiver, _), _)| receiver == key)
+            .map(|(_, (_, message))| message)
     }
 
     fn ready<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a Message> {
         let mut blocked = None;
-        self.messages_of(key).filter(move |it| {
-            let is_ready = blocked != Some(&it.id.lane);
-            if it.failures > 0 {
-                blocked = Some(&it.id.lane);
+        self.messages_of(key).filter(move |message| {
+            let is_ready = blocked != Some(&message.id.lane);
+            if message.failures > 0 {
+                blocked = Some(&message.id.lane);
             }
             is_ready
         })

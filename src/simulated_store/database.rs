@@ -78,7 +78,9 @@ impl SimulatedStore {
         while let Some(first) = database.in_flight.first_entry()
             && *first.key() <= Instant::now()
         {
-            first.remove().into_iter().for_each(|it| it(&mut database));
+            for request in first.remove() {
+                request(&mut database);
+            }
         }
         database
     }
@@ -99,15 +101,17 @@ impl Database {
     }
 
     pub(super) fn check_lease(&self, lease: u64) -> Result<(), BackendError> {
-        self.beats
-            .get(&lease)
-            .map(drop)
-            .ok_or(BackendError::LeaseLost)
+        if self.beats.contains_key(&lease) {
+            Ok(())
+        } else {
+            Err(BackendError::LeaseLost)
+        }
     }
 
     fn write(&mut self, lease: u64, commits: &[Commit]) -> Result<Vec<Key>, BackendError> {
         self.check_lease(lease)?;
-        let (mut written, mut refused) = (Vec::new(), Vec::new());
+        let mut written = Vec::new();
+        let mut refused = Vec::new();
         for commit in commits {
             let stored = self.rows.get(&commit.row.key);
             let is_same_lease = stored.is_some_and(|(_, by)| *by == lease);
@@ -121,7 +125,9 @@ impl Database {
             if let Some(auxiliary) = &commit.auxiliary {
                 self.auxiliary.check(&commit.row.key, auxiliary)?;
             }
-            if let Some(cause) = self.interceptor.as_mut().and_then(|it| it.refusal(commit)) {
+            if let Some(interceptor) = &mut self.interceptor
+                && let Some(cause) = interceptor.refusal(commit)
+            {
                 return Err(BackendError::BadData(cause));
             }
         }
@@ -137,12 +143,22 @@ impl Database {
     fn replace(&mut self, lease: u64, all: &[Replacement]) -> Result<Vec<Key>, BackendError> {
         self.check_lease(lease)?;
         let mut refused = Vec::new();
-        for it in all {
-            let auxiliary = it.auxiliary.as_deref();
-            match self.rows.get(&it.old.key).filter(|(row, _)| *row == it.old) {
-                Some((_, by)) if it.is_unnoticed() => self.put(&it.new, auxiliary, *by),
-                Some(_) => self.put(&it.new, auxiliary, NO_LEASE),
-                None => refused.push(it.old.key.clone()),
+        for replacement in all {
+            let Replacement {
+                old,
+                new,
+                auxiliary,
+            } = replacement;
+            match self.rows.get(&old.key) {
+                Some((row, writer)) if row == old => {
+                    let lease = if replacement.is_unnoticed() {
+                        *writer
+                    } else {
+                        NO_LEASE
+                    };
+                    self.put(new, auxiliary.as_deref(), lease);
+                }
+                Some(_) | None => refused.push(old.key.clone()),
             }
         }
         Ok(refused)
@@ -157,18 +173,28 @@ impl Database {
 
     fn read(&self, key: &Key) -> Option<StoredRow> {
         let (row, lease) = self.rows.get(key)?.clone();
-        let lease = self.beats.contains_key(&lease).then_some(lease);
+        let lease = if self.beats.contains_key(&lease) {
+            Some(lease)
+        } else {
+            None
+        };
         Some(StoredRow { row, lease })
     }
 
     fn scan(&self, scan: &Scan) -> Vec<StateInfo> {
-        let info = |(row, _): &(Row, u64)| {
-            (row.key.kind == scan.kind && row.data.is_some()).then(|| row.info())
-        };
-        let order = |it: &StateInfo| (scan.due_by.and(it.due), it.key.clone());
-        let mut states: Vec<_> = self.rows.values().filter_map(info).collect();
-        states.retain(|it| scan.due_by.is_none() || it.due.is_some() && it.due <= scan.due_by);
-        states.retain(|it| Some(order(it)) > scan.after.as_ref().map(order));
+        let order = |state: &StateInfo| (scan.due_by.and(state.due), state.key.clone());
+        let after = scan.after.as_ref().map(order);
+        let mut states = Vec::new();
+        for (row, _) in self.rows.values() {
+            let is_selected = match scan.due_by {
+                Some(due_by) => row.due.is_some_and(|due| due <= due_by),
+                None => true,
+            };
+            if is_selected && row.key.kind == scan.kind && row.data.is_some() {
+                states.push(row.info());
+            }
+        }
+        states.retain(|state| Some(order(state)) > after);
         states.sort_by_key(order);
         states.truncate(scan.limit);
         states
@@ -199,15 +225,18 @@ impl Client {
         let request = Box::new(|database: &mut Database| drop(tx.send(execute(database))));
         sleep(self.send(fate, request)).await;
         let is_connected = !self.store.database().cut_off.contains(&self.node);
-        let answer = rx.try_recv().ok();
-        let answer = answer.filter(|_| is_connected && fate == Fate::Usual);
-        answer.unwrap_or_else(|| Err(BackendError::Unavailable("no answer".into())))
+        match rx.try_recv() {
+            Ok(answer) if is_connected && fate == Fate::Usual => answer,
+            Ok(_) | Err(_) => Err(BackendError::Unavailable("no answer".into())),
+        }
     }
 
     fn fate_of(&self, batch: &[Commit]) -> Fate {
         let database = &mut *self.store.database();
         match &mut database.interceptor {
-            Some(it) if !database.cut_off.contains(&self.node) => it.sent(&self.node, batch),
+            Some(interceptor) if !database.cut_off.contains(&self.node) => {
+                interceptor.sent(&self.node, batch)
+            }
             Some(_) | None => Fate::Usual,
         }
     }
@@ -218,7 +247,8 @@ impl Client {
         if database.cut_off.contains(&self.node) {
             return TIMEOUT;
         }
-        let (there, back) = (database.rng.duration(&DELAY), database.rng.duration(&DELAY));
+        let there = database.rng.duration(&DELAY);
+        let back = database.rng.duration(&DELAY);
         let chance = database
             .rng
             .duration(&(Duration::ZERO..=Duration::from_secs(1)));

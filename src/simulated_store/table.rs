@@ -11,16 +11,28 @@ const LAG_MAX: Duration = Duration::from_secs(10);
 
 pub(super) struct Table<K, V> {
     rows: BTreeMap<K, V>,
-    /// When each key was changed, and its value before that.
-    recent: VecDeque<(Instant, K, Option<V>)>,
+    recent: VecDeque<Change<K, V>>,
+}
+
+/// When a key was changed, and its value before that.
+struct Change<K, V> {
+    time: Instant,
+    key: K,
+    before: Option<V>,
 }
 
 impl<K: Ord + Clone, V> Table<K, V> {
     /// Stores or removes a row.
     pub(super) fn set(&mut self, key: K, value: Option<V>) {
         let before = self.put(key.clone(), value);
-        self.recent.push_back((Instant::now(), key, before));
-        let old = self.recent.partition_point(|it| it.0.elapsed() > LAG_MAX);
+        self.recent.push_back(Change {
+            time: Instant::now(),
+            key,
+            before,
+        });
+        let old = self
+            .recent
+            .partition_point(|change| change.time.elapsed() > LAG_MAX);
         self.recent.drain(..old);
     }
 
@@ -32,8 +44,11 @@ impl<K: Ord + Clone, V> Table<K, V> {
 
     /// Undoes the changes of the last `lag`.
     pub(super) fn undo(&mut self, lag: Duration) {
-        while let Some((_, key, before)) = self.recent.pop_back_if(|it| it.0.elapsed() < lag) {
-            self.put(key, before);
+        while let Some(change) = self
+            .recent
+            .pop_back_if(|change| change.time.elapsed() < lag)
+        {
+            self.put(change.key, change.before);
         }
     }
 

@@ -30,7 +30,7 @@ impl CrashPoint {
         let mut sides = [Side::Before, Side::After].into_iter();
         Some(Self {
             commit: commit.parse().ok()?,
-            side: sides.find(|it| it.name() == side)?,
+            side: sides.find(|known| known.name() == side)?,
         })
     }
 

@@ -108,7 +108,8 @@ pub async fn crash_at_each_commit(host_all: impl AsyncFn(), scenario: impl Async
         !first.seen.commits.is_empty(),
         "the scenario has no commit to crash at: it must use a durable server that `host_all` hosts"
     );
-    let (mut point, limit) = (CrashPoint::FIRST, 2 * first.time + EXTRA_TIME);
+    let mut point = CrashPoint::FIRST;
+    let limit = 2 * first.time + EXTRA_TIME;
     while run(Some(point), limit).await.seen.crash.is_some() {
         point = point.next();
     }
@@ -159,7 +160,7 @@ impl Run {
         });
         let crash = async {
             let mut seen = seen.subscribe();
-            drop(seen.wait_for(|it| it.crash.is_some()).await);
+            drop(seen.wait_for(|seen| seen.crash.is_some()).await);
             net.kill(HOST);
             start(&net, HOST).await;
             net.run_on(HOST, host_all()).await;
@@ -175,7 +176,7 @@ impl Run {
         let began = Instant::now();
         let ended = timeout(limit, catching(both)).await;
         let ended = ended.unwrap_or_else(|_| Err(format!("it has not ended after {limit:?}")));
-        // The nodes would else go on running during all later runs.
+        // Otherwise the nodes would go on running during all later runs.
         net.kill_all();
         Self {
             seen: seen.borrow().clone(),
@@ -213,16 +214,19 @@ struct Trap {
 
 impl Interceptor for Trap {
     fn sent(&mut self, node: &str, batch: &[Commit]) -> Fate {
-        let keys = batch.iter().map(|it| &it.row.key);
-        let keys: Vec<Key> = keys.filter(|it| is_state(&it.kind)).cloned().collect();
+        let keys = batch.iter().map(|commit| &commit.row.key);
+        let keys: Vec<Key> = keys.filter(|key| is_state(&key.kind)).cloned().collect();
         if node != HOST || keys.is_empty() || self.seen.borrow().crash.is_some() {
             return Fate::Usual;
         }
         self.seen.send_modify(|seen| {
             seen.commits.push(keys);
-            seen.crash = (self.point).filter(|it| it.commit.get() == seen.commits.len());
+            seen.crash = match self.point {
+                Some(point) if point.commit.get() == seen.commits.len() => Some(point),
+                Some(_) | None => None,
+            };
         });
-        match self.seen.borrow().crash.map(|it| it.side) {
+        match self.seen.borrow().crash.map(|point| point.side) {
             None => Fate::Usual,
             Some(Side::Before) => Fate::Lost,
             Some(Side::After) => Fate::Unanswered,
@@ -256,7 +260,7 @@ fn message_of(payload: &(dyn Any + Send)) -> &str {
 
 fn names(keys: &[Key]) -> String {
     let listed = keys.iter().take(LISTED_MAX);
-    let mut names = Vec::from_iter(listed.map(|it| format!("{} {:?}", it.kind, it.key)));
+    let mut names = Vec::from_iter(listed.map(|key| format!("{} {:?}", key.kind, key.key)));
     if keys.len() > LISTED_MAX {
         names.push(format!("and {} more", keys.len() - LISTED_MAX));
     }

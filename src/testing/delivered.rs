@@ -32,11 +32,12 @@ pub async fn delivered() {
     let node = LocalNode::current();
     let node = node.expect("`delivered` runs on a node: use `net.run_on(name, delivered())`");
     let store = Store::of(&node).expect("`delivered` runs on a node that has opened its store");
-    let (tables, began) = (store.backend().auxiliary(), Instant::now());
+    let tables = store.backend().auxiliary();
+    let began = Instant::now();
     loop {
         let now = due_of(node.wall_clock());
         let backlog = tables.backlog(now).await;
-        if matches!(&backlog, Ok(kinds) if kinds.iter().all(|it| it.waiting == 0)) {
+        if matches!(&backlog, Ok(kinds) if kinds.iter().all(|backlog| backlog.waiting == 0)) {
             return;
         }
         if began.elapsed() >= TIMEOUT {
@@ -54,7 +55,8 @@ async fn describe(
     now: u64,
 ) -> Result<String, BackendError> {
     let mut text = String::new();
-    for Backlog { kind, waiting, .. } in backlog?.into_iter().filter(|it| it.waiting > 0) {
+    for Backlog { kind, waiting, .. } in backlog?.into_iter().filter(|backlog| backlog.waiting > 0)
+    {
         let _infallible = write!(text, "\n  {waiting} for `{kind}`");
         let list = MessageList {
             kind,
@@ -64,7 +66,7 @@ async fn describe(
         let all = tables.list_messages(&list).await?;
         let due = all
             .iter()
-            .filter(|(_, it)| it.due.is_due_by(now) || it.failures > 0);
+            .filter(|(_, message)| message.due.is_due_by(now) || message.failures > 0);
         for (to, message) in due.take(LISTED_MAX) {
             let _infallible = write!(text, "\n    to {:?}", to.key.key);
             if let Some(error) = &message.error {

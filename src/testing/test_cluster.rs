@@ -220,16 +220,18 @@ impl TestCluster {
     /// Panics if the cluster has not settled after ten minutes.
     pub async fn settle(&self) {
         let began = Instant::now();
-        let mut last = (began, None);
-        while last.1.is_none() || last.0.elapsed() < REST_TIME {
+        let mut changed_at = began;
+        let mut last_known = None;
+        while last_known.is_none() || changed_at.elapsed() < REST_TIME {
             assert!(
                 began.elapsed() < SETTLE_TIMEOUT,
                 "the cluster did not settle: {self:?}"
             );
             sleep(SETTLE_INTERVAL).await;
             let known = self.common_knowledge();
-            if known != last.1 {
-                last = (Instant::now(), known);
+            if known != last_known {
+                changed_at = Instant::now();
+                last_known = known;
             }
         }
     }
@@ -281,7 +283,11 @@ impl TestCluster {
         let common = |part: Vec<LocalNode>| {
             let mut known = part.iter().map(names_and_groups);
             let first = known.next()?;
-            known.all(|other| other == first).then_some(first)
+            if known.all(|other| other == first) {
+                Some(first)
+            } else {
+                None
+            }
         };
         let parts = self.network.settled_parts()?;
         parts.into_iter().map(common).collect()

@@ -64,14 +64,14 @@ impl AuxiliaryRows {
     #[must_use]
     pub fn load(&self) -> Load {
         let mut load = Load::default();
-        for it in &self.receipts {
-            load.add(it.reply.as_ref().map_or(0, Bytes::len));
+        for receipt in &self.receipts {
+            load.add(receipt.reply.as_ref().map_or(0, Bytes::len));
         }
         for (to, message) in &self.sent {
             load.add(to.key.key.0.len() + message.id.lane.len() + message.data.len());
         }
         for (id, message) in &self.own {
-            load.add(id.lane.len() + message.as_ref().map_or(0, |it| it.data.len()));
+            load.add(id.lane.len() + message.as_ref().map_or(0, |message| message.data.len()));
         }
         for (_, data) in &self.entries {
             load.add(data.len());

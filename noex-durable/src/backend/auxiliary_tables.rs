@@ -179,7 +179,9 @@ pub struct ViewList {
 
 /// Takes the rows that fit into a page. `size` returns the size of a row's value.
 pub fn page_of<T>(rows: impl IntoIterator<Item = T>, size: impl Fn(&T) -> usize) -> Vec<T> {
-    let (mut page, mut bytes, mut rows) = (Vec::new(), 0, rows.into_iter());
+    let mut rows = rows.into_iter();
+    let mut page = Vec::new();
+    let mut bytes = 0;
     while page.len() < PAGE_ROWS
         && bytes < PAGE_BYTES
         && let Some(row) = rows.next()

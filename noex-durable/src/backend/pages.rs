@@ -34,9 +34,15 @@ pub trait Rows: Send + Sync {
     /// Returns the rows of the keys that have data.
     fn read_existing<'a>(&'a self, keys: &'a [Key]) -> Reading<'a, Vec<Row>> {
         Box::pin(async {
-            let rows = self.read(keys).await?.into_iter().flatten();
-            let rows = rows.map(|stored| stored.row);
-            Ok(rows.filter(|row| row.data.is_some()).collect())
+            let mut rows = Vec::new();
+            for stored in self.read(keys).await? {
+                if let Some(stored) = stored
+                    && stored.row.data.is_some()
+                {
+                    rows.push(stored.row);
+                }
+            }
+            Ok(rows)
         })
     }
 
@@ -105,7 +111,8 @@ impl Pages {
         let Some(listed) = self.next_listed(rows).await? else {
             return Ok(None);
         };
-        let (mut keys, mut bytes) = (Vec::new(), 0);
+        let mut keys = Vec::new();
+        let mut bytes = 0;
         self.listed = listed.into();
         while bytes < PAGE_BYTES
             && let Some(StateInfo { key, size, .. }) = self.listed.pop_front()

@@ -1,5 +1,6 @@
 //! `Aftermath`: what is left to do when a server has ended, and all its writes have an outcome.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use noex_core::{EventKind, LocalNode, report, task};
@@ -54,7 +55,8 @@ impl Aftermath {
     async fn run(self, failed: Vec<Message>, mut is_woken: bool) {
         let has_failed = !failed.is_empty();
         if self.remains.is_refused || has_failed {
-            is_woken = self.write_again(failed).await.is_some() && has_failed;
+            let is_stored = self.write_again(failed).await;
+            is_woken = is_stored && has_failed;
         }
         let node = self.open.fenced.claim.lease.node.clone();
         let key = self.open.key.key.clone();
@@ -69,45 +71,56 @@ impl Aftermath {
     }
 
     /// Writes the stored state again, together with the `failed` rows. This uses up the version of
-    /// a refused commit, so that a delayed copy of it can't succeed under the next server.
-    async fn write_again(&self, failed: Vec<Message>) -> Option<()> {
-        let (lease, key) = (&self.open.fenced.claim.lease, &self.open.key);
-        let stored = lease.read(key.clone()).await.ok()?.map(|it| it.row);
-        let mut row = stored.unwrap_or_else(|| Row::deleted(key.clone(), self.remains.stored));
+    /// a refused commit, so that a delayed copy of it can't succeed under the next server. Returns
+    /// `true` if the write is stored.
+    async fn write_again(&self, failed: Vec<Message>) -> bool {
+        let lease = &self.open.fenced.claim.lease;
+        let key = &self.open.key;
+        let mut row = match lease.read(key.clone()).await {
+            Ok(Some(stored)) => stored.row,
+            Ok(None) => Row::deleted(key.clone(), self.remains.stored),
+            Err(_) => return false,
+        };
         // With another version, the rows may be handled already, and must not be stored again.
         if row.version != self.remains.stored {
-            return None;
+            return false;
         }
         row.version += 1;
-        let (cause, now) = (
-            self.remains.cause.as_deref(),
-            due_of(lease.node.wall_clock()),
-        );
-        let failed = failed.into_iter();
-        let failed = failed.map(|it| after_failure(it, cause.unwrap_or(INTERRUPTED), now));
+        let cause = self.remains.cause.as_deref().unwrap_or(INTERRUPTED);
+        let now = due_of(lease.node.wall_clock());
+        let mut own = BTreeMap::new();
+        for message in failed {
+            let message = after_failure(message, cause, now);
+            own.insert(message.id.clone(), Some(message));
+        }
         let rows = Arc::new(AuxiliaryRows {
-            own: failed.map(|it| (it.id.clone(), Some(it))).collect(),
+            own,
             slot: slot_of(self.home),
             ..AuxiliaryRows::default()
         });
         let auxiliary = Some(Arc::clone(&rows));
-        let is_stored = lease.write_and_wait(Commit { row, auxiliary }).await?;
+        let Some(is_stored) = lease.write_and_wait(Commit { row, auxiliary }).await else {
+            return false;
+        };
         if !is_stored {
             lease.set_unsettled(key);
         }
         for row in rows.own.values().flatten() {
             report_failure(&lease.node, key, row);
         }
-        is_stored.then_some(())
+        is_stored
     }
 }
 
 /// Reports a `row` that has just failed.
-pub(super) fn report_failure(node: &LocalNode, Key { kind, key }: &Key, row: &Message) {
-    let (from, failures) = (MessageSource::of_lane(&row.id.lane), row.failures);
+pub(super) fn report_failure(node: &LocalNode, receiver: &Key, row: &Message) {
+    let Key { kind, key } = receiver;
+    let from = MessageSource::of_lane(&row.id.lane);
+    let failures = row.failures;
     let reason = row.error.as_deref().unwrap_or_default();
     let trace = trace_of(&row.data).unwrap_or_default();
-    let (trace_id, baggage) = (trace.trace_id(), trace.baggage_text());
+    let trace_id = trace.trace_id();
+    let baggage = trace.baggage_text();
     if row.due.is_parked() {
         report!(
             target: LOG, error, node, EventKind::MessageParked, %kind, ?key, %from, failures, reason,

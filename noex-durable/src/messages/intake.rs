@@ -50,13 +50,20 @@ pub(super) struct Intake {
     /// The timers that may differ from the page, each with the version of its last change.
     changed: BTreeMap<Bytes, u64>,
     /// The earliest `due` that each version that is not stored yet has set.
-    dues: VecDeque<(u64, u64)>,
+    dues: VecDeque<Queued<u64>>,
     ring_at: Option<u64>,
     is_ring_new: bool,
     /// The row of the running handler, until its first commit.
     current: Option<Message>,
     /// The rows that are deleted by a version that is not stored yet.
-    taken: VecDeque<(u64, Message)>,
+    taken: VecDeque<Queued<Message>>,
+}
+
+/// An effect of a commit that is not stored yet.
+#[derive(Debug)]
+struct Queued<T> {
+    version: u64,
+    value: T,
 }
 
 impl Intake {
@@ -84,7 +91,8 @@ impl Intake {
     }
 
     pub(super) const fn handle_timeout(&mut self) {
-        (self.ring_at, self.has_more) = (None, true);
+        self.ring_at = None;
+        self.has_more = true;
     }
 
     pub(super) const fn handle_turn(&mut self) {
@@ -97,17 +105,18 @@ impl Intake {
     }
 
     pub(super) fn handle_page(&mut self, page: Vec<Message>, now: u64) {
-        let bytes: usize = page.iter().map(|it| it.data.len()).sum();
+        let bytes: usize = page.iter().map(|row| row.data.len()).sum();
         let is_full = page.len() >= PAGE_ROWS || bytes >= PAGE_BYTES;
-        let (due, later): (Vec<_>, Vec<_>) = page.into_iter().partition(|it| it.due.is_due_by(now));
-        if let Some(next) = later.iter().map(|it| it.due.time()).min() {
+        let (due, later): (Vec<_>, Vec<_>) =
+            page.into_iter().partition(|row| row.due.is_due_by(now));
+        if let Some(next) = later.iter().map(|row| row.due.time()).min() {
             self.expect(next, now);
         }
         self.phase = if due.is_empty() {
             Phase::Idle
         } else {
             // A message that has failed hides the rest of its lane.
-            self.has_more |= is_full || due.iter().any(|it| it.failures > 0);
+            self.has_more |= is_full || due.iter().any(|row| row.failures > 0);
             Phase::Handling(due.into())
         };
     }
@@ -117,9 +126,9 @@ impl Intake {
         let Phase::Handling(page) = &mut self.phase else {
             return None;
         };
-        let is_changed = |it: &mut Message| self.changed.contains_key(&it.id.lane);
+        let is_changed = |row: &mut Message| self.changed.contains_key(&row.id.lane);
         while page.pop_front_if(is_changed).is_some() {}
-        self.is_retrying = page.front().is_some_and(|it| it.failures > 0);
+        self.is_retrying = page.front().is_some_and(|row| row.failures > 0);
         if page.is_empty() {
             self.phase = Phase::Storing(self.queued);
         } else if !self.is_retrying || self.stored >= self.queued {
@@ -132,32 +141,47 @@ impl Intake {
     pub(super) fn reject(&mut self) -> Option<Message> {
         let row = self.current.take()?;
         if let Phase::Handling(page) = &mut self.phase {
-            page.retain(|it| it.id.lane != row.id.lane);
+            page.retain(|later| later.id.lane != row.id.lane);
         }
         Some(row)
     }
 
     pub(super) fn handle_queued(&mut self, version: u64, rows: Option<&AuxiliaryRows>) {
         self.queued = version;
-        self.taken
-            .extend(self.current.take().map(|it| (version, it)));
+        if let Some(row) = self.current.take() {
+            self.taken.push_back(Queued {
+                version,
+                value: row,
+            });
+        }
         let Some(AuxiliaryRows { own, .. }) = rows else {
             return;
         };
-        let timers = own.keys().filter(|it| it.is_timer());
-        self.changed
-            .extend(timers.map(|it| (it.lane.clone(), version)));
-        let first = own.values().flatten().map(|it| it.due.time()).min();
-        self.dues.extend(first.map(|due| (version, due)));
+        for id in own.keys() {
+            if id.is_timer() {
+                self.changed.insert(id.lane.clone(), version);
+            }
+        }
+        let earliest = own.values().flatten().map(|row| row.due.time()).min();
+        if let Some(due) = earliest {
+            self.dues.push_back(Queued {
+                version,
+                value: due,
+            });
+        }
     }
 
     pub(super) fn handle_stored(&mut self, version: u64, now: u64) {
         self.stored = version;
-        while self.taken.pop_front_if(|it| it.0 <= version).is_some() {
+        while self
+            .taken
+            .pop_front_if(|row| row.version <= version)
+            .is_some()
+        {
             self.has_progressed = true;
         }
-        while let Some((_, due)) = self.dues.pop_front_if(|it| it.0 <= version) {
-            self.expect(due, now);
+        while let Some(due) = self.dues.pop_front_if(|due| due.version <= version) {
+            self.expect(due.value, now);
         }
         if matches!(self.phase, Phase::Idle | Phase::Storing(_)) {
             self.forget_stored_changes();
@@ -171,7 +195,8 @@ impl Intake {
         }
         match self.phase {
             Phase::Idle if self.has_more => {
-                (self.phase, self.has_more) = (Phase::Reading, false);
+                self.phase = Phase::Reading;
+                self.has_more = false;
                 self.forget_stored_changes();
                 Some(Output::Read)
             }
@@ -191,8 +216,11 @@ impl Intake {
             return self.current.take().into_iter().collect();
         }
         // Later commits were not tried, and their rows must not overtake others of their lanes.
-        let refused = self.taken.drain(..).filter(|it| it.0 == self.stored + 1);
-        refused.map(|(_, row)| row).collect()
+        let refused = self
+            .taken
+            .drain(..)
+            .filter(|row| row.version == self.stored + 1);
+        refused.map(|row| row.value).collect()
     }
 
     /// Returns `true` if the handler of a row has not reached its first commit.
@@ -202,7 +230,9 @@ impl Intake {
 
     /// Returns `true` if the next commit that the store confirms or refuses deletes a row.
     pub(super) fn is_committing(&self) -> bool {
-        self.taken.front().is_some_and(|it| it.0 == self.stored + 1)
+        self.taken
+            .front()
+            .is_some_and(|row| row.version == self.stored + 1)
     }
 
     pub(super) const fn has_page(&self) -> bool {
@@ -233,7 +263,8 @@ impl Intake {
         } else if u128::from(due - now) <= LEAD_TIME.as_millis()
             && self.ring_at.is_none_or(|at| due < at)
         {
-            (self.ring_at, self.is_ring_new) = (Some(due), true);
+            self.ring_at = Some(due);
+            self.is_ring_new = true;
         }
     }
 
@@ -270,7 +301,7 @@ pub(super) mod tests {
     }
 
     fn take(intake: &mut Intake) -> Option<u64> {
-        intake.take().map(|it| it.id.number.to_stored())
+        intake.take().map(|row| row.id.number.to_stored())
     }
 
     #[test]
@@ -289,7 +320,8 @@ pub(super) mod tests {
 
     #[test]
     fn a_timer_that_changes_during_a_read_is_skipped() {
-        let (mut intake, timer) = (reading(), row(0, 0, 5));
+        let mut intake = reading();
+        let timer = row(0, 0, 5);
         let own = [(timer.id.clone(), None)].into();
         let rows = AuxiliaryRows {
             own,
@@ -313,7 +345,8 @@ pub(super) mod tests {
 
     #[test]
     fn a_retry_waits_for_earlier_commits() {
-        let (mut intake, mut failed) = (reading(), row(1, 5, 1));
+        let mut intake = reading();
+        let mut failed = row(1, 5, 1);
         failed.failures = 1;
         intake.handle_page(vec![failed], 10);
         intake.handle_queued(2, None);
@@ -325,7 +358,7 @@ pub(super) mod tests {
     #[test]
     fn after_a_refusal_only_the_rows_of_that_commit_have_failed() {
         let mut intake = reading();
-        intake.handle_page((1..=5).map(|it| row(1, it, 0)).collect(), 10);
+        intake.handle_page((1..=5).map(|number| row(1, number, 0)).collect(), 10);
         for version in [2, 3, 3, 4] {
             take(&mut intake);
             intake.handle_queued(version, None);

@@ -16,11 +16,17 @@ pub(super) struct Outflow<W> {
     /// The receivers of the running handler.
     current: BTreeMap<Receiver, W>,
     /// The receivers of each version that is not stored yet.
-    queued: VecDeque<(u64, BTreeMap<Receiver, W>)>,
+    queued: VecDeque<QueuedReceivers<W>>,
     unchecked: u32,
     is_checking: bool,
     /// Whether the last lane that was measured is too long.
     is_backed_up: bool,
+}
+
+/// The receivers of the messages of one commit.
+struct QueuedReceivers<W> {
+    version: u64,
+    receivers: BTreeMap<Receiver, W>,
 }
 
 impl<W> Outflow<W> {
@@ -43,7 +49,8 @@ impl<W> Outflow<W> {
         self.unchecked = self.unchecked.saturating_add(1);
         let begins = self.unchecked >= CHECK_INTERVAL && !self.is_checking;
         if begins {
-            (self.unchecked, self.is_checking) = (0, true);
+            self.unchecked = 0;
+            self.is_checking = true;
         }
         begins
     }
@@ -60,17 +67,24 @@ impl<W> Outflow<W> {
 
     pub(super) fn handle_queued(&mut self, version: u64) {
         let receivers = std::mem::take(&mut self.current);
+        if receivers.is_empty() {
+            return;
+        }
         match self.queued.back_mut() {
-            _ if receivers.is_empty() => {}
-            Some((last, all)) if *last == version => all.extend(receivers),
-            Some(_) | None => self.queued.push_back((version, receivers)),
+            Some(last) if last.version == version => last.receivers.extend(receivers),
+            Some(_) | None => self
+                .queued
+                .push_back(QueuedReceivers { version, receivers }),
         }
     }
 
     /// Returns the receivers to wake, each once for each commit.
     pub(super) fn handle_stored(&mut self, version: u64) -> Vec<(Receiver, W)> {
-        let stored = std::iter::from_fn(|| self.queued.pop_front_if(|it| it.0 <= version));
-        stored.flat_map(|(_, receivers)| receivers).collect()
+        let mut woken = Vec::new();
+        while let Some(stored) = self.queued.pop_front_if(|commit| commit.version <= version) {
+            woken.extend(stored.receivers);
+        }
+        woken
     }
 
     /// Returns `true` if the server must not take its next message. It does not wait for the result
@@ -95,7 +109,7 @@ mod tests {
             outflow.handle_sent(Receiver { key, slot }, ());
             outflow.handle_queued(version);
         }
-        let woken = [0, 1, 2].map(|it| outflow.handle_stored(it).len());
+        let woken = [0, 1, 2].map(|version| outflow.handle_stored(version).len());
         assert_eq!(woken, [0, 2, 1]);
     }
 

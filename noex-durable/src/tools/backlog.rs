@@ -28,14 +28,16 @@ impl Store {
     /// # Errors
     /// [`StoreError::Unavailable`] if the store does not answer, or this node has no lease.
     pub async fn backlog(&self) -> Result<Vec<Backlog>, StoreError> {
-        let now = self.lease().map(|it| due_of(it.node.wall_clock()));
-        let now = now.ok_or(BackendError::LeaseLost)?;
+        let now = match self.lease() {
+            Some(lease) => due_of(lease.node.wall_clock()),
+            None => return Err(BackendError::LeaseLost.into()),
+        };
         let kinds = self.backend().auxiliary().backlog(now).await?;
-        let kinds = kinds.into_iter().map(|it| Backlog {
-            kind: (*it.kind).into(),
-            waiting: it.waiting,
-            oldest: Duration::from_millis(now.saturating_sub(it.oldest.unwrap_or(now))),
-            parked: it.parked,
+        let kinds = kinds.into_iter().map(|stored| Backlog {
+            kind: (*stored.kind).into(),
+            waiting: stored.waiting,
+            oldest: Duration::from_millis(now.saturating_sub(stored.oldest.unwrap_or(now))),
+            parked: stored.parked,
         });
         Ok(kinds.collect())
     }

@@ -114,7 +114,8 @@ impl StateType {
         rows: &dyn Rows,
         progress: &(dyn Fn(u64) + Sync),
     ) -> Result<CheckReport, StoreError> {
-        let (mut pages, mut report) = (Pages::new(self.kind()), CheckReport::default());
+        let mut pages = Pages::new(self.kind());
+        let mut report = CheckReport::default();
         while let Some(page) = pages.next(rows).await? {
             for row in &page {
                 report.add(row, self.examine(row, &|_| true));
@@ -130,7 +131,7 @@ impl StateType {
 }
 
 impl CheckReport {
-    pub(crate) fn add_unusable(&mut self, key: &Key, error: &str) {
+    pub(super) fn add_unusable(&mut self, key: &Key, error: &str) {
         self.unusable += 1;
         if self.unusable_errors.len() < FAILURES_MAX {
             let error = format!("{:?}: {}", key.key, shortened(error));
@@ -164,7 +165,8 @@ impl CheckReport {
             Err(error) => {
                 self.failed += 1;
                 if self.failures.len() < FAILURES_MAX {
-                    let (state, error) = (row.info(), shortened(&error));
+                    let state = row.info();
+                    let error = shortened(&error);
                     self.failures.push(FailedState { state, error });
                 }
             }
@@ -177,11 +179,15 @@ impl CheckReport {
             ("waiting messages and timers", self.messages),
             ("bad views, entries and messages", self.unusable),
         ];
-        for (what, count) in counts.into_iter().filter(|it| it.1 > 0) {
-            write!(f, "\n  {what}: {count}")?;
+        for (what, count) in counts {
+            if count > 0 {
+                write!(f, "\n  {what}: {count}")?;
+            }
         }
-        let mut errors = self.unusable_errors.iter().take(LINES_MAX);
-        errors.try_for_each(|error| write!(f, "\n    {}", printable(error)))
+        for error in self.unusable_errors.iter().take(LINES_MAX) {
+            write!(f, "\n    {}", printable(error))?;
+        }
+        Ok(())
     }
 
     fn limit_paths(&mut self) {
@@ -189,6 +195,8 @@ impl CheckReport {
         self.dropped = kept.map(|(path, count)| (path.clone(), *count)).collect();
     }
 
+    /// Returns the dropped paths, the least deeply nested first.
+    ///
     /// The keys of a map are part of a path, so one field of its values could hide all other fields.
     fn paths_by_depth(&self) -> impl Iterator<Item = (&String, &u64)> {
         let mut paths = Vec::from_iter(&self.dropped);

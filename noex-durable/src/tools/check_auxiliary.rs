@@ -16,7 +16,7 @@ const PAGES_MAX: usize = 16;
 
 impl StateType {
     /// Decodes the messages and timers that wait for servers of this type, with or without a state.
-    pub(crate) async fn check_messages(
+    pub(super) async fn check_messages(
         self,
         rows: &dyn Rows,
         report: &mut CheckReport,
@@ -44,7 +44,7 @@ impl StateType {
     }
 
     /// Decodes the logs of `states`, each up to the end that it has at its first page.
-    pub(crate) async fn check_logs(
+    pub(super) async fn check_logs(
         self,
         rows: &dyn Rows,
         states: &[Row],
@@ -67,13 +67,17 @@ impl StateType {
             for (read, page) in reads.into_iter().zip(pages) {
                 for (number, data) in &page.entries {
                     report.entries += 1;
-                    let checked = contained(|| check_entry(data).map_err(|it| cause_of(&it)));
-                    let error = checked.err().map(|it| format!("entry {number}: {it}"));
-                    error.inspect(|it| report.add_unusable(&read.key, it));
+                    let checked = contained(|| check_entry(data).map_err(|error| cause_of(&error)));
+                    if let Err(cause) = checked {
+                        report.add_unusable(&read.key, &format!("entry {number}: {cause}"));
+                    }
                     consume_budget().await;
                 }
-                let oldest = page.entries.last().filter(|it| it.0 > page.first);
-                left.extend(oldest.map(|it| before(read.key, it.0)));
+                if let Some(&(oldest, _)) = page.entries.last()
+                    && oldest > page.first
+                {
+                    left.push(before(read.key, oldest));
+                }
             }
         }
         Ok(())

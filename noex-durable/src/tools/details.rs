@@ -43,11 +43,14 @@ impl Details {
             from: Bound::Included(key.key.clone()),
             limit: 1,
         };
-        let view = tables.views(&views).await?.pop();
+        let view = match tables.views(&views).await?.pop() {
+            Some((owner, view)) if owner == key.key => Some(view),
+            Some(_) | None => None,
+        };
         let end = i64::MAX.unsigned_abs();
         let log = [LogRead {
             key: key.clone(),
-            from: LogPosition::Before(before.map_or(end, |it| it.min(end))),
+            from: LogPosition::Before(before.unwrap_or(end).min(end)),
             limit: ENTRIES_MAX,
         }];
         let log = tables.entries(NO_LEASE, &log).await?.pop();
@@ -58,7 +61,7 @@ impl Details {
             has_more_waiting = !messages(tables, key, last).await?.is_empty();
         }
         Ok(Self {
-            view: view.filter(|it| it.0 == key.key).map(|it| it.1),
+            view,
             log: log.ok_or_else(|| BackendError::Unavailable("no page of the log".into()))?,
             waiting,
             has_more_waiting,
@@ -88,8 +91,11 @@ async fn messages(
         is_parked_only: false,
         after: Some(after.into()),
     };
-    let rows = tables.list_messages(&list).await?.into_iter();
-    Ok(Vec::from_iter(
-        rows.filter(|it| it.0.key == *key).map(|it| it.1),
-    ))
+    let mut messages = Vec::new();
+    for (to, message) in tables.list_messages(&list).await? {
+        if to.key == *key {
+            messages.push(message);
+        }
+    }
+    Ok(messages)
 }

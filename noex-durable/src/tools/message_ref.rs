@@ -18,7 +18,8 @@ impl MessageRef {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.splitn(3, '.');
-        let (key, lane) = (bytes_of(parts.next()?)?, bytes_of(parts.next()?)?.into());
+        let key = bytes_of(parts.next()?)?;
+        let lane = bytes_of(parts.next()?)?.into();
         let number: i64 = parts.next()?.parse().ok()?;
         let number = MessageNumber::from_stored(number.try_into().ok()?);
         Some(Self(key[..].into(), MessageId { lane, number }))
@@ -41,7 +42,9 @@ impl fmt::Display for MessageRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(key, id) = self;
         for bytes in [&key.0[..], &id.lane[..]] {
-            bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
+            for byte in bytes {
+                write!(f, "{byte:02x}")?;
+            }
             f.write_str(".")?;
         }
         write!(f, "{}", id.number.to_stored())
@@ -49,7 +52,14 @@ impl fmt::Display for MessageRef {
 }
 
 fn bytes_of(hex: &str) -> Option<Vec<u8>> {
-    let digit = |it: u8| char::from(it).to_digit(16);
-    let byte = |pair: &[u8]| u8::try_from(digit(pair[0])? * 16 + digit(*pair.get(1)?)?).ok();
-    hex.as_bytes().chunks(2).map(byte).collect()
+    let mut bytes = Vec::new();
+    for pair in hex.as_bytes().chunks(2) {
+        let &[high, low] = pair else {
+            return None;
+        };
+        let high = char::from(high).to_digit(16)?;
+        let low = char::from(low).to_digit(16)?;
+        bytes.push(u8::try_from(high * 16 + low).ok()?);
+    }
+    Some(bytes)
 }

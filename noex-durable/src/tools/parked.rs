@@ -93,10 +93,12 @@ impl Store {
         let list = MessageList {
             kind: kind.into(),
             is_parked_only: true,
-            after: after.map(|it| (it.receiver.key.clone(), it.id.clone())),
+            after: after.map(|last| (last.receiver.key.clone(), last.id.clone())),
         };
         let rows = self.backend().auxiliary().list_messages(&list).await?;
-        let rows = rows.iter().map(|(to, it)| ParkedMessage::new(&to.key, it));
+        let rows = rows
+            .iter()
+            .map(|(to, message)| ParkedMessage::new(&to.key, message));
         Ok(rows.collect())
     }
 
@@ -199,5 +201,8 @@ fn cast_of(data: &[u8]) -> Shown {
     struct Data {
         cast: Shown,
     }
-    decode_value(data).map_or_else(|_invalid| Shown::of(data), |Data { cast }| cast)
+    match decode_value(data) {
+        Ok(Data { cast }) => cast,
+        Err(_invalid) => Shown::of(data),
+    }
 }

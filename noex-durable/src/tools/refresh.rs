@@ -97,7 +97,8 @@ impl Refresh<'_> {
         if self.state_type.has_view {
             self.store.check_tables().await?;
         }
-        let (rows, mut pages) = (self.store.rows(), Pages::new(self.state_type.kind()));
+        let rows = self.store.rows();
+        let mut pages = Pages::new(self.state_type.kind());
         while let Some(page) = pages.next(&rows).await? {
             let mut changed = self.rewrite(page).await?;
             for _ in 1..ATTEMPTS {
@@ -115,17 +116,21 @@ impl Refresh<'_> {
     /// Returns the keys of the rows that have changed since they were read.
     async fn rewrite(&mut self, page: Vec<Row>) -> Result<Vec<Key>, StoreError> {
         let digests = self.view_digests(&page).await?;
-        let (mut page, mut changed) = (page.into_iter().zip(digests), Vec::new());
+        let mut page = page.into_iter().zip(digests);
+        let mut changed = Vec::new();
         while page.len() > 0 {
             // A migration can make the states of a page much larger.
-            let (mut batch, mut bytes) = (Vec::new(), 0);
+            let mut batch = Vec::new();
+            let mut bytes = 0;
             while bytes < PAGE_BYTES
                 && let Some((row, digest)) = page.next()
             {
-                if let Some(it) = self.replacement(row, digest) {
-                    let view_size = it.auxiliary.as_ref().map_or(0, |it| it.load().bytes);
-                    bytes += it.new.info().size + view_size;
-                    batch.push(it);
+                if let Some(replacement) = self.replacement(row, digest) {
+                    if let Some(auxiliary) = &replacement.auxiliary {
+                        bytes += auxiliary.load().bytes;
+                    }
+                    bytes += replacement.new.info().size;
+                    batch.push(replacement);
                 }
                 consume_budget().await;
             }
@@ -138,12 +143,13 @@ impl Refresh<'_> {
 
     /// Counts the rows that are replaced, and returns the keys of the others.
     async fn replace(&mut self, batch: Vec<Replacement>) -> Result<Vec<Key>, StoreError> {
-        let (backend, lease) = (self.store.backend(), self.store.lease_number()?);
+        let backend = self.store.backend();
+        let lease = self.store.lease_number()?;
         let outcomes = replace_all(backend, lease, &batch).await?;
         let mut changed = Vec::new();
         for (Replacement { old, auxiliary, .. }, outcome) in batch.into_iter().zip(outcomes) {
             let is_bad = match outcome {
-                Replaced::Done => auxiliary.is_some_and(|it| it.view == Some(View::null())),
+                Replaced::Done => auxiliary.is_some_and(|rows| rows.view == Some(View::null())),
                 Replaced::WithoutView(cause) => {
                     let Key { kind, key } = old.key;
                     report!(
@@ -175,17 +181,19 @@ impl Refresh<'_> {
     /// Counts a row that stays as it is, and returns the replacement of any other one. `digest` is
     /// that of its stored view.
     fn replacement(&mut self, old: Row, digest: Option<u64>) -> Option<Replacement> {
-        let keeps = |dropped: &[String]| !dropped.iter().all(|it| self.paths.contains(&&**it));
+        let keeps = |dropped: &[String]| !dropped.iter().all(|path| self.paths.contains(&&**path));
         let Ok(examined) = self.state_type.examine(&old, &keeps) else {
             self.report.failed += 1;
             return None;
         };
-        let (is_same, is_bad) = (
-            examined.is_same_as(&old),
-            matches!(examined.view, Some(Err(_))),
-        );
-        let view = examined.view.map(|it| it.unwrap_or_else(|_| View::null()));
-        if is_same && view.as_ref().map(|it| it.digest) == digest {
+        let is_same = examined.is_same_as(&old);
+        let is_bad = matches!(examined.view, Some(Err(_)));
+        let view = match examined.view {
+            Some(Ok(view)) => Some(view),
+            Some(Err(_)) => Some(View::null()),
+            None => None,
+        };
+        if is_same && view.as_ref().map(|view| view.digest) == digest {
             self.report.unchanged += 1;
             self.report.bad_views += u64::from(is_bad);
             return None;
@@ -202,7 +210,7 @@ impl Refresh<'_> {
         if !self.state_type.has_view || page.is_empty() {
             return Ok(vec![None; page.len()]);
         }
-        let keys = Vec::from_iter(page.iter().map(|it| it.key.clone()));
+        let keys = Vec::from_iter(page.iter().map(|row| row.key.clone()));
         Ok(self.store.backend().auxiliary().view_digests(&keys).await?)
     }
 }

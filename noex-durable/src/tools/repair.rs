@@ -109,8 +109,10 @@ impl Store {
             let old = decode_value(row.data.as_deref().unwrap_or_default()).map_err(|error| {
                 format!("it is not a `{}`: {}", type_name::<Old>(), cause_of(&error))
             })?;
-            let new = repair(old).map(|state| contained(move || storable(&state)));
-            new.transpose()
+            match repair(old) {
+                Some(state) => contained(move || storable(&state)).map(Some),
+                None => Ok(None),
+            }
         };
         let key = key.encoded(S::KEY_CODEC)?;
         self.repair_with(StateType::of::<S>(), key, repaired).await
@@ -124,7 +126,8 @@ impl Store {
         &self,
         key: impl StateKey,
     ) -> Result<Repair, StoreError> {
-        let (state_type, key) = (StateType::of::<S>(), key.encoded(S::KEY_CODEC)?);
+        let state_type = StateType::of::<S>();
+        let key = key.encoded(S::KEY_CODEC)?;
         self.repair_with(state_type, key, |_| Ok(None)).await
     }
 
@@ -167,8 +170,12 @@ impl Store {
             data,
         };
         let replacement = if new.data.is_some() {
-            let view = state_type.examine(&new, &|_| true).map_err(refusal)?.view;
-            Replacement::with_view(old, new, view.transpose().map_err(refusal)?)
+            let view = match state_type.examine(&new, &|_| true).map_err(refusal)?.view {
+                Some(Ok(view)) => Some(view),
+                Some(Err(cause)) => return Err(refusal(cause)),
+                None => None,
+            };
+            Replacement::with_view(old, new, view)
         } else {
             let auxiliary = Some(Arc::new(self.rows_of_deletion(&old.key).await?));
             Replacement {
@@ -194,9 +201,12 @@ impl Store {
     /// The state was read before this. So if a server has appended since, the deletion is refused.
     async fn rows_of_deletion(&self, key: &Key) -> Result<AuxiliaryRows, BackendError> {
         let log = self.entries(&[LogRead::bounds(key.clone())]).await?.pop();
-        Ok(AuxiliaryRows {
-            first: log.filter(|it| it.first < it.next).map(|it| it.next),
-            ..AuxiliaryRows::default()
-        })
+        let mut rows = AuxiliaryRows::default();
+        if let Some(log) = log
+            && log.first < log.next
+        {
+            rows.first = Some(log.next);
+        }
+        Ok(rows)
     }
 }

@@ -41,8 +41,10 @@ impl Shown {
 fn limited(value: fmt::Arguments<'_>, size_max: usize) -> String {
     let text = String::new();
     let mut out = Limited { text, size_max };
-    let end = out.write_fmt(value).map_or("…", |()| "");
-    out.text + end
+    if out.write_fmt(value).is_err() {
+        out.text.push('…');
+    }
+    out.text
 }
 
 /// Fails when it is full, which ends the formatting.
@@ -58,7 +60,11 @@ impl Write for Limited {
             end -= 1;
         }
         self.text.push_str(&part[..end]);
-        (end == part.len()).then_some(()).ok_or(fmt::Error)
+        if end == part.len() {
+            Ok(())
+        } else {
+            Err(fmt::Error)
+        }
     }
 }
 
@@ -69,7 +75,7 @@ impl Debug for Shown {
             Self::List(items) => items.fmt(f),
             Self::Map(pairs) => f
                 .debug_map()
-                .entries(pairs.iter().map(|it| (&it.0, &it.1)))
+                .entries(pairs.iter().map(|(key, value)| (key, value)))
                 .finish(),
         }
     }
@@ -110,12 +116,18 @@ impl<'de> Visitor<'de> for ShownVisitor {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Shown, A::Error> {
-        let items = std::iter::from_fn(|| list.next_element().transpose());
-        items.collect::<Result<_, _>>().map(Shown::List)
+        let mut items = Vec::new();
+        while let Some(item) = list.next_element()? {
+            items.push(item);
+        }
+        Ok(Shown::List(items))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Shown, A::Error> {
-        let pairs = std::iter::from_fn(|| map.next_entry().transpose());
-        pairs.collect::<Result<_, _>>().map(Shown::Map)
+        let mut pairs = Vec::new();
+        while let Some(pair) = map.next_entry()? {
+            pairs.push(pair);
+        }
+        Ok(Shown::Map(pairs))
     }
 }

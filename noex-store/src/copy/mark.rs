@@ -24,7 +24,11 @@ impl Mark {
     /// Returns `None` if the mark is deleted.
     pub(super) fn of(row: &Row) -> Option<Self> {
         let (numbers, _) = row.data.as_ref()?.as_chunks::<8>();
-        let number = |index: usize| numbers.get(index).map_or(0, |it| u64::from_le_bytes(*it));
+        let number = |index: usize| {
+            numbers
+                .get(index)
+                .map_or(0, |bytes| u64::from_le_bytes(*bytes))
+        };
         Some(Self {
             source: number(0),
             sum: number(1),
@@ -58,7 +62,10 @@ impl Mark {
 /// Adds up the checksums of the states among `rows`. Deleted states don't count.
 pub(super) fn sum_of(rows: &[Row]) -> u64 {
     let checksum = |row: &Row| {
-        let data = row.data.as_ref().filter(|_| is_state(&row.key.kind))?;
+        if !is_state(&row.key.kind) {
+            return None;
+        }
+        let data = row.data.as_ref()?;
         let mut sum = crc32fast::Hasher::new();
         for number in [row.version, row.format.into(), row.due.unwrap_or(u64::MAX)] {
             sum.update(&number.to_le_bytes());

@@ -43,7 +43,7 @@ impl<'a> Reader<'a> {
     /// Returns the row of each key. A deleted state can be `None`, or a row without data.
     pub(super) async fn read(self, keys: &[Key]) -> Result<Vec<Option<Row>>, CopyError> {
         let rows = self.rows.read(keys).await.map_err(self.error)?;
-        Ok(rows.into_iter().map(|it| Some(it?.row)).collect())
+        Ok(rows.into_iter().map(|stored| Some(stored?.row)).collect())
     }
 
     /// Returns the rows of the keys that have data.

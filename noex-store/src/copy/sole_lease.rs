@@ -57,7 +57,12 @@ impl SoleLease {
         }
         for _ in 0..POLLS {
             sleep(POLL_INTERVAL).await;
-            if self.others(&[]).await?.iter().any(|it| !first.contains(it)) {
+            if self
+                .others(&[])
+                .await?
+                .iter()
+                .any(|beat| !first.contains(beat))
+            {
                 return Ok(false);
             }
         }
@@ -66,7 +71,7 @@ impl SoleLease {
 
     async fn others(&self, expired: &[Beat]) -> Result<Vec<Beat>, BackendError> {
         let mut beats = self.backend.renew(self.number, expired).await?;
-        beats.retain(|it| it.lease != self.number);
+        beats.retain(|beat| beat.lease != self.number);
         Ok(beats)
     }
 }

@@ -95,11 +95,13 @@ impl Source {
             Self::File(file) => file.with_view(|view| Ok(view.lease)),
             Self::Database(_) => Ok(0),
         };
-        let (mut highest, mut sum) = (lease.map_err(CopyError::Source)?, 0_u64);
+        let mut highest = lease.map_err(CopyError::Source)?;
+        let mut sum = 0_u64;
         let mut claims = self.reader().claims();
         while let Some(rows) = claims.next().await? {
             for row in rows {
-                (highest, sum) = (highest.max(row.version), sum.wrapping_add(row.version));
+                highest = highest.max(row.version);
+                sum = sum.wrapping_add(row.version);
             }
         }
         Ok(Epochs { highest, sum })

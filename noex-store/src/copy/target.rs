@@ -24,11 +24,12 @@ pub(super) struct Target {
 
 impl Target {
     pub(super) async fn open(url: &str, source_id: u64) -> Result<Self, CopyError> {
-        let (path, mark) = (file_of(url), Mark::new(source_id).row());
+        let path = file_of(url);
+        let mark = Mark::new(source_id).row();
         let backend = match path.clone() {
             Some(path) => {
                 let file = FileStore::open_target(path, mark).await;
-                file.map(|it| Arc::new(it) as Arc<dyn Portable>)
+                file.map(|store| Arc::new(store) as Arc<dyn Portable>)
             }
             None => open_database(url, IfMissing::CreateWith(&mark)).await,
         };
@@ -111,8 +112,10 @@ impl Target {
     pub(super) async fn put(&self, rows: Vec<Row>) -> Result<(), CopyError> {
         self.check_is_unused().await?;
         let stored = self.reader().read(&keys_of(&rows)).await?;
-        let (mut first, mut first_old) = (Vec::new(), Vec::new());
-        let (mut second, mut second_old) = (Vec::new(), Vec::new());
+        let mut first = Vec::new();
+        let mut first_old = Vec::new();
+        let mut second = Vec::new();
+        let mut second_old = Vec::new();
         for (row, stored) in rows.into_iter().zip(stored) {
             match stored {
                 None => first.push(row),
@@ -156,7 +159,11 @@ impl Target {
 
     pub(super) async fn check_is_unused(&self) -> Result<(), CopyError> {
         let is_unused = self.lease.renew().await.map_err(CopyError::of_target)?;
-        is_unused.then_some(()).ok_or(CopyError::TargetInUse)
+        if is_unused {
+            Ok(())
+        } else {
+            Err(CopyError::TargetInUse)
+        }
     }
 
     pub(super) async fn close(self) {
@@ -183,10 +190,11 @@ impl Target {
             rows.into_iter().map(Into::into).collect(),
         );
         let refused = refused.await.map_err(CopyError::of_target)?;
-        refused
-            .is_empty()
-            .then_some(())
-            .ok_or(CopyError::TargetInUse)
+        if refused.is_empty() {
+            Ok(())
+        } else {
+            Err(CopyError::TargetInUse)
+        }
     }
 
     async fn stored_mark(&self) -> Result<Option<Mark>, CopyError> {

@@ -115,7 +115,8 @@ struct Transfer<'a> {
 
 impl Transfer<'_> {
     async fn run(&self, epochs: Epochs) -> Result<(), CopyError> {
-        let (source, target) = (self.source, self.target);
+        let source = self.source;
+        let target = self.target;
         target.clear_auxiliary().await?;
         self.delete_surplus().await?;
         self.copy_states().await?;
@@ -145,7 +146,8 @@ impl Transfer<'_> {
     }
 
     async fn copy_states(&self) -> Result<(), CopyError> {
-        let (mut states, mut done) = (self.source.reader().states().await?, 0);
+        let mut states = self.source.reader().states().await?;
+        let mut done = 0;
         while let Some(rows) = states.next().await? {
             self.source.check_is_unused().await?;
             done += rows.len() as u64;
@@ -156,7 +158,9 @@ impl Transfer<'_> {
     }
 
     async fn copy_auxiliary(&self) -> Result<(), CopyError> {
-        let (mut pages, mut done, mut reported) = (self.source.auxiliary_rows(), 0, 0);
+        let mut pages = self.source.auxiliary_rows();
+        let mut done = 0;
+        let mut reported = 0;
         while let Some(rows) = pages.next_page().await? {
             self.source.check_is_unused().await?;
             done += rows.len() as u64;
@@ -177,12 +181,13 @@ impl Transfer<'_> {
     }
 
     async fn are_auxiliary_rows_equal(&self) -> Result<bool, CopyError> {
-        let (mut pages, mut copies) = (self.source.auxiliary_rows(), self.target.auxiliary_rows());
+        let mut pages = self.source.auxiliary_rows();
+        let mut copies = self.target.auxiliary_rows();
         while let Some(rows) = pages.next_page().await? {
             self.target.check_is_unused().await?;
             for row in &rows {
                 let copy = copies.next().await?;
-                if !copy.is_some_and(|it| auxiliary_rows::is_copy(&it, row)) {
+                if !copy.is_some_and(|copy| auxiliary_rows::is_copy(&copy, row)) {
                     return Ok(false);
                 }
             }
@@ -194,12 +199,13 @@ impl Transfer<'_> {
         if self.target.reader().count_states().await? != self.total {
             return Ok(false);
         }
-        let (mut states, mut done) = (self.source.reader().states().await?, 0);
+        let mut states = self.source.reader().states().await?;
+        let mut done = 0;
         while let Some(rows) = states.next().await? {
             self.target.check_is_unused().await?;
             let copies = self.target.reader().read(&keys_of(&rows)).await?;
             let mut pairs = copies.iter().zip(&rows);
-            if !pairs.all(|(copy, row)| copy.as_ref().is_some_and(|it| is_copy(it, row))) {
+            if !pairs.all(|(copy, row)| copy.as_ref().is_some_and(|copy| is_copy(copy, row))) {
                 return Ok(false);
             }
             done += rows.len() as u64;

@@ -22,7 +22,8 @@ mod system {
 
     /// Gives `draft` the owner, the group and the permissions of `file`.
     pub(crate) fn copy(file: &File, draft: &File) -> io::Result<()> {
-        let (old, new) = (file.metadata()?, draft.metadata()?);
+        let old = file.metadata()?;
+        let new = draft.metadata()?;
         if (old.uid(), old.gid()) != (new.uid(), new.gid()) {
             fchown(draft, Some(old.uid()), Some(old.gid())).map_err(|error| {
                 io::Error::other(format!("the owner of the file can't be kept: {error}"))
@@ -36,7 +37,8 @@ mod system {
 
     /// Returns `true` if `path` leads to `file`.
     pub(crate) fn is_at(file: &File, path: &Path) -> io::Result<bool> {
-        let (open, named) = (file.metadata()?, fs::metadata(path)?);
+        let open = file.metadata()?;
+        let named = fs::metadata(path)?;
         Ok((open.dev(), open.ino()) == (named.dev(), named.ino()))
     }
 

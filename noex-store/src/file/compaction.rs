@@ -13,7 +13,7 @@ use super::auxiliary::{AUXILIARY, Fields, verified};
 use super::locked_file::LockedFile;
 use super::migrations::SCHEMA;
 use super::tables::{
-    ALARMS, Alarms, COMPACTED, STATES, STORE, State, States, Traces, checksum, key_of,
+    ALARMS, Alarms, COMPACTED, STATES, STORE, State, States, Traces, alarm_of, checksum, key_of,
 };
 use super::view::View;
 
@@ -38,16 +38,18 @@ pub(super) struct Compaction {
 
 impl Compaction {
     pub(super) fn begin(file: &mut LockedFile) -> Result<Self, Error> {
-        let known = [STORE.name(), STATES.name(), ALARMS.name()];
         let known = [
-            &known[..],
-            &[SCHEMA.name(), COMPACTED.name(), AUXILIARY.name()],
-        ]
-        .concat();
+            STORE.name(),
+            STATES.name(),
+            ALARMS.name(),
+            SCHEMA.name(),
+            COMPACTED.name(),
+            AUXILIARY.name(),
+        ];
         let is_known = file.with_tables(|tables| {
             let view = tables.view()?;
             let mut names = view.transaction.list_tables()?;
-            Ok(names.all(|it| known.contains(&it.name())))
+            Ok(names.all(|table| known.contains(&table.name())))
         })?;
         if !is_known {
             return Err(io::Error::other("it has tables of a newer release of noex").into());
@@ -81,7 +83,9 @@ impl Compaction {
     /// Copies the changed rows again, and some more. Returns `true` if the draft has all rows.
     pub(super) fn step(&mut self, file: &mut LockedFile) -> Result<bool, Error> {
         let view = file.with_tables(|tables| tables.view())?;
-        let (changed, position, bytes) = (&mut self.changed, &mut self.position, &mut self.bytes);
+        let changed = &mut self.changed;
+        let position = &mut self.position;
+        let bytes = &mut self.bytes;
         let mut copy = |transaction: &WriteTransaction| -> Result<bool, Error> {
             let states = view.transaction.open_table(STATES)?;
             let mut draft = DraftTables {
@@ -90,9 +94,10 @@ impl Compaction {
             };
             for (kind, key) in mem::take(changed) {
                 let state = states.get((&kind[..], &key[..]))?;
-                draft.set(&kind, &key, state.as_ref().map(|it| it.value()))?;
+                draft.set(&kind, &key, state.as_ref().map(|guard| guard.value()))?;
             }
-            let (after, limit) = (position.clone(), *bytes + STEP_BYTES);
+            let after = position.clone();
+            let limit = *bytes + STEP_BYTES;
             let start = match &after {
                 Some((kind, key)) => Excluded((&kind[..], &key[..])),
                 None => Unbounded,
@@ -102,14 +107,20 @@ impl Compaction {
                     return Ok(false);
                 }
                 let (name, state) = entry?;
-                let ((kind, key), state) = (name.value(), state.value());
+                let (kind, key) = name.value();
+                let state = state.value();
                 draft.set(kind, key, Some(state))?;
-                *bytes += kind.len() + key.len() + state.4.len();
+                let (_, _, _, _, data, _) = state;
+                *bytes += kind.len() + key.len() + data.len();
                 *position = Some((kind.into(), key.into()));
             }
             Ok(true)
         };
-        let both = |it: &WriteTransaction| Ok(copy(it)? & self.auxiliary.step(&view, it)?);
+        let both = |transaction: &WriteTransaction| {
+            let has_all_states = copy(transaction)?;
+            let has_all_auxiliary = self.auxiliary.step(&view, transaction)?;
+            Ok(has_all_states && has_all_auxiliary)
+        };
         self.draft.with_tables(|tables| tables.change(both))
     }
 
@@ -118,7 +129,7 @@ impl Compaction {
         let view = file.with_tables(|tables| tables.view())?;
         let has_remains = self.has_remains;
         self.draft
-            .with_tables(|tables| tables.change(|it| complete(it, &view, has_remains)))?;
+            .with_tables(|tables| tables.change(|draft| complete(draft, &view, has_remains)))?;
         drop(view);
         file.replace_with(self.draft)?;
         Ok(self.bytes + self.auxiliary.bytes)
@@ -164,7 +175,8 @@ impl AuxiliaryCopy {
                 None => draft.remove(&*name)?,
             };
         }
-        let (after, ahead) = (self.position.clone(), mem::take(&mut self.ahead));
+        let after = self.position.clone();
+        let ahead = mem::take(&mut self.ahead);
         let mut limit = usize::MAX;
         for (count, row) in rows.range((Excluded(&*after.0), Unbounded))?.enumerate() {
             if count == ahead {
@@ -174,7 +186,8 @@ impl AuxiliaryCopy {
                 return Ok(false);
             }
             let (name, value) = row?;
-            let (name, value) = (name.value(), value.value());
+            let name = name.value();
+            let value = value.value();
             verified(name, value)?;
             draft.insert(name, value)?;
             self.bytes += name.len() + value.len();
@@ -198,7 +211,7 @@ fn complete(draft: &WriteTransaction, view: &View, has_remains: bool) -> Result<
         ));
     }
     draft.open_table(STORE)?.insert((), (view.id, view.lease))?;
-    if let Some(schema) = file.open_table(SCHEMA)?.get(())?.map(|it| it.value()) {
+    if let Some(schema) = file.open_table(SCHEMA)?.get(())?.map(|guard| guard.value()) {
         draft.open_table(SCHEMA)?.insert((), schema)?;
     }
     let mut compacted = draft.open_table(COMPACTED)?;
@@ -225,10 +238,10 @@ impl DraftTables<'_> {
             Some(state) => self.states.insert((kind, key), state)?,
             None => self.states.remove((kind, key))?,
         };
-        if let Some(due) = old.and_then(|it| it.value().3) {
+        if let Some(due) = old.and_then(|guard| alarm_of(guard.value())) {
             self.alarms.remove((kind, due, key))?;
         }
-        if let Some(due) = state.and_then(|it| it.3) {
+        if let Some(due) = state.and_then(alarm_of) {
             self.alarms.insert((kind, due, key), ())?;
         }
         Ok(())

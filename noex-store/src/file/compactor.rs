@@ -36,7 +36,7 @@ impl Compactor {
         let now = Instant::now();
         Self {
             running: None,
-            due: has_remains(file).then_some(now),
+            due: if has_remains(file) { Some(now) } else { None },
             paused_until: now,
         }
     }
@@ -74,8 +74,10 @@ impl Compactor {
 
     fn try_step(&mut self, file: &mut LockedFile) -> Result<(), Error> {
         let began = Instant::now();
-        let running = self.running.take();
-        let mut compaction = running.map_or_else(|| Compaction::begin(file), Ok)?;
+        let mut compaction = match self.running.take() {
+            Some(running) => running,
+            None => Compaction::begin(file)?,
+        };
         if !compaction.step(file)? {
             self.running = Some(compaction);
             self.due = Some(Instant::now() + began.elapsed().min(STEP_PAUSE_MAX));
@@ -85,7 +87,11 @@ impl Compactor {
         tracing::info!(path = ?file.path(), bytes, "store compacted");
         let pause = PAUSE_PER_MIB.mul_f64(bytes as f64 / f64::from(1 << 20));
         self.paused_until = Instant::now() + pause.clamp(DELAY, PAUSE_MAX);
-        self.due = has_remains(file).then_some(self.paused_until);
+        self.due = if has_remains(file) {
+            Some(self.paused_until)
+        } else {
+            None
+        };
         Ok(())
     }
 
@@ -102,5 +108,6 @@ impl Compactor {
 }
 
 fn has_remains(file: &mut LockedFile) -> bool {
-    file.with_tables(|it| Ok(it.has_remains())).unwrap_or(true)
+    file.with_tables(|tables| Ok(tables.has_remains()))
+        .unwrap_or(true)
 }

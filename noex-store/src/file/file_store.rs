@@ -77,11 +77,13 @@ impl Backend for FileStore {
     }
 
     fn write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
-        self.owner.change(Some(lease), move |it| it.write(&commits))
+        self.owner
+            .change(Some(lease), move |tables| tables.write(&commits))
     }
 
     fn replace(&self, lease: u64, all: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
-        self.owner.change(Some(lease), move |it| it.replace(&all))
+        self.owner
+            .change(Some(lease), move |tables| tables.replace(&all))
     }
 
     fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>> {
@@ -111,12 +113,12 @@ impl Portable for FileStore {
     ) -> Answer<'a, Vec<AuxiliaryRow>> {
         let after = after.cloned();
         self.auxiliary
-            .list(move |it| it.export(table, after.as_ref()))
+            .list(move |view| view.export(table, after.as_ref()))
     }
 
     fn import(&self, lease: u64, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()> {
         self.owner.change(Some(lease), move |tables| {
-            tables.edit_auxiliary(|editor| rows.iter().try_for_each(|it| editor.import(it)))
+            tables.edit_auxiliary(|editor| rows.iter().try_for_each(|row| editor.import(row)))
         })
     }
 

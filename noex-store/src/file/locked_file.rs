@@ -79,7 +79,9 @@ impl LockedFile {
 
     /// Makes `draft` the file of the store. After an error, the old file stays in use.
     pub(super) fn replace_with(&mut self, mut draft: Self) -> Result<(), Error> {
-        draft.tables = draft.tables.take().map(Tables::reload).transpose()?;
+        if let Some(tables) = draft.tables.take() {
+            draft.tables = Some(tables.reload()?);
+        }
         if !access::is_at(&self.file, &self.path)? || !access::is_at(&draft.file, &draft.path)? {
             return Err(io::Error::other("the file was moved or replaced").into());
         }
@@ -119,7 +121,10 @@ impl LockedFile {
                 sync_folder(&self.path)?;
                 self.is_rename_synced = true;
             }
-            let tables = self.tables.take().map_or_else(|| self.check(), Ok)?;
+            let tables = match self.tables.take() {
+                Some(tables) => tables,
+                None => self.check()?,
+            };
             let answer = work(&tables)?;
             self.tables = Some(tables);
             Ok(answer)
@@ -131,9 +136,10 @@ impl LockedFile {
     fn lock(options: &OpenOptions, path: &Path) -> io::Result<Self> {
         let file = options.open(path)?;
         // Resolving fails for a folder in another mount namespace.
-        let resolved = fs::canonicalize(path).ok();
-        let resolved = resolved.filter(|it| access::is_at(&file, it).unwrap_or(false));
-        let path = resolved.map_or_else(|| std::path::absolute(path), Ok)?;
+        let path = match fs::canonicalize(path) {
+            Ok(resolved) if access::is_at(&file, &resolved).unwrap_or(false) => resolved,
+            Ok(_) | Err(_) => std::path::absolute(path)?,
+        };
         for _ in 0..LOCK_ATTEMPTS {
             match file.try_lock() {
                 Ok(()) => {
@@ -233,7 +239,11 @@ fn sync_folder(path: &Path) -> io::Result<()> {
 pub(super) fn store_error(path: &Path, error: Error) -> StoreError {
     let path = path.display();
     let reason = match error {
-        Error::Io(error) if error.get_ref().is_some_and(|it| it.is::<NewerSchema>()) => {
+        Error::Io(error)
+            if error
+                .get_ref()
+                .is_some_and(|inner| inner.is::<NewerSchema>()) =>
+        {
             return StoreError::Invalid(format!("{path}: {error}"));
         }
         Error::Io(error) => match error.kind() {

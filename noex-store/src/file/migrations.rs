@@ -20,7 +20,7 @@ pub(super) fn schema_of(database: &impl ReadableDatabase) -> Result<Schema, Erro
         Err(TableError::TableDoesNotExist(_)) => return Ok(Schema::FIRST),
         table => table?,
     };
-    let row = table.get(())?.map(|it| it.value());
+    let row = table.get(())?.map(|guard| guard.value());
     let (version, revision) = row.ok_or_else(|| Error::Corrupted("no schema version".into()))?;
     let schema = Schema { version, revision }.check_up_to(AUXILIARY_VERSION);
     schema.map_err(|newer| io::Error::other(newer).into())
@@ -38,10 +38,9 @@ pub(super) fn require_auxiliary(transaction: &WriteTransaction) -> Result<(), Er
 
 fn raise(transaction: &WriteTransaction, version: u32) -> Result<(), Error> {
     let mut table = transaction.open_table(SCHEMA)?;
-    let old = table.get(())?.map_or((0, 0), |it| it.value());
-    table.insert(
-        (),
-        (old.0.max(version), old.1.max(Schema::CURRENT.revision)),
-    )?;
+    let (old_version, old_revision) = table.get(())?.map_or((0, 0), |guard| guard.value());
+    let version = old_version.max(version);
+    let revision = old_revision.max(Schema::CURRENT.revision);
+    table.insert((), (version, revision))?;
     Ok(())
 }

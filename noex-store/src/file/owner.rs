@@ -45,7 +45,9 @@ impl Owner {
         let run = move || {
             let timers = Builder::new_current_thread().enable_time().build();
             let timers = timers.map_err(|error| StoreError::Unavailable(error.to_string()));
-            match timers.and_then(|it| Ok((it, LockedFile::open(&path, copy_mark.as_ref())?))) {
+            match timers
+                .and_then(|timers| Ok((timers, LockedFile::open(&path, copy_mark.as_ref())?)))
+            {
                 Ok((timers, (file, id))) => {
                     let _caller_has_ended = opened.send(Ok(id));
                     serve(file, &mut rx, &timers, &gate);

@@ -40,7 +40,8 @@ impl StagedFile {
     /// Lets redb lock ranges of the file if that is possible, so that other processes can read the
     /// file during writes. Only Linux keeps these locks apart from the lock on the whole file.
     pub(super) fn with_locks(self) -> Self {
-        let (start, end) = (Bound::Included(0), Bound::Included(0));
+        let start = Bound::Included(0);
+        let end = Bound::Included(0);
         Self {
             has_locks: cfg!(target_os = "linux") && self.file.query_lock_range(start, end).is_ok(),
             ..self
@@ -71,8 +72,11 @@ impl StagedFile {
     }
 
     fn locks(&self) -> Result<&FileBackend, BackendError> {
-        let file = self.has_locks.then_some(&*self.file);
-        file.ok_or(BackendError::Unsupported)
+        if self.has_locks {
+            Ok(&self.file)
+        } else {
+            Err(BackendError::Unsupported)
+        }
     }
 }
 
@@ -107,8 +111,9 @@ impl StorageBackend for StagedFile {
             match change {
                 Change::Write(start, data) => {
                     let data = data.iter().skip(offset.saturating_sub(*start) as usize);
-                    let pairs = out[index_of(*start)..].iter_mut().zip(data);
-                    pairs.for_each(|(out, byte)| *out = *byte);
+                    for (out, byte) in out[index_of(*start)..].iter_mut().zip(data) {
+                        *out = *byte;
+                    }
                 }
                 Change::SetLen(len) => out[index_of(*len)..].fill(0),
                 Change::Sync => {}

@@ -39,6 +39,13 @@ pub(super) type Alarms<'a> = Table<'a, (&'static [u8], u64, &'static [u8]), ()>;
 /// The answer of a transaction and its traces, or why it has changed nothing.
 pub(super) type Edited<T> = Result<(T, Traces), BackendError>;
 
+/// The version of a stored or deleted state, and the lease under which it was written.
+#[derive(Clone, Copy)]
+pub(crate) struct LastWrite {
+    pub(super) version: u64,
+    pub(super) lease: u64,
+}
+
 /// What a transaction may have changed. A running compaction copies these rows again.
 #[derive(Default)]
 pub(crate) struct Traces {
@@ -52,7 +59,7 @@ pub(crate) struct Traces {
 
 impl Traces {
     pub(super) fn has_deleted(&self) -> bool {
-        self.has_deleted_auxiliary || self.states.iter().any(|it| it.1)
+        self.has_deleted_auxiliary || self.states.iter().any(|(_, is_deleted)| *is_deleted)
     }
 }
 
@@ -89,7 +96,9 @@ impl Tables {
         let schema = schema_of(&*database)?;
         let view = View::new(database.begin_read()?)?;
         view.transaction.open_table(STATES)?;
-        let (id, lease, has_remains) = (view.id, view.lease, view.has_remains()?);
+        let id = view.id;
+        let lease = view.lease;
+        let has_remains = view.has_remains()?;
         let has_auxiliary = view.auxiliary()?.into_table().is_some();
         drop(view);
         if schema.needs_migration() {
@@ -126,8 +135,11 @@ impl Tables {
 
     pub(super) fn begin_lease(&self) -> Result<u64, Error> {
         // The number of the lease is the epoch of all servers.
-        let floor = self.view()?.read(vec![Key::epoch_floor()])?.pop().flatten();
-        let lease = self.lease.get().max(floor.map_or(0, |it| it.row.version)) + 1;
+        let floor = match self.view()?.read(vec![Key::epoch_floor()])?.pop() {
+            Some(Some(stored)) => stored.row.version,
+            Some(None) | None => 0,
+        };
+        let lease = self.lease.get().max(floor) + 1;
         let transaction = begin_write(&self.database)?;
         if !self.has_remains() {
             transaction.open_table(COMPACTED)?.insert((), lease)?;
@@ -142,28 +154,42 @@ impl Tables {
 
     /// Writes `commits` under the current lease. Returns the keys of those that are refused.
     pub(super) fn write(&self, commits: &[Commit]) -> Result<Edited<Vec<Key>>, Error> {
-        self.put(commits.iter().map(|it| (it, self.lease())), Commit::outcome)
+        self.put(
+            commits.iter().map(|commit| (commit, self.lease())),
+            Commit::outcome,
+        )
     }
 
     /// Like [`write`](Self::write), for the rows that are still as they were read.
     pub(super) fn replace(&self, replacements: &[Replacement]) -> Result<Edited<Vec<Key>>, Error> {
         // Only this thread writes, so the rows don't change before the transaction.
-        let keys = replacements.iter().map(|it| it.old.key.clone()).collect();
-        let (mut commits, mut refused) = (Vec::new(), Vec::new());
-        for (it, stored) in replacements.iter().zip(self.view()?.read(keys)?) {
-            let Some(stored) = stored.filter(|stored| stored.row == it.old) else {
-                refused.push(it.old.key.clone());
-                continue;
+        let keys = replacements
+            .iter()
+            .map(|replacement| replacement.old.key.clone())
+            .collect();
+        let mut commits = Vec::new();
+        let mut refused = Vec::new();
+        for (replacement, stored) in replacements.iter().zip(self.view()?.read(keys)?) {
+            let stored = match stored {
+                Some(stored) if stored.row == replacement.old => stored,
+                Some(_) | None => {
+                    refused.push(replacement.old.key.clone());
+                    continue;
+                }
             };
-            let auxiliary = it.auxiliary.as_ref().map(|it| {
+            let auxiliary = replacement.auxiliary.as_ref().map(|rows| {
                 Arc::new(AuxiliaryRows {
-                    first: it.first,
-                    view: it.view.clone(),
+                    first: rows.first,
+                    view: rows.view.clone(),
                     ..AuxiliaryRows::default()
                 })
             });
-            let (row, lease) = (it.new.clone(), stored.lease.filter(|_| it.is_unnoticed()));
-            commits.push((Commit { row, auxiliary }, lease.unwrap_or(NO_LEASE)));
+            let row = replacement.new.clone();
+            let lease = match stored.lease {
+                Some(lease) if replacement.is_unnoticed() => lease,
+                Some(_) | None => NO_LEASE,
+            };
+            commits.push((Commit { row, auxiliary }, lease));
         }
         let commits = commits.iter().map(|(commit, lease)| (commit, *lease));
         let edited = self.put(commits, |_, _, _| Outcome::Written)?;
@@ -218,12 +244,12 @@ impl Tables {
             let mut alarms = editor.transaction.open_table(ALARMS)?;
             let mut refused = Vec::new();
             for (commit, lease) in commits {
-                let (row, tables) = (&commit.row, (&mut states, &mut alarms));
-                let decide = |stored: Option<(u64, u64)>| {
-                    let is_same_lease = stored.is_some_and(|(_, by)| by == lease);
-                    outcome(commit, stored.map(|it| it.0), is_same_lease)
+                let row = &commit.row;
+                let decide = |last: Option<LastWrite>| {
+                    let is_same_lease = last.is_some_and(|last| last.lease == lease);
+                    outcome(commit, last.map(|last| last.version), is_same_lease)
                 };
-                match put_commit(tables, editor, commit, lease, decide)? {
+                match put_commit(&mut states, &mut alarms, editor, commit, lease, decide)? {
                     Outcome::Written | Outcome::Repeated => {}
                     Outcome::Refused => refused.push(row.key.clone()),
                 }
@@ -249,7 +275,7 @@ impl Tables {
             outcome => {
                 transaction.abort()?;
                 let traces = outcome.map_err(|cause| BackendError::BadData(cause.into()));
-                return Ok(traces.map(|it| (answer, it)));
+                return Ok(traces.map(|traces| (answer, traces)));
             }
         };
         let is_first_deletion = !self.has_remains() && traces.has_deleted();
@@ -257,9 +283,12 @@ impl Tables {
             transaction.open_table(COMPACTED)?.remove(())?;
         }
         transaction.commit()?;
-        self.has_remains.update(|it| it || is_first_deletion);
-        self.has_auxiliary
-            .update(|it| it || !traces.auxiliary.is_empty());
+        if is_first_deletion {
+            self.has_remains.set(true);
+        }
+        if !traces.auxiliary.is_empty() {
+            self.has_auxiliary.set(true);
+        }
         Ok(Ok((answer, traces)))
     }
 }
@@ -273,14 +302,16 @@ impl Drop for Tables {
     }
 }
 
-/// Writes `commit` if `decide` says so. That gets the version and the lease of the stored row.
+/// Writes `commit` if `decide` says so. That gets the last write of the key.
 fn put_commit(
-    (states, alarms): (&mut States<'_>, &mut Alarms<'_>),
+    states: &mut States<'_>,
+    alarms: &mut Alarms<'_>,
     editor: &mut Editor<'_>,
-    Commit { row, auxiliary }: &Commit,
+    commit: &Commit,
     lease: u64,
-    decide: impl Fn(Option<(u64, u64)>) -> Outcome,
+    decide: impl Fn(Option<LastWrite>) -> Outcome,
 ) -> Result<Outcome, Error> {
+    let Commit { row, auxiliary } = commit;
     let (kind, key) = key_of(&row.key);
     // Write the row first, and restore the old row if the version check fails. That is rare, so this
     // is cheaper than a lookup before each write.
@@ -292,27 +323,35 @@ fn put_commit(
         }
         None => states.remove((kind, key))?,
     };
-    let old = guard.as_ref().map(|it| it.value());
+    let old = guard.as_ref().map(|guard| guard.value());
     let deleted = match old {
         Some(_) => None,
         None => editor.rows.deleted(&row.key)?,
     };
-    let outcome = decide(old.map(|it| (it.0, it.1)).or(deleted));
+    let outcome = match old {
+        Some((version, lease, ..)) => decide(Some(LastWrite { version, lease })),
+        None => decide(deleted),
+    };
     if outcome != Outcome::Written {
-        let old = old.map(|it| (it.0, it.1, it.2, it.3, it.4.to_vec(), it.5));
-        drop(guard);
-        match old {
-            Some(it) => states.insert((kind, key), (it.0, it.1, it.2, it.3, &*it.4, it.5))?,
-            None => states.remove((kind, key))?,
-        };
+        if let Some((version, lease, format, due, data, sum)) = old {
+            let data = data.to_vec();
+            drop(guard);
+            states.insert((kind, key), (version, lease, format, due, &*data, sum))?;
+        } else {
+            drop(guard);
+            states.remove((kind, key))?;
+        }
         return Ok(outcome);
     }
-    let (old_due, new_due) = (old.and_then(|it| it.3), row.data.as_ref().and(row.due));
-    if let Some(due) = old_due.filter(|_| old_due != new_due) {
-        alarms.remove((kind, due, key))?;
-    }
-    if let Some(due) = new_due.filter(|_| old_due != new_due) {
-        alarms.insert((kind, due, key), ())?;
+    let old_due = old.and_then(alarm_of);
+    let new_due = if row.data.is_some() { row.due } else { None };
+    if old_due != new_due {
+        if let Some(due) = old_due {
+            alarms.remove((kind, due, key))?;
+        }
+        if let Some(due) = new_due {
+            alarms.insert((kind, due, key), ())?;
+        }
     }
     if let Some(auxiliary) = auxiliary {
         editor.write(row, auxiliary)?;
@@ -351,6 +390,12 @@ pub(super) fn checksum(
     sum.update(key);
     sum.update(data);
     sum.finalize()
+}
+
+/// Returns the time of the alarm of a stored state.
+pub(super) const fn alarm_of(state: State<'_>) -> Option<u64> {
+    let (_, _, _, due, _, _) = state;
+    due
 }
 
 pub(super) fn key_of(key: &Key) -> (&[u8], &[u8]) {

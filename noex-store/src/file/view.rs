@@ -19,7 +19,10 @@ pub(crate) struct View {
 
 impl View {
     pub(super) fn new(transaction: ReadTransaction) -> Result<Self, Error> {
-        let store = transaction.open_table(STORE)?.get(())?.map(|it| it.value());
+        let store = transaction
+            .open_table(STORE)?
+            .get(())?
+            .map(|guard| guard.value());
         let (id, lease) = store.ok_or_else(|| Error::Corrupted("the store has no id".into()))?;
         Ok(Self {
             transaction,
@@ -34,7 +37,7 @@ impl View {
             Err(TableError::TableDoesNotExist(_)) => return Ok(true),
             table => table?,
         };
-        let lease = table.get(())?.map(|it| it.value());
+        let lease = table.get(())?.map(|guard| guard.value());
         Ok(lease != Some(self.lease))
     }
 
@@ -47,12 +50,16 @@ impl View {
         let auxiliary = self.auxiliary()?;
         let stored = |row, lease| StoredRow {
             row,
-            lease: (lease == self.lease).then_some(lease),
+            lease: if lease == self.lease {
+                Some(lease)
+            } else {
+                None
+            },
         };
         let read = |key| {
             let Some(state) = states.get(key_of(&key))? else {
                 let deleted = auxiliary.deleted(&key)?;
-                return Ok(deleted.map(|(version, by)| stored(without_data(key, version), by)));
+                return Ok(deleted.map(|last| stored(without_data(key, last.version), last.lease)));
             };
             let (version, lease, format, due, data, sum) = state.value();
             if checksum(&key.key.0, version, format, due, data) != sum {
@@ -80,7 +87,8 @@ impl View {
 
     fn states(&self, scan: &Scan) -> Result<Vec<StateInfo>, Error> {
         let states = self.transaction.open_table(STATES)?;
-        let (kind, next_kind) = (scan.kind.as_bytes(), successor(scan.kind.as_bytes()));
+        let kind = scan.kind.as_bytes();
+        let next_kind = successor(scan.kind.as_bytes());
         let start = match &scan.after {
             Some(after) => Excluded((kind, &*after.key.0)),
             None => Included((kind, &[][..])),
@@ -90,17 +98,16 @@ impl View {
             .range((start, Excluded((&*next_kind, &[][..]))))?
             .take(scan.limit)
         {
-            let (key, state) = entry?;
-            page.push(info(key.value().1, state.value()));
+            let (name, state) = entry?;
+            let (_, key) = name.value();
+            page.push(info(key, state.value()));
         }
         Ok(page)
     }
 
     fn alarms(&self, scan: &Scan, due_by: u64) -> Result<Vec<StateInfo>, Error> {
-        let (states, alarms) = (
-            self.transaction.open_table(STATES)?,
-            self.transaction.open_table(ALARMS)?,
-        );
+        let states = self.transaction.open_table(STATES)?;
+        let alarms = self.transaction.open_table(ALARMS)?;
         let kind = scan.kind.as_bytes();
         let start = match &scan.after {
             Some(after) => Excluded((kind, after.due.unwrap_or(0), &*after.key.0)),
@@ -112,22 +119,23 @@ impl View {
             .take(scan.limit)
         {
             let (alarm, _) = entry?;
-            let key = alarm.value().2;
-            page.extend(
-                states
-                    .get((kind, key))?
-                    .map(|state| info(key, state.value())),
-            );
+            let (_, _, key) = alarm.value();
+            if let Some(state) = states.get((kind, key))? {
+                page.push(info(key, state.value()));
+            }
         }
         Ok(page)
     }
 
     pub(crate) fn kinds(&self) -> Result<Vec<String>, Error> {
         let states = self.transaction.open_table(STATES)?;
-        let (mut kinds, mut start) = (Vec::new(), Vec::new());
-        while let Some((key, _)) = states.range((&*start, &[][..])..)?.next().transpose()? {
-            kinds.push(String::from_utf8_lossy(key.value().0).into());
-            start = successor(key.value().0);
+        let mut kinds = Vec::new();
+        let mut start = Vec::new();
+        while let Some(entry) = states.range((&*start, &[][..])..)?.next() {
+            let (name, _) = entry?;
+            let (kind, _) = name.value();
+            kinds.push(String::from_utf8_lossy(kind).into());
+            start = successor(kind);
         }
         Ok(kinds)
     }
@@ -148,7 +156,8 @@ fn successor(bytes: &[u8]) -> Vec<u8> {
     [bytes, &[0]].concat()
 }
 
-fn info(key: &[u8], (version, _, format, due, data, _): State<'_>) -> StateInfo {
+fn info(key: &[u8], state: State<'_>) -> StateInfo {
+    let (version, _, format, due, data, _) = state;
     StateInfo {
         key: key.into(),
         version,

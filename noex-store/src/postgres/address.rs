@@ -59,10 +59,10 @@ impl Address {
             keywords.allow_only(keyword, supported)?;
         }
         let hosts = hosts(keywords)?;
-        if hosts.iter().any(|it| it.socket_folder().is_some()) {
+        if hosts.iter().any(|host| host.socket_folder().is_some()) {
             keywords.allow_only("requirepeer", &[])?;
         }
-        if hosts.iter().any(|it| it.socket_folder().is_none()) {
+        if hosts.iter().any(|host| host.socket_folder().is_none()) {
             tls.check()?;
         }
         Ok(Self {
@@ -109,7 +109,8 @@ impl Address {
         host: usize,
         default_timeout: Duration,
     ) -> Result<(Client, Transport), LoginError> {
-        let (host, mut config) = (&self.hosts[host], self.config.clone());
+        let host = &self.hosts[host];
+        let mut config = self.config.clone();
         let timeout = *config.get_connect_timeout().unwrap_or(&default_timeout);
         config.port(host.port).connect_timeout(timeout);
         let mut hint = None;
@@ -120,7 +121,9 @@ impl Address {
         }
         let session = self.log_in_at(host, config).await;
         session.map_err(|mut error| {
-            if let Some(hint) = hint.filter(|_| error.text.contains("password missing")) {
+            if let Some(hint) = hint
+                && error.text.contains("password missing")
+            {
                 error.text = format!("{} ({hint})", error.text);
             }
             error
@@ -139,7 +142,8 @@ impl Address {
 
     /// Returns whether both addresses are sure to lead to the same tables.
     pub(super) fn is_same_place(&self, other: &Self) -> bool {
-        let (ours, theirs) = (&self.config, &other.config);
+        let ours = &self.config;
+        let theirs = &other.config;
         self.has_hosts_of(other)
             && self.user() == other.user()
             && self.database() == other.database()
@@ -149,10 +153,11 @@ impl Address {
 
     /// Returns what `Debug` shows, and the user and options, which select the schema.
     pub(super) fn place(&self) -> String {
-        let options = self.config.get_options();
-        let options = options.map(|it| format!(" with the options {it:?}"));
-        let (user, options) = (self.user(), options.unwrap_or_default());
-        format!("{self:?} as {user:?}{options}")
+        let user = self.user();
+        match self.config.get_options() {
+            Some(options) => format!("{self:?} as {user:?} with the options {options:?}"),
+            None => format!("{self:?} as {user:?}"),
+        }
     }
 
     pub(super) fn database(&self) -> &str {
@@ -161,10 +166,14 @@ impl Address {
 
     /// Reads the password file, unless the address has a password or there is no home folder.
     async fn password_from_file(&self, host: &Host) -> Option<Result<Vec<u8>, String>> {
-        let is_needed = self.config.get_password().is_none();
-        let file = self.password_file.clone().filter(|_| is_needed)?;
-        let (name, port) = (host.name.clone(), host.port.to_string());
-        let (database, user) = (self.database().into(), self.user().into());
+        if self.config.get_password().is_some() {
+            return None;
+        }
+        let file = self.password_file.clone()?;
+        let name = host.name.clone();
+        let port = host.port.to_string();
+        let database = self.database().into();
+        let user = self.user().into();
         let mut login = [name, port, database, user];
         let found = task::run_blocking_on(&Handle::current(), move || {
             if login[0] == default_socket_folder() {
@@ -204,13 +213,14 @@ impl Address {
 /// Shows only the hosts, ports and database name, so that the password is never logged.
 impl fmt::Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let hosts = self.hosts.iter().map(|Host { name, addr, port }| {
-            match addr.filter(|addr| addr.to_string() != *name) {
-                Some(addr) => format!("{name}({addr}):{port}"),
-                None if name.contains(':') => format!("[{name}]:{port}"),
-                None => format!("{name}:{port}"),
-            }
-        });
+        let hosts = self
+            .hosts
+            .iter()
+            .map(|Host { name, addr, port }| match addr {
+                Some(addr) if addr.to_string() != *name => format!("{name}({addr}):{port}"),
+                Some(_) | None if name.contains(':') => format!("[{name}]:{port}"),
+                Some(_) | None => format!("{name}:{port}"),
+            });
         let place = format!("{}/{}", Vec::from_iter(hosts).join(","), self.database());
         write!(f, "postgres://{}", place.escape_debug())
     }
@@ -235,7 +245,7 @@ impl Host {
         }
         let found = lookup_host((&*self.name, self.port)).await;
         let found = found.map_err(|error| LoginError::new(Cause::Unreachable, error))?;
-        let mut addrs = Vec::from_iter(found.map(|it| it.ip()));
+        let mut addrs = Vec::from_iter(found.map(|addr| addr.ip()));
         let first = Creation::random().bits() as usize % addrs.len().max(1);
         addrs.rotate_left(first);
         Ok(addrs)
@@ -243,7 +253,7 @@ impl Host {
 }
 
 fn hosts(keywords: &Keywords) -> Result<Vec<Host>, String> {
-    let [names, addrs, ports] = ["host", "hostaddr", "port"].map(|it| keywords.list(it));
+    let [names, addrs, ports] = ["host", "hostaddr", "port"].map(|keyword| keywords.list(keyword));
     let count = names.len().max(addrs.len()).max(1);
     if ![0, count].contains(&names.len().min(addrs.len())) {
         return Err("hostaddr (PGHOSTADDR) needs one IP address for each host".into());
@@ -252,22 +262,40 @@ fn hosts(keywords: &Keywords) -> Result<Vec<Host>, String> {
         return Err("port (PGPORT) needs one number, or one for each host".into());
     }
     let host = |index: usize| -> Result<Host, String> {
-        let [name, addr, port] = [names.get(index), addrs.get(index), ports.get(index)];
-        let [name, addr, port] = [name, addr, port.or_else(|| ports.first())]
-            .map(|it| it.copied().filter(|it| !it.is_empty()));
-        let port = port.map_or(Some(DEFAULT_PORT), |it| it.trim().parse().ok());
+        let name = element(&names, index);
+        let addr_text = element(&addrs, index);
+        // A single port is that of all hosts.
+        let port_text = element(&ports, if ports.len() == 1 { 0 } else { index });
+        let name = name
+            .or(addr_text)
+            .unwrap_or_else(|| default_socket_folder());
+        let addr = match addr_text.map(str::parse) {
+            None => None,
+            Some(Ok(addr)) => Some(addr),
+            Some(Err(_)) => return Err("hostaddr (PGHOSTADDR) must be an IP address".into()),
+        };
+        let port = match port_text.map(|text| text.trim().parse::<u16>()) {
+            None => DEFAULT_PORT,
+            Some(Ok(port @ 1..)) => port,
+            Some(Ok(0) | Err(_)) => {
+                return Err("port (PGPORT) must be a number from 1 to 65535".into());
+            }
+        };
         Ok(Host {
-            name: name
-                .or(addr)
-                .unwrap_or_else(|| default_socket_folder())
-                .into(),
-            addr: (addr.map(str::parse).transpose())
-                .map_err(|_invalid| "hostaddr (PGHOSTADDR) must be an IP address")?,
-            port: (port.filter(|it| *it > 0))
-                .ok_or("port (PGPORT) must be a number from 1 to 65535")?,
+            name: name.into(),
+            addr,
+            port,
         })
     };
     (0..count).map(host).collect()
+}
+
+/// Returns an element of a list, unless it is missing or empty.
+fn element<'a>(list: &[&'a str], index: usize) -> Option<&'a str> {
+    match list.get(index) {
+        None | Some(&"") => None,
+        Some(&text) => Some(text),
+    }
 }
 
 fn config(keywords: &Keywords) -> Result<Config, String> {
@@ -275,7 +303,9 @@ fn config(keywords: &Keywords) -> Result<Config, String> {
         Some(user) => user.into(),
         None => whoami::username().map_err(|error| format!("set user (PGUSER): {error}"))?,
     };
-    let application = ["application_name", "fallback_application_name"].map(|it| keywords.get(it));
+    let application = keywords
+        .get("application_name")
+        .or_else(|| keywords.get("fallback_application_name"));
     let bindings = [
         ("disable", ChannelBinding::Disable),
         ("prefer", ChannelBinding::Prefer),
@@ -285,23 +315,40 @@ fn config(keywords: &Keywords) -> Result<Config, String> {
     let mut config = Config::new();
     config
         .user(user)
-        .application_name(application.into_iter().flatten().next().unwrap_or("noex"))
+        .application_name(application.unwrap_or("noex"))
         .channel_binding(binding.unwrap_or(ChannelBinding::Prefer))
         .keepalives(keywords.number::<i64>("keepalives")? != Some(0))
         .target_session_attrs(TargetSessionAttrs::ReadWrite);
-    _ = keywords.get("dbname").map(|it| config.dbname(it));
-    _ = keywords.get("password").map(|it| config.password(it));
-    _ = keywords.get("options").map(|it| config.options(it));
+    if let Some(dbname) = keywords.get("dbname") {
+        config.dbname(dbname);
+    }
+    if let Some(password) = keywords.get("password") {
+        config.password(password);
+    }
+    if let Some(options) = keywords.get("options") {
+        config.options(options);
+    }
     // Zero and less select the default.
-    let positive = |keyword: &str| {
-        let number = keywords.number::<i32>(keyword)?.filter(|it| *it > 0);
-        Ok::<_, String>(number.map(i32::unsigned_abs))
+    let positive = |keyword: &str| -> Result<Option<u32>, String> {
+        match keywords.number::<i32>(keyword)? {
+            Some(number @ 1..) => Ok(Some(number.unsigned_abs())),
+            Some(_) | None => Ok(None),
+        }
     };
-    let seconds = |number: u32| Duration::from_secs(number.into());
-    _ = positive("connect_timeout")?.map(|it| config.connect_timeout(seconds(it)));
-    _ = positive("tcp_user_timeout")?.map(|it| config.tcp_user_timeout(seconds(it) / 1000));
-    _ = positive("keepalives_idle")?.map(|it| config.keepalives_idle(seconds(it)));
-    _ = positive("keepalives_interval")?.map(|it| config.keepalives_interval(seconds(it)));
-    _ = positive("keepalives_count")?.map(|it| config.keepalives_retries(it));
+    if let Some(seconds) = positive("connect_timeout")? {
+        config.connect_timeout(Duration::from_secs(seconds.into()));
+    }
+    if let Some(millis) = positive("tcp_user_timeout")? {
+        config.tcp_user_timeout(Duration::from_millis(millis.into()));
+    }
+    if let Some(seconds) = positive("keepalives_idle")? {
+        config.keepalives_idle(Duration::from_secs(seconds.into()));
+    }
+    if let Some(seconds) = positive("keepalives_interval")? {
+        config.keepalives_interval(Duration::from_secs(seconds.into()));
+    }
+    if let Some(count) = positive("keepalives_count")? {
+        config.keepalives_retries(count);
+    }
     Ok(config)
 }

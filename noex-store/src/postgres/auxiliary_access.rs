@@ -53,7 +53,8 @@ impl AuxiliaryAccess {
         }
         let rows = session.run(&auxiliary_sql::ACCESS, &[&self.rights]).await?;
         let row = rows.first().expect("an aggregate has a row");
-        let (exists, is_granted): (bool, bool) = (row.get(0), row.get(1));
+        let exists: bool = row.get(0);
+        let is_granted: bool = row.get(1);
         if exists && is_granted {
             self.is_granted.store(true, Relaxed);
             return Ok(None);
@@ -78,8 +79,10 @@ impl AuxiliaryAccess {
 
     /// Fails with `BadData` if there is an obstacle.
     pub(super) async fn check(&self, session: &impl Session) -> Result<(), BackendError> {
-        let obstacle = self.obstacle(session).await?;
-        obstacle.map_or(Ok(()), |it| Err(BackendError::BadData(it.remedy)))
+        match self.obstacle(session).await? {
+            Some(obstacle) => Err(BackendError::BadData(obstacle.remedy)),
+            None => Ok(()),
+        }
     }
 
     /// Runs a statement that uses the tables.

@@ -79,8 +79,8 @@ impl<S: Session> AuxiliaryClient<S> {
     ) -> Result<Vec<Row>, BackendError> {
         match self.access.obstacle(session).await? {
             None => self.access.run(session, statement, parameters).await,
-            Some(it) if it.may_have_rows && if_denied == IfDenied::Fail => {
-                Err(BackendError::Unavailable(it.remedy))
+            Some(obstacle) if obstacle.may_have_rows && if_denied == IfDenied::Fail => {
+                Err(BackendError::Unavailable(obstacle.remedy))
             }
             Some(_) => Ok(Vec::new()),
         }
@@ -95,15 +95,16 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     fn receipts<'a>(&'a self, calls: &'a [(Key, RequestHash)]) -> Answer<'a, Vec<Vec<Receipt>>> {
         Box::pin(async move {
             let parameters: Parameters<'_> = &[
-                &column(calls, |it| kind_of(&it.0.kind)),
-                &column(calls, |it| &*it.0.key.0),
-                &column(calls, |it| &it.1[..]),
+                &column(calls, |(server, _)| kind_of(&server.kind)),
+                &column(calls, |(server, _)| &*server.key.0),
+                &column(calls, |(_, id)| &id[..]),
             ];
             let rows = self.look_up(IfDenied::Empty, calls.len(), &sql::RECEIPTS, parameters);
             let mut found = vec![Vec::new(); calls.len()];
             for row in rows.await? {
                 let index = number(&row, 4) as usize;
-                found[index].push(receipt_of(&row, calls[index].1));
+                let (_, id) = calls[index];
+                found[index].push(receipt_of(&row, id));
             }
             Ok(found)
         })
@@ -117,9 +118,9 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     ) -> Answer<'a, Vec<Vec<Message>>> {
         Box::pin(async move {
             let parameters: Parameters<'_> = &[
-                &column(receivers, |it| kind_of(&it.key.kind)),
-                &column(receivers, |it| &*it.key.key.0),
-                &column(receivers, |it| it.slot.to_stored()),
+                &column(receivers, |to| kind_of(&to.key.kind)),
+                &column(receivers, |to| &*to.key.key.0),
+                &column(receivers, |to| to.slot.to_stored()),
                 &signed(due_by),
             ];
             let count = receivers.len();
@@ -135,15 +136,15 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
         Box::pin(async move {
             let after = scan.after.as_ref();
-            let first = after.map_or(i16::MIN, |it| it.slot.to_stored());
+            let first = after.map_or(i16::MIN, |last| last.slot.to_stored());
             let done = scan.slots.partition_point(|slot| slot.to_stored() < first);
             let parameters: Parameters<'_> = &[
                 &kind_of(&scan.kind),
                 &column(&scan.slots[done..], |slot| slot.to_stored()),
                 &signed(scan.due_by),
                 &first,
-                &after.map_or(-1, |it| signed(it.due.to_stored())),
-                &after.map_or(&[][..], |it| &*it.key.0),
+                &after.map_or(-1, |last| signed(last.due.to_stored())),
+                &after.map_or(&[][..], |last| &*last.key.0),
                 &signed(scan.limit.max(SCAN_ROWS) as u64),
             ];
             let rows = self.scan(IfDenied::Empty, &sql::SCAN, parameters).await?;
@@ -160,10 +161,11 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
 
     fn lane_length<'a>(&'a self, key: &'a Key, lane: &'a [u8], limit: usize) -> Answer<'a, usize> {
         Box::pin(async move {
-            let (kind, limit) = (kind_of(&key.kind), signed(limit as u64));
+            let kind = kind_of(&key.kind);
+            let limit = signed(limit as u64);
             let parameters: Parameters<'_> = &[&kind, &&*key.key.0, &lane, &limit];
             let rows = self.look_up(IfDenied::Empty, 1, &sql::LANE_LENGTH, parameters);
-            Ok(rows.await?.first().map_or(0, |it| number(it, 0) as usize))
+            Ok(rows.await?.first().map_or(0, |row| number(row, 0) as usize))
         })
     }
 
@@ -223,13 +225,13 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     fn entries<'a>(&'a self, _lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
         Box::pin(async move {
             let parameters: Parameters<'_> = &[
-                &column(reads, |it| kind_of(&it.key.kind)),
-                &column(reads, |it| &*it.key.key.0),
-                &column(reads, |it| match it.from {
+                &column(reads, |read| kind_of(&read.key.kind)),
+                &column(reads, |read| &*read.key.key.0),
+                &column(reads, |read| match read.from {
                     LogPosition::After(edge) | LogPosition::Before(edge) => signed(edge),
                 }),
-                &column(reads, |it| matches!(it.from, LogPosition::After(_))),
-                &column(reads, |it| it.limit.min(PAGE_ROWS) as i64),
+                &column(reads, |read| matches!(read.from, LogPosition::After(_))),
+                &column(reads, |read| read.limit.min(PAGE_ROWS) as i64),
             ];
             let rows = self.look_up(IfDenied::Fail, reads.len(), &sql::ENTRIES, parameters);
             let empty = LogPage {
@@ -240,10 +242,14 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
             let mut pages = vec![empty; reads.len()];
             for row in rows.await? {
                 let page = &mut pages[number(&row, 0) as usize];
-                page.next = optional_number(&row, 3).map_or_else(|| number(&row, 1), |it| it + 1);
+                page.next = match optional_number(&row, 3) {
+                    Some(highest) => highest + 1,
+                    None => number(&row, 1),
+                };
                 page.first = optional_number(&row, 2).unwrap_or(page.next);
-                let entry = optional_number(&row, 4).map(|number| (number, bytes_of(&row, 5)));
-                page.entries.extend(entry);
+                if let Some(number) = optional_number(&row, 4) {
+                    page.entries.push((number, bytes_of(&row, 5)));
+                }
             }
             Ok(pages)
         })
@@ -252,8 +258,8 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
     fn view_digests<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<u64>>> {
         Box::pin(async move {
             let parameters: Parameters<'_> = &[
-                &column(keys, |it| kind_of(&it.kind)),
-                &column(keys, |it| &*it.key.0),
+                &column(keys, |server| kind_of(&server.kind)),
+                &column(keys, |server| &*server.key.0),
             ];
             let rows = self.look_up(IfDenied::Empty, keys.len(), &sql::VIEW_DIGESTS, parameters);
             let mut digests = vec![None; keys.len()];
@@ -316,7 +322,7 @@ pub(super) fn message_of(row: &Row) -> Message {
         due: NextAttempt::from_stored(number(row, 2)),
         since: number(row, 3),
         failures: number(row, 4) as u32,
-        error: error.map(|it| String::from_utf8_lossy(it).into()),
+        error: error.map(|bytes| String::from_utf8_lossy(bytes).into()),
         data: bytes_of(row, 6),
     }
 }

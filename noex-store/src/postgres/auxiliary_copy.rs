@@ -8,14 +8,29 @@ use tokio_postgres::Row;
 
 use super::auxiliary_client::{IfDenied, bytes_of, message_of, receipt_of, view_of};
 use super::auxiliary_sql as sql;
-use super::auxiliary_writes::AuxiliaryWrites;
+use super::auxiliary_writes::{AuxiliaryWrites, MessageRow};
 use super::connection::Parameters;
 use super::postgres_store::PostgresStore;
 use super::reads::number;
 use crate::portable::{AuxiliaryRow, AuxiliaryTable, Portable};
 
 /// The position of a row: its kind and key, and what else orders the rows of its table.
-type Position<'a> = (&'a str, &'a [u8], &'a [u8], i64);
+struct Position<'a> {
+    kind: &'a str,
+    key: &'a [u8],
+    bytes: &'a [u8],
+    number: i64,
+}
+
+impl Position<'_> {
+    /// The position before all rows.
+    const START: Self = Self {
+        kind: "",
+        key: &[],
+        bytes: &[],
+        number: -1,
+    };
+}
 
 impl Portable for PostgresStore {
     fn export<'a>(
@@ -31,11 +46,15 @@ impl Portable for PostgresStore {
                 AuxiliaryTable::Entries => &sql::EXPORT_ENTRIES,
                 AuxiliaryTable::Views => &sql::EXPORT_VIEWS,
             };
-            let start: Position<'_> = ("", &[], &[], -1);
-            let (kind, key, bytes, number) = after.map_or(start, position_of);
+            let Position {
+                kind,
+                key,
+                bytes,
+                number,
+            } = after.map_or(Position::START, position_of);
             let parameters: Parameters<'_> = &[&kind, &key, &bytes, &number];
             let rows = self.auxiliary.scan(IfDenied::Fail, statement, parameters);
-            rows.await?.iter().map(|it| row_of(table, it)).collect()
+            rows.await?.iter().map(|row| row_of(table, row)).collect()
         })
     }
 
@@ -44,18 +63,26 @@ impl Portable for PostgresStore {
             let mut all = AuxiliaryWrites::default();
             for row in &*rows {
                 match row {
-                    AuxiliaryRow::Receipt(key, it) => all.receipts.push((1, key, it)),
-                    AuxiliaryRow::Message(to, it) => {
-                        all.put.push((1, &to.key, (to.slot, &it.id, it)));
+                    AuxiliaryRow::Receipt(key, receipt) => all.receipts.push(1, key, receipt),
+                    AuxiliaryRow::Message(to, message) => {
+                        all.put.push(
+                            1,
+                            &to.key,
+                            MessageRow {
+                                slot: to.slot,
+                                id: &message.id,
+                                message,
+                            },
+                        );
                     }
-                    AuxiliaryRow::Trim(key, first) => all.trims.push((1, key, *first)),
+                    AuxiliaryRow::Trim(key, first) => all.trims.push(1, key, *first),
                     AuxiliaryRow::Entry(key, number, data) => {
-                        all.entries.push((1, key, (*number, data)));
+                        all.entries.push(1, key, (*number, data));
                     }
-                    AuxiliaryRow::View(key, it) => all.views.push((1, key, it)),
+                    AuxiliaryRow::View(key, view) => all.views.push(1, key, view),
                 }
             }
-            let highest = all.put.iter().map(|(_, _, (_, id, _))| id.number).max();
+            let highest = all.put.values().map(|row| row.id.number).max();
             let frame = match highest {
                 Some(number) if !number.is_timer() => &sql::IMPORT_MESSAGES,
                 Some(_) | None => &sql::IMPORT,
@@ -74,7 +101,7 @@ impl Portable for PostgresStore {
                 .access
                 .obstacle(&*self.auxiliary.scans)
                 .await?;
-            if obstacle.is_some_and(|it| !it.may_have_rows) {
+            if obstacle.is_some_and(|obstacle| !obstacle.may_have_rows) {
                 return Ok(false);
             }
             let parameters: Parameters<'_> = &[&lease.cast_signed()];
@@ -86,12 +113,19 @@ impl Portable for PostgresStore {
 
 fn position_of(row: &AuxiliaryRow) -> Position<'_> {
     let (key, bytes, number): (_, &[u8], _) = match row {
-        AuxiliaryRow::Receipt(key, it) => (key, &it.id, it.part.into()),
-        AuxiliaryRow::Message(to, it) => (&to.key, &it.id.lane, it.id.number.to_stored()),
+        AuxiliaryRow::Receipt(key, receipt) => (key, &receipt.id, receipt.part.into()),
+        AuxiliaryRow::Message(to, message) => {
+            (&to.key, &message.id.lane, message.id.number.to_stored())
+        }
         AuxiliaryRow::Entry(key, number, _) => (key, &[], *number),
         AuxiliaryRow::Trim(key, _) | AuxiliaryRow::View(key, _) => (key, &[], 0),
     };
-    (&key.kind, &key.key.0, bytes, number.cast_signed())
+    Position {
+        kind: &key.kind,
+        key: &key.key.0,
+        bytes,
+        number: number.cast_signed(),
+    }
 }
 
 fn row_of(table: AuxiliaryTable, row: &Row) -> Result<AuxiliaryRow, BackendError> {

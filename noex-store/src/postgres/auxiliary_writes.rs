@@ -71,17 +71,31 @@ const VIEWS: Part = "views AS (
     ON CONFLICT (kind, key) DO UPDATE SET digest = excluded.digest, view = excluded.view
 )";
 
-/// Rows, each with the position of its commit, counted from 1, and with the key that it is stored
-/// under.
-type Rows<'a, T> = Vec<(i64, &'a Key, T)>;
+/// The rows for one part of the statement.
+pub(super) struct Rows<'a, T>(Vec<KeyedRow<'a, T>>);
+
+struct KeyedRow<'a, T> {
+    /// The position of its commit, counted from 1.
+    n: i64,
+    /// The key that it is stored under.
+    key: &'a Key,
+    value: T,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct MessageRow<'a> {
+    pub(super) slot: ReceiverSlot,
+    pub(super) id: &'a MessageId,
+    pub(super) message: &'a Message,
+}
 
 #[derive(Default)]
 pub(super) struct AuxiliaryWrites<'a> {
     pub(super) receipts: Rows<'a, &'a Receipt>,
-    /// New messages, with their slots.
-    sent: Rows<'a, (ReceiverSlot, &'a MessageId, &'a Message)>,
-    /// Messages that have a number, with their slots.
-    pub(super) put: Rows<'a, (ReceiverSlot, &'a MessageId, &'a Message)>,
+    /// New messages.
+    sent: Rows<'a, MessageRow<'a>>,
+    /// Messages that have a number.
+    pub(super) put: Rows<'a, MessageRow<'a>>,
     taken: Rows<'a, &'a MessageId>,
     /// The deleted states. Their timers and views go with them.
     deleted: Rows<'a, ()>,
@@ -100,7 +114,11 @@ pub(super) struct Draft<'a> {
 type Values<'a> = Box<dyn ToSql + Send + Sync + 'a>;
 
 /// The name of a column, and the type and the values of its array.
-struct Column<'a>(&'static str, Type, Values<'a>);
+struct Column<'a> {
+    name: &'static str,
+    array: Type,
+    values: Values<'a>,
+}
 
 /// A value that can be in a column.
 trait Element: ToSql + Send + Sync {
@@ -121,7 +139,7 @@ impl<'a> AuxiliaryWrites<'a> {
 
     /// Leaves the timers and views of deleted states as they are.
     pub(super) fn forget_deletions(&mut self) {
-        self.deleted.clear();
+        self.deleted.0.clear();
     }
 
     /// Returns `true` if there is a row to store or to take. A deleted state does not count.
@@ -132,7 +150,7 @@ impl<'a> AuxiliaryWrites<'a> {
     }
 
     pub(super) const fn has_deletions(&self) -> bool {
-        !self.deleted.is_empty()
+        self.deleted.len() > 0
     }
 
     pub(super) fn draft(&self, frame: &Frame) -> Draft<'a> {
@@ -143,26 +161,26 @@ impl<'a> AuxiliaryWrites<'a> {
         };
         draft.add(RECEIPTS, &self.receipts, |rows| {
             vec![
-                column("id", rows, |it| &it.id[..]),
-                column("part", rows, |it| i16::from(it.part)),
-                column("digest", rows, |it| it.digest.cast_signed()),
-                column("expires", rows, |it| it.expires.cast_signed()),
-                column("reply", rows, |it| it.reply.as_deref()),
+                column("id", rows, |receipt| &receipt.id[..]),
+                column("part", rows, |receipt| i16::from(receipt.part)),
+                column("digest", rows, |receipt| receipt.digest.cast_signed()),
+                column("expires", rows, |receipt| receipt.expires.cast_signed()),
+                column("reply", rows, |receipt| receipt.reply.as_deref()),
             ]
         });
         draft.add(SENT, &self.sent, message_columns);
         draft.add(PUT, &self.put, message_columns);
         draft.add(TAKEN, &self.taken, |rows| {
             vec![
-                column("lane", rows, |it| &it.lane[..]),
-                column("number", rows, |it| it.number.to_stored().cast_signed()),
+                column("lane", rows, |id| &id.lane[..]),
+                column("number", rows, |id| id.number.to_stored().cast_signed()),
             ]
         });
         draft.add(DELETED, &self.deleted, |_| Vec::new());
         draft.add(ENTRIES, &self.entries, |rows| {
             vec![
-                column("number", rows, |it| it.0.cast_signed()),
-                column("data", rows, |it| it.1),
+                column("number", rows, |(number, _)| number.cast_signed()),
+                column("data", rows, |(_, data)| data),
             ]
         });
         draft.add(TRIMS, &self.trims, |rows| {
@@ -170,8 +188,8 @@ impl<'a> AuxiliaryWrites<'a> {
         });
         draft.add(VIEWS, &self.views, |rows| {
             vec![
-                column("digest", rows, |it| it.digest.cast_signed()),
-                column("view", rows, |it| &*it.json),
+                column("digest", rows, |view| view.digest.cast_signed()),
+                column("view", rows, |view| &*view.json),
             ]
         });
         draft.text.push_str(frame.tail);
@@ -180,27 +198,57 @@ impl<'a> AuxiliaryWrites<'a> {
 
     fn add(&mut self, n: i64, state: &'a Row, auxiliary: &'a AuxiliaryRows) {
         let key = &state.key;
-        let receipts = auxiliary.receipts.iter();
-        self.receipts.extend(receipts.map(|it| (n, key, it)));
-        for (to, message) in &auxiliary.sent {
-            self.sent
-                .push((n, &to.key, (to.slot, &message.id, message)));
+        for receipt in &auxiliary.receipts {
+            self.receipts.push(n, key, receipt);
         }
+        for (to, message) in &auxiliary.sent {
+            let row = MessageRow {
+                slot: to.slot,
+                id: &message.id,
+                message,
+            };
+            self.sent.push(n, &to.key, row);
+        }
+        let slot = auxiliary.slot;
         for (id, message) in &auxiliary.own {
             match message {
-                Some(message) => self.put.push((n, key, (auxiliary.slot, id, message))),
-                None => self.taken.push((n, key, id)),
+                Some(message) => self.put.push(n, key, MessageRow { slot, id, message }),
+                None => self.taken.push(n, key, id),
             }
         }
         for (number, data) in &auxiliary.entries {
-            self.entries.push((n, key, (*number, data)));
+            self.entries.push(n, key, (*number, data));
         }
-        self.trims.extend(auxiliary.first.map(|it| (n, key, it)));
-        self.views
-            .extend(auxiliary.view.as_ref().map(|it| (n, key, it)));
+        if let Some(first) = auxiliary.first {
+            self.trims.push(n, key, first);
+        }
+        if let Some(view) = &auxiliary.view {
+            self.views.push(n, key, view);
+        }
         if state.data.is_none() {
-            self.deleted.push((n, key, ()));
+            self.deleted.push(n, key, ());
         }
+    }
+}
+
+impl<'a, T> Rows<'a, T> {
+    /// Adds a row of the `n`th commit.
+    pub(super) fn push(&mut self, n: i64, key: &'a Key, value: T) {
+        self.0.push(KeyedRow { n, key, value });
+    }
+
+    pub(super) fn values(&self) -> impl Iterator<Item = &T> {
+        self.0.iter().map(|row| &row.value)
+    }
+
+    const fn len(&self) -> usize {
+        self.0.len()
+    }
+}
+
+impl<T> Default for Rows<'_, T> {
+    fn default() -> Self {
+        Self(Vec::new())
     }
 }
 
@@ -208,19 +256,31 @@ impl<'a> Draft<'a> {
     fn add<T>(
         &mut self,
         part: Part,
-        rows: &[(i64, &'a Key, T)],
-        columns: impl FnOnce(&[(i64, &'a Key, T)]) -> Vec<Column<'a>>,
+        rows: &Rows<'a, T>,
+        columns: impl FnOnce(&Rows<'a, T>) -> Vec<Column<'a>>,
     ) {
-        if rows.is_empty() {
+        if rows.0.is_empty() {
             return;
         }
         let shared = [
-            Column::new("n", rows.iter().map(|it| it.0)),
-            Column::new("kind", rows.iter().map(|&(_, key, _)| &*key.kind)),
-            Column::new("key", rows.iter().map(|&(_, key, _)| &*key.key.0)),
+            Column::new("n", rows.0.iter().map(|row| row.n)),
+            Column::new(
+                "kind",
+                rows.0.iter().map(|&KeyedRow { key, .. }| &*key.kind),
+            ),
+            Column::new(
+                "key",
+                rows.0.iter().map(|&KeyedRow { key, .. }| &*key.key.0),
+            ),
         ];
-        let (mut names, mut parameters) = (Vec::new(), Vec::new());
-        for Column(name, array, values) in shared.into_iter().chain(columns(rows)) {
+        let mut names = Vec::new();
+        let mut parameters = Vec::new();
+        for Column {
+            name,
+            array,
+            values,
+        } in shared.into_iter().chain(columns(rows))
+        {
             self.types.push(array);
             self.values.push(values);
             names.push(name);
@@ -238,30 +298,36 @@ impl<'a> Draft<'a> {
 
 impl<'a> Column<'a> {
     fn new<V: Element + 'a>(name: &'static str, values: impl Iterator<Item = V>) -> Self {
-        Self(name, V::ARRAY, Box::new(Vec::from_iter(values)))
+        Self {
+            name,
+            array: V::ARRAY,
+            values: Box::new(Vec::from_iter(values)),
+        }
     }
 }
 
 fn column<'a, T: Copy, V: Element + 'a>(
     name: &'static str,
-    rows: &[(i64, &Key, T)],
+    rows: &Rows<'_, T>,
     value: impl Fn(T) -> V,
 ) -> Column<'a> {
-    Column::new(name, rows.iter().map(|it| value(it.2)))
+    Column::new(name, rows.values().copied().map(value))
 }
 
-fn message_columns<'a>(
-    rows: &[(i64, &'a Key, (ReceiverSlot, &'a MessageId, &'a Message))],
-) -> Vec<Column<'a>> {
+fn message_columns<'a>(rows: &Rows<'a, MessageRow<'a>>) -> Vec<Column<'a>> {
     vec![
-        column("slot", rows, |it| it.0.to_stored()),
-        column("lane", rows, |it| &it.1.lane[..]),
-        column("number", rows, |it| it.1.number.to_stored().cast_signed()),
-        column("due", rows, |it| it.2.due.to_stored().cast_signed()),
-        column("since", rows, |it| it.2.since.cast_signed()),
-        column("failures", rows, |it| i64::from(it.2.failures)),
-        column("error", rows, |it| it.2.error.as_deref().map(str::as_bytes)),
-        column("data", rows, |it| &it.2.data[..]),
+        column("slot", rows, |row| row.slot.to_stored()),
+        column("lane", rows, |row| &row.id.lane[..]),
+        column("number", rows, |row| {
+            row.id.number.to_stored().cast_signed()
+        }),
+        column("due", rows, |row| row.message.due.to_stored().cast_signed()),
+        column("since", rows, |row| row.message.since.cast_signed()),
+        column("failures", rows, |row| i64::from(row.message.failures)),
+        column("error", rows, |row| {
+            row.message.error.as_deref().map(str::as_bytes)
+        }),
+        column("data", rows, |row| &row.message.data[..]),
     ]
 }
 

@@ -48,22 +48,24 @@ impl<'a> Certificate<'a> {
         algorithms: Algorithms<'_>,
     ) -> Result<(), CertificateError> {
         self.verify_use(now)?;
-        let (intermediates, roots) = (usable(intermediates, now), usable(roots, now));
-        if self.is_self_issued() && roots.iter().any(|it| it.signed == self.signed) {
+        let intermediates = usable(intermediates, now);
+        let roots = usable(roots, now);
+        if self.is_self_issued() && roots.iter().any(|root| root.signed == self.signed) {
             return Ok(());
         }
         let mut current: &Certificate<'_> = self;
         for below in 0..=INTERMEDIATES_MAX {
             // Version 1 can't say that it is an authority, so this is assumed for a root.
-            let is_old = |it: &Certificate<'_>| it.fields().version == Version::V1;
-            if roots.iter().any(|it| {
-                (it.may_issue(below) || (is_old(it) && it.is_self_issued()))
-                    && it.has_issued(current, algorithms)
+            let is_old = |root: &Certificate<'_>| root.fields().version == Version::V1;
+            if roots.iter().any(|root| {
+                (root.may_issue(below) || (is_old(root) && root.is_self_issued()))
+                    && root.has_issued(current, algorithms)
             }) {
                 return Ok(());
             }
-            current = (intermediates.iter())
-                .find(|it| it.may_issue(below) && it.has_issued(current, algorithms))
+            current = intermediates
+                .iter()
+                .find(|issuer| issuer.may_issue(below) && issuer.has_issued(current, algorithms))
                 .ok_or(CertificateError::UnknownIssuer)?;
         }
         Err(CertificateError::UnknownIssuer)
@@ -77,23 +79,43 @@ impl<'a> Certificate<'a> {
             IpAddr::V4(addr) => addr.octets().to_vec(),
             IpAddr::V6(addr) => addr.octets().to_vec(),
         });
-        let names = self.fields().get::<SubjectAltName>();
-        let names = names.map_err(bad_encoding)?.map(|(_, it)| it.0);
-        let (mut is_match, mut has_same_type) = (false, false);
-        for name in names.unwrap_or_default() {
+        let names = match self
+            .fields()
+            .get::<SubjectAltName>()
+            .map_err(bad_encoding)?
+        {
+            Some((_, SubjectAltName(names))) => names,
+            None => Vec::new(),
+        };
+        let mut is_match = false;
+        let mut has_same_type = false;
+        for name in names {
             if let GeneralName::DnsName(name) = &name {
                 is_match |= matches(name.as_bytes(), &text);
                 has_same_type |= octets.is_none();
-            } else if let (GeneralName::IpAddress(addr), Some(octets)) = (&name, &octets) {
+            } else if let GeneralName::IpAddress(addr) = &name
+                && let Some(octets) = &octets
+            {
                 is_match |= addr.as_bytes() == octets;
                 has_same_type = true;
             }
         }
-        let mut subject = self.fields().subject.0.iter().flat_map(|it| it.0.iter());
-        let common = subject.find(|it| it.oid == rfc4519::CN && !has_same_type);
-        (is_match || common.is_some_and(|it| matches(it.value.value(), &text)))
-            .then_some(())
-            .ok_or(CertificateError::NotValidForName)
+        let mut attributes = self
+            .fields()
+            .subject
+            .0
+            .iter()
+            .flat_map(|part| part.0.iter());
+        if !has_same_type
+            && let Some(common_name) = attributes.find(|attribute| attribute.oid == rfc4519::CN)
+        {
+            is_match |= matches(common_name.value.value(), &text);
+        }
+        if is_match {
+            Ok(())
+        } else {
+            Err(CertificateError::NotValidForName)
+        }
     }
 
     pub(super) fn public_key(&self) -> Result<SubjectPublicKeyInfoDer<'static>, CertificateError> {
@@ -110,15 +132,16 @@ impl<'a> Certificate<'a> {
     ) -> bool {
         let info = &self.fields().subject_public_key_info;
         let key = info.subject_public_key.raw_bytes();
-        algorithms.iter().any(|it| {
-            is_algorithm(&info.algorithm, it.public_key_alg_id().as_ref())
-                && it.verify_signature(key, message, signature).is_ok()
+        algorithms.iter().any(|algorithm| {
+            is_algorithm(&info.algorithm, algorithm.public_key_alg_id().as_ref())
+                && algorithm.verify_signature(key, message, signature).is_ok()
         })
     }
 
     fn has_issued(&self, other: &Certificate<'_>, algorithms: Algorithms<'_>) -> bool {
-        let (used, mut algorithms) = (&other.fields().signature, algorithms.to_vec());
-        algorithms.retain(|it| is_algorithm(used, it.signature_alg_id().as_ref()));
+        let used = &other.fields().signature;
+        let mut algorithms = algorithms.to_vec();
+        algorithms.retain(|algorithm| is_algorithm(used, algorithm.signature_alg_id().as_ref()));
         self.fields().subject == other.fields().issuer
             && self.has_signed(
                 other.signed,
@@ -132,10 +155,12 @@ impl<'a> Certificate<'a> {
         let Ok(Some((_, basic))) = self.fields().get::<BasicConstraints>() else {
             return false;
         };
-        let usage = self.fields().get::<KeyUsage>();
-        basic.ca
-            && basic.path_len_constraint.is_none_or(|max| below <= max)
-            && usage.is_ok_and(|it| it.is_none_or(|(_, it)| it.key_cert_sign()))
+        let may_sign = match self.fields().get::<KeyUsage>() {
+            Ok(Some((_, usage))) => usage.key_cert_sign(),
+            Ok(None) => true,
+            Err(_) => false,
+        };
+        basic.ca && basic.path_len_constraint.is_none_or(|max| below <= max) && may_sign
     }
 
     /// Checks that the certificate is valid now, and may be in the chain of a server.
@@ -148,7 +173,9 @@ impl<'a> Certificate<'a> {
             return Err(CertificateError::Expired);
         }
         let purposes = fields.get::<ExtendedKeyUsage>().map_err(bad_encoding)?;
-        if purposes.is_some_and(|(_, it)| !it.0.contains(&rfc5280::ID_KP_SERVER_AUTH)) {
+        if let Some((_, ExtendedKeyUsage(purposes))) = purposes
+            && !purposes.contains(&rfc5280::ID_KP_SERVER_AUTH)
+        {
             return Err(CertificateError::InvalidPurpose);
         }
         let handled = [
@@ -161,8 +188,9 @@ impl<'a> Certificate<'a> {
             rfc5280::ID_CE_NAME_CONSTRAINTS,
             rfc5280::ID_CE_POLICY_CONSTRAINTS,
         ];
-        if fields.extensions.iter().flatten().any(|it| {
-            constraints.contains(&it.extn_id) || (it.critical && !handled.contains(&it.extn_id))
+        if fields.extensions.iter().flatten().any(|extension| {
+            constraints.contains(&extension.extn_id)
+                || (extension.critical && !handled.contains(&extension.extn_id))
         }) {
             return Err(CertificateError::UnhandledCriticalExtension);
         }
@@ -179,14 +207,23 @@ impl<'a> Certificate<'a> {
 }
 
 fn usable<'a>(certificates: &'a [CertificateDer<'_>], now: UnixTime) -> Vec<Certificate<'a>> {
-    let parsed = certificates.iter().flat_map(|it| Certificate::parse(it));
-    parsed.filter(|it| it.verify_use(now).is_ok()).collect()
+    let mut usable = Vec::new();
+    for bytes in certificates {
+        if let Ok(certificate) = Certificate::parse(bytes)
+            && certificate.verify_use(now).is_ok()
+        {
+            usable.push(certificate);
+        }
+    }
+    usable
 }
 
 /// Compares with an identifier of rustls, which lacks the tag and length of the sequence.
 fn is_algorithm(algorithm: &AlgorithmIdentifierOwned, identifier: &[u8]) -> bool {
-    let encoded = algorithm.to_der();
-    encoded.is_ok_and(|it| AnyRef::from_der(&it).is_ok_and(|it| it.value() == identifier))
+    let Ok(encoded) = algorithm.to_der() else {
+        return false;
+    };
+    AnyRef::from_der(&encoded).is_ok_and(|sequence| sequence.value() == identifier)
 }
 
 /// Returns whether `pattern` names `host`. A leading `*.` stands for one label.

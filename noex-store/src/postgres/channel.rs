@@ -82,7 +82,8 @@ impl Channel {
         statement: &Statement<'_>,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
-        let (mut connection, mut turn) = (self.connection().await?, None);
+        let mut connection = self.connection().await?;
+        let mut turn = None;
         if connection.is_pooled {
             let next = async { Ok(self.turn.acquire().await) };
             turn = Some(within(self.request_timeout, next).await?);
@@ -91,7 +92,11 @@ impl Channel {
         // If the caller gives up, the next request to a pooler must not follow an unanswered one.
         let mut request = Request {
             channel: self,
-            connection: turn.is_some().then_some(&connection),
+            connection: if turn.is_some() {
+                Some(&connection)
+            } else {
+                None
+            },
         };
         let rows = match self.role {
             Role::Leases => self.change_lease(&connection, statement, parameters).await,
@@ -99,7 +104,7 @@ impl Channel {
         };
         // Drop the connection even if the server answered, because it may no longer be the primary.
         let has_failed = matches!(rows, Err(BackendError::Unavailable(_)));
-        request.connection = has_failed.then_some(&connection);
+        request.connection = if has_failed { Some(&connection) } else { None };
         drop(request);
         rows
     }
@@ -136,7 +141,8 @@ impl Channel {
         statement: &Statement<'_>,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
-        let (tables, server) = (&self.database.tables, connection.server);
+        let tables = &self.database.tables;
+        let server = connection.server;
         let limit = self.request_timeout;
         let rows = connection
             .query(tables, statement, parameters, limit)
@@ -158,7 +164,8 @@ impl Channel {
         statement: &Statement<'_>,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, BackendError> {
-        let (tables, limit) = (&self.database.tables, self.request_timeout);
+        let tables = &self.database.tables;
+        let limit = self.request_timeout;
         tokio::select! {
             biased;
             () = self.database.primary_is(|id| id != connection.server.id) => {
@@ -176,9 +183,16 @@ impl Channel {
     }
 
     fn connected(&self) -> Option<Arc<Connection>> {
-        let connection = self.current.lock().clone().filter(|it| !it.is_closed())?;
+        let connection = match &*self.current.lock() {
+            Some(connection) if !connection.is_closed() => Arc::clone(connection),
+            Some(_) | None => return None,
+        };
         let is_primary = connection.server.id == self.database.primary.borrow().id;
-        (is_primary || self.role == Role::Leases).then_some(connection)
+        if is_primary || self.role == Role::Leases {
+            Some(connection)
+        } else {
+            None
+        }
     }
 
     async fn reconnect(&self) -> Result<Arc<Connection>, BackendError> {
@@ -206,13 +220,14 @@ impl Channel {
 impl Database {
     async fn primary_is(&self, is_wanted: impl Fn(i64) -> bool) {
         let mut primary = self.primary.subscribe();
-        let found = primary.wait_for(|it| is_wanted(it.id)).await;
+        let found = primary.wait_for(|server| is_wanted(server.id)).await;
         drop(found.expect("`self` has the sender"));
     }
 
     /// Connects to one host, if it has this store and is the primary.
     async fn connect(self: Arc<Self>, host: usize, role: Role) -> Result<Connection, BackendError> {
-        let (address, tables) = (&self.address, &self.tables);
+        let address = &self.address;
+        let tables = &self.tables;
         let connection = Connection::open(address, host).await?;
         let (found, schema) = connection.store(&tables.namespace).await?;
         let schema = schema.check();
@@ -248,7 +263,7 @@ impl Drop for Request<'_> {
     fn drop(&mut self) {
         if let Some(connection) = self.connection {
             let mut current = self.channel.current.lock();
-            current.take_if(|it| Arc::ptr_eq(it, connection));
+            current.take_if(|current| Arc::ptr_eq(current, connection));
             connection.abort();
         }
     }

@@ -77,7 +77,8 @@ impl Connection {
             while let Some(Ok(message)) = poll_fn(|cx| socket.poll_message(cx)).await {
                 // If the server's wait for its standby is cancelled, the commit succeeds with only
                 // a warning, but may not be replicated. Close the connection to fail the request.
-                if matches!(message, AsyncMessage::Notice(it) if it.file() == Some("syncrep.c")) {
+                if matches!(message, AsyncMessage::Notice(notice) if notice.file() == Some("syncrep.c"))
+                {
                     return;
                 }
             }
@@ -92,7 +93,7 @@ impl Connection {
         );
         let row = client.query_typed_one(&identify, &[]).await;
         let row = row.and_then(|row| Ok((row.try_get(0)?, row.try_get(1)?, row.try_get(2)?)));
-        let (id, pid, has_standby): (_, _, bool) = row.map_err(|it| unavailable(&it))?;
+        let (id, pid, has_standby): (_, _, bool) = row.map_err(|error| unavailable(&error))?;
         // A wait for the standby goes on after its client has left. If each retry added one, they
         // would use up the server's connections. A user that may not see the waits goes on.
         if has_standby && let Ok(Some(_)) = client.query_typed_opt(sql::STALLED, &[]).await {
@@ -103,7 +104,7 @@ impl Connection {
         let is_pooled = pooler::is_pooled(&client, pid).await;
         if !is_pooled {
             let set = client.batch_execute(&settings::for_session()).await;
-            set.map_err(|it| unavailable(&it))?;
+            set.map_err(|error| unavailable(&error))?;
         }
         Ok(Self {
             client,
@@ -111,14 +112,14 @@ impl Connection {
             driver,
             server: Server { host, id },
             is_pooled,
-            text: |it, namespace, guard| it.text(namespace, guard),
+            text: |statement, namespace, guard| statement.text(namespace, guard),
         })
     }
 
     /// Lets reads [lock no row](Statement::text_without_lock).
     pub(super) fn without_locks(self) -> Self {
         Self {
-            text: |it, namespace, guard| it.text_without_lock(namespace, guard),
+            text: |statement, namespace, guard| statement.text_without_lock(namespace, guard),
             ..self
         }
     }
@@ -145,16 +146,18 @@ impl Connection {
         };
         let rows = rows.map_err(|_elapsed| no_answer(limit))?;
         rows.map_err(|error| match error.as_db_error() {
-            Some(it) if self.is_pooled && settings::is_from_guard(it) => {
+            Some(cause) if self.is_pooled && settings::is_from_guard(cause) => {
                 BackendError::Unavailable("the pooler now leads to another server or store".into())
             }
             // The message of a failed cast quotes the view, which only the token may read.
-            Some(it) if statement.runs_foreign_code() && it.code().code().starts_with("22") => {
-                let mut parts = it.message().split([':', '"', '»', '«']);
+            Some(cause)
+                if statement.runs_foreign_code() && cause.code().code().starts_with("22") =>
+            {
+                let mut parts = cause.message().split([':', '"', '»', '«']);
                 let text = parts.next().unwrap_or_default().trim();
-                BackendError::BadData(format!("{text} (SQLSTATE {})", it.code().code()))
+                BackendError::BadData(format!("{text} (SQLSTATE {})", cause.code().code()))
             }
-            Some(it) if is_bad_data(it, statement) => BackendError::BadData(describe(&error)),
+            Some(cause) if is_bad_data(cause, statement) => BackendError::BadData(describe(&error)),
             Some(_) | None => unavailable(&error),
         })
     }
@@ -163,14 +166,14 @@ impl Connection {
     pub(super) async fn run_script(&self, sql: &str) -> Result<(), BackendError> {
         let script = format!("{} {sql}", settings::for_script());
         let outcome = self.client.batch_execute(&script).await;
-        outcome.map_err(|it| unavailable(&it))
+        outcome.map_err(|error| unavailable(&error))
     }
 
     /// Returns the name of the database, and its database schema with the tables, if there is one.
     pub(super) async fn location(&self) -> Result<(String, Option<String>), BackendError> {
         let row = self.client.query_typed_one(sql::LOCATION, &[]).await;
         row.and_then(|row| Ok((row.try_get(0)?, row.try_get(1)?)))
-            .map_err(|it| unavailable(&it))
+            .map_err(|error| unavailable(&error))
     }
 
     /// Returns the tables and the schema of the store in the database schema `namespace`.
@@ -178,18 +181,22 @@ impl Connection {
         let read = |row: Row| {
             let number = |index, default| {
                 let number: Option<i64> = row.try_get(index)?;
-                Ok::<_, Error>(number.map_or(default, |it| it.try_into().unwrap_or(u32::MAX)))
+                Ok::<_, Error>(match number {
+                    Some(number) => number.try_into().unwrap_or(u32::MAX),
+                    None => default,
+                })
             };
             let schema = Schema {
                 version: number(1, Schema::FIRST.version)?,
                 revision: number(2, Schema::FIRST.revision)?,
             };
-            let (id, namespace) = (row.try_get(0)?, namespace.into());
+            let id = row.try_get(0)?;
+            let namespace = namespace.into();
             Ok((Tables { id, namespace }, schema))
         };
         let text = sql::STORE.text(namespace, "true");
         let row = self.client.query_typed_one(&text, &[]).await;
-        row.and_then(read).map_err(|it| unavailable(&it))
+        row.and_then(read).map_err(|error| unavailable(&error))
     }
 
     /// See [`settings::HAZARDS`].
@@ -201,7 +208,7 @@ impl Connection {
             .query_typed(settings::HAZARDS, &parameters)
             .await;
         rows.and_then(|rows| rows.iter().map(|row| row.try_get(0)).collect())
-            .map_err(|it| unavailable(&it))
+            .map_err(|error| unavailable(&error))
     }
 
     pub(super) fn abort(&self) {
@@ -249,7 +256,7 @@ impl Connection {
         let text = (self.text)(statement, &tables.namespace, "true");
         let prepared = timeout(limit, self.client.prepare_typed(&text, statement.types)).await;
         let prepared = prepared.map_err(|_elapsed| no_answer(limit))?;
-        let prepared = prepared.map_err(|it| unavailable(&it))?;
+        let prepared = prepared.map_err(|error| unavailable(&error))?;
         self.prepared
             .lock()
             .insert(statement.text.into(), prepared.clone());
@@ -282,7 +289,11 @@ pub(super) fn describe(error: &Error) -> String {
 }
 
 fn is_bad_data(error: &DbError, statement: &Statement<'_>) -> bool {
-    let is_in = |classes: &[&str]| classes.iter().any(|it| error.code().code().starts_with(it));
+    let is_in = |classes: &[&str]| {
+        classes
+            .iter()
+            .any(|class| error.code().code().starts_with(class))
+    };
     // After a fatal error, it is not known whether the statement has committed.
     let has_aborted = error.parsed_severity() == Some(Severity::Error);
     is_in(&BAD_DATA) || has_aborted && statement.runs_foreign_code() && !is_in(&SERVER_TROUBLE)

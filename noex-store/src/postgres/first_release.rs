@@ -16,16 +16,21 @@ const TLS: [&str; 2] = ["sslmode", "sslrootcert"];
 pub(super) fn parse(text: &str) -> Option<Config> {
     let (base, query) = text.split_once('?').unwrap_or((text, ""));
     let is_url = matches!(base.split_once("://"), Some(("postgres" | "postgresql", _)));
-    let is_tls = |it: &&str| it.starts_with("sslmode=") || it.starts_with("sslrootcert=");
-    let others = Vec::from_iter(query.split('&').filter(|it| !is_tls(it))).join("&");
+    let is_tls =
+        |option: &&str| option.starts_with("sslmode=") || option.starts_with("sslrootcert=");
+    let others = Vec::from_iter(query.split('&').filter(|option| !is_tls(option))).join("&");
     let url: Config = format!("{base}?{others}").parse().ok()?;
     let hosts = url.get_hosts().len().max(url.get_hostaddrs().len());
-    let is_nameless = |it: &Host| *it == Host::Tcp(String::new());
+    let is_nameless = |host: &Host| *host == Host::Tcp(String::new());
     let has_hosts = hosts > 0 && !url.get_hosts().iter().all(is_nameless);
     let has_hosts = has_hosts || !url.get_hostaddrs().is_empty();
     let has_ports = [0, 1, hosts].contains(&url.get_ports().len());
     let is_escaped = base.matches('@').count() < 2 && !query.contains('@');
-    (is_url && is_escaped && has_hosts && has_ports).then_some(url)
+    if is_url && is_escaped && has_hosts && has_ports {
+        Some(url)
+    } else {
+        None
+    }
 }
 
 /// Returns the place to which `url` led the first release, with the password that it used.
@@ -39,7 +44,8 @@ pub(super) fn address(
 ) -> Result<Address, String> {
     let mut own = written.clone();
     own.add_variables(&["password"])?;
-    let (mut wanted, mut kept) = (completed.clone(), written.clone());
+    let mut wanted = completed.clone();
+    let mut kept = written.clone();
     wanted.add_variables(&TLS)?;
     for keywords in [&mut wanted, &mut kept] {
         set_place(keywords, url);

@@ -23,7 +23,8 @@ pub(super) async fn first_of<T, F>(
 where
     F: Future<Output = Result<T, BackendError>>,
 {
-    let (errors, attempt) = (&Mutex::new(vec![None; hosts]), &attempt);
+    let errors = &Mutex::new(vec![None; hosts]);
+    let attempt = &attempt;
     let repeat = |host| async move {
         if host != preferred {
             sleep(DELAY).await;
@@ -43,7 +44,7 @@ where
     };
     let mut running = Vec::from_iter((0..hosts).map(|host| Box::pin(repeat(host))));
     poll_fn(|cx| {
-        let mut outcomes = running.iter_mut().map(|it| it.as_mut().poll(cx));
+        let mut outcomes = running.iter_mut().map(|attempt| attempt.as_mut().poll(cx));
         outcomes.find(Poll::is_ready).unwrap_or(Poll::Pending)
     })
     .await

@@ -15,7 +15,8 @@ pub(super) struct LeaseThread {
 
 impl LeaseThread {
     pub(super) async fn start() -> io::Result<Self> {
-        let ((running, dropped), (started, runtime)) = (oneshot::channel(), oneshot::channel());
+        let (running, dropped) = oneshot::channel();
+        let (started, runtime) = oneshot::channel();
         let run = move || match Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => {
                 drop(started.send(Ok(runtime.handle().clone())));

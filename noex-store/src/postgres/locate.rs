@@ -51,7 +51,8 @@ pub(super) async fn locate(text: &str) -> Result<Address, StoreError> {
 }
 
 async fn choose(current: Address, earlier: Address) -> Result<Address, StoreError> {
-    let (here, there) = (current.place(), earlier.place());
+    let here = current.place();
+    let there = earlier.place();
     let explain = |problem: &str| {
         format!(
             "psql reads the address as {here}, and earlier releases of noex read it as {there}; \
@@ -87,7 +88,7 @@ async fn choose(current: Address, earlier: Address) -> Result<Address, StoreErro
 }
 
 async fn examine_both(current: &Address, earlier: &Address) -> (Found, Found) {
-    let [ours, theirs] = [current, earlier].map(|it| examine(it, CONNECT_TIMEOUT));
+    let [ours, theirs] = [current, earlier].map(|address| examine(address, CONNECT_TIMEOUT));
     let (ours, mut theirs) = tokio::join!(ours, theirs);
     if ours == Found::Nothing && matches!(theirs, Found::Unreachable(_)) {
         theirs = examine(earlier, LAST_CONNECT_TIMEOUT).await;

@@ -64,7 +64,8 @@ pub(super) async fn log_in(
     tls: &Arc<Tls>,
     host: &str,
 ) -> Result<(Client, Transport), LoginError> {
-    let (mut cause, mut errors) = (Cause::Unreachable, Vec::new());
+    let mut cause = Cause::Unreachable;
+    let mut errors = Vec::new();
     for attempt in tls.attempts() {
         let handshake = Handshake {
             tls: Arc::clone(tls),
@@ -111,8 +112,11 @@ fn may_depend_on_tls(error: &tokio_postgres::Error) -> bool {
         return state.code().starts_with("28") || *state == SqlState::PROTOCOL_VIOLATION;
     }
     // tokio-postgres reports a read-only session as `PermissionDenied`.
-    let source = error.source().and_then(|it| it.downcast_ref::<io::Error>());
-    error.is_closed() || source.is_some_and(|it| it.kind() != io::ErrorKind::PermissionDenied)
+    let source = error
+        .source()
+        .and_then(|source| source.downcast_ref::<io::Error>());
+    error.is_closed()
+        || source.is_some_and(|io_error| io_error.kind() != io::ErrorKind::PermissionDenied)
 }
 
 impl MakeTlsConnect<Socket> for Handshake {
@@ -135,7 +139,8 @@ impl TlsConnect<Socket> for Handshake {
     fn connect(self, socket: Socket) -> Self::Future {
         self.has_begun.store(true, Ordering::Relaxed);
         Box::pin(async move {
-            let (tls, attempt) = (self.tls, self.attempt);
+            let tls = self.tls;
+            let attempt = self.attempt;
             let config = task::run_blocking_on(&Handle::current(), move || tls.load(attempt));
             let mut rustls = MakeRustlsConnect::new(config.await?.map_err(io::Error::other)?);
             let connector = MakeTlsConnect::<Socket>::make_tls_connect(&mut rustls, &self.host);

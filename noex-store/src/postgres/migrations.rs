@@ -73,7 +73,10 @@ pub(super) async fn prepare(
             }
             (Err(_created_by_another_node), (_, Some(namespace))) => namespace,
             (outcome, (_, None)) => {
-                let cause = outcome.map_or_else(|it| it.to_string(), |()| "not found".into());
+                let cause = match outcome {
+                    Ok(()) => "not found".into(),
+                    Err(error) => error.to_string(),
+                };
                 return Err(advice(format!("the tables can't be created ({cause})")));
             }
         },

@@ -19,10 +19,14 @@ const CANCEL_REQUEST: [u8; 4] = 80_877_102_u32.to_be_bytes();
 /// Returns `false` only if the login has announced `pid`, the process that runs the statements.
 pub(super) async fn is_pooled(client: &Client, pid: i32) -> bool {
     // tokio-postgres shows the announced id only in a cancel request, so write one into memory.
-    let (token, mut request) = (client.cancel_token(), Vec::new());
+    let token = client.cancel_token();
+    let mut request = Vec::new();
     let written = token.cancel_query_raw(Recorder(&mut request), NoHandshake);
     let expected = [CANCEL_REQUEST, pid.to_be_bytes()].concat();
-    written.await.is_err() || !request.windows(expected.len()).any(|it| it == expected)
+    written.await.is_err()
+        || !request
+            .windows(expected.len())
+            .any(|window| window == expected)
 }
 
 /// A stream that records what is written, and accepts a request for TLS.

@@ -71,7 +71,8 @@ impl PostgresStore {
         copy_mark: Option<&Row>,
     ) -> Result<Result<Self, NewerSchema>, BackendError> {
         let lease_thread = LeaseThread::start().await;
-        let lease_thread = lease_thread.map_err(|it| BackendError::Unavailable(it.to_string()))?;
+        let lease_thread =
+            lease_thread.map_err(|error| BackendError::Unavailable(error.to_string()))?;
         // A connection is driven by the runtime on which it was opened.
         let leases = task::spawn_on(&lease_thread.runtime, open_primary(address.clone()));
         let leases = leases.await.expect("the thread runs")?;
@@ -154,8 +155,8 @@ impl Backend for PostgresStore {
 
     fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
         Box::pin(async move {
-            let ids = column(expired, |it| it.lease.cast_signed());
-            let beats = column(expired, |it| it.beat.cast_signed());
+            let ids = column(expired, |beat| beat.lease.cast_signed());
+            let beats = column(expired, |beat| beat.beat.cast_signed());
             let rows = self
                 .leases
                 .query(&sql::RENEW, &[&lease.cast_signed(), &ids, &beats])
@@ -171,8 +172,12 @@ impl Backend for PostgresStore {
                 lease: number(row, 0),
                 beat: number(row, 1),
             });
-            let exists = beats.iter().any(|it| it.lease == lease);
-            exists.then_some(beats).ok_or(BackendError::LeaseLost)
+            let exists = beats.iter().any(|beat| beat.lease == lease);
+            if exists {
+                Ok(beats)
+            } else {
+                Err(BackendError::LeaseLost)
+            }
         })
     }
 

@@ -46,7 +46,8 @@ pub(super) async fn is_ruled_out(locked: &Address, current: &Address) -> bool {
         return false;
     }
     let inside = current.with_database(locked.database());
-    let (ours, theirs) = (Some(current.database()), Some(locked.database()));
+    let ours = Some(current.database());
+    let theirs = Some(locked.database());
     match ask(&inside, CONNECT_TIMEOUT, OTHER_STORES, ours).await {
         // `pg_hba.conf` refuses a login before the server looks for the database.
         Found::Refused(_) => {
@@ -100,10 +101,15 @@ async fn ask_host(
             parameters.push((text, Type::TEXT));
         }
         let rows = client.query_typed(sql, &parameters).await?;
-        rows.first().map(|row| row.try_get(0)).transpose()
+        match rows.first() {
+            Some(row) => row.try_get(0).map(Some),
+            None => Ok(None),
+        }
     };
-    match tokio::join!(query, Box::pin(async move { transport.await.is_ok() })).0 {
-        Ok(text) => text.map_or(Found::Nothing, Found::Store),
+    let (answer, _) = tokio::join!(query, Box::pin(async move { transport.await.is_ok() }));
+    match answer {
+        Ok(Some(text)) => Found::Store(text),
+        Ok(None) => Found::Nothing,
         Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => Found::Nothing,
         Err(error) => Found::Unclear(describe(&error)),
     }

@@ -30,8 +30,8 @@ pub(super) async fn read(
     session: &impl Session,
     keys: &[Key],
 ) -> Result<Vec<Option<StoredRow>>, BackendError> {
-    let kinds = column(keys, |it| kind_of(&it.kind));
-    let encoded = column(keys, |it| &*it.key.0);
+    let kinds = column(keys, |server| kind_of(&server.kind));
+    let encoded = column(keys, |server| &*server.key.0);
     let mut stored = vec![None; keys.len()];
     let rows = match session.run(&sql::READ, &[&kinds, &encoded]).await {
         // The encoding of the database lacks a character of the kind, so no row has it.
@@ -39,7 +39,8 @@ pub(super) async fn read(
         rows => rows.map_err(|error| unavailable(&error))?,
     };
     for found in rows {
-        let (index, lease) = (number(&found, 0) as usize, optional_number(&found, 5));
+        let index = number(&found, 0) as usize;
+        let lease = optional_number(&found, 5);
         let row = Row {
             key: keys[index].clone(),
             version: number(&found, 1),
@@ -56,11 +57,16 @@ pub(super) async fn scan(
     session: &impl Session,
     scan: &Scan,
 ) -> Result<Vec<StateInfo>, BackendError> {
-    let (kind, limit, after) = (&*scan.kind, scan.limit as i64, scan.after.as_ref());
+    let kind = &*scan.kind;
+    let limit = scan.limit as i64;
+    let after = scan.after.as_ref();
     // Continue after the last key of the previous page. Appending a zero byte gives the smallest key
     // that is greater.
-    let key = after.map_or_else(Vec::new, |it| [&*it.key.0, &[0]].concat());
-    let due = after.and_then(|it| it.due).unwrap_or(0).cast_signed();
+    let key = match after {
+        Some(last) => [&*last.key.0, &[0]].concat(),
+        None => Vec::new(),
+    };
+    let due = after.and_then(|last| last.due).unwrap_or(0).cast_signed();
     let rows = match scan.due_by.map(u64::cast_signed) {
         Some(by) => {
             let parameters: Parameters<'_> = &[&kind, &key, &limit, &due, &by];
@@ -87,7 +93,11 @@ pub(super) async fn kinds(session: &impl Session) -> Result<Vec<String>, Backend
 /// PostgreSQL rejects text that contains a NUL byte. Such a kind is sent as `NULL`, so that the query
 /// still succeeds for the other keys.
 pub(super) fn kind_of(kind: &str) -> Option<&str> {
-    (!kind.contains('\0')).then_some(kind)
+    if kind.contains('\0') {
+        None
+    } else {
+        Some(kind)
+    }
 }
 
 pub(super) fn column<'a, T, V>(items: &'a [T], value: impl Fn(&'a T) -> V) -> Vec<V> {

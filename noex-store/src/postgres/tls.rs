@@ -89,7 +89,7 @@ impl Tls {
     pub(super) fn with_fallback_without_home(mut self) -> Self {
         self.has_fallback_without_home = ["root.crt", "root.crl", "postgresql.crt"]
             .iter()
-            .any(|name| libpq::tls_file(name).is_some_and(|it| it.exists()));
+            .any(|name| libpq::tls_file(name).is_some_and(|path| path.exists()));
         self
     }
 
@@ -107,10 +107,9 @@ impl Tls {
     /// Returns the ways to log in, in their order.
     pub(super) fn attempts(&self) -> Vec<Attempt> {
         let mut attempts = vec![Attempt::Encrypted];
-        attempts.extend(
-            self.has_fallback_without_home
-                .then_some(Attempt::WithoutHome),
-        );
+        if self.has_fallback_without_home {
+            attempts.push(Attempt::WithoutHome);
+        }
         match self.mode {
             Mode::Disable => attempts = vec![Attempt::Plain],
             Mode::Allow => attempts.insert(0, Attempt::Plain),
@@ -159,7 +158,7 @@ impl Tls {
         config.enable_sni = self
             .keywords
             .get("sslsni")
-            .is_none_or(|it| it.starts_with('1'));
+            .is_none_or(|value| value.starts_with('1'));
         Ok(config)
     }
 
@@ -168,7 +167,10 @@ impl Tls {
         let file = self.path("sslrootcert", "root.crt", attempt);
         // Unlike in libpq, a named file that is missing never turns the check off.
         let is_required = named.is_some() && self.mode != Mode::Disable;
-        let file = file.filter(|it| named != Some(SYSTEM) && (is_required || it.exists()));
+        let file = match file {
+            Some(file) if named != Some(SYSTEM) && (is_required || file.exists()) => Some(file),
+            Some(_) | None => None,
+        };
         let roots = match (file, self.mode) {
             (Some(file), _) => Roots::File(
                 certificates(&file).map_err(|error| format!("sslrootcert={file:?}: {error}"))?,
@@ -186,9 +188,8 @@ impl Tls {
             }
         };
         self.keywords.allow_only("sslcrldir", &[])?;
-        if let Some(list) = self
-            .path("sslcrl", "root.crl", attempt)
-            .filter(|it| it.exists())
+        if let Some(list) = self.path("sslcrl", "root.crl", attempt)
+            && list.exists()
         {
             return Err(format!(
                 "sslcrl={list:?}: revocation lists are not supported"
@@ -206,15 +207,17 @@ impl Tls {
         attempt: Attempt,
         provider: &CryptoProvider,
     ) -> Result<Option<CertifiedKey>, String> {
-        let file = self.path("sslcert", "postgresql.crt", attempt);
-        let Some(file) = file.filter(|it| it.exists() && !self.is("sslcertmode", "disable")) else {
+        let Some(file) = self.path("sslcert", "postgresql.crt", attempt) else {
             return Ok(None);
         };
+        if !file.exists() || self.is("sslcertmode", "disable") {
+            return Ok(None);
+        }
         let chain = certificates(&file).map_err(|error| format!("sslcert={file:?}: {error}"))?;
         let file = self.path("sslkey", "postgresql.key", Attempt::Encrypted);
         let file = file.ok_or("sslcert needs sslkey")?;
         let key =
-            private_key(&file).and_then(|it| Ok(provider.key_provider.load_private_key(it)?));
+            private_key(&file).and_then(|key| Ok(provider.key_provider.load_private_key(key)?));
         let key = key.map_err(|error| format!("sslkey={file:?}: {error}"))?;
         // `CertifiedKey::from_der` would refuse a certificate of X.509 version 1.
         Ok(Some(CertifiedKey::new(chain, key)))
@@ -222,17 +225,25 @@ impl Tls {
 
     /// Returns the path that `keyword` has, or else that of `default` in `~/.postgresql`.
     fn path(&self, keyword: &str, default: &str, attempt: Attempt) -> Option<PathBuf> {
-        let named = self.keywords.get(keyword).map(PathBuf::from);
-        named.or_else(|| libpq::tls_file(default).filter(|_| attempt != Attempt::WithoutHome))
+        match self.keywords.get(keyword) {
+            Some(named) => Some(named.into()),
+            None if attempt == Attempt::WithoutHome => None,
+            None => libpq::tls_file(default),
+        }
     }
 
     fn is(&self, keyword: &str, value: &str) -> bool {
-        (self.keywords.get(keyword)).is_some_and(|it| it.eq_ignore_ascii_case(value))
+        self.keywords
+            .get(keyword)
+            .is_some_and(|given| given.eq_ignore_ascii_case(value))
     }
 
     fn is_missing(&self, keyword: &str) -> bool {
         self.mode != Mode::Disable
-            && (self.keywords.get(keyword)).is_some_and(|it| !Path::new(it).exists())
+            && self
+                .keywords
+                .get(keyword)
+                .is_some_and(|path| !Path::new(path).exists())
     }
 }
 
@@ -265,9 +276,13 @@ fn versions(keywords: &Keywords) -> Result<Vec<&'static SupportedProtocolVersion
     let names = [("TLSv1", 0), ("TLSv1.1", 1), ("TLSv1.2", 2), ("TLSv1.3", 3)];
     let min = keywords.choice("ssl_min_protocol_version", &names)?;
     let max = keywords.choice("ssl_max_protocol_version", &names)?;
-    let allowed = [(2, &TLS12), (3, &TLS13)].into_iter();
-    let allowed = allowed.filter(|it| (min.unwrap_or(2)..=max.unwrap_or(3)).contains(&it.0));
-    let versions = Vec::from_iter(allowed.map(|it| it.1));
+    let allowed = min.unwrap_or(2)..=max.unwrap_or(3);
+    let mut versions = Vec::new();
+    for (minor, version) in [(2, &TLS12), (3, &TLS13)] {
+        if allowed.contains(&minor) {
+            versions.push(version);
+        }
+    }
     if versions.is_empty() {
         return Err(
             "ssl_min_protocol_version and ssl_max_protocol_version must allow TLSv1.2 or \
@@ -282,8 +297,10 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Box<dyn Err
     let text = libpq::read(path)?;
     let found = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
     // The error of the parser can quote a line, and the file can contain a key too.
-    let found = found.ok().filter(|it| !it.is_empty());
-    Ok(found.ok_or("no certificates found")?)
+    match found {
+        Ok(found) if !found.is_empty() => Ok(found),
+        Ok(_) | Err(_) => Err("no certificates found".into()),
+    }
 }
 
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Box<dyn Error>> {

@@ -49,16 +49,23 @@ impl ServerCertVerifier for Verifier {
             Check::IssuerAndName(roots) => (roots, Some(name)),
         };
         let (Roots::System(trusted) | Roots::File(trusted)) = roots;
-        let (mut store, all) = (RootCertStore::empty(), self.algorithms.all);
+        let mut store = RootCertStore::empty();
+        let all = self.algorithms.all;
         store.add_parsable_certificates(trusted.iter().cloned());
         let strict = ParsedCertificate::try_from(certificate).and_then(|parsed| {
             verify_server_cert_signed_by_trust_anchor(&parsed, &store, intermediates, now, all)?;
-            name.map_or(Ok(()), |name| verify_server_name(&parsed, name))
+            match name {
+                Some(name) => verify_server_name(&parsed, name),
+                None => Ok(()),
+            }
         });
         let lenient = || -> Result<(), Error> {
             let parsed = Certificate::parse(certificate)?;
             parsed.verify_chain(intermediates, trusted, now, all)?;
-            Ok(name.map_or(Ok(()), |name| parsed.verify_name(name))?)
+            if let Some(name) = name {
+                parsed.verify_name(name)?;
+            }
+            Ok(())
         };
         match (strict, roots) {
             (strict @ Ok(()), _) | (strict, Roots::System(_)) => strict,
@@ -81,12 +88,16 @@ impl ServerCertVerifier for Verifier {
             return verify_tls12_signature(message, certificate, signature, &self.algorithms);
         }
         let mut mapping = self.algorithms.mapping.iter();
-        let algorithms = mapping.find(|it| it.0 == signature.scheme);
-        let algorithms = algorithms.map(|it| it.1).unwrap_or_default();
-        Certificate::parse(certificate)?
-            .has_signed(message, signature.signature(), algorithms)
-            .then(HandshakeSignatureValid::assertion)
-            .ok_or_else(|| CertificateError::BadSignature.into())
+        let algorithms = match mapping.find(|(scheme, _)| *scheme == signature.scheme) {
+            Some((_, algorithms)) => *algorithms,
+            None => &[],
+        };
+        let certificate = Certificate::parse(certificate)?;
+        if certificate.has_signed(message, signature.signature(), algorithms) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
+        }
     }
 
     fn verify_tls13_signature(

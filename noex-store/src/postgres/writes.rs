@@ -20,40 +20,50 @@ impl Writer<'_> {
     pub(super) async fn write(self, all: &[Commit]) -> Result<Vec<Key>, BackendError> {
         let parameters: Parameters<'_> = &[
             &self.lease.cast_signed(),
-            &column(all, |it| &*it.row.key.kind),
-            &column(all, |it| &*it.row.key.key.0),
-            &column(all, |it| it.row.version.cast_signed()),
-            &column(all, |it| i64::from(it.row.format)),
-            &column(all, |it| it.row.due.map(u64::cast_signed)),
-            &column(all, |it| it.row.data.as_deref()),
+            &column(all, |commit| &*commit.row.key.kind),
+            &column(all, |commit| &*commit.row.key.key.0),
+            &column(all, |commit| commit.row.version.cast_signed()),
+            &column(all, |commit| i64::from(commit.row.format)),
+            &column(all, |commit| commit.row.due.map(u64::cast_signed)),
+            &column(all, |commit| commit.row.data.as_deref()),
         ];
-        let refused = if all.iter().all(|it| it.auxiliary.is_none()) {
+        let refused = if all.iter().all(|commit| commit.auxiliary.is_none()) {
             refused(&self.channel.execute(&sql::WRITE, parameters).await?)?
         } else {
-            let is_plain = column(all, |it| it.auxiliary.is_none());
+            let is_plain = column(all, |commit| commit.auxiliary.is_none());
             let parameters = [parameters, &[&is_plain]].concat();
-            let rows = AuxiliaryWrites::of(all.iter().map(|it| (&it.row, it.auxiliary.as_deref())));
+            let rows = AuxiliaryWrites::of(
+                all.iter()
+                    .map(|commit| (&commit.row, commit.auxiliary.as_deref())),
+            );
             self.run(&sql::COMMIT, &parameters, rows).await?
         };
-        Ok(column(&refused, |it| all[*it as usize].row.key.clone()))
+        Ok(column(&refused, |index| {
+            all[*index as usize].row.key.clone()
+        }))
     }
 
     pub(super) async fn replace(self, all: &[Replacement]) -> Result<Vec<Key>, BackendError> {
         let parameters: Parameters<'_> = &[
             &self.lease.cast_signed(),
-            &column(all, |it| &*it.old.key.kind),
-            &column(all, |it| &*it.old.key.key.0),
-            &column(all, |it| it.old.version.cast_signed()),
-            &column(all, |it| i64::from(it.old.format)),
-            &column(all, |it| it.old.data.as_deref()),
-            &column(all, |it| it.new.version.cast_signed()),
-            &column(all, |it| i64::from(it.new.format)),
-            &column(all, |it| it.new.due.map(u64::cast_signed)),
-            &column(all, |it| it.new.data.as_deref()),
+            &column(all, |replacement| &*replacement.old.key.kind),
+            &column(all, |replacement| &*replacement.old.key.key.0),
+            &column(all, |replacement| replacement.old.version.cast_signed()),
+            &column(all, |replacement| i64::from(replacement.old.format)),
+            &column(all, |replacement| replacement.old.data.as_deref()),
+            &column(all, |replacement| replacement.new.version.cast_signed()),
+            &column(all, |replacement| i64::from(replacement.new.format)),
+            &column(all, |replacement| replacement.new.due.map(u64::cast_signed)),
+            &column(all, |replacement| replacement.new.data.as_deref()),
         ];
-        let rows = AuxiliaryWrites::of(all.iter().map(|it| (&it.new, it.auxiliary.as_deref())));
+        let rows = AuxiliaryWrites::of(
+            all.iter()
+                .map(|replacement| (&replacement.new, replacement.auxiliary.as_deref())),
+        );
         let refused = self.run(&sql::REPLACE, parameters, rows).await?;
-        Ok(column(&refused, |it| all[*it as usize].old.key.clone()))
+        Ok(column(&refused, |index| {
+            all[*index as usize].old.key.clone()
+        }))
     }
 
     /// Runs the statement of `frame` with the parts that `rows` need. Returns the indexes of the

@@ -41,7 +41,10 @@ impl Client {
     ) -> Answer<'_, Vec<A>> {
         let questions = questions.to_vec();
         self.read(Purpose::Lookup, move |view| {
-            questions.iter().map(|it| answer(view, it)).collect()
+            questions
+                .iter()
+                .map(|question| answer(view, question))
+                .collect()
         })
     }
 
@@ -58,7 +61,7 @@ impl Client {
                     Some(answer) => Ok(answer),
                     None => {
                         owner
-                            .request(move |it| work(&it.view()?.auxiliary()?))
+                            .request(move |tables| work(&tables.view()?.auxiliary()?))
                             .await
                     }
                 }
@@ -99,7 +102,9 @@ impl AuxiliaryTables for Client {
         receivers: &'a [Receiver],
         due_by: u64,
     ) -> Answer<'a, Vec<Vec<Message>>> {
-        self.answer_each(receivers, move |view, it| view.messages(it, due_by))
+        self.answer_each(receivers, move |view, receiver| {
+            view.messages(receiver, due_by)
+        })
     }
 
     fn scan_messages<'a>(&'a self, scan: &'a MessageScan) -> Answer<'a, Vec<DueMessage>> {
@@ -108,9 +113,10 @@ impl AuxiliaryTables for Client {
     }
 
     fn lane_length<'a>(&'a self, key: &'a Key, lane: &'a [u8], limit: usize) -> Answer<'a, usize> {
-        let (key, lane) = (key.clone(), lane.to_vec());
-        self.read(Purpose::Lookup, move |it| {
-            it.lane_length(&key, &lane, limit)
+        let key = key.clone();
+        let lane = lane.to_vec();
+        self.read(Purpose::Lookup, move |view| {
+            view.lane_length(&key, &lane, limit)
         })
     }
 
@@ -120,7 +126,8 @@ impl AuxiliaryTables for Client {
     }
 
     fn settle<'a>(&'a self, key: &'a Key, id: &'a MessageId, verdict: Verdict) -> Answer<'a, bool> {
-        let (key, id) = (key.clone(), id.clone());
+        let key = key.clone();
+        let id = id.clone();
         self.edit(move |editor| editor.settle(&key, &id, verdict))
     }
 

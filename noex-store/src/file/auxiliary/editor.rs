@@ -30,10 +30,14 @@ pub(crate) struct Editor<'a> {
 
 impl<'a> Editor<'a> {
     pub(crate) fn new(transaction: &'a WriteTransaction, has_table: bool) -> Result<Self, Error> {
-        let table = has_table.then(|| transaction.open_table(AUXILIARY));
+        let table = if has_table {
+            Some(transaction.open_table(AUXILIARY)?)
+        } else {
+            None
+        };
         Ok(Self {
             transaction,
-            rows: Sections(table.transpose()?),
+            rows: Sections(table),
             traces: Traces::default(),
             bad_data: None,
             last_number: None,
@@ -45,7 +49,10 @@ impl<'a> Editor<'a> {
         if let Some(number) = self.last_number {
             self.put(Section::Sequence.name(), Fields::default().number(number))?;
         }
-        Ok(self.bad_data.map_or(Ok(self.traces), Err))
+        match self.bad_data {
+            Some(cause) => Ok(Err(cause)),
+            None => Ok(Ok(self.traces)),
+        }
     }
 
     /// Writes the rows that go with `state`.
@@ -58,7 +65,8 @@ impl<'a> Editor<'a> {
             self.send(to, message)?;
         }
         for (id, message) in &rows.own {
-            let (key, slot) = (key.clone(), rows.slot);
+            let key = key.clone();
+            let slot = rows.slot;
             self.set_message(&Receiver { key, slot }, id, message.as_ref())?;
         }
         for (number, data) in &rows.entries {
@@ -99,7 +107,9 @@ impl<'a> Editor<'a> {
     pub(crate) fn forget_version(&mut self, key: &Key) -> Result<(), Error> {
         if let Some(old) = self.remove(Section::Deleted.of(key))? {
             let mut value = old.fields();
-            let [_version, _lease, expires] = [(); 3].map(|()| value.number());
+            let _version = value.number();
+            let _lease = value.number();
+            let expires = value.number();
             self.remove(expiry(expires, &old.name))?;
         }
         Ok(())
@@ -145,17 +155,19 @@ impl<'a> Editor<'a> {
                 missing.insert(self.transaction.open_table(AUXILIARY)?)
             }
         };
-        let old = table.insert(&*name.0, &*value.sealed(&name))?;
-        let old = old
-            .map(|it| verified_row(name.clone(), it.value()))
-            .transpose()?;
+        let old = match table.insert(&*name.0, &*value.sealed(&name))? {
+            Some(old) => Some(verified_row(name.clone(), old.value())?),
+            None => None,
+        };
         self.traces.auxiliary.push(name);
         Ok(old)
     }
 
     pub(super) fn remove(&mut self, name: Fields) -> Result<Option<VerifiedRow>, Error> {
-        let old = self.rows.0.as_mut().map(|it| it.remove(&*name.0));
-        let Some(old) = old.transpose()?.flatten() else {
+        let Some(table) = &mut self.rows.0 else {
+            return Ok(None);
+        };
+        let Some(old) = table.remove(&*name.0)? else {
             return Ok(None);
         };
         self.traces.auxiliary.push(name.clone());
@@ -190,7 +202,8 @@ impl<'a> Editor<'a> {
         let expired = self.remove_some(&all, &all.clone().number(now).end(), STEP_ROWS)?;
         for index in &expired {
             let name = Fields(index.0[all.0.len() + 8..].into());
-            let (key, is_version) = (name.parse().server(), name.is_in(Section::Deleted));
+            let key = name.parse().server();
+            let is_version = name.is_in(Section::Deleted);
             self.remove(name)?;
             if is_version {
                 self.release_trim(&key)?;
@@ -204,13 +217,15 @@ impl<'a> Editor<'a> {
     }
 
     fn purge_trimmed(&mut self) -> Result<bool, Error> {
-        let (start, end) = (Section::Trimmed.name(), Section::Trimmed.name().end());
+        let start = Section::Trimmed.name();
+        let end = Section::Trimmed.name().end();
         let mut left = STEP_ROWS;
         while left > 0
             && let Some(VerifiedRow { name, .. }) = self.rows.first(&start, &end)?
         {
             let key = name.parse().server();
-            let (log, first) = (Section::Entries.of(&key), self.rows.trim(&key)?);
+            let log = Section::Entries.of(&key);
+            let first = self.rows.trim(&key)?;
             let count = self
                 .remove_some(&log, &log.clone().number(first), left)?
                 .len();
@@ -247,9 +262,11 @@ impl<'a> Editor<'a> {
         let Some(table) = &mut self.rows.0 else {
             return Ok(Vec::new());
         };
-        let rows = table.range(&*start.0..&*end.0)?.take(limit);
-        let names = rows.map(|row| Ok(Fields(row?.0.value().into())));
-        let names = names.collect::<Result<Vec<_>, Error>>()?;
+        let mut names = Vec::new();
+        for row in table.range(&*start.0..&*end.0)?.take(limit) {
+            let (name, _) = row?;
+            names.push(Fields(name.value().into()));
+        }
         if let Some(last) = names.last() {
             table.retain_in(&*start.0..=&*last.0, |_, _| false)?;
         }

@@ -1,4 +1,4 @@
-//! How a [`AuxiliaryView`] lists its rows for a copy.
+//! How an [`AuxiliaryView`] lists its rows for a copy.
 
 use std::iter::from_fn;
 
@@ -23,7 +23,10 @@ impl AuxiliaryView {
             AuxiliaryTable::Entries => Section::Entries,
             AuxiliaryTable::Views => Section::Views,
         };
-        let mut start = after.map_or_else(|| section.name(), |it| name_of(it).end());
+        let mut start = match after {
+            Some(last) => name_of(last).end(),
+            None => section.name(),
+        };
         let end = section.name().end();
         let mut next = || -> Result<Option<AuxiliaryRow>, Error> {
             while let Some(stored) = self.first(&start, &end)? {
@@ -57,7 +60,7 @@ fn name_of(row: &AuxiliaryRow) -> Fields {
 fn row_of(table: AuxiliaryTable, stored: VerifiedRow) -> AuxiliaryRow {
     let key = stored.name.parse().server();
     match table {
-        AuxiliaryTable::Receipts => AuxiliaryRow::Receipt(key, stored.receipt().1),
+        AuxiliaryTable::Receipts => AuxiliaryRow::Receipt(key, stored.receipt()),
         AuxiliaryTable::Messages => {
             let (to, message) = stored.message();
             AuxiliaryRow::Message(to, message)
@@ -67,6 +70,6 @@ fn row_of(table: AuxiliaryTable, stored: VerifiedRow) -> AuxiliaryRow {
             let (number, data) = stored.entry();
             AuxiliaryRow::Entry(key, number, data)
         }
-        AuxiliaryTable::Views => AuxiliaryRow::View(key, stored.view().1),
+        AuxiliaryTable::Views => AuxiliaryRow::View(key, stored.view()),
     }
 }

@@ -104,7 +104,7 @@ impl Fields {
 
     /// Returns the lowest name that is above all names with this beginning.
     pub(super) fn end(mut self) -> Self {
-        while self.0.pop_if(|it| *it == 0xff).is_some() {}
+        while self.0.pop_if(|byte| *byte == 0xff).is_some() {}
         *self.0.last_mut().expect("no section is 0xff") += 1;
         self
     }
@@ -212,28 +212,38 @@ impl VerifiedRow {
         Parser(&self.value)
     }
 
-    pub(super) fn receipt(&self) -> (Key, Receipt) {
-        let (mut name, mut value) = (self.name.parse(), self.fields());
-        let server = name.server();
-        let receipt = Receipt {
+    pub(super) fn receipt(&self) -> Receipt {
+        let mut name = self.name.parse();
+        let mut value = self.fields();
+        let _server = name.server();
+        Receipt {
             id: name.0.get_u128().to_be_bytes(),
             part: name.0.get_u8(),
             digest: value.number(),
             expires: value.number(),
-            reply: value.flag().then(|| self.value.slice_ref(value.0)),
-        };
-        (server, receipt)
+            reply: if value.flag() {
+                Some(self.value.slice_ref(value.0))
+            } else {
+                None
+            },
+        }
     }
 
     pub(super) fn message(&self) -> (Receiver, Message) {
-        let (mut name, mut value) = (self.name.parse(), self.fields());
-        let (key, slot) = (name.server(), value.slot());
+        let mut name = self.name.parse();
+        let mut value = self.fields();
+        let key = name.server();
+        let slot = value.slot();
         let message = Message {
             id: name.message_id(),
             due: value.due(),
             since: value.number(),
             failures: value.0.get_u32(),
-            error: value.flag().then(|| value.string()),
+            error: if value.flag() {
+                Some(value.string())
+            } else {
+                None
+            },
             data: self.value.slice_ref(value.0),
         };
         (Receiver { key, slot }, message)
@@ -245,13 +255,12 @@ impl VerifiedRow {
         (Parser(&name[name.len() - 8..]).number(), self.value)
     }
 
-    pub(super) fn view(&self) -> (Key, View) {
+    pub(super) fn view(&self) -> View {
         let mut value = self.fields();
-        let view = View {
+        View {
             digest: value.number(),
             json: String::from_utf8_lossy(value.0).into(),
-        };
-        (self.name.parse().server(), view)
+        }
     }
 }
 
@@ -295,27 +304,29 @@ pub(super) const fn has_failed(message: &Message) -> bool {
 
 /// Returns the names and values that a message has in the indexes.
 pub(super) fn index_rows(
-    Receiver { key, slot }: &Receiver,
+    to: &Receiver,
     message: &Message,
     is_ready: bool,
 ) -> impl Iterator<Item = (Fields, Fields)> + use<> {
+    let Receiver { key, slot } = to;
     let Message { id, due, .. } = message;
     let with_age = |value: Fields| value.number(message.since).number(message.failures.into());
-    let ready = is_ready.then(|| {
+    let mut ready = None;
+    if is_ready {
         let name = ready_name(&key.kind, *slot, *due, &key.key.0);
         let name = name.message_number(id.number).text(&id.lane);
-        (name, with_age(Fields::default()))
-    });
-    let timed = (is_ready && !due.is_at_once()).then(|| {
+        ready = Some((name, with_age(Fields::default())));
+    }
+    let mut timed = None;
+    if is_ready && !due.is_at_once() {
         let name = Section::Timed.of(key).due(*due);
-        (
-            name.text(&id.lane).message_number(id.number),
-            Fields::default(),
-        )
-    });
-    let stuck = (!is_ready || has_failed(message)).then(|| {
+        let name = name.text(&id.lane).message_number(id.number);
+        timed = Some((name, Fields::default()));
+    }
+    let mut stuck = None;
+    if !is_ready || has_failed(message) {
         let value = with_age(Fields::default().due(*due));
-        (Section::Stuck.of_message(key, id), value)
-    });
+        stuck = Some((Section::Stuck.of_message(key, id), value));
+    }
     [ready, timed, stuck].into_iter().flatten()
 }

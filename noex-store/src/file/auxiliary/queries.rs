@@ -33,16 +33,18 @@ impl AuxiliaryView {
 
     pub(super) fn receipts(&self, (key, id): &(Key, RequestHash)) -> Result<Vec<Receipt>, Error> {
         let parts = self.under(&Section::Receipts.of(key).raw(id))?;
-        parts.map(|it| Ok(it?.receipt().1)).collect()
+        parts.map(|row| Ok(row?.receipt())).collect()
     }
 
     pub(super) fn messages(&self, of: &Receiver, due_by: u64) -> Result<Vec<Message>, Error> {
-        let (key, size) = (&of.key, |it: &Message| it.data.len());
+        let key = &of.key;
+        let size = |message: &Message| message.data.len();
         let timed = Section::Timed.of(key);
         let rows = self.range(&timed, &timed.clone().number(due_by).end())?;
         let rows = rows.map(|row| {
             let id = Parser(&row?.name.0[timed.0.len() + 8..]).message_id();
-            Ok(self.indexed(key, &id)?.1)
+            let (_, message) = self.indexed(key, &id)?;
+            Ok(message)
         });
         let mut messages = page(rows, size)?;
         let new = ready_name(&key.kind, of.slot, NextAttempt::AT_ONCE, &key.key.0);
@@ -51,7 +53,8 @@ impl AuxiliaryView {
             let mut name = Parser(&row.name.0[new.0.len()..]);
             let number = name.message_number();
             let lane = name.text().into();
-            Ok(self.indexed(key, &MessageId { lane, number })?.1)
+            let (_, message) = self.indexed(key, &MessageId { lane, number })?;
+            Ok(message)
         });
         messages.extend(page(rows, size)?);
         Ok(messages)
@@ -60,9 +63,14 @@ impl AuxiliaryView {
     /// Each step seeks the next row that can be a result, so later timers cost one step for each slot.
     pub(super) fn scan(&self, scan: &MessageScan) -> Result<Vec<DueMessage>, Error> {
         let kind = Section::Ready.of_kind(&scan.kind);
-        let after = |it: &DueMessage| ready_name(&scan.kind, it.slot, it.due, &it.key.0).end();
-        let mut start = scan.after.as_ref().map_or_else(|| kind.clone(), after);
-        let (end, mut found) = (kind.clone().end(), Vec::new());
+        let after =
+            |found: &DueMessage| ready_name(&scan.kind, found.slot, found.due, &found.key.0).end();
+        let mut start = match &scan.after {
+            Some(last) => after(last),
+            None => kind.clone(),
+        };
+        let end = kind.clone().end();
+        let mut found = Vec::new();
         while found.len() < scan.limit
             && let Some(row) = self.first(&start, &end)?
         {
@@ -75,8 +83,11 @@ impl AuxiliaryView {
                 start = after(&message);
                 found.push(message);
             } else {
-                let next = scan.slots.get(scan.slots.partition_point(|it| *it <= slot));
-                start = next.map_or_else(|| end.clone(), |it| kind.clone().slot(*it));
+                let passed = scan.slots.partition_point(|wanted| *wanted <= slot);
+                start = match scan.slots.get(passed) {
+                    Some(next) => kind.clone().slot(*next),
+                    None => end.clone(),
+                };
             }
         }
         Ok(found)
@@ -87,7 +98,7 @@ impl AuxiliaryView {
     }
 
     pub(super) fn list(&self, list: &MessageList) -> Result<Vec<(Receiver, Message)>, Error> {
-        let size = |it: &(Receiver, Message)| it.1.data.len();
+        let size = |(_, message): &(Receiver, Message)| message.data.len();
         let rows = |section: Section| {
             let kind = section.of_kind(&list.kind);
             let after = list.after.as_ref().map(|(key, id)| {
@@ -97,10 +108,13 @@ impl AuxiliaryView {
             self.range(after.as_ref().unwrap_or(&kind), &kind.clone().end())
         };
         if !list.is_parked_only {
-            return page(rows(Section::Messages)?.map(|it| Ok(it?.message())), size);
+            return page(rows(Section::Messages)?.map(|row| Ok(row?.message())), size);
         }
-        let is_parked = |row: &VerifiedRow| row.fields().due().is_parked();
-        let parked = rows(Section::Stuck)?.filter(|it| it.as_ref().map_or(true, is_parked));
+        // An error is kept, so that it fails the page.
+        let parked = rows(Section::Stuck)?.filter(|row| match row {
+            Ok(row) => row.fields().due().is_parked(),
+            Err(_) => true,
+        });
         let parked = parked.map(|row| {
             let row = row?;
             let mut name = row.name.parse();
@@ -111,7 +125,8 @@ impl AuxiliaryView {
 
     pub(super) fn backlog(&self, now: u64) -> Result<Vec<Backlog>, Error> {
         let mut kinds = BTreeMap::new();
-        let (mut start, end) = (Section::Ready.name(), Section::Ready.name().end());
+        let mut start = Section::Ready.name();
+        let end = Section::Ready.name().end();
         while let Some(row) = self.first(&start, &end)? {
             let mut name = row.name.parse();
             let kind = name.string();
@@ -120,8 +135,10 @@ impl AuxiliaryView {
             for row in self.range(&slot, &slot.clone().number(due_by).end())? {
                 let row = row?;
                 let mut value = row.fields();
+                let since = value.number();
+                let failures = value.number();
                 // The failed ones are counted below.
-                if let (since, 0) = (value.number(), value.number()) {
+                if failures == 0 {
                     count(&mut kinds, &kind, Some(since));
                 }
             }
@@ -141,18 +158,29 @@ impl AuxiliaryView {
         Ok(kinds.into_values().collect())
     }
 
-    pub(super) fn entries(&self, LogRead { key, from, limit }: &LogRead) -> Result<LogPage, Error> {
+    pub(super) fn entries(&self, read: &LogRead) -> Result<LogPage, Error> {
+        let LogRead { key, from, limit } = read;
         let log = Section::Entries.of(key);
         let between = |low: u64, high: u64| {
             let rows = self.range(&log.clone().number(low), &log.clone().number(high))?;
             Ok::<_, Error>(rows.map(|row| row.map(VerifiedRow::entry)))
         };
         let trim = self.trim(key)?;
-        let last = between(trim, u64::MAX)?.next_back().transpose()?;
-        let next = last.map_or(trim, |it| it.0 + 1);
-        let oldest = between(trim, next)?.next().transpose()?;
-        let first = oldest.map_or(next, |it| it.0);
-        let size = |it: &(u64, bytes::Bytes)| it.1.len();
+        let next = match between(trim, u64::MAX)?.next_back() {
+            Some(entry) => {
+                let (newest, _) = entry?;
+                newest + 1
+            }
+            None => trim,
+        };
+        let first = match between(trim, next)?.next() {
+            Some(entry) => {
+                let (oldest, _) = entry?;
+                oldest
+            }
+            None => next,
+        };
+        let size = |(_, data): &(u64, bytes::Bytes)| data.len();
         let entries = match *from {
             LogPosition::After(last) => {
                 let start = first.max(last.saturating_add(1));
@@ -169,7 +197,7 @@ impl AuxiliaryView {
 
     pub(super) fn view_digest(&self, key: &Key) -> Result<Option<u64>, Error> {
         let view = self.get(Section::Views.of(key))?;
-        Ok(view.map(|it| it.fields().number()))
+        Ok(view.map(|row| row.fields().number()))
     }
 
     pub(super) fn views(&self, list: &ViewList) -> Result<Vec<(EncodedKey, View)>, Error> {
@@ -181,10 +209,10 @@ impl AuxiliaryView {
         };
         let rows = self.range(&start, &kind.end())?.take(list.limit);
         let rows = rows.map(|row| {
-            let (server, view) = row?.view();
-            Ok((server.key, view))
+            let row = row?;
+            Ok((row.name.parse().server().key, row.view()))
         });
-        page(rows, |it| it.1.json.len())
+        page(rows, |(_, view)| view.json.len())
     }
 
     /// Returns a message that an index has named.
@@ -206,7 +234,7 @@ fn count(kinds: &mut BTreeMap<Arc<str>, Backlog>, kind: &Arc<str>, since: Option
     match since {
         Some(since) => {
             backlog.waiting += 1;
-            backlog.oldest = Some(backlog.oldest.map_or(since, |it| it.min(since)));
+            backlog.oldest = Some(backlog.oldest.unwrap_or(since).min(since));
         }
         None => backlog.parked += 1,
     }

@@ -19,15 +19,24 @@ impl Editor<'_> {
         id: &MessageId,
         verdict: Verdict,
     ) -> Result<bool, Error> {
-        let row = self.rows.get(Section::Messages.of_message(key, id))?;
-        let parked = row.map(|it| it.message()).filter(|it| it.1.due.is_parked());
-        let Some((to, mut message)) = parked else {
+        let Some(row) = self.rows.get(Section::Messages.of_message(key, id))? else {
             return Ok(false);
         };
-        message.due = NextAttempt::EARLIEST;
-        message.failures = 1;
-        self.set_message(&to, id, (verdict == Verdict::Retry).then_some(&message))?;
-        self.traces.has_deleted_auxiliary |= verdict == Verdict::Discard;
+        let (to, mut message) = row.message();
+        if !message.due.is_parked() {
+            return Ok(false);
+        }
+        match verdict {
+            Verdict::Retry => {
+                message.due = NextAttempt::EARLIEST;
+                message.failures = 1;
+                self.set_message(&to, id, Some(&message))?;
+            }
+            Verdict::Discard => {
+                self.set_message(&to, id, None)?;
+                self.traces.has_deleted_auxiliary = true;
+            }
+        }
         Ok(true)
     }
 
@@ -51,7 +60,7 @@ impl Editor<'_> {
             Some(new) => self.put(name, message_value(to.slot, new))?,
             None => self.remove(name)?,
         };
-        let old = old.map(|it| it.message());
+        let old = old.map(|row| row.message());
         let lane = Section::Stuck.of(&to.key).text(&id.lane);
         let earlier = || {
             self.rows
@@ -64,9 +73,10 @@ impl Editor<'_> {
         if let Some(new) = new {
             self.index(to, new, is_ready)?;
         }
-        let was_free = !old.is_some_and(|it| has_failed(&it.1));
-        if is_ready && was_free == new.is_some_and(has_failed) {
-            self.index_later(&to.key, id, !was_free)?;
+        let was_blocking = old.is_some_and(|(_, old)| has_failed(&old));
+        let is_blocking = new.is_some_and(has_failed);
+        if is_ready && was_blocking != is_blocking {
+            self.index_later(&to.key, id, !is_blocking)?;
         }
         Ok(())
     }
@@ -89,7 +99,7 @@ impl Editor<'_> {
             return Ok(number);
         }
         let stored = self.rows.get(Section::Sequence.name())?;
-        Ok(stored.map_or(0, |it| it.fields().number()))
+        Ok(stored.map_or(0, |row| row.fields().number()))
     }
 
     /// Frees or blocks the messages after `id` in its lane, up to the next one that has failed.
@@ -109,12 +119,16 @@ impl Editor<'_> {
     }
 
     fn index(&mut self, to: &Receiver, message: &Message, is_ready: bool) -> Result<(), Error> {
-        let mut rows = index_rows(to, message, is_ready);
-        rows.try_for_each(|(name, value)| self.put(name, value).map(drop))
+        for (name, value) in index_rows(to, message, is_ready) {
+            self.put(name, value)?;
+        }
+        Ok(())
     }
 
     fn unindex(&mut self, to: &Receiver, message: &Message, is_ready: bool) -> Result<(), Error> {
-        let mut rows = index_rows(to, message, is_ready);
-        rows.try_for_each(|(name, _)| self.remove(name).map(drop))
+        for (name, _) in index_rows(to, message, is_ready) {
+            self.remove(name)?;
+        }
+        Ok(())
     }
 }

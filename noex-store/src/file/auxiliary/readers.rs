@@ -78,7 +78,8 @@ impl Readers {
     }
 
     fn start(&self) -> mpsc::Sender<Job> {
-        let ((tx, mut rx), gate) = (mpsc::channel::<Job>(QUEUE_CAPACITY), self.gate.clone());
+        let (tx, mut rx) = mpsc::channel::<Job>(QUEUE_CAPACITY);
+        let gate = self.gate.clone();
         let run = move || {
             while let Some(job) = rx.blocking_recv() {
                 job(&gate);

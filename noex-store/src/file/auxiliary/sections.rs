@@ -6,6 +6,7 @@ use noex_durable::backend::auxiliary_tables::page_of;
 use redb::{Error, ReadableTable, TableDefinition};
 
 use super::layout::{Fields, Section, VerifiedRow, verified};
+use crate::file::tables::LastWrite;
 
 pub(crate) const AUXILIARY: TableDefinition<'_, Raw, Raw> = TableDefinition::new("noex_further");
 
@@ -16,26 +17,34 @@ pub(crate) struct Sections<T>(pub(super) Option<T>);
 
 impl<T: ReadableTable<Raw, Raw>> Sections<T> {
     /// Returns the version of a deleted state, and the lease that has deleted it.
-    pub(crate) fn deleted(&self, server: &Key) -> Result<Option<(u64, u64)>, Error> {
+    pub(crate) fn deleted(&self, server: &Key) -> Result<Option<LastWrite>, Error> {
         if self.0.is_none() {
             return Ok(None);
         }
-        Ok(self.get(Section::Deleted.of(server))?.map(|stored| {
-            let mut value = stored.fields();
-            (value.number(), value.number())
+        let Some(row) = self.get(Section::Deleted.of(server))? else {
+            return Ok(None);
+        };
+        let mut value = row.fields();
+        Ok(Some(LastWrite {
+            version: value.number(),
+            lease: value.number(),
         }))
     }
 
     /// Returns the number below which a log is trimmed.
     pub(super) fn trim(&self, server: &Key) -> Result<u64, Error> {
         let stored = self.get(Section::Trims.of(server))?;
-        Ok(stored.map_or(1, |it| it.fields().number()))
+        Ok(stored.map_or(1, |row| row.fields().number()))
     }
 
     pub(super) fn get(&self, name: Fields) -> Result<Option<VerifiedRow>, Error> {
-        let stored = self.0.as_ref().map(|it| it.get(&*name.0)).transpose()?;
-        let stored = stored.flatten().map(|it| verified_row(name, it.value()));
-        stored.transpose()
+        let Some(table) = &self.0 else {
+            return Ok(None);
+        };
+        let Some(stored) = table.get(&*name.0)? else {
+            return Ok(None);
+        };
+        verified_row(name, stored.value()).map(Some)
     }
 
     /// Returns the rows from the name `start`, up to but not including `end`.
@@ -45,8 +54,10 @@ impl<T: ReadableTable<Raw, Raw>> Sections<T> {
         end: &Fields,
     ) -> Result<impl DoubleEndedIterator<Item = Result<VerifiedRow, Error>> + use<'a, T>, Error>
     {
-        let table = self.0.as_ref().filter(|_| start < end);
-        let range = table.map(|it| it.range(&*start.0..&*end.0)).transpose()?;
+        let range = match &self.0 {
+            Some(table) if start < end => Some(table.range(&*start.0..&*end.0)?),
+            Some(_) | None => None,
+        };
         Ok(range.into_iter().flatten().map(|row| {
             let (name, stored) = row?;
             verified_row(Fields(name.value().into()), stored.value())
@@ -68,10 +79,16 @@ impl<T: ReadableTable<Raw, Raw>> Sections<T> {
 
     /// Counts the rows with names that begin with `start`, without reading their values.
     pub(super) fn count(&self, start: &Fields, limit: usize) -> Result<usize, Error> {
+        let Some(table) = &self.0 else {
+            return Ok(0);
+        };
         let end = start.clone().end();
-        let range = self.0.as_ref().map(|it| it.range(&*start.0..&*end.0));
-        let mut rows = range.transpose()?.into_iter().flatten().take(limit);
-        rows.try_fold(0, |count, row| Ok(row.map(|_| count + 1)?))
+        let mut count = 0;
+        for row in table.range(&*start.0..&*end.0)?.take(limit) {
+            row?;
+            count += 1;
+        }
+        Ok(count)
     }
 }
 

@@ -71,7 +71,8 @@ pub(crate) struct Keywords(BTreeMap<&'static str, String>);
 impl Keywords {
     /// Reads a URL, or a string of `keyword=value`. The last value of a keyword wins.
     pub(crate) fn parse(address: &str) -> Result<Self, String> {
-        let (mut keywords, mut follows_password) = (Self::default(), false);
+        let mut keywords = Self::default();
+        let mut follows_password = false;
         for (name, value) in syntax::options(address)? {
             let (name, value) = match (&*name, &*value) {
                 ("ssl", "true") => ("sslmode", "require"),
@@ -82,10 +83,10 @@ impl Keywords {
             };
             let Some(keyword) = find(name) else {
                 // The name may be a part of a password that is not quoted or escaped.
-                return Err(match follows_password || value.contains('@') {
-                    true => format!("an option is not known; {}", syntax::ESCAPE),
-                    false => format!("unknown option {name:?}"),
-                });
+                if follows_password || value.contains('@') {
+                    return Err(format!("an option is not known; {}", syntax::ESCAPE));
+                }
+                return Err(format!("unknown option {name:?}"));
             };
             // A password before the host of a URL ends at `@`, so no option is a part of it.
             follows_password |= address.contains("password") && keyword.ends_with("password");
@@ -99,7 +100,7 @@ impl Keywords {
     pub(crate) fn complete(&mut self) -> Result<(), String> {
         let service = self.add_service();
         let variables = self.add_variables(&VARIABLES.map(|(keyword, _)| keyword));
-        if env::var("PGREQUIRESSL").is_ok_and(|it| it.starts_with('1')) {
+        if env::var("PGREQUIRESSL").is_ok_and(|value| value.starts_with('1')) {
             self.0.entry("sslmode").or_insert_with(|| "require".into());
         }
         service.and(variables)
@@ -128,8 +129,8 @@ impl Keywords {
 
     /// Returns the value, unless it is missing or empty.
     pub(crate) fn get(&self, keyword: &str) -> Option<&str> {
-        let value = self.0.get(keyword);
-        value.map(String::as_str).filter(|it| !it.is_empty())
+        let value = self.0.get(keyword)?;
+        if value.is_empty() { None } else { Some(value) }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
@@ -138,12 +139,20 @@ impl Keywords {
 
     /// Returns the elements of a value with commas. They can be empty.
     pub(crate) fn list(&self, keyword: &str) -> Vec<&str> {
-        Vec::from_iter(self.get(keyword).into_iter().flat_map(|it| it.split(',')))
+        match self.get(keyword) {
+            Some(value) => value.split(',').collect(),
+            None => Vec::new(),
+        }
     }
 
     pub(crate) fn number<T: FromStr>(&self, keyword: &str) -> Result<Option<T>, String> {
-        let number = self.get(keyword).map(|it| it.trim().parse());
-        (number.transpose()).map_err(|_invalid| format!("{} must be a number", Self::name(keyword)))
+        let Some(value) = self.get(keyword) else {
+            return Ok(None);
+        };
+        match value.trim().parse() {
+            Ok(number) => Ok(Some(number)),
+            Err(_) => Err(format!("{} must be a number", Self::name(keyword))),
+        }
     }
 
     /// Returns the meaning of the value, which must be one of `choices`.
@@ -155,11 +164,16 @@ impl Keywords {
         let Some(value) = self.get(keyword) else {
             return Ok(None);
         };
-        let chosen = choices.iter().find(|it| it.0.eq_ignore_ascii_case(value));
-        chosen.map(|it| Some(it.1)).ok_or_else(|| {
-            let names = Vec::from_iter(choices.iter().map(|it| it.0)).join(", ");
-            format!("{}: noex supports only {names}", Self::name(keyword))
-        })
+        for (name, meaning) in choices {
+            if name.eq_ignore_ascii_case(value) {
+                return Ok(Some(*meaning));
+            }
+        }
+        let names = Vec::from_iter(choices.iter().map(|(name, _)| *name)).join(", ");
+        Err(format!(
+            "{}: noex supports only {names}",
+            Self::name(keyword)
+        ))
     }
 
     /// Fails if the keyword has a value that is not one of `supported`.
@@ -167,13 +181,13 @@ impl Keywords {
         if supported.is_empty() && self.get(keyword).is_some() {
             return Err(format!("{} is not supported", Self::name(keyword)));
         }
-        let choices = Vec::from_iter(supported.iter().map(|it| (*it, ())));
+        let choices = Vec::from_iter(supported.iter().map(|value| (*value, ())));
         self.choice(keyword, &choices).map(drop)
     }
 
     /// Returns the keyword and its variable, for an error message.
     pub(crate) fn name(keyword: &str) -> String {
-        match VARIABLES.iter().find(|it| it.0 == keyword) {
+        match VARIABLES.iter().find(|(known, _)| *known == keyword) {
             Some((_, variable)) => format!("{keyword} ({variable})"),
             None => keyword.into(),
         }
@@ -192,6 +206,8 @@ impl Keywords {
 
 /// Returns the keyword with this name, if libpq has one.
 pub(super) fn find(name: &str) -> Option<&'static str> {
-    let keywords = VARIABLES.iter().map(|it| it.0);
-    keywords.chain(WITHOUT_VARIABLE).find(|it| *it == name)
+    let keywords = VARIABLES.iter().map(|(keyword, _)| *keyword);
+    keywords
+        .chain(WITHOUT_VARIABLE)
+        .find(|keyword| *keyword == name)
 }

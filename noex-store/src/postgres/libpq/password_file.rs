@@ -24,10 +24,14 @@ impl PasswordFile {
         let path = &self.0;
         let text = files::check_private(path, 0).and_then(|()| files::read(path));
         let text = text.map_err(|error| format!("password file {path:?}: {error}"))?;
-        let mut lines = text.split(|it| *it == b'\n');
-        let password = lines.find_map(|line| password_in(line, login));
-        (password.filter(|it| !it.is_empty()))
-            .ok_or_else(|| format!("password file {path:?}: no line for {:?}", login.join(":")))
+        let mut lines = text.split(|byte| *byte == b'\n');
+        match lines.find_map(|line| password_in(line, login)) {
+            Some(password) if !password.is_empty() => Ok(password),
+            Some(_) | None => Err(format!(
+                "password file {path:?}: no line for {:?}",
+                login.join(":")
+            )),
+        }
     }
 }
 
@@ -39,8 +43,11 @@ fn password_in(line: &[u8], login: &[String; 4]) -> Option<Vec<u8>> {
             None => after_field(rest, wanted)?,
         };
     }
-    let (mut password, mut rest) = (Vec::new(), rest.iter());
-    while let Some(&byte) = rest.next().filter(|it| **it != b':') {
+    let mut password = Vec::new();
+    let mut rest = rest.iter();
+    while let Some(&byte) = rest.next()
+        && byte != b':'
+    {
         password.push(match byte {
             b'\\' => rest.next().copied().unwrap_or(byte),
             _ => byte,

@@ -12,16 +12,16 @@ type Options = Vec<(&'static str, String)>;
 
 /// Returns the options of `service` from the first file that has it.
 pub(super) fn options(service: &str) -> Result<Options, String> {
-    let variable = |name| env::var_os(name).filter(|it| !it.is_empty());
+    let variable = |name| env::var_os(name).filter(|value| !value.is_empty());
     let own = variable("PGSERVICEFILE")
         .map(PathBuf::from)
-        .or_else(|| Some(files::home()?.join(".pg_service.conf")).filter(|it| it.exists()));
+        .or_else(|| Some(files::home()?.join(".pg_service.conf")).filter(|path| path.exists()));
     let folders = match variable("PGSYSCONFDIR") {
         Some(folder) => vec![PathBuf::from(folder)],
         None => SYSTEM_FOLDERS.map(PathBuf::from).into(),
     };
-    let mut shared = folders.iter().map(|it| it.join("pg_service.conf"));
-    for path in own.into_iter().chain(shared.find(|it| it.exists())) {
+    let mut shared = folders.iter().map(|folder| folder.join("pg_service.conf"));
+    for path in own.into_iter().chain(shared.find(|path| path.exists())) {
         let text = files::read(&path).map_err(|error| error.to_string());
         let found = text.and_then(|text| section(&String::from_utf8_lossy(&text), service));
         if let Some(options) = found.map_err(|error| format!("service file {path:?}: {error}"))? {
@@ -40,20 +40,23 @@ fn section(text: &str, service: &str) -> Result<Option<Options>, String> {
     if !lines.any(|(line, _)| line.starts_with(&header)) {
         return Ok(None);
     }
-    lines
-        .take_while(|(line, _)| !line.starts_with('['))
-        .filter(|(line, _)| !line.is_empty() && !line.starts_with('#'))
-        .map(|(line, number)| {
-            let option = line.split_once('=');
-            match option.and_then(|(name, value)| Some((keywords::find(name)?, value))) {
-                Some(("service", _)) => Err(format!("line {number}: services can't be nested")),
-                Some((keyword, value)) => Ok((keyword, value.into())),
-                None if line.starts_with("ldap") => {
-                    Err(format!("line {number}: ldap is not supported"))
-                }
-                None => Err(format!("line {number}: expected a known `keyword=value`")),
+    let mut options = Vec::new();
+    for (line, number) in lines {
+        if line.starts_with('[') {
+            break;
+        }
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        let option = line.split_once('=');
+        match option.and_then(|(name, value)| Some((keywords::find(name)?, value))) {
+            Some(("service", _)) => return Err(format!("line {number}: services can't be nested")),
+            Some((keyword, value)) => options.push((keyword, value.into())),
+            None if line.starts_with("ldap") => {
+                return Err(format!("line {number}: ldap is not supported"));
             }
-        })
-        .collect::<Result<_, _>>()
-        .map(Some)
+            None => return Err(format!("line {number}: expected a known `keyword=value`")),
+        }
+    }
+    Ok(Some(options))
 }

@@ -15,8 +15,10 @@ pub(super) fn options(address: &str) -> Result<Options, String> {
         Some(("postgres" | "postgresql", rest)) => url(rest),
         Some(_) | None => pairs(address),
     };
-    let has_no_nul = |options: &Options| options.iter().all(|it| !it.1.contains('\0'));
-    (options.filter(has_no_nul)).ok_or_else(|| format!("the address is malformed; {ESCAPE}"))
+    match options {
+        Some(options) if options.iter().all(|(_, value)| !value.contains('\0')) => Ok(options),
+        Some(_) | None => Err(format!("the address is malformed; {ESCAPE}")),
+    }
 }
 
 /// Reads `user:password@host:port,host:port/dbname?name=value&name=value`. Each part is optional.
@@ -32,7 +34,8 @@ fn url(text: &str) -> Option<Options> {
     let (authority, dbname) = rest.split_once('/').unwrap_or((rest, ""));
     let hosts = authority.split(',').map(host_and_port);
     let (hosts, ports): (Vec<&str>, Vec<&str>) = hosts.collect::<Option<_>>()?;
-    let (hosts, ports) = (hosts.join(","), ports.join(","));
+    let hosts = hosts.join(",");
+    let ports = ports.join(",");
     let parts = [
         ("user", user),
         ("password", password),
@@ -40,12 +43,20 @@ fn url(text: &str) -> Option<Options> {
         ("port", &*ports),
         ("dbname", dbname),
     ];
-    let parts = parts.into_iter().filter(|it| !it.1.is_empty()).map(Some);
-    let query = query.split('&').filter(|it| !it.is_empty());
     let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-    (parts.chain(query.map(|it| it.split_once('='))))
-        .map(|option| option.map(|(name, value)| (decode(name), decode(value))))
-        .collect()
+    let mut options = Vec::new();
+    for (name, value) in parts {
+        if !value.is_empty() {
+            options.push((name.to_owned(), decode(value)));
+        }
+    }
+    for option in query.split('&') {
+        if !option.is_empty() {
+            let (name, value) = option.split_once('=')?;
+            options.push((decode(name), decode(value)));
+        }
+    }
+    Some(options)
 }
 
 /// Splits at the `@` that ends the user name and password. Unlike libpq, this accepts a `/` in the
@@ -55,8 +66,10 @@ fn split_login(text: &str) -> (&str, &str) {
         Some((start, _)) => start.contains(':') && !login.contains('?'),
         None => !login.contains("password="),
     };
-    let split = text.split_once('@').filter(|it| is_login(it.0));
-    split.unwrap_or(("", text))
+    match text.split_once('@') {
+        Some((login, rest)) if is_login(login) => (login, rest),
+        Some(_) | None => ("", text),
+    }
 }
 
 fn host_and_port(text: &str) -> Option<(&str, &str)> {
@@ -72,7 +85,8 @@ fn host_and_port(text: &str) -> Option<(&str, &str)> {
 
 /// Reads `name=value name = 'a value'`.
 fn pairs(text: &str) -> Option<Options> {
-    let (mut options, mut rest) = (Vec::new(), text.trim_ascii_start());
+    let mut options = Vec::new();
+    let mut rest = text.trim_ascii_start();
     while !rest.is_empty() {
         let (name, after) = rest.split_once('=')?;
         let (value, after) = value(after.trim_ascii_start())?;
@@ -85,7 +99,8 @@ fn pairs(text: &str) -> Option<Options> {
 /// Returns the value at the start of `text`, and what follows it.
 fn value(text: &str) -> Option<(String, &str)> {
     let quoted = text.strip_prefix('\'');
-    let (mut value, mut rest) = (String::new(), quoted.unwrap_or(text).chars());
+    let mut value = String::new();
+    let mut rest = quoted.unwrap_or(text).chars();
     loop {
         match (rest.next(), quoted) {
             (Some('\\'), _) => value.extend(rest.next()),
