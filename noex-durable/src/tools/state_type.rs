@@ -17,29 +17,29 @@ use crate::backend::auxiliary::View;
 pub struct StateType {
     kind: fn() -> &'static str,
     name: fn() -> &'static str,
-    pub(crate) format: u32,
+    pub(super) format: u32,
     /// Returns the part of an error message that names a stored format, and that of the program.
-    pub(crate) describe_formats: fn(u32) -> String,
+    pub(super) describe_formats: fn(u32) -> String,
     load: fn(&Row, &Keeps<'_>) -> Result<Examined, String>,
-    pub(crate) check_entry: Option<CheckEntry>,
-    pub(crate) has_view: bool,
+    pub(super) check_entry: Option<CheckEntry>,
+    pub(super) has_view: bool,
     /// Fails if the data of a message or a timer is not a cast of the server.
-    pub(crate) check_cast: fn(&[u8]) -> Result<(), String>,
+    pub(super) check_cast: fn(&[u8]) -> Result<(), String>,
 }
 
 /// Says whether a row keeps these values, which its state lacks.
-pub(crate) type Keeps<'a> = dyn Fn(&[String]) -> bool + 'a;
+pub(super) type Keeps<'a> = dyn Fn(&[String]) -> bool + 'a;
 
 /// A row that loads.
-pub(crate) struct Examined {
+pub(super) struct Examined {
     /// The row in the format that this program writes.
-    pub(crate) written: EncodedState,
+    pub(super) written: EncodedState,
     /// The paths of the stored values that the state lacks.
-    pub(crate) dropped: Vec<String>,
+    pub(super) dropped: Vec<String>,
     /// Whether it belongs to an entity type, and has a name that is not a key.
-    pub(crate) is_named: bool,
+    pub(super) is_named: bool,
     /// Its view, or why that is bad, if the type has one.
-    pub(crate) view: Option<Result<View, String>>,
+    pub(super) view: Option<Result<View, String>>,
 }
 
 impl StateType {
@@ -74,20 +74,20 @@ impl StateType {
     }
 
     /// Loads a row that has data. Fails if its server could not start, or if no call could reach it.
-    pub(crate) fn examine(&self, row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> {
+    pub(super) fn examine(&self, row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> {
         contained(|| (self.load)(row, keeps))
     }
 }
 
 impl Examined {
     /// Returns `true` if the row is already as this program writes it.
-    pub(crate) fn is_same_as(&self, row: &Row) -> bool {
+    pub(super) fn is_same_as(&self, row: &Row) -> bool {
         self.written.format == row.format && Some(&self.written.data) == row.data.as_ref()
     }
 }
 
 /// Encodes a state as its server would, and makes sure that it loads again.
-pub(crate) fn storable(state: &dyn Storable) -> Result<EncodedState, String> {
+pub(super) fn storable(state: &dyn Storable) -> Result<EncodedState, String> {
     let stored = state.encode().and_then(|own| state.to_store(own));
     stored.map_err(|error| cause_of(&error))
 }
