@@ -2,8 +2,8 @@
 
 use noex::prelude::*;
 
-use crate::place::Place;
 use crate::rounds::{CALLERS, STATE_SIZE, header, line, medians, rate, repeat};
+use crate::scratch_store::ScratchStore;
 use crate::speed::{Durable, DurableClient, durable_calls};
 
 #[derive(Serialize, Deserialize)]
@@ -50,8 +50,8 @@ impl Viewed {
     }
 }
 
-pub(crate) async fn measure(place: &Place) {
-    let (node, ..) = place.start_node().await;
+pub(crate) async fn measure(scratch: &ScratchStore) {
+    let (node, ..) = scratch.start_node().await;
     Durable::host(()).await.unwrap();
     Logged::host(()).await.unwrap();
     Viewed::host(()).await.unwrap();
@@ -77,7 +77,7 @@ pub(crate) async fn measure(place: &Place) {
         ]
     })
     .await;
-    let title = format!("{}: calls/s of {CALLERS} callers", place.name());
+    let title = format!("{}: calls/s of {CALLERS} callers", scratch.name());
     header(&title, ["these", "plain"]);
     line("with .once()", [once, plain], "≥ 0.55");
     line("with .id(…)", [with_id, plain], "≥ 0.4");

@@ -9,8 +9,8 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::long_log::{Journal, JournalClient};
-use crate::place::Place;
 use crate::rounds::{header, line, medians, medians_of, micros, scaled, time, total};
+use crate::scratch_store::ScratchStore;
 use crate::speed::{Durable, DurableClient};
 use crate::spy::Spy;
 
@@ -19,8 +19,8 @@ const FOLLOWERS: [u64; 2] = [10, 1];
 /// A node reads the followed logs once a second, so this is a whole number of seconds.
 const LIVE_TIME: Duration = Duration::from_secs(1);
 
-pub(crate) async fn measure(place: &Place) {
-    let (node, store, spy) = place.start_node().await;
+pub(crate) async fn measure(scratch: &ScratchStore) {
+    let (node, store, spy) = scratch.start_node().await;
     Journal::host(()).await.unwrap();
     Durable::host(()).await.unwrap();
     let logs = scaled(1_000, 20);
@@ -35,7 +35,7 @@ pub(crate) async fn measure(place: &Place) {
     })
     .await;
     let [many, few] = FOLLOWERS.map(|it| (it * logs).to_string());
-    let title = format!("{}: followers of {logs} logs", place.name());
+    let title = format!("{}: followers of {logs} logs", scratch.name());
     header(&title, [&many, &few]);
     let pairs = figures.as_chunks().0;
     line(

@@ -6,8 +6,8 @@ use noex_core::codec::encode_value;
 use noex_durable::backend::auxiliary::AuxiliaryRows;
 
 use crate::memory;
-use crate::place::{Place, commit};
 use crate::rounds::{header, line, medians, scaled, time};
+use crate::scratch_store::{ScratchStore, commit};
 
 const ENTRY_SIZE: usize = 100;
 const SHORT: u64 = 10;
@@ -41,11 +41,11 @@ impl Journal {
     }
 }
 
-pub(crate) async fn measure(place: &Place) {
+pub(crate) async fn measure(scratch: &ScratchStore) {
     let length = scaled(1_000_000, 10_000);
-    fill(place, length).await;
-    let memory = [LONG, SHORT_LOGS + 1].map(|key| memory::of(place, &key.to_string()));
-    let (node, store, _) = place.start_node().await;
+    fill(scratch, length).await;
+    let memory = [LONG, SHORT_LOGS + 1].map(|key| memory::of(scratch, &key.to_string()));
+    let (node, store, _) = scratch.start_node().await;
     Journal::host(()).await.unwrap();
     let mut round = 0;
     let times = medians((SHORT_LOGS * ROUNDS_PER_LOG) as usize, async || {
@@ -59,7 +59,7 @@ pub(crate) async fn measure(place: &Place) {
     })
     .await;
     assert!(Journal::of(LONG).write().await.unwrap() > length);
-    let title = format!("{}: a log of {length} entries", place.name());
+    let title = format!("{}: a log of {length} entries", scratch.name());
     header(&title, ["this", "ten"]);
     for (step, pair) in ["start", "append", "read the last page"]
         .iter()
@@ -93,7 +93,7 @@ async fn steps(store: &Store, key: u64) -> [f64; 3] {
     times
 }
 
-async fn fill(place: &Place, length: u64) {
+async fn fill(scratch: &ScratchStore, length: u64) {
     let (kind, entry) = (
         "journal".into(),
         encode_value(&"x".repeat(ENTRY_SIZE)).unwrap(),
@@ -110,5 +110,5 @@ async fn fill(place: &Place, length: u64) {
         vec![commit(LONG, index + 1, index * BATCH + 1, last)]
     });
     let short = (1..=SHORT_LOGS + 1).map(|key| commit(key, 1, 1, SHORT));
-    place.fill(long.chain([short.collect()])).await;
+    scratch.fill(long.chain([short.collect()])).await;
 }

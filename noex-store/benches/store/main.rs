@@ -36,7 +36,7 @@ mod long_log;
 mod followers;
 mod outages;
 mod memory;
-mod place;
+mod scratch_store;
 mod rounds;
 mod spy;
 
@@ -66,8 +66,8 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-use crate::place::Place;
 use crate::postgres_server::PostgresServer;
+use crate::scratch_store::ScratchStore;
 
 const STORES: [&str; 2] = ["file", "postgres"];
 const PARTS: [&str; 7] = [
@@ -125,17 +125,17 @@ fn main() -> ExitCode {
 }
 
 async fn measure(store: &str, part: &str, steady_time: Duration) {
-    let place = &match store {
-        "file" => Place::File(TempDir::new().unwrap()),
-        _ => Place::Postgres(PostgresServer::new().await),
+    let scratch = &match store {
+        "file" => ScratchStore::File(TempDir::new().unwrap()),
+        _ => ScratchStore::Postgres(PostgresServer::new().await),
     };
     match part {
-        "plain" => speed::measure(place).await,
-        "calls" => calls::measure(place).await,
-        "transfers" => transfers::measure(place).await,
-        "timers" => timers::measure(place).await,
-        "steady" => steady::measure(place, steady_time).await,
-        "log" => long_log::measure(place).await,
-        _ => followers::measure(place).await,
+        "plain" => speed::measure(scratch).await,
+        "calls" => calls::measure(scratch).await,
+        "transfers" => transfers::measure(scratch).await,
+        "timers" => timers::measure(scratch).await,
+        "steady" => steady::measure(scratch, steady_time).await,
+        "log" => long_log::measure(scratch).await,
+        _ => followers::measure(scratch).await,
     }
 }

@@ -5,7 +5,7 @@ use std::{env, fs};
 
 use noex::prelude::*;
 
-use crate::place::Place;
+use crate::scratch_store::ScratchStore;
 use crate::{long_log, timers};
 
 /// Has the name of the work in the process that is measured.
@@ -13,11 +13,11 @@ pub(crate) const WORK: &str = "BENCH_WORK";
 const URL: &str = "BENCH_URL";
 
 /// Returns the resident KiB of a node after `work`. No other node may have the store open.
-pub(crate) fn of(place: &Place, work: &str) -> f64 {
+pub(crate) fn of(scratch: &ScratchStore, work: &str) -> f64 {
     let mut command = Command::new(env::current_exe().unwrap());
     let output = command
         .env(WORK, work)
-        .env(URL, place.url())
+        .env(URL, scratch.url())
         .output()
         .unwrap();
     assert!(output.status.success(), "{output:?}");

@@ -7,11 +7,11 @@ use noex::prelude::*;
 use redb::{Database, TableDefinition};
 use tempfile::TempDir;
 
-use crate::place::Place;
 use crate::postgres_server::PostgresServer;
 use crate::rounds::{
     CALLERS, POOL_SIZE, STATE_SIZE, header, line, medians, rate, repeat, round_time,
 };
+use crate::scratch_store::ScratchStore;
 
 const ROUNDS: usize = 7;
 const COLUMNS: [&str; 2] = ["noex", "by hand"];
@@ -45,10 +45,10 @@ impl Plain {
     }
 }
 
-pub(crate) async fn measure(place: &Place) {
-    match place {
-        Place::File(folder) => file(folder).await,
-        Place::Postgres(server) => postgres(server).await,
+pub(crate) async fn measure(scratch: &ScratchStore) {
+    match scratch {
+        ScratchStore::File(folder) => file(folder).await,
+        ScratchStore::Postgres(server) => postgres(server).await,
     }
 }
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use noex::prelude::*;
 use tokio::time::{Instant, interval_at, sleep_until};
 
-use crate::place::Place;
 use crate::rounds::{CALLERS, header, line, scaled, total};
+use crate::scratch_store::ScratchStore;
 
 const SAMPLES: u32 = 12;
 
@@ -43,8 +43,8 @@ impl Busy {
 
 /// Each call sends a message, moves a timer, appends an entry and trims the log. Its receiver changes
 /// a view. If the run is long enough for receipts to expire in its first half, each call leaves one.
-pub(crate) async fn measure(place: &Place, time: Duration) {
-    let (node, ..) = place.start_node().await;
+pub(crate) async fn measure(scratch: &ScratchStore, time: Duration) {
+    let (node, ..) = scratch.start_node().await;
     Busy::host(()).await.unwrap();
     let (began, has_receipts) = (Instant::now(), time >= 2 * RECEIPT_TIME);
     let period = Duration::from_millis(scaled(128, 1_000));
@@ -66,12 +66,12 @@ pub(crate) async fn measure(place: &Place, time: Duration) {
         let mut sizes = Vec::new();
         for number in 1..=SAMPLES {
             sleep_until(began + time * number / SAMPLES).await;
-            sizes.push(place.bytes().await >> 10);
+            sizes.push(scratch.bytes().await >> 10);
         }
         sizes
     };
     let (count, sizes) = tokio::join!(total(CALLERS, caller), sample);
-    let (name, rate) = (place.name(), count / time.as_secs());
+    let (name, rate) = (scratch.name(), count / time.as_secs());
     let receipts = if has_receipts { "with" } else { "no" };
     let title = format!("{name}: {rate} calls/s for {time:?}, {receipts} receipts");
     header(&title, ["last", "before"]);
@@ -83,7 +83,7 @@ pub(crate) async fn measure(place: &Place, time: Duration) {
         "1",
     );
     println!("KiB over time: {sizes:?}");
-    if matches!(place, Place::Postgres(_)) && time < Duration::from_mins(4) {
+    if matches!(scratch, ScratchStore::Postgres(_)) && time < Duration::from_mins(4) {
         println!("PostgreSQL vacuums once a minute, so only `steady=240` or more shows the limit");
     }
     node.stop().await;

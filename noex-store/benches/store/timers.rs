@@ -12,8 +12,8 @@ use noex_durable::backend::{Commit, due_of};
 use tokio::time::sleep;
 
 use crate::memory;
-use crate::place::{Place, commit};
 use crate::rounds::{header, line, medians, scaled, time};
+use crate::scratch_store::{ScratchStore, commit};
 
 /// The protocol names. Both kinds are in one store, so that the cache of a file is the same.
 const KINDS: [&str; 2] = ["many", "few"];
@@ -50,14 +50,14 @@ impl Few {
     }
 }
 
-pub(crate) async fn measure(place: &Place) {
+pub(crate) async fn measure(scratch: &ScratchStore) {
     let now = due_of(SystemTime::UNIX_EPOCH.elapsed().unwrap());
     let (count, tomorrow) = (scaled(1_000_000, 2_000), now + 86_400_000);
-    fill(place, KINDS[1], 10, tomorrow).await;
-    let before = place.bytes().await;
-    fill(place, KINDS[0], count, tomorrow).await;
-    let bytes = (place.bytes().await - before) / count;
-    let store = noex_store::open(&place.url()).await.unwrap();
+    fill(scratch, KINDS[1], 10, tomorrow).await;
+    let before = scratch.bytes().await;
+    fill(scratch, KINDS[0], count, tomorrow).await;
+    let bytes = (scratch.bytes().await - before) / count;
+    let store = noex_store::open(&scratch.url()).await.unwrap();
     let scan = async |kind: &str| {
         let scan = MessageScan {
             kind: kind.into(),
@@ -70,9 +70,9 @@ pub(crate) async fn measure(place: &Place) {
     };
     let scans = medians(21, async || [scan(KINDS[0]).await, scan(KINDS[1]).await]).await;
     store.close(0).await.unwrap();
-    let title = format!("{}: {count} waiting timers", place.name());
+    let title = format!("{}: {count} waiting timers", scratch.name());
     header(&title, ["these", "ten"]);
-    let memory = KINDS.map(|kind| memory::of(place, kind));
+    let memory = KINDS.map(|kind| memory::of(scratch, kind));
     line("KiB of the node", memory, "1");
     line("µs for the scan, which runs once a second", scans, "");
     println!("the store has {bytes} B for each timer and its state");
@@ -89,14 +89,14 @@ pub(crate) async fn wait(kind: &str) {
 }
 
 /// No timer rings during the benchmark, so its slot and its cast need not be the real ones.
-async fn fill(place: &Place, kind: &str, count: u64, due: u64) {
-    let Place::Postgres(server) = place else {
+async fn fill(scratch: &ScratchStore, kind: &str, count: u64, due: u64) {
+    let ScratchStore::Postgres(server) = scratch else {
         let kind = kind.into();
         let batch = |first| (first..count.min(first + BATCH)).map(|it| timer(&kind, it, due));
         let firsts = (0..count).step_by(BATCH as usize);
-        return place.fill(firsts.map(|it| batch(it).collect())).await;
+        return scratch.fill(firsts.map(|it| batch(it).collect())).await;
     };
-    place.fill(std::iter::empty()).await;
+    scratch.fill(std::iter::empty()).await;
     let keys = format!(
         "generate_series(0, {count} - 1) n, LATERAL (SELECT '\\xce' || int4send(n) AS key) k"
     );

@@ -12,9 +12,9 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio_postgres::{Client, Statement};
 
-use crate::place::Place;
 use crate::postgres_server::PostgresServer;
 use crate::rounds::{CALLERS, POOL_SIZE, header, line, medians, micros, rate, repeat, time, total};
+use crate::scratch_store::ScratchStore;
 use crate::speed::{Durable, DurableClient};
 use crate::spy::Spy;
 
@@ -230,17 +230,17 @@ impl Pool {
     }
 }
 
-pub(crate) async fn measure(place: &Place) {
-    let (node, _, spy) = place.start_node().await;
+pub(crate) async fn measure(scratch: &ScratchStore) {
+    let (node, _, spy) = scratch.start_node().await;
     Account::host(()).await.unwrap();
     Outbox::host(()).await.unwrap();
     Durable::host(()).await.unwrap();
     Bank::Messages.money().await;
     Bank::Outbox.money().await;
     let latency = latency(&spy).await;
-    let pool = match place {
-        Place::File(_) => None,
-        Place::Postgres(server) => Some(Pool::open(server).await),
+    let pool = match scratch {
+        ScratchStore::File(_) => None,
+        ScratchStore::Postgres(server) => Some(Pool::open(server).await),
     };
     let [narrow, wide] = WINDOWS;
     let rates = medians(5, async || {
@@ -256,7 +256,7 @@ pub(crate) async fn measure(place: &Place) {
         ]
     })
     .await;
-    let title = format!("{}: transfers/s of {CALLERS} callers", place.name());
+    let title = format!("{}: transfers/s of {CALLERS} callers", scratch.name());
     header(&title, ["messages", "other"]);
     let best = [rates[0].max(rates[2]), rates[1].max(rates[3])];
     line(

@@ -1,4 +1,4 @@
-//! `Place`: a new store for one part of the benchmark.
+//! `ScratchStore`: a new store for one part of the benchmark.
 
 use std::fs;
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use tempfile::TempDir;
 use crate::postgres_server::PostgresServer;
 use crate::spy::Spy;
 
-pub(crate) enum Place {
+pub(crate) enum ScratchStore {
     File(TempDir),
     Postgres(PostgresServer),
 }
 
-impl Place {
+impl ScratchStore {
     pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::File(_) => "file",
