@@ -24,7 +24,8 @@ impl Logged {
     #[call]
     fn add(&mut self, cx: &mut Context<Self>) {
         self.0 += 1;
-        let (count, note) = (self.0, self.1[..80].into());
+        let count = self.0;
+        let note = self.1[..80].into();
         cx.append(Added { count, note });
     }
 }
@@ -45,7 +46,8 @@ impl Viewed {
 
     #[view]
     fn view(&self) -> Added {
-        let (count, note) = (self.0, self.1[..80].into());
+        let count = self.0;
+        let note = self.1[..80].into();
         Added { count, note }
     }
 }
@@ -61,7 +63,8 @@ pub(crate) async fn measure(scratch: &ScratchStore) {
     };
     let with_id = |key| {
         repeat(move |_| async move {
-            let (server, id) = (Durable::of(2 * CALLERS + key), rand::random::<[u64; 2]>());
+            let server = Durable::of(2 * CALLERS + key);
+            let id = rand::random::<[u64; 2]>();
             server.add().id(&id).await.unwrap();
         })
     };

@@ -19,6 +19,13 @@ const FOLLOWERS: [u64; 2] = [10, 1];
 /// A node reads the followed logs once a second, so this is a whole number of seconds.
 const LIVE_TIME: Duration = Duration::from_secs(1);
 
+/// An entry has reached a follower.
+struct Arrival {
+    key: u64,
+    number: u64,
+    time: Instant,
+}
+
 pub(crate) async fn measure(scratch: &ScratchStore) {
     let (node, store, spy) = scratch.start_node().await;
     Journal::host(()).await.unwrap();
@@ -34,7 +41,7 @@ pub(crate) async fn measure(scratch: &ScratchStore) {
         [many[0], few[0], many[1], few[1], many[2], many[3]]
     })
     .await;
-    let [many, few] = FOLLOWERS.map(|it| (it * logs).to_string());
+    let [many, few] = FOLLOWERS.map(|followers| (followers * logs).to_string());
     let title = format!("{}: followers of {logs} logs", scratch.name());
     header(&title, [&many, &few]);
     let pairs = figures.as_chunks().0;
@@ -64,31 +71,41 @@ async fn follow(store: &Store, spy: &Spy, logs: u64, followers: u64) -> [f64; 4]
         lasts.push(store.log::<Journal>(key).numbers().await.unwrap().end - 1);
     }
     spy.take_log_requests();
-    let ((tx, mut rx), mut tasks) = (mpsc::channel((logs * followers) as usize), JoinSet::new());
+    let (tx, mut rx) = mpsc::channel((logs * followers) as usize);
+    let mut tasks = JoinSet::new();
     for key in (0..logs).cycle().take((logs * followers) as usize) {
-        let (log, tx) = (store.log::<Journal>(key), tx.clone());
+        let log = store.log::<Journal>(key);
+        let tx = tx.clone();
         let mut follow = log.follow(lasts[key as usize] - 1);
         tasks.spawn(async move {
             while let Some(entry) = follow.recv().await {
-                let arrival = (key, entry.unwrap().0, Instant::now());
+                let (number, _) = entry.unwrap();
+                let arrival = Arrival {
+                    key,
+                    number,
+                    time: Instant::now(),
+                };
                 tx.send(arrival).await.unwrap();
             }
         });
     }
     for _ in 0..logs * followers {
-        let (key, number, _) = rx.recv().await.unwrap();
+        let Arrival { key, number, .. } = rx.recv().await.unwrap();
         assert_eq!(number, lasts[key as usize]);
     }
     let at_start = spy.take_log_requests();
     let live = async {
-        let (began, mut times) = (Instant::now(), Vec::new());
+        let began = Instant::now();
+        let mut times = Vec::new();
         while began.elapsed() < LIVE_TIME {
-            let (key, sent) = (rand::random_range(0..logs), Instant::now());
-            let (number, mut latest) = (Journal::of(key).write().await.unwrap(), sent);
+            let key = rand::random_range(0..logs);
+            let sent = Instant::now();
+            let number = Journal::of(key).write().await.unwrap();
+            let mut latest = sent;
             for _ in 0..followers {
                 let arrival = rx.recv().await.unwrap();
-                assert_eq!((arrival.0, arrival.1), (key, number));
-                latest = latest.max(arrival.2);
+                assert_eq!((arrival.key, arrival.number), (key, number));
+                latest = latest.max(arrival.time);
             }
             let call = time(async { Durable::of(0).add().await.unwrap() }).await;
             times.push([micros(latest - sent), call]);

@@ -79,7 +79,8 @@ pub(crate) async fn use_log(store: &Store, key: u64) {
 
 /// Returns the times to start an entity, to append, and to read the last page.
 async fn steps(store: &Store, key: u64) -> [f64; 3] {
-    let (journal, log) = (Journal::of(key), store.log::<Journal>(key));
+    let journal = Journal::of(key);
+    let log = store.log::<Journal>(key);
     let last_page = async {
         let page = log.before(u64::MAX, SHORT as usize).await.unwrap();
         assert_eq!(page.len(), SHORT as usize);
@@ -94,13 +95,13 @@ async fn steps(store: &Store, key: u64) -> [f64; 3] {
 }
 
 async fn fill(scratch: &ScratchStore, length: u64) {
-    let (kind, entry) = (
-        "journal".into(),
-        encode_value(&"x".repeat(ENTRY_SIZE)).unwrap(),
-    );
+    let kind = "journal".into();
+    let entry = encode_value(&"x".repeat(ENTRY_SIZE)).unwrap();
     let commit = |key, version, first, last| {
         let rows = AuxiliaryRows {
-            entries: (first..=last).map(|it| (it, entry.clone())).collect(),
+            entries: (first..=last)
+                .map(|number| (number, entry.clone()))
+                .collect(),
             ..AuxiliaryRows::default()
         };
         commit(&kind, key, version, rows)

@@ -88,10 +88,15 @@ fn main() -> ExitCode {
         Runtime::new().unwrap().block_on(memory::run(&work));
         return ExitCode::SUCCESS;
     }
-    let (mut stores, mut parts, mut has_outages) = (Vec::new(), Vec::new(), false);
+    let mut stores = Vec::new();
+    let mut parts = Vec::new();
+    let mut has_outages = false;
     let mut steady_time = Duration::from_secs(rounds::scaled(20, 2));
-    for argument in env::args().skip(1).filter(|it| !it.starts_with('-')) {
-        let find = |names: &[&'static str]| names.iter().copied().find(|it| *it == argument);
+    for argument in env::args()
+        .skip(1)
+        .filter(|argument| !argument.starts_with('-'))
+    {
+        let find = |names: &[&'static str]| names.iter().copied().find(|name| *name == argument);
         if let Some(Ok(seconds @ 1..)) = argument.strip_prefix("steady=").map(str::parse) {
             steady_time = Duration::from_secs(seconds);
             parts.push("steady");
@@ -111,7 +116,7 @@ fn main() -> ExitCode {
     }
     for store in STORES
         .iter()
-        .filter(|it| stores.is_empty() || stores.contains(it))
+        .filter(|store| stores.is_empty() || stores.contains(store))
     {
         for part in &parts {
             let runtime = Runtime::new().unwrap();

@@ -11,7 +11,7 @@ pub(crate) const POOL_SIZE: u64 = 16;
 pub(crate) const STATE_SIZE: usize = 200;
 
 /// Whether the run only checks that the benchmark works.
-static IS_TINY: LazyLock<bool> = LazyLock::new(|| env::args().any(|it| it == "tiny"));
+static IS_TINY: LazyLock<bool> = LazyLock::new(|| env::args().any(|argument| argument == "tiny"));
 
 pub(crate) fn scaled<T>(real: T, tiny: T) -> T {
     if *IS_TINY { tiny } else { real }
@@ -23,7 +23,9 @@ pub(crate) fn round_time() -> Duration {
 
 /// Makes requests one after another for the time of a round, and returns how many were made.
 pub(crate) async fn repeat<F: Future>(request: impl Fn(u64) -> F) -> u64 {
-    let (began, limit, mut count) = (Instant::now(), round_time(), 0);
+    let began = Instant::now();
+    let limit = round_time();
+    let mut count = 0;
     while began.elapsed() < limit {
         request(count).await;
         count += 1;

@@ -67,7 +67,8 @@ impl ScratchStore {
 
 /// Returns a commit of an entity that has a number as its key, and the number 0 as its state.
 pub(crate) fn commit(kind: &Arc<str>, key: u64, version: u64, rows: AuxiliaryRows) -> Commit {
-    let (kind, key) = (Arc::clone(kind), encode_value(&key).unwrap()[..].into());
+    let kind = Arc::clone(kind);
+    let key = encode_value(&key).unwrap()[..].into();
     let row = Row {
         key: Key { kind, key },
         version,

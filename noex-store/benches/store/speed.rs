@@ -63,7 +63,8 @@ async fn file(folder: &TempDir) {
     let database = Database::create(folder.path().join("by-hand")).unwrap();
     let [calls, batch, two_phases, one_phase] = medians(ROUNDS, async || {
         let before = store.stats();
-        let (calls, after) = (durable_calls(CALLERS).await, store.stats());
+        let calls = durable_calls(CALLERS).await;
+        let after = store.stats();
         let batch = (after.rows - before.rows).div_ceil(after.commits - before.commits);
         [
             calls,
@@ -167,7 +168,8 @@ async fn plain_calls(node: &Node) -> f64 {
 /// Writes batches directly to redb, and returns the rows written per second. noex uses two-phase
 /// commits, whereas redb defaults to one-phase commits.
 fn redb_writes(database: &Database, batch: u64, has_two_phases: bool) -> f64 {
-    let (began, mut rows) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut rows = 0;
     while began.elapsed() < round_time() {
         let mut transaction = database.begin_write().unwrap();
         transaction.set_two_phase_commit(has_two_phases);

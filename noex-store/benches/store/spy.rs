@@ -72,8 +72,8 @@ impl Backend for Spy {
     }
 
     fn write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
-        let mut rows = commits.iter().flat_map(|it| &it.auxiliary);
-        let is_sending = rows.any(|it| !it.sent.is_empty());
+        let mut rows = commits.iter().flat_map(|commit| &commit.auxiliary);
+        let is_sending = rows.any(|rows| !rows.sent.is_empty());
         Box::pin(async move {
             let refused = self.inner.write(lease, commits).await;
             if is_sending {

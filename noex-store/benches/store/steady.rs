@@ -46,17 +46,21 @@ impl Busy {
 pub(crate) async fn measure(scratch: &ScratchStore, time: Duration) {
     let (node, ..) = scratch.start_node().await;
     Busy::host(()).await.unwrap();
-    let (began, has_receipts) = (Instant::now(), time >= 2 * RECEIPT_TIME);
+    let began = Instant::now();
+    let has_receipts = time >= 2 * RECEIPT_TIME;
     let period = Duration::from_millis(scaled(128, 1_000));
     let caller = |key: u64| async move {
         let first = began + period * key as u32 / CALLERS as u32;
-        let (mut ticks, mut count) = (interval_at(first, period), 0);
+        let mut ticks = interval_at(first, period);
+        let mut count = 0;
         while began.elapsed() < time {
             ticks.tick().await;
-            let (server, other) = (Busy::of(key), rand::random_range(0..CALLERS));
-            match has_receipts {
-                true => server.work(other).once().await.unwrap(),
-                false => server.work(other).await.unwrap(),
+            let server = Busy::of(key);
+            let other = rand::random_range(0..CALLERS);
+            if has_receipts {
+                server.work(other).once().await.unwrap();
+            } else {
+                server.work(other).await.unwrap();
             }
             count += 1;
         }
@@ -71,7 +75,8 @@ pub(crate) async fn measure(scratch: &ScratchStore, time: Duration) {
         sizes
     };
     let (count, sizes) = tokio::join!(total(CALLERS, caller), sample);
-    let (name, rate) = (scratch.name(), count / time.as_secs());
+    let name = scratch.name();
+    let rate = count / time.as_secs();
     let receipts = if has_receipts { "with" } else { "no" };
     let title = format!("{name}: {rate} calls/s for {time:?}, {receipts} receipts");
     header(&title, ["last", "before"]);

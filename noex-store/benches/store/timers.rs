@@ -52,7 +52,8 @@ impl Few {
 
 pub(crate) async fn measure(scratch: &ScratchStore) {
     let now = due_of(SystemTime::UNIX_EPOCH.elapsed().unwrap());
-    let (count, tomorrow) = (scaled(1_000_000, 2_000), now + 86_400_000);
+    let count = scaled(1_000_000, 2_000);
+    let tomorrow = now + 86_400_000;
     fill(scratch, KINDS[1], 10, tomorrow).await;
     let before = scratch.bytes().await;
     fill(scratch, KINDS[0], count, tomorrow).await;
@@ -92,9 +93,11 @@ pub(crate) async fn wait(kind: &str) {
 async fn fill(scratch: &ScratchStore, kind: &str, count: u64, due: u64) {
     let ScratchStore::Postgres(server) = scratch else {
         let kind = kind.into();
-        let batch = |first| (first..count.min(first + BATCH)).map(|it| timer(&kind, it, due));
+        let batch = |first| (first..count.min(first + BATCH)).map(|key| timer(&kind, key, due));
         let firsts = (0..count).step_by(BATCH as usize);
-        return scratch.fill(firsts.map(|it| batch(it).collect())).await;
+        return scratch
+            .fill(firsts.map(|first| batch(first).collect()))
+            .await;
     };
     scratch.fill(std::iter::empty()).await;
     let keys = format!(

@@ -218,7 +218,8 @@ impl Pool {
 
     async fn rate(&self) -> f64 {
         let transfer = async |connection: Arc<(Client, Statement)>| {
-            let ((client, statement), from) = (&*connection, rand::random_range(0..CALLERS));
+            let (client, statement) = &*connection;
+            let from = rand::random_range(0..CALLERS);
             let [from, to] = [from, other_than(from)].map(u64::cast_signed);
             assert_eq!(client.execute(statement, &[&from, &to]).await.unwrap(), 2);
         };
