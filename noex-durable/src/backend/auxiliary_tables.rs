@@ -26,7 +26,7 @@ pub const PAGE_BYTES: usize = 1 << 20;
 ///
 /// A method that takes a slice returns one answer for each element. One that reads with a `lease`
 /// returns only rows that a fail-over to a synchronous standby keeps, and may fail with `LeaseLost`.
-/// With [`NO_LEASE`](super::backend::NO_LEASE), it does neither.
+/// With [`NO_LEASE`](super::NO_LEASE), it does neither.
 pub trait AuxiliaryTables: Send + Sync {
     /// Fails with `BadData` and the remedy if this node can't use the tables. Until it can, a commit
     /// that has a row for them is bad data.

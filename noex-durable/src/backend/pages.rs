@@ -28,7 +28,7 @@ pub trait Rows: Send + Sync {
     fn kinds(&self) -> Reading<'_, Vec<String>>;
 
     /// See [`Backend::auxiliary`]. Only its reads may be used, with
-    /// [`NO_LEASE`](super::backend::NO_LEASE).
+    /// [`NO_LEASE`](super::NO_LEASE).
     fn auxiliary(&self) -> &dyn AuxiliaryTables;
 
     /// Returns the rows of the keys that have data.
