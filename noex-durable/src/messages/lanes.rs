@@ -26,7 +26,8 @@ pub(crate) enum Lane<'a> {
 }
 
 impl<'a> Lane<'a> {
-    /// Accepts any bytes. A lane that is not a timer's is a sender's, and its missing parts are empty.
+    /// Accepts any bytes. A lane that is not a timer's is a sender's, and its missing parts are
+    /// empty.
     pub(crate) fn parse(lane: &'a [u8]) -> Self {
         if let [TIMER, name @ ..] = lane {
             return Self::Timer { name };

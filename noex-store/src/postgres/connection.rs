@@ -77,7 +77,8 @@ impl Connection {
             while let Some(Ok(message)) = poll_fn(|cx| socket.poll_message(cx)).await {
                 // If the server's wait for its standby is cancelled, the commit succeeds with only
                 // a warning, but may not be replicated. Close the connection to fail the request.
-                if matches!(message, AsyncMessage::Notice(notice) if notice.file() == Some("syncrep.c"))
+                if let AsyncMessage::Notice(notice) = &message
+                    && notice.file() == Some("syncrep.c")
                 {
                     return;
                 }
