@@ -7,12 +7,14 @@
 #   scripts/releases.sh programs              # builds and runs its examples and its guide
 #   scripts/releases.sh fixtures COMMIT URL   # for a new release; URL is an empty database
 #
-# Everything is built in target/releases. docs/design/releases.md explains the checks.
+# The results are in target/releases. The dependencies are those that `cargo test --workspace` builds,
+# so this is fastest after that command. docs/design/releases.md explains the checks.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 tree=$PWD
 place=$tree/target/releases
+export CARGO_BUILD_BUILD_DIR=${CARGO_BUILD_BUILD_DIR-$tree/target}
 export CARGO_TARGET_DIR=$place/build
 built=$CARGO_TARGET_DIR/debug
 export LC_ALL=C
@@ -25,11 +27,12 @@ main() {
         return
     fi
     (($# > 0)) || set -- node items programs
+    rm -f "$place/items"
     local release step
     for release in $(<tests/releases/list.txt); do
         prepare "$release"
         for step in "$@"; do
-            echo "== $release: $step"
+            echo "== $release: $step (after ${SECONDS}s)"
             case $step in
                 node) build_node "$release" ;;
                 items) compare_items "$release" ;;
@@ -61,32 +64,42 @@ prepare() {
 make_package() {
     local release=$1 package=$2 noex=$3
     mkdir -p "$package/src"
-    sed "s|\"NOEX\"|\"$noex\"|" "tests/releases/$release/manifest.toml" >"$package/Cargo.toml"
-    cp "$noex/Cargo.lock" "$package"
+    sed "s|\"NOEX\"|\"$noex\"|" "tests/releases/$release/manifest.toml" tests/releases/shared.toml \
+        >"$package/Cargo.toml"
+    merge_lock_files "$noex/Cargo.lock" "$tree/Cargo.lock" >"$package/Cargo.lock"
     echo 'pub use noex; #[cfg(doctest)] mod guide; #[cfg(doctest)] mod readme;' \
         >"$package/src/lib.rs"
+}
+
+# Prints the first lock file, and the packages of the registry that only the second one has.
+merge_lock_files() {
+    awk -v RS= -v ORS='\n\n' '
+        NR == FNR { is_known[$4] = 1; print; next }
+        /\nsource = / && !is_known[$4]' "$1" "$2"
 }
 
 build_node() (
     cd "$place/$1/old"
     mkdir -p src/bin/node
     cp "$tree"/tests/releases/node/* src/bin/node
+    # A release replaces the files that use features which it lacks.
+    [[ ! -d $tree/tests/releases/$1/node ]] || cp "$tree/tests/releases/$1"/node/* src/bin/node
     cargo build --quiet --bin node
     mv "$built/node" ../node
 )
 
 compare_items() {
     local folder=$place/$1
-    list_items "$folder/old" >"$folder/old/items"
-    list_items "$folder/new" >"$folder/new/items"
-    grep -qF 'struct.Node: pub async fn start_local() -> Node' "$folder/old/items" ||
+    list_items "$folder/old" >"$folder/items"
+    [[ -e $place/items ]] || list_items "$folder/new" >"$place/items"
+    grep -qF 'struct.Node: pub async fn start_local() -> Node' "$folder/items" ||
         fail "can't read the pages of this rustdoc"
     local missing
-    missing=$(comm -23 "$folder/old/items" "$folder/new/items")
+    missing=$(comm -23 "$folder/items" "$place/items")
     [[ -z $missing ]] || fail "$1 has items that the working tree lacks:"$'\n'"$missing"
     missing=$(comm -23 <(list_features "$folder/source") <(list_features "$tree"))
     [[ -z $missing ]] || fail "$1 has features that the working tree lacks: $missing"
-    echo "all $(wc -l <"$folder/old/items") lines of its API are there"
+    echo "all $(wc -l <"$folder/items") lines of its API are there"
 }
 
 list_features() {
@@ -99,7 +112,8 @@ list_items() (
     cargo build --quiet --lib
     rm -rf doc
     echo 'pub use programs::noex::*;' | rustdoc - --crate-name api --edition 2024 \
-        --cap-lints allow --extern "programs=$built/libprograms.rlib" -L "$built/deps"
+        --cap-lints allow --extern "programs=$built/libprograms.rlib" \
+        -L "$CARGO_BUILD_BUILD_DIR/debug/deps"
     cd doc/api
     # shellcheck disable=SC2016 # The variables are those of Perl.
     find . -name '*.*.html' -print0 | xargs -0 perl -0777 -ne '
@@ -141,23 +155,37 @@ run_programs() (
     "$built/examples/cluster" </dev/null
 )
 
+# Each time in a fixture is years in the past, or a century ahead, so its tests pass on any day.
 write_fixtures() {
-    local node=$place/$1/node fixtures=$tree/tests/releases/$1 files
+    local node=$place/$1/node fixtures=$tree/tests/releases/$1 files url
     [[ ! -e $fixtures/dump.sql ]] || fail "the fixtures of a release never change"
     files=$(mktemp -d)
-    export NOEX_PORT=0 RUST_LOG=warn
-    RELEASE_TASK="write" NOEX_STORE=file:$files/closed.redb "$node"
+    export NOEX_PORT=0 RUST_LOG=off RUST_BACKTRACE=0
+    for url in "file:$files/closed.redb" "file:$files/killed.redb" "$2"; do
+        (exec_node "$node" "$url" '+100y' write-receipts)
+        (exec_node "$node" "$url" '-11y x1000' write-parked)
+        (exec_node "$node" "$url" '-10y' write-failed)
+    done
+    (exec_node "$node" "file:$files/closed.redb" '-10y' 'write-rows write')
     write_and_kill "$node" "file:$files/killed.redb"
+    write_and_kill "$node" "$2"
     gzip -9 -n "$files"/*.redb
     mv "$files"/*.gz "$fixtures"
-    write_and_kill "$node" "$2"
     pg_dump --no-owner "$2" | grep -v '^\\\(un\)\?restrict\|^--\|^$' >"$fixtures/dump.sql"
     rmdir "$files"
 }
 
+# Replaces this shell with a node. `clock` is its wall clock, in the syntax of faketime.
+exec_node() {
+    local node=$1 url=$2 clock=$3 tasks=$4 library
+    library=$(faketime -f +0 printenv LD_PRELOAD)
+    LD_PRELOAD=$library FAKETIME=$clock FAKETIME_DONT_FAKE_MONOTONIC=1 \
+        NOEX_STORE=$url RELEASE_TASK=$tasks exec "$node"
+}
+
 write_and_kill() {
     local line
-    coproc writer { RELEASE_TASK=write-and-stay NOEX_STORE=$2 exec "$1"; }
+    coproc writer { exec_node "$1" "$2" '-10y' 'write-rows write stay'; }
     local pid=$!
     read -r line <&"${writer[0]}"
     kill -9 "$pid"

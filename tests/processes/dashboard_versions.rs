@@ -54,7 +54,7 @@ async fn contract_c72_the_page_shows_versions_formats_and_the_entity_type_with_t
     assert_eq!(browser.console.take(), [""; 0]);
 }
 
-/// A node of the first release. Dropping this kills it.
+/// A node of release 0.1.1. Dropping this kills it.
 struct Old(Child);
 
 impl Drop for Old {
@@ -65,14 +65,15 @@ impl Drop for Old {
 
 #[tokio::test]
 #[ignore = "needs `scripts/releases.sh node`, and `cargo build -p noex-cli`"]
-async fn contract_c72_an_old_node_has_unknown_versions_and_reads_the_reports_of_a_new_one() {
+async fn contract_c72_a_node_of_the_latest_release_shows_its_version_and_reads_the_reports_of_a_new_one()
+ {
     let (new, port, folder) = (
         shop("new", 1, None),
         free_port(),
         tempfile::tempdir().unwrap(),
     );
     assert_eq!(new.request("/new/odd-texts").await, "Ok(())");
-    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/releases/afe9743/node");
+    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/releases/18fe8c94/node");
     let old = Command::new(program)
         .env_clear()
         .envs([("RELEASE_TASK", "serve"), ("RELEASE_RUN", "0")])
@@ -88,12 +89,13 @@ async fn contract_c72_an_old_node_has_unknown_versions_and_reads_the_reports_of_
     // A node only has the lists of another one if both have decoded the request and the report.
     eventually("the new node has the report of the old one", async || {
         let old = &get(&new, "moment?view=overview")["nodes"][1];
-        old["name"] == "old" && old["lists"].is_object() && old["versions"].is_null()
+        old["name"] == "old" && old["lists"].is_object() && old["versions"].is_object()
     })
     .await;
     let lines = status_lines(new.port);
     let has = |lines: &[String], start: &str| lines.iter().any(|it| it.starts_with(start));
-    assert!(has(&lines, "old unknown unknown unknown"), "{lines:#?}");
+    // Release 0.1.1 calls itself 0.1.0.
+    assert!(has(&lines, "old 0.1.0 programs"), "{lines:#?}");
     assert!(has(&lines, &format!("new {VERSION} noex")), "{lines:#?}");
 
     eventually("the old node shows a problem of the new one", async || {
@@ -103,5 +105,5 @@ async fn contract_c72_an_old_node_has_unknown_versions_and_reads_the_reports_of_
         problems.any(|it| it["node"] == json!(new.node.id))
     })
     .await;
-    assert!(has(&status_lines(port), "new unknown unknown unknown"));
+    assert!(has(&status_lines(port), &format!("new {VERSION} noex")));
 }

@@ -82,4 +82,3 @@ mod settings;
 mod attacks;
 mod rotation;
 mod upgrade;
-mod old_traces;

@@ -12,6 +12,7 @@ use noex::prelude::*;
 use serde_json::json;
 use tokio::time::timeout;
 
+use super::exactly_once;
 use super::value::Value;
 
 /// The number of keys of each entity type, and the number of distributed children.
@@ -21,32 +22,38 @@ const ITEMS: u32 = 12;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Identifies this run of a node. The three nodes take the numbers in turn.
-static RUN: LazyLock<u32> = LazyLock::new(|| {
-    let run = std::env::var("RELEASE_RUN").ok();
-    run.and_then(|it| it.parse().ok()).expect("a number")
+pub(crate) static RUN: LazyLock<u32> = LazyLock::new(|| {
+    let run = std::env::var("RELEASE_RUN").expect("the test sets it");
+    run.parse().expect("it is a number")
 });
 
 /// The state of each server: the number of calls from each run, and the last value.
 #[derive(Default, Serialize, Deserialize)]
-struct Tally {
+pub(crate) struct Tally {
     counts: BTreeMap<u32, u64>,
     value: Option<Value>,
 }
 
-#[derive(Serialize, Deserialize)]
-struct Answer {
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Answer {
     by: u32,
-    counts: BTreeMap<u32, u64>,
+    pub(crate) counts: BTreeMap<u32, u64>,
     previous: Option<Value>,
 }
 
 impl Tally {
-    fn add(&mut self, run: u32, value: Value) -> Answer {
+    pub(crate) fn add(&mut self, run: u32, value: Value) -> Answer {
         *self.counts.entry(run).or_default() += 1;
+        let answer = self.answer();
+        self.value = Some(value);
+        answer
+    }
+
+    pub(crate) fn answer(&self) -> Answer {
         Answer {
             by: *RUN,
             counts: self.counts.clone(),
-            previous: self.value.replace(value),
+            previous: self.value.clone(),
         }
     }
 }
@@ -87,11 +94,12 @@ servers! {
 pub(crate) async fn serve() -> Result<(), Box<dyn Error>> {
     Movable::host(()).min_hosts(3).await?;
     Durable::host(()).min_hosts(3).await?;
+    exactly_once::host().await?;
     let child = |number: u32| ChildSpec::new(number.to_string(), || Child::start(()));
     let children = DistributedSupervisor::builder("children").children((0..ITEMS).map(child));
     children.min_hosts(3).start().await?;
-    // Only one node stands by. Two can take the name at once, and the calls to the loser then fail.
-    // No later release can prevent that between two nodes of `afe9743`.
+    // Only one node stands by, because two nodes of 0.1.0 can take the name at once. The calls to the
+    // loser then fail.
     if *RUN % 3 != 2 {
         let named = ChildSpec::new("named", || Named::start(()).name(Global("named")));
         Supervisor::builder().child(named).start().await?;
@@ -121,7 +129,11 @@ pub(crate) async fn serve() -> Result<(), Box<dyn Error>> {
             report("named", 0, named.add(*RUN, value()).await);
             let call = async |member| CountingRef::from_pid(member).add(*RUN, value()).await;
             for answer in join_all(Group("members").members().into_iter().map(call)).await {
-                report("member", answer.as_ref().map_or(0, |it| it.by), answer);
+                report(
+                    "member",
+                    answer.as_ref().map_or(0, |answer| answer.by),
+                    answer,
+                );
             }
             Group("news").publish(&(*RUN, value()));
         }
@@ -135,24 +147,24 @@ pub(crate) async fn serve() -> Result<(), Box<dyn Error>> {
         }
     };
     tokio::select! {
-        _ended = async { tokio::join!(join_all(items), others) } => Ok(()),
+        _ended = async { tokio::join!(join_all(items), exactly_once::call(), others) } => Ok(()),
         () = listen => Err("the subscription has ended".into()),
     }
 }
 
-fn value() -> Value {
+pub(crate) fn value() -> Value {
     Value::new("load")
 }
 
 /// Returns `false` if the node is stopping.
-async fn pause() -> bool {
+pub(crate) async fn pause() -> bool {
     timeout(PAUSE, shutdown_signal()).await.is_err()
 }
 
-fn report(kind: &str, item: u32, outcome: Result<Answer, CallError>) {
+pub(crate) fn report(kind: &str, item: u32, outcome: Result<Answer, CallError>) {
     let line = match outcome {
         Ok(answer) => {
-            assert!(answer.previous.is_none_or(|it| it == value()));
+            assert!(answer.previous.is_none_or(|previous| previous == value()));
             json!({ "kind": kind, "item": item, "by": answer.by, "counts": answer.counts })
         }
         Err(error) => json!({ "kind": kind, "item": item, "error": error.to_string() }),

@@ -1,5 +1,7 @@
-//! A program that is built against each release, and against the working tree. It may only use what
-//! the first release offers.
+//! A program that is built against each release, and against the working tree. It runs the tasks in
+//! `RELEASE_TASK`, one after the other.
+//!
+//! It may only use what 0.1.0 offers, except in the files that `../afe9743/node` replaces.
 
 use std::error::Error;
 
@@ -7,25 +9,31 @@ use std::error::Error;
 mod value;
 #[path = "stored.rs"]
 mod stored;
+#[path = "auxiliary.rs"]
+mod auxiliary;
 #[path = "load.rs"]
 mod load;
+#[path = "exactly_once.rs"]
+mod exactly_once;
 
 #[noex::main(worker_threads = 2)]
 pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
-    match &*std::env::var("RELEASE_TASK")? {
-        "start" => Ok(()),
-        "write" => stored::write().await,
-        "write-and-stay" => {
-            stored::write().await?;
-            println!("written");
-            std::future::pending().await
+    for task in std::env::var("RELEASE_TASK")?.split(' ') {
+        match task {
+            "start" => {}
+            "stay" => {
+                println!("written");
+                std::future::pending::<()>().await;
+            }
+            "write" => stored::write().await?,
+            "read" => {
+                stored::check_store().await?;
+                stored::check_servers().await?;
+            }
+            "read-again" => stored::check_servers().await?,
+            "serve" => load::serve().await?,
+            other => auxiliary::run(other).await?,
         }
-        "read" => {
-            stored::check_store().await?;
-            stored::check_servers().await
-        }
-        "read-again" => stored::check_servers().await,
-        "serve" => load::serve().await,
-        other => Err(format!("there is no task `{other}`").into()),
     }
+    Ok(())
 }

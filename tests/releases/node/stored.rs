@@ -13,10 +13,10 @@ use super::value::{Shape, Value};
 type Outcome = Result<(), Box<dyn Error>>;
 
 /// The first call after a crash waits until the lease of the crashed node has expired.
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The time of an alarm that never rings: the start of the year 2200.
-const FAR_FUTURE: Duration = Duration::from_secs(7_258_118_400);
+pub(crate) const FAR_FUTURE: Duration = Duration::from_secs(7_258_118_400);
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Owner {
@@ -59,7 +59,7 @@ macro_rules! entities {
                     let value = value_of(&key);
                     let entity = $server::of(key);
                     let old = entity.replace(value.clone()).timeout(TIMEOUT).await?;
-                    assert_eq!(old, are_stored.then_some(value));
+                    assert_eq!(old, if are_stored { Some(value) } else { None });
                 }
             )*
             Ok(())
@@ -70,7 +70,7 @@ macro_rules! entities {
                 check_keys::<$key>(store, $kind, &$keys).await?;
                 for key in $keys {
                     let state = store.read::<$server>(&key).await?;
-                    assert_eq!(state.and_then(|it| it.value), Some(value_of(&key)));
+                    assert_eq!(state.and_then(|state| state.value), Some(value_of(&key)));
                 }
             )*
             Ok(())
@@ -104,7 +104,8 @@ where
         assert!(keys.contains(&key), "{kind}: {key:?}");
         // The state from `init` is only written if the first call does not replace it in time.
         assert!(matches!(state.version, 1 | 2), "{kind}: {state:?}");
-        assert_eq!((state.format, state.alarm()), (0, None));
+        assert_eq!(state.format, 0);
+        assert_eq!(state.alarm(), None);
     }
     Ok(())
 }
@@ -185,20 +186,25 @@ pub(crate) async fn write() -> Outcome {
 /// Reads everything through the store. No server may have run since `write`.
 pub(crate) async fn check_store() -> Outcome {
     let store = Store::current()?;
+    // The kinds of `auxiliary.rs` have checks of their own.
     let kinds = "array bytes enum newtype number reminder struct text till tuple";
-    assert_eq!(store.kinds().await?.join(" "), kinds);
+    let mut stored_kinds = store.kinds().await?;
+    stored_kinds.retain(|kind| !kind.starts_with("release-"));
+    assert_eq!(stored_kinds.join(" "), kinds);
     check_values(&store).await?;
     check_keys(&store, "till", &[String::from("till")]).await?;
     let till = store.read::<Till>("till").await?;
-    assert_eq!(till.map(|it| it.0), Some(receipts()));
+    assert_eq!(till.map(|Till(text)| text), Some(receipts()));
 
     assert_eq!(store.read::<Reminder>("deleted").await?, None);
     assert_eq!(store.states("reminder", None).await?.len(), 2);
     let mut names = Vec::new();
     for alarm in store.alarms("reminder", None).await? {
-        let (name, due) = (alarm.key::<String>()?, alarm.alarm());
+        let name = alarm.key::<String>()?;
+        let due = alarm.alarm();
         let state = store.read::<Reminder>(&name).await?;
-        assert_eq!((alarm.format, state), (3, Some(Reminder { due, rings: 0 })));
+        assert_eq!(alarm.format, 3);
+        assert_eq!(state, Some(Reminder { due, rings: 0 }));
         names.push(name);
     }
     assert_eq!(names, ["overdue", "future"]);

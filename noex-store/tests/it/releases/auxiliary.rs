@@ -1,4 +1,4 @@
-//! Runs the first release on a file with auxiliary rows.
+//! Runs release 0.1.0 on a file with auxiliary rows.
 
 use tempfile::TempDir;
 
@@ -10,7 +10,8 @@ use crate::cli::file_url;
 #[tokio::test]
 #[ignore = "needs `scripts/releases.sh node`"]
 async fn the_first_release_keeps_the_auxiliary_rows_of_a_file() {
-    let (release, folder) = (Release::all().remove(0), TempDir::new().unwrap());
+    let release = Release::first();
+    let folder = TempDir::new().unwrap();
     let url = file_url(&folder, "data");
     write_all_sorts(&url).await;
     let before = contents(&url).await;

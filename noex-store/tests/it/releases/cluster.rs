@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::process::Child;
+use std::process::{Child, Command};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 use tempfile::TempDir;
 
 use super::program::Program;
+use crate::cli::file_url;
 use crate::postgres_server::PostgresServer;
 use crate::support::{eventually, free_port};
 
@@ -16,6 +17,9 @@ pub(super) const TOKEN: &str = "5d1c8e3fa94b7720";
 
 /// The servers that each node calls: 12 of three kinds, and the named one.
 const SERVERS: usize = 37;
+
+/// The senders and recipients of durable messages, which only a release with auxiliary rows has.
+const MESSAGE_SERVERS: usize = 12;
 
 /// A line that a node has printed.
 #[derive(Debug, Deserialize)]
@@ -33,6 +37,7 @@ pub(super) struct Outcome {
 /// One run of a node.
 pub(super) struct Run {
     pub(super) program: Program,
+    pub(super) port: u16,
     pub(super) http_port: u16,
     process: Child,
 }
@@ -79,6 +84,23 @@ impl Cluster {
         self.served().await;
     }
 
+    /// Starts a further node with the secret of the cluster and a store of its own. Returns its run.
+    pub(super) fn start_outsider(
+        &mut self,
+        name: &str,
+        program: &Program,
+        task: &str,
+        seeds: &[u16],
+    ) -> usize {
+        let store = file_url(&self.folder, &format!("{}.redb", self.runs.len()));
+        let mut command = program.command(task);
+        command.env("NOEX_NAME", name).env("NOEX_STORE", store);
+        if !seeds.is_empty() {
+            command.env("NOEX_SEEDS", seeds_of(seeds));
+        }
+        self.start_run(program, command, free_port())
+    }
+
     /// Returns the complete lines that a run has printed.
     pub(super) fn outcomes(&self, run: usize) -> Vec<Outcome> {
         self.outcomes_after(run, &mut 0)
@@ -92,41 +114,60 @@ impl Cluster {
         let text = fs::read_to_string(self.folder.path().join(format!("{run}.out"))).unwrap();
         let end = text.rfind('\n').map_or(0, |index| index + 1);
         let lines = text[std::mem::replace(offset, end)..end].lines();
-        let outcomes = lines.map(|line| serde_json::from_str::<Outcome>(line).unwrap());
+        let mut outcomes = Vec::new();
+        for line in lines {
+            let outcome: Outcome = serde_json::from_str(line).unwrap();
+            assert!(
+                outcome.error.is_none(),
+                "a call of run {run} failed: {line}"
+            );
+            outcomes.push(outcome);
+        }
         outcomes
-            .inspect(|it| assert!(it.error.is_none(), "a call of run {run} failed: {it:?}"))
-            .collect()
     }
 
     /// Waits until each node has new answers from every server, and from the group members and
     /// publishers of every node.
-    async fn served(&self) {
+    pub(super) async fn served(&self) {
         for run in self.running {
-            let (mut offset, mut seen) = (0, BTreeSet::new());
+            let mut expected = SERVERS + 2 * self.running.len();
+            if self.runs[run].program.has_auxiliary_rows {
+                expected += MESSAGE_SERVERS;
+            }
+            let mut offset = 0;
+            let mut seen = BTreeSet::new();
             self.outcomes_after(run, &mut offset);
             eventually("all servers answer", async || {
-                let outcomes = self.outcomes_after(run, &mut offset).into_iter();
-                let is_current = |it: &Outcome| self.running.contains(&it.by.unwrap());
-                seen.extend(outcomes.filter(is_current).map(|it| (it.kind, it.item)));
-                seen.len() == SERVERS + 2 * self.running.len()
+                for outcome in self.outcomes_after(run, &mut offset) {
+                    if self.running.contains(&outcome.by.unwrap()) {
+                        seen.insert((outcome.kind, outcome.item));
+                    }
+                }
+                seen.len() == expected
             })
             .await;
         }
     }
 
     fn start_node(&mut self, node: usize, program: &Program) {
-        let (run, http_port) = (self.runs.len(), free_port());
-        let file = |ending| File::create(self.folder.path().join(format!("{run}.{ending}")));
-        let seeds = self.ports.map(|port| format!("127.0.0.1:{port}"));
-        let process = program
-            .command("serve")
-            .env("RELEASE_RUN", run.to_string())
+        let mut command = program.command("serve");
+        command
             .env("NOEX_NAME", format!("n{node}"))
+            .env("NOEX_SEEDS", seeds_of(&self.ports))
+            .env("NOEX_STORE", self.database.url());
+        self.running[node] = self.start_run(program, command, self.ports[node]);
+    }
+
+    /// Starts a process, and returns the number of its run.
+    fn start_run(&mut self, program: &Program, mut command: Command, port: u16) -> usize {
+        let run = self.runs.len();
+        let http_port = free_port();
+        let file = |ending| File::create(self.folder.path().join(format!("{run}.{ending}")));
+        let process = command
+            .env("RELEASE_RUN", run.to_string())
             .env("NOEX_LISTEN", "127.0.0.1")
-            .env("NOEX_PORT", self.ports[node].to_string())
-            .env("NOEX_SEEDS", seeds.join(","))
+            .env("NOEX_PORT", port.to_string())
             .env("NOEX_SECRET", &self.secret)
-            .env("NOEX_STORE", self.database.url())
             .env("NOEX_HTTP", http_port.to_string())
             .env("NOEX_HTTP_TOKEN", TOKEN)
             .env("NOEX_LOG", "json")
@@ -134,13 +175,22 @@ impl Cluster {
             .stderr(file("log").unwrap())
             .spawn()
             .unwrap();
-        self.running[node] = run;
         self.runs.push(Run {
             program: program.clone(),
+            port,
             http_port,
             process,
         });
+        run
     }
+}
+
+fn seeds_of(ports: &[u16]) -> String {
+    let seeds: Vec<_> = ports
+        .iter()
+        .map(|port| format!("127.0.0.1:{port}"))
+        .collect();
+    seeds.join(",")
 }
 
 impl Drop for Cluster {

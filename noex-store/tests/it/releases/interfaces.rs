@@ -31,9 +31,18 @@ fn contract_c80_the_keys_and_variables_of_each_release_are_read() {
     for release in Release::all() {
         let path = release.fixture("settings.toml");
         let variables = variables_of(&fs::read_to_string(&path).unwrap());
-        let others = ["CONFIG", "SECRET_FILE", "STORE", "HTTP", "HTTP_TOKEN"];
+        let others = [
+            "CONFIG",
+            "SECRET_FILE",
+            "STORE",
+            "HTTP",
+            "HTTP_TOKEN",
+            "CHECK_STORE",
+        ];
         let names = variables.keys().cloned();
-        let names: Vec<_> = names.chain(others.map(|it| format!("NOEX_{it}"))).collect();
+        let names: Vec<_> = names
+            .chain(others.map(|name| format!("NOEX_{name}")))
+            .collect();
         for program in [release.program(), Program::current()] {
             let start = || program.command("start");
             log_of(start().env("NOEX_CONFIG", &path)).unwrap();
@@ -51,7 +60,8 @@ fn contract_c80_the_keys_and_variables_of_each_release_are_read() {
             };
             names.iter().filter(is_refused).collect()
         };
-        let (old, new) = (refused(release.program()), refused(Program::current()));
+        let old = refused(release.program());
+        let new = refused(Program::current());
         assert!(old.len() > 20 && old.is_subset(&new), "{old:?}\n{new:?}");
     }
 }
@@ -59,52 +69,61 @@ fn contract_c80_the_keys_and_variables_of_each_release_are_read() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
 async fn contract_c80_the_routes_metrics_and_flags_of_each_release_stay() {
+    let current = start_with_dashboard(&Program::current()).await;
+    let new_port = current.runs[0].http_port;
     for release in Release::all() {
-        let current = Program::current();
-        let cluster = Cluster::start([&release.program(), &current, &current]).await;
-        let (old, new) = (cluster.runs[0].http_port, cluster.runs[1].http_port);
-        for port in [old, new] {
-            eventually("the dashboard has data", async || {
-                !keys(&body(port, "GET /api/moment")).is_empty()
-            })
-            .await;
-            check_flags(port);
-        }
+        let released = start_with_dashboard(&release.program()).await;
+        let old_port = released.runs[0].http_port;
 
         let routes = fs::read_to_string(release.fixture("routes.txt")).unwrap();
         for route in routes.lines() {
-            let status = send(old, route).0;
-            assert!(!status.contains(" 404 "), "{route}");
-            assert_eq!(send(new, route).0, status, "{route}");
+            let (old_status, _rest) = send(old_port, route);
+            let (new_status, _rest) = send(new_port, route);
+            assert!(!old_status.contains(" 404 "), "{route}");
+            assert_eq!(new_status, old_status, "{route}");
             // This is a stream.
             if route != "GET /api/live" {
-                let (old, new) = (keys(&body(old, route)), keys(&body(new, route)));
+                let old = keys(&body(old_port, route));
+                let new = keys(&body(new_port, route));
                 assert!(old.is_subset(&new), "{route}: {old:?}\n{new:?}");
             }
         }
 
-        let (old, new) = (metrics(old), metrics(new));
-        assert!(old.len() > 30, "{old:?}");
-        for (metric, labels) in old {
-            if let (Some(old), Some(new)) = (labels, new.get(&metric).expect(&metric)) {
+        let old_metrics = metrics(old_port);
+        let new_metrics = metrics(new_port);
+        assert!(old_metrics.len() > 30, "{old_metrics:?}");
+        for (metric, old_labels) in old_metrics {
+            let new_labels = new_metrics.get(&metric).expect(&metric);
+            if let Some(old) = old_labels
+                && let Some(new) = new_labels
+            {
                 assert!(old.is_subset(new), "{metric}: {old:?}\n{new:?}");
             }
-        }
-
-        for run in 0..2 {
-            let log = cluster.log(run);
-            let line = keys(log.lines().next().unwrap());
-            assert!(
-                ["timestamp", "level", "fields", "target"]
-                    .iter()
-                    .all(|it| line.contains(*it))
-            );
         }
     }
 }
 
+/// Starts a cluster, waits for its dashboard, and checks the flags of `noex` and the form of the log.
+async fn start_with_dashboard(program: &Program) -> Cluster {
+    let cluster = Cluster::start([program; 3]).await;
+    let port = cluster.runs[0].http_port;
+    eventually("the dashboard has all nodes", async || {
+        body(port, "GET /api/moment").contains("n2@")
+    })
+    .await;
+    check_flags(port);
+
+    let log = cluster.log(0);
+    let first_line = keys(log.lines().next().unwrap());
+    for key in ["timestamp", "level", "fields", "target"] {
+        assert!(first_line.contains(key), "{first_line:?}");
+    }
+    cluster
+}
+
 fn check_flags(port: u16) {
-    let (cli, port) = (std::env::current_exe().unwrap(), port.to_string());
+    let cli = std::env::current_exe().unwrap();
+    let port = port.to_string();
     let run = |arguments: &[&str]| {
         let mut command = Command::new(cli.with_file_name("../noex"));
         command.args(arguments).env("NOEX_HTTP_TOKEN", TOKEN);
@@ -124,26 +143,31 @@ fn send(port: u16, request: &str) -> (String, BufReader<TcpStream>) {
     let headers = format!("host: localhost\r\nauthorization: Bearer {TOKEN}");
     let request = format!("{request} HTTP/1.0\r\n{headers}\r\n\r\n");
     stream.write_all(request.as_bytes()).unwrap();
-    let (mut status, mut rest) = (String::new(), BufReader::new(stream));
+    let mut status = String::new();
+    let mut rest = BufReader::new(stream);
     rest.read_line(&mut status).unwrap();
     (status, rest)
 }
 
 fn body(port: u16, request: &str) -> String {
-    let rest = read_to_string(send(port, request).1).unwrap();
-    rest.split_once("\r\n\r\n").unwrap().1.into()
+    let (_status, rest) = send(port, request);
+    let rest = read_to_string(rest).unwrap();
+    let (_headers, body) = rest.split_once("\r\n\r\n").unwrap();
+    body.into()
 }
 
 /// Returns the paths in the nested objects of a JSON text, or nothing for any other text. The
 /// contents of lists are left out, because they differ from node to node.
 fn keys(text: &str) -> BTreeSet<String> {
     let object: BTreeMap<String, Value> = serde_json::from_str(text).unwrap_or_default();
-    let paths = object.into_iter().flat_map(|(key, value)| {
-        let inner = keys(&value.to_string()).into_iter();
-        let inner: Vec<_> = inner.map(|it| format!("{key}.{it}")).collect();
-        inner.into_iter().chain([key])
-    });
-    paths.collect()
+    let mut paths = BTreeSet::new();
+    for (key, value) in object {
+        for inner in keys(&value.to_string()) {
+            paths.insert(format!("{key}.{inner}"));
+        }
+        paths.insert(key);
+    }
+    paths
 }
 
 /// Returns the name and type of each metric, with the names of its labels if it has samples.
@@ -153,11 +177,13 @@ fn metrics(port: u16) -> BTreeMap<String, Option<BTreeSet<String>>> {
         let (name, samples) = metric.split_once('\n').unwrap();
         let before_values = samples
             .split_inclusive("=\"")
-            .filter_map(|it| it.strip_suffix("=\""));
-        let labels = before_values.filter_map(|it| it.rsplit(['{', ',']).next());
-        let has_samples = samples.starts_with("noex_");
-        let labels = has_samples.then(|| labels.map(String::from).collect());
-        (name.into(), labels)
+            .filter_map(|part| part.strip_suffix("=\""));
+        let labels = before_values.filter_map(|part| part.rsplit(['{', ',']).next());
+        if samples.starts_with("noex_") {
+            (name.into(), Some(labels.map(String::from).collect()))
+        } else {
+            (name.into(), None)
+        }
     });
     metrics.collect()
 }

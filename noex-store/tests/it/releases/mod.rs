@@ -6,6 +6,7 @@ mod stored;
 mod schema;
 mod cluster;
 mod upgrade;
+mod refusal;
 mod interfaces;
 mod tools;
 mod auxiliary;

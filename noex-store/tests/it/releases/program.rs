@@ -14,21 +14,47 @@ fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
-/// The commit of a release.
+/// The commit of release 0.1.0.
+const FIRST: &str = "afe9743";
+
+/// An entry of `tests/releases/list.txt`.
 #[derive(Debug)]
-pub(super) struct Release(String);
+pub(super) struct Release {
+    commit: String,
+}
 
 impl Release {
     /// Returns all releases, the oldest first.
     pub(super) fn all() -> Vec<Self> {
         let list = fs::read_to_string(repository().join("tests/releases/list.txt")).unwrap();
-        let releases: Vec<_> = list.lines().map(|it| Self(it.into())).collect();
+        let releases: Vec<_> = list
+            .lines()
+            .map(|commit| Self {
+                commit: commit.into(),
+            })
+            .collect();
         assert!(!releases.is_empty());
         releases
     }
 
+    /// Returns release 0.1.0.
+    pub(super) fn first() -> Self {
+        Self {
+            commit: FIRST.into(),
+        }
+    }
+
+    pub(super) fn latest() -> Self {
+        Self::all().pop().unwrap()
+    }
+
+    /// Whether the release has receipts, messages, timers, logs and views.
+    pub(super) fn has_auxiliary_rows(&self) -> bool {
+        self.commit != FIRST
+    }
+
     pub(super) fn fixture(&self, name: &str) -> PathBuf {
-        repository().join(format!("tests/releases/{}/{name}", self.0))
+        repository().join(format!("tests/releases/{}/{name}", self.commit))
     }
 
     /// Unpacks a file that the release has written into `folder`, and returns its URL.
@@ -51,23 +77,32 @@ impl Release {
     }
 
     pub(super) fn program(&self) -> Program {
-        let path = repository().join(format!("target/releases/{}/node", self.0));
+        let path = repository().join(format!("target/releases/{}/node", self.commit));
         assert!(path.exists(), "run `scripts/releases.sh node` first");
-        Program(path)
+        Program {
+            path,
+            has_auxiliary_rows: self.has_auxiliary_rows(),
+        }
     }
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Program(PathBuf);
+pub(super) struct Program {
+    path: PathBuf,
+    pub(super) has_auxiliary_rows: bool,
+}
 
 impl Program {
     pub(super) fn current() -> Self {
         let test = std::env::current_exe().unwrap();
-        Self(test.with_file_name("../examples/test_store_node"))
+        Self {
+            path: test.with_file_name("../examples/test_store_node"),
+            has_auxiliary_rows: true,
+        }
     }
 
     pub(super) fn command(&self, task: &str) -> Command {
-        let mut command = Command::new(&self.0);
+        let mut command = Command::new(&self.path);
         command.env_clear().env("RELEASE_TASK", task);
         command.stdin(Stdio::null());
         command
@@ -87,8 +122,9 @@ impl Program {
 pub(super) fn log_of(command: &mut Command) -> Result<String, String> {
     let output = command.output().unwrap();
     let log = String::from_utf8(output.stderr).unwrap();
-    match output.status.success() {
-        true => Ok(log),
-        false => Err(log),
+    if output.status.success() {
+        Ok(log)
+    } else {
+        Err(log)
     }
 }

@@ -13,10 +13,6 @@ use crate::support::eventually;
 
 const IS_MIGRATED: &str = "noex_store s WHERE to_jsonb(s) @> '{\"version\": 1, \"revision\": 3}'";
 
-fn first_release() -> Release {
-    Release::all().remove(0)
-}
-
 async fn assert_is_refused_as_newer(url: &str) {
     let error = noex_store::open(url).await.unwrap_err();
     let says_so = error.to_string().contains("3.9 of a newer release");
@@ -29,7 +25,7 @@ async fn assert_is_refused_as_newer(url: &str) {
 #[tokio::test]
 async fn contract_c80_a_file_is_migrated_and_a_newer_version_is_refused_unchanged() {
     let folder = TempDir::new().unwrap();
-    let url = first_release().unpack("closed.redb", &folder);
+    let url = Release::first().unpack("closed.redb", &folder);
     let path = url.strip_prefix("file:").unwrap();
     let schema = TableDefinition::<(), (u32, u32)>::new("noex_schema");
     let stored = || {
@@ -62,7 +58,7 @@ async fn contract_c80_a_file_is_migrated_and_a_newer_version_is_refused_unchange
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn contract_c80_a_database_is_migrated_and_a_newer_version_is_refused() {
-    let server = first_release().restore().await;
+    let server = Release::first().restore().await;
     let url = server.url();
     let stores = join_all((0..6).map(|_| noex_store::open(&url))).await;
     let stores: Vec<_> = stores.into_iter().map(Result::unwrap).collect();
@@ -91,7 +87,7 @@ async fn contract_c80_a_database_is_migrated_and_a_newer_version_is_refused() {
     server.execute(&disconnect).await;
     eventually("a running node does not reconnect", async || {
         let outcome = stores[0].kinds().await;
-        outcome.is_err_and(|it| it.to_string().contains("newer release"))
+        outcome.is_err_and(|error| error.to_string().contains("newer release"))
     })
     .await;
 }
@@ -99,7 +95,7 @@ async fn contract_c80_a_database_is_migrated_and_a_newer_version_is_refused() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn contract_c80_a_migration_is_printed_for_a_user_that_may_not_run_it() {
-    let server = first_release().restore().await;
+    let server = Release::first().restore().await;
     server
         .execute(
             "ALTER SCHEMA public RENAME TO \"My shop\";
@@ -111,7 +107,7 @@ async fn contract_c80_a_migration_is_printed_for_a_user_that_may_not_run_it() {
         .await;
     let url = server.url().replace("admin", "ann:sesame");
     let log = Program::current().run("read", &url).unwrap();
-    let warning = log.lines().find(|it| it.contains("store not migrated"));
+    let warning = log.lines().find(|line| line.contains("store not migrated"));
     let (_, sql) = warning.expect(&log).split_once(" sql=").unwrap();
 
     server.execute(sql).await;
@@ -125,7 +121,7 @@ async fn contract_c80_a_migration_is_printed_for_a_user_that_may_not_run_it() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_node_starts_during_a_backup_and_the_next_one_migrates() {
-    let server = first_release().restore().await;
+    let server = Release::first().restore().await;
     let backup = server.client().await;
     let lock = "BEGIN; LOCK noex_store, noex_lease, noex_state IN ACCESS SHARE MODE";
     backup.batch_execute(lock).await.unwrap();

@@ -7,6 +7,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::program::{Program, Release};
+use super::stored::check_whole;
 use crate::checking::check_store;
 use crate::cli::{assert_fails, backup, copy, file_url, noex};
 use crate::copy::{interrupt_copy_to_file, interrupt_copy_to_postgres, states, write};
@@ -16,7 +17,8 @@ use crate::postgres_server::PostgresServer;
 #[ignore = "needs PostgreSQL"]
 async fn contract_c80_the_stores_of_each_release_are_copied_whole() {
     for release in Release::all() {
-        let (folder, server) = (TempDir::new().unwrap(), release.restore().await);
+        let folder = TempDir::new().unwrap();
+        let server = release.restore().await;
         server.execute("CREATE SCHEMA new").await;
         let schema = server.url() + "?options=-csearch_path%3Dnew";
         for (from, to) in [
@@ -28,21 +30,33 @@ async fn contract_c80_the_stores_of_each_release_are_copied_whole() {
             (server.url(), file_url(&folder, "b")),
         ] {
             copy(&from, &to).await.unwrap();
-            Program::current().run("read", &to).unwrap();
+            check_whole(&release, &to).await;
         }
     }
 }
 
 #[tokio::test]
 #[ignore = "needs `scripts/releases.sh node`"]
-async fn contract_c80_the_latest_release_reads_a_compacted_file_and_a_backup() {
-    let (release, folder) = (Release::all().pop().unwrap(), TempDir::new().unwrap());
-    let (file, saved) = (
-        release.unpack("killed.redb", &folder),
-        file_url(&folder, "saved"),
-    );
-    backup(&file, &saved).await.unwrap();
-    release.program().run("read", &saved).unwrap();
+async fn contract_c80_each_release_reads_a_backup() {
+    for release in Release::all() {
+        let folder = TempDir::new().unwrap();
+        let file = release.unpack("killed.redb", &folder);
+        let saved = file_url(&folder, "saved");
+        backup(&file, &saved).await.unwrap();
+        release.program().run("read", &saved).unwrap();
+        if release.has_auxiliary_rows() {
+            release.program().run("read-rows use-rows", &saved).unwrap();
+            release.program().run("settle-parked", &saved).unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs `scripts/releases.sh node`"]
+async fn contract_c80_the_first_release_reads_a_compacted_file() {
+    let release = Release::first();
+    let folder = TempDir::new().unwrap();
+    let file = release.unpack("killed.redb", &folder);
     let log = Program::current().run("start", &file).unwrap();
     assert!(log.contains("store compacted"), "{log}");
     release.program().run("read", &file).unwrap();
@@ -57,9 +71,10 @@ async fn contract_c80_the_latest_release_reads_a_compacted_file_and_a_backup() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL and `scripts/releases.sh node`"]
 async fn a_second_run_keeps_what_the_first_release_has_written_to_an_unfinished_copy() {
-    let (release, folder) = (Release::all().remove(0), TempDir::new().unwrap());
+    let release = Release::first();
+    let folder = TempDir::new().unwrap();
     let server = PostgresServer::new().await;
-    let [from, used, unused] = ["from", "used", "unused"].map(|it| file_url(&folder, it));
+    let [from, used, unused] = ["from", "used", "unused"].map(|name| file_url(&folder, name));
     write(&from, &states()).await;
     write(&server.url(), &[]).await;
     interrupt_copy_to_file(&from, &used);
@@ -78,9 +93,10 @@ async fn a_second_run_keeps_what_the_first_release_has_written_to_an_unfinished_
 #[tokio::test]
 #[ignore = "needs `scripts/releases.sh node`"]
 async fn a_backup_refuses_the_file_of_a_running_node_of_the_first_release() {
-    let (release, folder) = (Release::all().remove(0), TempDir::new().unwrap());
+    let release = Release::first();
+    let folder = TempDir::new().unwrap();
     let file = file_url(&folder, "data");
-    let mut command = release.program().command("write-and-stay");
+    let mut command = release.program().command("write stay");
     command.env("NOEX_STORE", &file).env("NOEX_PORT", "0");
     command.stdout(Stdio::piped()).stderr(Stdio::null());
     let mut node = command.spawn().unwrap();
@@ -120,7 +136,7 @@ async fn the_database_of_each_release_is_printed_and_checked_without_a_change() 
             let text = String::from_utf8(dump.stdout).unwrap();
             Vec::from_iter(
                 text.lines()
-                    .filter(|it| !it.contains("restrict "))
+                    .filter(|line| !line.contains("restrict "))
                     .map(String::from),
             )
         };
@@ -135,7 +151,8 @@ async fn print_and_check(url: &str) {
     assert!(list.lines().count() > 10, "{list}");
     for line in list.lines() {
         let listed: Value = serde_json::from_str(line).unwrap();
-        let (kind, key) = (listed["kind"].as_str().unwrap(), listed["key"].to_string());
+        let kind = listed["kind"].as_str().unwrap();
+        let key = listed["key"].to_string();
         let shown = noex(&["store", "show", url, kind, &key]).await.unwrap();
         let is_same = shown.starts_with(line.trim_end_matches('}'));
         assert!(is_same && !shown.contains("$invalid"), "{line}\n{shown}");

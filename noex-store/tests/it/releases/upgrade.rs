@@ -8,7 +8,8 @@ use super::program::{Program, Release};
 #[tokio::test]
 #[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
 async fn contract_c80_an_upgrade_and_the_way_back_fail_no_call_and_lose_no_state() {
-    let (old, new) = (Release::all().pop().unwrap().program(), Program::current());
+    let old = Release::latest().program();
+    let new = Program::current();
     let mut cluster = Cluster::start([&old; 3]).await;
     for program in [&new, &old] {
         for node in 0..3 {
@@ -23,12 +24,13 @@ async fn contract_c80_an_upgrade_and_the_way_back_fail_no_call_and_lose_no_state
     let is_new = |run: usize| cluster.runs[run].program == new;
     let mut crossings = BTreeSet::new();
     for (run, outcomes) in outcomes.iter().enumerate() {
-        let crossed = outcomes
-            .iter()
-            .filter(|it| is_new(run) != is_new(it.by.unwrap()));
-        crossings.extend(crossed.map(|it| (&*it.kind, is_new(run))));
+        for outcome in outcomes {
+            if is_new(run) != is_new(outcome.by.unwrap()) {
+                crossings.insert((&*outcome.kind, is_new(run)));
+            }
+        }
     }
-    for kind in ["movable", "durable", "child", "named", "member", "news"] {
+    for kind in "movable durable once delivered child named member news".split(' ') {
         for from_new in [false, true] {
             assert!(crossings.contains(&(kind, from_new)), "{crossings:?}");
         }
@@ -36,12 +38,12 @@ async fn contract_c80_an_upgrade_and_the_way_back_fail_no_call_and_lose_no_state
     println!("{} answers", outcomes.iter().map(Vec::len).sum::<usize>());
 }
 
-/// Checks that each server has counted each call once, and still has the counts of the ended runs.
+/// Checks that each server has counted each call and each message once, and still has the counts of the ended runs.
 fn check_counts(outcomes: &[Vec<Outcome>], running: [usize; 3]) {
     let mut answered = BTreeMap::<_, BTreeMap<usize, u64>>::new();
     let mut latest = BTreeMap::new();
     for (run, outcomes) in outcomes.iter().enumerate() {
-        for outcome in outcomes.iter().filter(|it| it.kind != "news") {
+        for outcome in outcomes.iter().filter(|outcome| outcome.kind != "news") {
             let server = (&*outcome.kind, outcome.item);
             let count = answered.entry(server).or_default().entry(run).or_default();
             *count += 1;
@@ -50,10 +52,12 @@ fn check_counts(outcomes: &[Vec<Outcome>], running: [usize; 3]) {
         }
     }
     // The members of the group end with their nodes.
-    for (server, mut answered) in answered.into_iter().filter(|(it, _)| it.0 != "member") {
+    answered.retain(|(kind, _item), _counts| *kind != "member");
+    for (server, mut answered) in answered {
         let mut stored = latest[&server].counts.clone();
         stored.retain(|run, _| !running.contains(run));
         answered.retain(|run, _| !running.contains(run));
-        assert_eq!((answered.len(), &stored), (6, &answered), "{server:?}");
+        assert_eq!(answered.len(), 6, "{server:?}");
+        assert_eq!(stored, answered, "{server:?}");
     }
 }
