@@ -1,9 +1,12 @@
-//! `Effects`: the outgoing replies, casts and signals of a durable server, which are held back
-//! until its state is stored.
+//! `Effects`: the outgoing replies, casts and signals of a process, which are held back until
+//! they are released.
+//!
+//! The owner of the `Effects` numbers the versions of the process's state. It seals the effects of a
+//! handler with a version, and releases that version when its effects may be seen.
 //!
 //! ```text
-//!   hold ──► current ── seal(version) ──► queue ── stored(version) ──► sent, in order
-//!                                                                   └─► delayed casts
+//!   hold ──► current ── seal(version) ──► queue ── release(version) ──► sent, in order
+//!                                                                    └─► delayed casts
 //! ```
 //!
 //! Replies, casts, exit signals and timers check [`are_held`]. For all other code, this check of a
@@ -32,7 +35,8 @@ const QUEUED_MAX: usize = 1_024;
 /// The number of effects that one handler can hold before its further casts are refused.
 const CURRENT_MAX: usize = 65_536;
 
-/// The text of the error with which held replies fail if the outcome of their commit is not known.
+/// The text of the error with which held replies fail if their version is neither released nor
+/// refused.
 pub const UNCONFIRMED: &str = "the store has not confirmed the state";
 
 /// What a handler has replied to the call of [`Effects::copy_reply`].
@@ -70,14 +74,14 @@ pub fn are_held() -> bool {
     ARE_HELD.get()
 }
 
-/// Holds back an effect of the current handler until the state is stored. Must only be called if
+/// Holds back an effect of the current handler until it is released. Must only be called if
 /// [`are_held`] returns `true`.
 pub fn hold(send: Box<dyn FnOnce() + Send>) {
     let send = Contained::new(send);
     with_current(|effects| effects.state.lock().current.push(Effect::Other(send)));
 }
 
-/// Like [`hold`], for code that only observes the commit. It does not count as [`Effects::held`].
+/// Like [`hold`], for code that only observes the release. It does not count as [`Effects::held`].
 pub(crate) fn notify(notice: Box<dyn FnOnce() + Send>) {
     let notice = Effect::Notice(Contained::new(notice));
     with_current(|effects| effects.state.lock().current.push(notice));
@@ -151,8 +155,8 @@ fn with_current<T>(work: impl FnOnce(&Effects) -> T) -> T {
     CURRENT.with_borrow(|effects| work(effects.as_ref().expect("effects are held")))
 }
 
-/// The effects (such as replies and casts) that one process holds back until its state is stored.
-/// They can outlive the process while its changes are being stored. Calls that are still unanswered
+/// The effects (such as replies and casts) that one process holds back until they are released.
+/// They can outlive the process while they wait for that. Calls that are still unanswered
 /// when this value is dropped fail with [`CallError::Exited`].
 pub struct Effects {
     process: Arc<dyn AnyProcess>,
@@ -167,10 +171,10 @@ struct State {
     current: Vec<Effect>,
     /// The effects of earlier handlers, each with the version of the state that it waits for.
     queue: VecDeque<(u64, Effect)>,
-    /// `sealed` is the latest version of the state that was passed to `seal`, and `stored` is the
-    /// latest version that has been stored.
+    /// The latest version that was passed to `seal`.
     sealed: u64,
-    stored: u64,
+    /// The latest version that was passed to `release`.
+    released: u64,
     /// Whether a thread is sending effects. Only one thread sends at a time, which keeps them in
     /// order.
     is_sending: bool,
@@ -179,7 +183,7 @@ struct State {
     waiters: Vec<Waker>,
     /// The call of [`Effects::copy_reply`], and its reply.
     copied: Option<Box<(ReplyAddress, Option<CopiedReply>)>>,
-    /// Why the store has refused a commit.
+    /// Why the sealed versions will not be released.
     refusal: Option<Box<ExitReason>>,
 }
 
@@ -205,7 +209,7 @@ impl Effects {
     }
 
     /// Queues the effects of the current handler. They are sent as soon as `version` of the state
-    /// is stored.
+    /// is released.
     pub fn seal(self: &Arc<Self>, version: u64) {
         self.change(|state| {
             state.sealed = version;
@@ -214,13 +218,12 @@ impl Effects {
         });
     }
 
-    /// Records that `version` of the state is stored, and sends the effects that were waiting for
-    /// it.
+    /// Sends the effects that wait for `version` of the state, or for an earlier one.
     pub fn release(self: &Arc<Self>, version: u64) {
-        self.change(|state| state.stored = version);
+        self.change(|state| state.released = version);
     }
 
-    /// Records that the store has refused a commit. The replies that wait for it fail with `reason`.
+    /// Records that the sealed versions will not be released. Their replies fail with `reason`.
     pub fn refused(&self, reason: ExitReason) {
         self.state.lock().refusal = Some(Box::new(reason));
     }
@@ -236,7 +239,7 @@ impl Effects {
         self.state.lock().copied.as_mut()?.1.take()
     }
 
-    /// Returns the number of effects that the current handler has held since its last commit.
+    /// Returns the number of effects that the current handler has held since the last `seal`.
     pub fn held(&self) -> usize {
         let is_effect = |it: &&Effect| !matches!(it, Effect::Notice(_));
         self.state.lock().current.iter().filter(is_effect).count()
@@ -248,7 +251,7 @@ impl Effects {
         drop(current);
     }
 
-    /// Waits until all versions passed to `seal` are stored, and their effects are sent.
+    /// Waits until all versions passed to `seal` are released, and their effects are sent.
     pub fn poll_sent(&self, cx: &Context<'_>) -> Poll<()> {
         ready!(self.poll_released(cx));
         self.poll_until(cx, |it| it.delayed.is_none())
@@ -256,7 +259,7 @@ impl Effects {
 
     /// Like [`poll_sent`](Self::poll_sent), but does not wait for delayed casts.
     pub fn poll_released(&self, cx: &Context<'_>) -> Poll<()> {
-        self.poll_until(cx, |it| it.stored >= it.sealed && !it.is_sending)
+        self.poll_until(cx, |it| it.released >= it.sealed && !it.is_sending)
     }
 
     /// Waits until the server may take its next message.
@@ -332,8 +335,10 @@ impl Effects {
 
     fn next_due(&self) -> Option<Effect> {
         let mut state = self.state.lock();
-        let stored = state.stored;
-        let next = state.queue.pop_front_if(|(version, _)| *version <= stored);
+        let released = state.released;
+        let next = state
+            .queue
+            .pop_front_if(|(version, _)| *version <= released);
         if next.is_none() {
             state.is_sending = false;
             let waiters = mem::take(&mut state.waiters);

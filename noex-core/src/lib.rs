@@ -9,8 +9,8 @@
 //! [`Router`] otherwise.
 //!
 //! This crate may know processes, signals, encodings, and which nodes are up. It does not know
-//! sockets, servers, the registry or stores: it reaches other nodes through the [`Router`], and
-//! entities through a trait for their tables.
+//! sockets, servers, or anything that is built on servers. It reaches other nodes through the
+//! [`Router`], and processes that are addressed by a key through a [`node::KeyedTable`].
 //!
 //! # Terms
 //!
@@ -20,6 +20,7 @@
 //!   ends the receiver as well, unless the reason is [`ExitReason::Normal`] or the receiver *traps
 //!   exits*, which means that it receives exit signals as messages.
 //! - A *monitor* notifies one process when another one ends.
+//! - A *keyed* process is addressed by a key instead of a pid. A table finds or starts it.
 //! - A *creation* ([`Creation`]) identifies one run of a node, from its start to its end.
 //! - A *session* is the connection over which two nodes exchange signals. It is opened when it is
 //!   needed, so two nodes can be *up* for each other without a session.

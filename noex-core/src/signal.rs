@@ -28,12 +28,12 @@ pub enum Target {
     },
     /// The node itself, for signals about calls, such as replies.
     Node(Creation),
-    /// An entity. A message starts the entity if it is not running. Other kinds of signals are not
-    /// delivered to entities.
+    /// The process with a key, which a table looks up. A message starts the process if it is not
+    /// running. Other kinds of signals are not delivered.
     Keyed {
-        /// The node that looks the entity up.
+        /// The node that looks the process up.
         node: Creation,
-        /// The entity.
+        /// The protocol and the key.
         id: Arc<KeyedId>,
     },
 }

@@ -1,7 +1,7 @@
 //! `Deadlines`: ends the calls of a node that time out.
 //!
 //! A timer for each call would cost more than the call itself, and reading the clock
-//! is expensive as well. Instead, a call only stores its time-out in its reply cell. One task, the
+//! is expensive as well. Instead, a call only writes its time-out to its reply cell. One task, the
 //! sweep, checks the cells every [`TICK`] while calls are made. It sets the deadlines of new calls,
 //! and wakes the callers of those that have timed out.
 //!
@@ -81,12 +81,12 @@ pub fn deadline_after(now: Instant, timeout: Duration) -> Instant {
 
 #[derive(Debug)]
 pub(crate) struct Deadlines {
-    /// A unique id, stored in each reply cell that holds a call of this node.
+    /// A unique id, written to each reply cell that holds a call of this node.
     id: u32,
     /// This node's bit in `Chunk::touched`. It is set when a call begins in that chunk of reply
     /// cells, so that the sweep (the task that times out calls) knows which chunks to check.
     bit: u64,
-    /// When the node was started. Deadlines are stored in nanoseconds since this time.
+    /// When the node was started. Deadlines are given in nanoseconds since this time.
     epoch: Instant,
     /// When the sweep wakes up next, in nanoseconds since `epoch`.
     armed: AtomicU64,
@@ -154,7 +154,7 @@ impl Deadlines {
         (waiting, handle, CallGuard::new(cell, generation))
     }
 
-    /// Wakes the sweep. This does not clear `asleep`, because the store could take effect after the
+    /// Wakes the sweep. This does not clear `asleep`, because the write could take effect after the
     /// sweep has gone back to sleep. The sweep clears the flag itself.
     #[cold]
     fn wake(&self) {

@@ -193,7 +193,7 @@ impl Inbound {
             .for_each(|remote| remote.fail(error.clone()));
     }
 
-    /// Answers a call without decoding it. A durable server holds the answer like any other reply.
+    /// Answers a call without decoding it. If effects are held, so is the answer.
     #[doc(hidden)]
     pub fn answer(self, answer: Result<Bytes, CallError>) {
         if let Some(remote) = self.call.and_then(|mut it| it.take_replies().next()) {
@@ -400,7 +400,7 @@ impl InboundCalls {
     fn close(&self, address: ReplyAddress) {
         self.open.remove(&address);
         // `Relaxed` is enough. `drained` sets `is_awaited` before it looks at `open`. If it saw
-        // this call there, the locks inside `open` make that store visible here.
+        // this call there, the locks inside `open` make that write visible here.
         if self.is_awaited.load(Ordering::Relaxed) {
             self.closed.notify_waiters();
         }

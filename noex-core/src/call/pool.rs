@@ -27,7 +27,7 @@ pub(super) struct Chunk {
     edge: EdgeTable,
 }
 
-/// The caller and the callee of the call in each cell of a chunk. Stored here because the cells
+/// The caller and the callee of the call in each cell of a chunk. Kept here because the cells
 /// have no room for them. The alignment keeps writes to this table out of the cache line of
 /// `touched`, which many threads read.
 #[repr(align(128))]

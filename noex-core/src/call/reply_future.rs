@@ -82,7 +82,7 @@ impl<R> fmt::Debug for ReplyFuture<R> {
     }
 }
 
-/// Stored with a queued call, so that the server can check whether the caller is still waiting.
+/// Kept with a queued call, so that the server can check whether the caller is still waiting.
 #[derive(Clone, Copy)]
 pub struct CallGuard {
     cell: &'static ReplyCell,

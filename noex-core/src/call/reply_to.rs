@@ -131,12 +131,12 @@ fn encode_checked<R: Wire>(reply: &R) -> Result<Bytes, CallError> {
     codec::check_state::<R>(&bytes).map(|()| bytes)
 }
 
-/// Holds the reply to a call with an id, and leaves a copy for its receipt.
+/// Holds the reply to the [copied call](effects::copied_call), and leaves the copy.
 fn hold_and_copy(remote: RemoteReplier, reply: Result<Result<Bytes, CallError>, CallError>) {
     let answer = match reply {
         Ok(Ok(bytes)) => Ok(bytes),
         Ok(Err(error)) => {
-            // The commit fails, and the call with it.
+            // The owner of the effects refuses them, which fails the call.
             effects::set_copied_reply(CopiedReply::Unencodable(error.clone()));
             return answer_encoded(remote, Err(error));
         }
@@ -148,7 +148,7 @@ fn hold_and_copy(remote: RemoteReplier, reply: Result<Result<Bytes, CallError>, 
     answer_encoded(remote, answer);
 }
 
-/// Sends an encoded reply or an error as it is. A durable server holds it like any other reply.
+/// Sends an encoded reply or an error as it is. If effects are held, so is this reply.
 pub(super) fn answer_encoded(remote: RemoteReplier, answer: Result<Bytes, CallError>) {
     // In a handle, the call fails if the effect is dropped.
     let mut handle = ReplyTo::<()>(Handle::remote(remote));

@@ -1,4 +1,4 @@
-//! The canonical form of a value, from which digests are computed that are stored.
+//! The canonical form of a value, for digests that outlive the program.
 //!
 //! Values that mean the same have the same form, in every process and every release:
 //! - The order in maps and sets does not count, nor do the width of a number and the names of types.

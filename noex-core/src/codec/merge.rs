@@ -1,4 +1,4 @@
-//! Pure: `Merge`, one pass over a stored state and the same state as a program has loaded it.
+//! Pure: `Merge`, one pass over an earlier encoding of a state and that of the loaded state.
 
 use std::collections::BTreeSet;
 
@@ -16,9 +16,9 @@ pub(super) struct Rules {
     pub(super) skips_empty: bool,
     /// If this is set, other new fields are left out.
     pub(super) only: Option<BTreeSet<Field>>,
-    /// The new fields that are other names for stored ones.
+    /// The new fields that are other names for earlier ones.
     pub(super) aliases: BTreeSet<Field>,
-    /// The addresses of loaded values that replace the stored ones, if they differ.
+    /// The addresses of loaded values that replace the earlier ones, if they differ.
     pub(super) replaced: BTreeSet<usize>,
 }
 
@@ -32,19 +32,19 @@ impl Rules {
     }
 }
 
-/// The stored state, together with the fields that only the loaded one has.
+/// The earlier state, together with the fields that only the loaded one has.
 #[derive(Debug)]
 pub(super) struct Merge<'s> {
     pub(super) bytes: Vec<u8>,
-    /// The paths of the stored values that the loaded state lacks, or has with other contents.
+    /// The paths of the earlier values that the loaded state lacks, or has with other contents.
     pub(super) dropped: BTreeSet<String>,
     /// The addresses of these values.
     pub(super) dropped_at: BTreeSet<usize>,
     /// The fields that only the loaded state has, including those that were left out.
     pub(super) new: BTreeSet<Field>,
-    /// Whether the loaded state lacks a stored value. Unlike `dropped`, this includes `None`.
+    /// Whether the loaded state lacks an earlier value. Unlike `dropped`, this includes `None`.
     pub(super) has_unknown: bool,
-    /// Whether the loaded state has a stored value in another encoding, such as `3.0` for `3`.
+    /// Whether the loaded state has an earlier value in another encoding, such as `3.0` for `3`.
     pub(super) has_converted: bool,
     search: &'s Search,
     path: String,
@@ -55,7 +55,7 @@ impl<'s> Merge<'s> {
     /// The result has the form of `like`.
     pub(super) fn of<'a>(
         like: &[u8],
-        (stored, loaded): (&Tree<'a>, &Tree<'a>),
+        (earlier, loaded): (&Tree<'a>, &Tree<'a>),
         rules: &Rules,
         search: &'s Search,
     ) -> Self {
@@ -70,40 +70,40 @@ impl<'s> Merge<'s> {
             path: String::new(),
             depth: 0,
         };
-        merge.value(stored, loaded, rules);
+        merge.value(earlier, loaded, rules);
         merge
     }
 
-    fn value<'a>(&mut self, stored: &Tree<'a>, loaded: &Tree<'a>, rules: &Rules) {
-        match (&stored.shape, &loaded.shape) {
-            _ if stored.bytes == loaded.bytes => self.bytes.extend(stored.bytes),
-            (Shape::Map(stored), Shape::Map(loaded)) => self.map(stored, loaded, rules),
-            (Shape::List(_), Shape::List(_)) if is_reordered(stored, loaded) => {
-                self.bytes.extend(stored.bytes);
+    fn value<'a>(&mut self, earlier: &Tree<'a>, loaded: &Tree<'a>, rules: &Rules) {
+        match (&earlier.shape, &loaded.shape) {
+            _ if earlier.bytes == loaded.bytes => self.bytes.extend(earlier.bytes),
+            (Shape::Map(earlier), Shape::Map(loaded)) => self.map(earlier, loaded, rules),
+            (Shape::List(_), Shape::List(_)) if is_reordered(earlier, loaded) => {
+                self.bytes.extend(earlier.bytes);
             }
-            (Shape::List(stored), Shape::List(loaded)) => self.list(stored, loaded, rules),
-            _ if stored.is_same_leaf(loaded) => {
+            (Shape::List(earlier), Shape::List(loaded)) => self.list(earlier, loaded, rules),
+            _ if earlier.is_same_leaf(loaded) => {
                 self.has_converted = true;
-                self.bytes.extend(stored.bytes);
+                self.bytes.extend(earlier.bytes);
             }
             _ => {
-                let is_missing = stored.bytes == [NIL] && self.is_added(&[NIL], loaded, rules);
+                let is_missing = earlier.bytes == [NIL] && self.is_added(&[NIL], loaded, rules);
                 if is_missing || rules.replaces(loaded) {
                     return self.bytes.extend(loaded.bytes);
                 }
-                self.keep_unknown(stored);
+                self.keep_unknown(earlier);
             }
         }
     }
 
-    fn map<'a>(&mut self, stored: &[Entry<'a>], loaded: &[Entry<'a>], rules: &Rules) {
-        let mut partners = partners_by_key(stored, loaded);
+    fn map<'a>(&mut self, earlier: &[Entry<'a>], loaded: &[Entry<'a>], rules: &Rules) {
+        let mut partners = partners_by_key(earlier, loaded);
         let mut added = Vec::new();
         for index in without_partner(&partners, loaded.len()) {
             let (key, value) = &loaded[index];
             if rules.aliases.contains(&(self.depth, key.bytes.to_vec())) {
-                let free = || (0..stored.len()).filter(|it| partners[*it].is_none());
-                let fitting = free().find(|it| fits(&stored[*it].1, value));
+                let free = || (0..earlier.len()).filter(|it| partners[*it].is_none());
+                let fitting = free().find(|it| fits(&earlier[*it].1, value));
                 if let Some(old_name) = fitting.or_else(|| free().next()) {
                     partners[old_name] = Some(index);
                 }
@@ -112,8 +112,8 @@ impl<'s> Merge<'s> {
             }
         }
         self.bytes
-            .extend(map_header(stored.len() + added.len() / 2));
-        for ((key, value), partner) in stored.iter().zip(partners) {
+            .extend(map_header(earlier.len() + added.len() / 2));
+        for ((key, value), partner) in earlier.iter().zip(partners) {
             self.bytes.extend(key.bytes);
             let loaded = partner.map(|it| &loaded[it].1);
             if loaded.is_some_and(|it| it.bytes == value.bytes) {
@@ -129,8 +129,8 @@ impl<'s> Merge<'s> {
         self.bytes.extend(added.concat());
     }
 
-    fn list<'a>(&mut self, stored: &[Tree<'a>], loaded: &[Tree<'a>], rules: &Rules) {
-        let partners = self.search.partners_in_list(stored, loaded);
+    fn list<'a>(&mut self, earlier: &[Tree<'a>], loaded: &[Tree<'a>], rules: &Rules) {
+        let partners = self.search.partners_in_list(earlier, loaded);
         let rest = without_partner(&partners, loaded.len());
         // A tuple can only get all of its new elements or none, because they have no names.
         let first = rest
@@ -139,8 +139,8 @@ impl<'s> Merge<'s> {
             .min_by_key(|it| it.is_empty());
         let is_added = first.is_some_and(|it| self.is_added(&[], it, rules));
         let added = if is_added { &rest[..] } else { &[] };
-        self.bytes.extend(list_header(stored.len() + added.len()));
-        for (item, partner) in stored.iter().zip(partners) {
+        self.bytes.extend(list_header(earlier.len() + added.len()));
+        for (item, partner) in earlier.iter().zip(partners) {
             self.child("[]", item, partner.map(|it| &loaded[it]), rules);
         }
         self.bytes
@@ -150,7 +150,7 @@ impl<'s> Merge<'s> {
     fn child<'a>(
         &mut self,
         step: &str,
-        stored: &Tree<'a>,
+        earlier: &Tree<'a>,
         loaded: Option<&Tree<'a>>,
         rules: &Rules,
     ) {
@@ -158,22 +158,22 @@ impl<'s> Merge<'s> {
         self.path.push_str(step);
         self.depth += 1;
         match loaded {
-            Some(loaded) => self.value(stored, loaded, rules),
-            None if stored.bytes == [NIL] => {
+            Some(loaded) => self.value(earlier, loaded, rules),
+            None if earlier.bytes == [NIL] => {
                 self.has_unknown = true;
                 self.bytes.push(NIL);
             }
-            None => self.keep_unknown(stored),
+            None => self.keep_unknown(earlier),
         }
         self.depth -= 1;
         self.path.truncate(len);
     }
 
-    fn keep_unknown(&mut self, stored: &Tree<'_>) {
-        self.bytes.extend(stored.bytes);
+    fn keep_unknown(&mut self, earlier: &Tree<'_>) {
+        self.bytes.extend(earlier.bytes);
         self.has_unknown = true;
         self.dropped.insert(self.path.clone());
-        self.dropped_at.insert(stored.bytes.as_ptr().addr());
+        self.dropped_at.insert(earlier.bytes.as_ptr().addr());
     }
 
     fn is_added(&mut self, name: &[u8], value: &Tree<'_>, rules: &Rules) -> bool {
@@ -185,6 +185,6 @@ impl<'s> Merge<'s> {
 }
 
 /// Returns `true` if two lists have the same elements, as a set has before and after a load.
-fn is_reordered(stored: &Tree<'_>, loaded: &Tree<'_>) -> bool {
-    stored.bytes.len() == loaded.bytes.len() && stored.equals(loaded, Lists::Unordered)
+fn is_reordered(earlier: &Tree<'_>, loaded: &Tree<'_>) -> bool {
+    earlier.bytes.len() == loaded.bytes.len() && earlier.equals(loaded, Lists::Unordered)
 }

@@ -1,4 +1,4 @@
-//! Pure: finds the loaded entry or element that belongs to each stored one.
+//! Pure: finds the loaded entry or element that belongs to each earlier one.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -15,7 +15,7 @@ const SCANNED_MAX: usize = 32;
 
 pub(super) type Entry<'a> = (Tree<'a>, Tree<'a>);
 
-/// For each stored entry or element, the index of the loaded one.
+/// For each earlier entry or element, the index of the loaded one.
 pub(super) type Partners = Vec<Option<usize>>;
 
 /// Matches the elements of all lists of one state, within one budget.
@@ -33,17 +33,21 @@ impl Search {
     /// A set comes back in another order, so the position of an element is only the first guess.
     pub(super) fn partners_in_list<'a>(
         &self,
-        stored: &[Tree<'a>],
+        earlier: &[Tree<'a>],
         loaded: &[Tree<'a>],
     ) -> Partners {
-        let at_its_place = |index| loaded.get(index).is_some_and(|it| fits(&stored[index], it));
-        let mut partners: Partners = (0..stored.len())
+        let at_its_place = |index| {
+            loaded
+                .get(index)
+                .is_some_and(|it| fits(&earlier[index], it))
+        };
+        let mut partners: Partners = (0..earlier.len())
             .map(|it| at_its_place(it).then_some(it))
             .collect();
         if partners.contains(&None) {
-            let lists = (stored, loaded);
+            let lists = (earlier, loaded);
             self.match_by(lists, &mut partners, |it| it.sorted(Lists::Unordered));
-            let names = shared_names(stored.iter().chain(loaded));
+            let names = shared_names(earlier.iter().chain(loaded));
             self.match_by(lists, &mut partners, |item| {
                 let shared = plain_fields(item).filter(|it| names.contains(it.0));
                 shared.collect::<BTreeSet<_>>()
@@ -60,7 +64,7 @@ impl Search {
     /// Gives each element without a partner the first free one that has the same `key`, and fits.
     fn match_by<'a, K: Ord>(
         &self,
-        (stored, loaded): (&[Tree<'a>], &[Tree<'a>]),
+        (earlier, loaded): (&[Tree<'a>], &[Tree<'a>]),
         partners: &mut Partners,
         key: impl Fn(&Tree<'a>) -> K,
     ) {
@@ -70,7 +74,7 @@ impl Search {
                 .or_default()
                 .push_back(index);
         }
-        for (item, partner) in stored.iter().zip(partners).filter(|it| it.1.is_none()) {
+        for (item, partner) in earlier.iter().zip(partners).filter(|it| it.1.is_none()) {
             let Some(free) = free.get_mut(&key(item)) else {
                 continue;
             };
@@ -89,9 +93,9 @@ impl Search {
     }
 }
 
-pub(super) fn partners_by_key<'a>(stored: &[Entry<'a>], loaded: &[Entry<'a>]) -> Partners {
+pub(super) fn partners_by_key<'a>(earlier: &[Entry<'a>], loaded: &[Entry<'a>]) -> Partners {
     let mut indexes: BTreeMap<_, _> = loaded.iter().map(key_of).zip(0..).collect();
-    stored
+    earlier
         .iter()
         .map(|it| indexes.remove(&key_of(it)))
         .collect()
@@ -108,25 +112,25 @@ pub(super) fn without_partner(partners: &[Option<usize>], len: usize) -> Vec<usi
 }
 
 /// Returns `true` if the two values agree in all parts that both of them have.
-pub(super) fn fits<'a>(stored: &Tree<'a>, loaded: &Tree<'a>) -> bool {
-    match (&stored.shape, &loaded.shape) {
-        _ if stored.bytes == loaded.bytes => true,
-        (Shape::Map(stored), Shape::Map(loaded)) if loaded.len() <= SCANNED_MAX => {
-            stored.iter().all(|entry| {
+pub(super) fn fits<'a>(earlier: &Tree<'a>, loaded: &Tree<'a>) -> bool {
+    match (&earlier.shape, &loaded.shape) {
+        _ if earlier.bytes == loaded.bytes => true,
+        (Shape::Map(earlier), Shape::Map(loaded)) if loaded.len() <= SCANNED_MAX => {
+            earlier.iter().all(|entry| {
                 let key = key_of(entry);
                 let partner = loaded.iter().find(|it| key_of(it) == key);
                 partner.is_none_or(|it| fits(&entry.1, &it.1))
             })
         }
-        (Shape::Map(stored), Shape::Map(loaded)) => {
-            let mut pairs = stored.iter().zip(partners_by_key(stored, loaded));
+        (Shape::Map(earlier), Shape::Map(loaded)) => {
+            let mut pairs = earlier.iter().zip(partners_by_key(earlier, loaded));
             pairs.all(|(entry, partner)| partner.is_none_or(|it| fits(&entry.1, &loaded[it].1)))
         }
         (Shape::List(items), Shape::List(others)) => {
             items.iter().zip(others).all(|(one, two)| fits(one, two))
-                || stored.equals(loaded, Lists::Unordered)
+                || earlier.equals(loaded, Lists::Unordered)
         }
-        _ => stored.is_same_leaf(loaded),
+        _ => earlier.is_same_leaf(loaded),
     }
 }
 

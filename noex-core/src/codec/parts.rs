@@ -13,7 +13,7 @@ use super::token::Reader;
 /// ones are copied, because that is faster.
 pub(super) const SHARED_SIZE_MIN: usize = 32 << 10;
 
-/// The default for the maximum size of a payload that is stored inline. Chosen so that `Payload`
+/// The default for the maximum size of a payload that is kept inline. Chosen so that `Payload`
 /// has the size of four pointers.
 const INLINE_SIZE: usize = 30;
 
@@ -29,14 +29,14 @@ thread_local! {
     static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// An encoded message or reply. Each large [`Bytes`](super::Bytes) in it is stored as a separate
-/// part, without being copied. Up to `INLINE` bytes are stored without an allocation.
+/// An encoded message or reply. Each large [`Bytes`](super::Bytes) in it is kept as a separate
+/// part, without being copied. Up to `INLINE` bytes are kept without an allocation.
 #[derive(Debug, Clone)]
 pub struct Payload<const INLINE: usize = INLINE_SIZE>(Parts<INLINE>);
 
 #[derive(Debug, Clone)]
 enum Parts<const INLINE: usize> {
-    /// The length and the bytes of a small payload, stored without an allocation. Most calls and
+    /// The length and the bytes of a small payload, kept without an allocation. Most calls and
     /// replies fit.
     Inline(u8, [u8; INLINE]),
     Copied(Box<[u8]>),

@@ -1,7 +1,7 @@
-//! Pure: what a stored state becomes when a program loads it, and does not change it.
+//! Pure: what an earlier encoding of a state becomes when a program loads it, and does not change it.
 //!
-//! The program may not know all that is stored, and may have made up values for new fields. Both
-//! have to be in the store. `docs/design/versions.md` has the rules.
+//! The program may not know all that the encoding contains, and may have made up values for new
+//! fields. The result must have both. `docs/design/versions.md` has the rules.
 
 use bytes::Bytes;
 
@@ -21,11 +21,11 @@ const REPEATED_SIZE_MAX: usize = 256 << 10;
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Preserved {
-    /// All that is stored, and the values that the program has made up.
+    /// The earlier values, and those that the program has made up.
     pub data: Bytes,
-    /// The paths of stored values that the loaded state lacks, such as `items[].note`.
+    /// The paths of earlier values that the loaded state lacks, such as `items[].note`.
     pub dropped: Vec<String>,
-    /// Whether the loaded state has all that is stored, in the same form. Only the order in its maps
+    /// Whether the loaded state has all earlier values, in the same form. Only the order in its maps
     /// and sets may differ.
     pub is_exact: bool,
 }
@@ -33,20 +33,20 @@ pub struct Preserved {
 /// Decodes a state as its type, and encodes it again.
 type Reload<'a> = &'a dyn Fn(&[u8]) -> Option<Bytes>;
 
-/// Combines a `stored` state with the encoding of the value that was `loaded` from it.
+/// Combines the `earlier` encoding of a state with that of the value that was `loaded` from it.
 #[must_use]
-pub fn preserve(stored: &Bytes, loaded: &[u8], reload: Reload<'_>) -> Preserved {
-    let trees = (*stored != *loaded).then(|| Tree::parse(stored).zip(Tree::parse(loaded)));
-    let Some((stored_tree, loaded_tree)) = trees.flatten() else {
+pub fn preserve(earlier: &Bytes, loaded: &[u8], reload: Reload<'_>) -> Preserved {
+    let trees = (*earlier != *loaded).then(|| Tree::parse(earlier).zip(Tree::parse(loaded)));
+    let Some((earlier_tree, loaded_tree)) = trees.flatten() else {
         return Preserved {
-            data: stored.clone(),
+            data: earlier.clone(),
             dropped: Vec::new(),
-            is_exact: *stored == *loaded,
+            is_exact: *earlier == *loaded,
         };
     };
     let pair = Pair {
-        bytes: (stored, loaded),
-        stored: stored_tree,
+        bytes: (earlier, loaded),
+        earlier: earlier_tree,
         loaded: loaded_tree,
         reload,
         search: Search::new(),
@@ -68,7 +68,7 @@ pub fn preserve(stored: &Bytes, loaded: &[u8], reload: Reload<'_>) -> Preserved 
 
 struct Pair<'a> {
     bytes: (&'a [u8], &'a [u8]),
-    stored: Tree<'a>,
+    earlier: Tree<'a>,
     loaded: Tree<'a>,
     reload: Reload<'a>,
     search: Search,
@@ -98,7 +98,7 @@ impl Pair<'_> {
         if !best.has_unknown {
             return best;
         }
-        // After a field was renamed by mistake, an `alias` only helps if the new name is not stored.
+        // After a field was renamed by mistake, an `alias` only helps if the bytes lack the new name.
         rules.skips_empty = true;
         let lean = self.merge(&rules);
         let repeats = (REPEATED_SIZE_MAX / lean.bytes.len()).clamp(1, REPEATS_MAX);
@@ -111,7 +111,7 @@ impl Pair<'_> {
     fn merge(&self, rules: &Rules) -> Merge<'_> {
         Merge::of(
             self.bytes.0,
-            (&self.stored, &self.loaded),
+            (&self.earlier, &self.loaded),
             rules,
             &self.search,
         )
@@ -163,18 +163,18 @@ impl Pair<'_> {
     /// Looks for other bytes, because the `merged` ones would be loaded as another state. A new field
     /// may need the marked form, or the type may convert what it reads.
     fn last_resort<'s>(&self, mut merged: Merge<'s>) -> Merge<'s> {
-        let (stored, loaded) = self.bytes;
+        let (earlier, loaded) = self.bytes;
         let reversed = Merge::of(
             loaded,
-            (&self.loaded, &self.stored),
+            (&self.loaded, &self.earlier),
             &Rules::default(),
             &self.search,
         );
-        let mut candidates = [stored, &reversed.bytes, loaded].into_iter();
+        let mut candidates = [earlier, &reversed.bytes, loaded].into_iter();
         if let Some(bytes) = candidates.find(|it| self.comes_back(it)) {
             merged.bytes = bytes.to_vec();
         } else if (self.reload)(&merged.bytes).is_none() {
-            merged.bytes = stored.to_vec();
+            merged.bytes = earlier.to_vec();
         }
         merged
     }

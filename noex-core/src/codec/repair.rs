@@ -47,8 +47,8 @@ struct Site<'de> {
     field: &'de [u8],
     bytes: &'de [u8],
     address: String,
-    /// The whole value, as it is stored.
-    stored: &'de [u8],
+    /// The whole value, as it is in the input.
+    original: &'de [u8],
     rest: Reader<'de>,
 }
 
@@ -114,7 +114,7 @@ impl<'de> Sites<'de> {
                 field,
                 bytes,
                 address,
-                stored: between(start, rest),
+                original: between(start, rest),
                 rest,
             };
             sites.insert(start.position(), site);
@@ -198,13 +198,13 @@ impl<'de> Reading<'de> {
         guess ^ is_on(None) ^ is_on(Some(site.field))
     }
 
-    /// Returns `true` if `again` has the stored form of all values that were replaced.
+    /// Returns `true` if `again` has the original form of all values that were replaced.
     fn comes_back_in(&self, again: &Payload) -> bool {
         let reached: BTreeSet<_> = self.reached.borrow().iter().copied().collect();
         let sites = reached.iter().map(|it| &self.sites.sites[it]);
         let replaced = sites.filter(|it| self.replaces(it));
-        let stored: Vec<u8> = replaced.flat_map(|it| it.stored).copied().collect();
-        lost_tokens(Reader::new(&stored), again.reader()) == 0
+        let original: Vec<u8> = replaced.flat_map(|it| it.original).copied().collect();
+        lost_tokens(Reader::new(&original), again.reader()) == 0
     }
 
     /// Returns how far the decoder has come.

@@ -70,7 +70,7 @@ pub(super) fn copy<T: Wire>(decoder: &mut Decoder<'_>, inspect: Inspect<'_>) -> 
     Ok(())
 }
 
-/// Runs `copy` so that the copy has no reply handles, and a durable server sends nothing for it.
+/// Runs `copy` so that the copy has no reply handles, and the effects that it holds are discarded.
 /// `parts` are the shared parts of the decoder's input.
 pub(super) fn make_copy(
     copy: Copier,

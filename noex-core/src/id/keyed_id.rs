@@ -1,4 +1,4 @@
-//! `KeyedId`: the type and the key of an entity.
+//! `KeyedId`: the protocol and the key of a keyed process.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use crate::call::CallError;
 use crate::codec::decode_value;
 use crate::key::{self, Tree};
 
-/// Identifies an entity: a server that is addressed by a key, and started on first use.
+/// Identifies a process that is addressed by a key, and started on first use.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[expect(
     clippy::exhaustive_structs,
@@ -19,23 +19,23 @@ use crate::key::{self, Tree};
 pub struct KeyedId {
     /// The hash of the protocol name of the server type.
     pub protocol: u64,
-    /// The slot (shard) to which the key belongs. All entities of a slot run on the same node.
+    /// The group of keys to which the key belongs. The table of the protocol gives it its meaning.
     pub slot: u16,
     /// The key.
     pub key: EncodedKey,
 }
 
 impl KeyedId {
-    /// The slot of the messages that are for the table of an entity type, instead of an entity.
+    /// The slot of the messages that are for a table itself, instead of one of its processes.
     #[doc(hidden)]
     pub const TABLE_SLOT: u16 = u16::MAX;
 
-    /// The protocol of the table that routes messages to distributed children, by their names.
+    /// The protocol of the one table that is not for a server type. Inspection does not list it.
     #[doc(hidden)]
     pub const UNLISTED_PROTOCOL: u64 = 0;
 }
 
-/// The key of an entity in MessagePack. Short keys need no allocation.
+/// The key of a process in MessagePack. Short keys need no allocation.
 #[derive(Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[expect(clippy::exhaustive_structs, reason = "a transparent wrapper")]
 pub struct EncodedKey(pub SmallVec<[u8; 16]>);
@@ -44,7 +44,7 @@ impl EncodedKey {
     /// The maximum size of a key, in bytes.
     pub const SIZE_MAX: usize = 1_024;
 
-    /// Returns the key as the `init` of its entity gets it.
+    /// Returns the key as the `init` of its server gets it.
     ///
     /// # Errors
     /// [`CallError::Codec`] if the key is not a `K`.

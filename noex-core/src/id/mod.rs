@@ -1,4 +1,4 @@
-//! Identifiers of nodes, runs of nodes, processes, entities, monitors, calls and timers.
+//! Identifiers of nodes, runs of nodes, processes, keys, monitors, calls and timers.
 
 mod node_id;
 mod pid;

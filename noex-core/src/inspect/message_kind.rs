@@ -134,14 +134,14 @@ impl LastKind {
     #[inline]
     pub(crate) fn set(&self, kind: MessageKind) {
         let kind = (kind as u8 + 1) | HANDLING;
-        // Skip stores that change nothing: senders read the same cache line, so each store costs
+        // Skip writes that change nothing: senders read the same cache line, so each write costs
         // them a cache miss.
         if self.0.load(Ordering::Relaxed) != kind {
             self.0.store(kind, Ordering::Relaxed);
         }
     }
 
-    /// Marks the message as handled. A separate load and store are enough, because only the process
+    /// Marks the message as handled. A separate read and write are enough, because only the process
     /// itself writes this value.
     #[inline]
     pub(crate) fn set_idle(&self) {

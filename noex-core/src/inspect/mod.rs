@@ -1,6 +1,6 @@
 //! Inspects running processes (OTP's `process_info` and `sys`): shows what they are doing and what
 //! state they have, suspends them, and traces their messages. The only cost for a process that is
-//! not being inspected is that it stores the kind of each message in one byte.
+//! not being inspected is that it records the kind of each message in one byte.
 
 mod message_kind;
 mod process_info;

@@ -125,7 +125,7 @@ where
         change_each(&mut tree, is_zero_or_nan, normalize, &is_equal);
         let mut sorted = tree.clone();
         change_each(&mut sorted, Tree::may_be_unordered, Tree::sort, &is_equal);
-        // An order that each copy repeats stays as it is, because the key may be stored with it.
+        // An order that each copy repeats stays as it is, because the key may be in use with it.
         let bytes_of_copy = || Compact::of_scalar(&copy(&tree)).ok();
         let is_random = || {
             let first = bytes_of_copy();

@@ -11,7 +11,7 @@ use super::tree::{Form, Tree};
 use crate::call::CallError;
 use crate::id::EncodedKey;
 
-/// Encodes keys for code that does not know their type, such as `Store::read`.
+/// Encodes keys for code that does not know their type.
 #[derive(Debug, Clone, Copy)]
 pub struct KeyCodec {
     encode: fn(&Value<'_>) -> Result<EncodedKey, CallError>,
@@ -40,7 +40,7 @@ impl KeyCodec {
     /// Returns the bytes of the key that is serialized like `value`.
     ///
     /// # Errors
-    /// [`CallError::Codec`] or [`CallError::TooLarge`] if no entity can have this key.
+    /// [`CallError::Codec`] or [`CallError::TooLarge`] if no process can have this key.
     pub fn encode(self, value: &impl Serialize) -> Result<EncodedKey, CallError> {
         (self.encode)(&|form| record(value, form))
     }

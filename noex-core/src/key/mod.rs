@@ -1,6 +1,6 @@
-//! Encodes the keys of entities. This module is not part of the public API.
+//! Encodes the keys of keyed processes. This module is not part of the public API.
 //!
-//! Nodes and the store compare keys by their bytes. So a key only gets bytes that `decode` turns
+//! Keys are compared by their bytes everywhere. So a key only gets bytes that `decode` turns
 //! into an equal key, which rules out that two keys share them. `docs/design/entities.md` has the
 //! reasons for the forms.
 

@@ -6,7 +6,7 @@
 
 use super::tree::{Group, Tree};
 
-/// The maximum number of readings that are tried. It is part of the meaning of stored keys.
+/// The maximum number of readings that are tried. It is part of the meaning of encoded keys.
 const READINGS_MAX: usize = 256;
 
 /// Returns the trees that give names to the values in `written`. `typed` is a key of the right

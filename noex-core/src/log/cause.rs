@@ -29,7 +29,7 @@ const TEXTS: &[&str] = &["reason", "error", "cause", "panic"];
 pub(super) struct Cause {
     /// The address of the site.
     pub(super) site: usize,
-    /// A hash of the message and of the fields that say what is affected, such as the entity type.
+    /// A hash of the message and of the fields that say what is affected, such as a server type.
     pub(super) subject: Option<u64>,
     /// A hash of the free text, without its details.
     pub(super) text: Option<u64>,

@@ -377,7 +377,7 @@ impl<M> Mailbox<M> {
         true
     }
 
-    /// Stores the waker of the process's task.
+    /// Sets the waker of the process's task.
     pub(crate) fn bind_task(&self, waker: &Waker) {
         // Take the lock, so that no control request is missed. The task sees earlier requests when
         // it reads the flags after this call, and later requests find the waker.

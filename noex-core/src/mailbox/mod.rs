@@ -1,6 +1,6 @@
 //! Mailboxes: the queue of messages that wait for a process.
 //!
-//! The queue and the exit request are protected by one lock; the waker of the task is stored
+//! The queue and the exit request are protected by one lock; the waker of the task is kept
 //! outside of that lock. `push.rs` is the senders' side. `take.rs` is the receiver's side, which
 //! takes all queued messages at once. `control.rs` contains the requests that bypass the queue.
 //! Messages for handlers keep their order, but a request to end the process overtakes them.

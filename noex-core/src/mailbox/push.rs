@@ -197,7 +197,7 @@ impl<M> Mailbox<M> {
             state.rest.push_with(make);
         }
         let waiting = saturating_u32(self.waiting(&state));
-        // Skip stores that change nothing: the receiver reads the same cache line for each message.
+        // Skip writes that change nothing: the receiver reads the same cache line for each message.
         if waiting > state.high_water {
             state.high_water = waiting;
         }

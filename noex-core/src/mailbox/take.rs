@@ -103,7 +103,7 @@ impl<M> Mailbox<M> {
         self.wake_senders(state, usize::MAX);
     }
 
-    /// Stores the number of items `left` in the batch, so that the reported length of the mailbox
+    /// Publishes the number of items `left` in the batch, so that the reported length of the mailbox
     /// is exact.
     pub(crate) fn publish_batch_len(&self, left: usize) {
         self.taken.store(saturating_u32(left), Ordering::Relaxed);
@@ -113,7 +113,7 @@ impl<M> Mailbox<M> {
     #[inline]
     pub(crate) fn update_batch_len(&self, left: usize) {
         let wanted = self.room_wanted.load(Ordering::Relaxed);
-        // Don't store the length for every message, because each store costs the senders a cache
+        // Don't write the length for every message, because each write costs the senders a cache
         // miss. An outdated length makes the mailbox look slightly fuller, which only matters if it
         // is small or senders are waiting for room.
         if left.is_multiple_of(UPDATE_INTERVAL)

@@ -1,4 +1,4 @@
-//! `KeyedTable`: finds the entities of one type. Implemented by noex-placement.
+//! `KeyedTable`: finds the keyed processes of one protocol.
 
 use std::any::Any;
 use std::iter::successors;
@@ -12,10 +12,11 @@ use crate::flow::Waiting;
 use crate::id::{Creation, EncodedKey, KeyedId, Pid};
 use crate::signal::{Encoded, Target};
 
-/// Tracks where the entities of one type run. If a message is addressed to a [`Target::Keyed`] on
-/// this node, the node passes it to the table for that entity type. No method may block.
+/// Tracks where the keyed processes of one protocol run. If a message is addressed to a
+/// [`Target::Keyed`] on this node, the node passes it to the table of that protocol. No method may
+/// block.
 pub trait KeyedTable: Any + Send + Sync {
-    /// Sends a message from this node to the entity, either now or as soon as the entity's node is
+    /// Sends a message from this node to the process, either now or as soon as its node is
     /// known.
     ///
     /// # Errors
@@ -27,7 +28,7 @@ pub trait KeyedTable: Any + Send + Sync {
         message: Encoded,
     ) -> Result<Option<Waiting>, CallError>;
 
-    /// Delivers a message from the node `from` to an entity of this node, or fails its calls.
+    /// Delivers a message from the node `from` to a process of this node, or fails its calls.
     fn deliver(&self, node: &LocalNode, from: Creation, to: &Arc<KeyedId>, message: Encoded);
 
     /// Takes back a call of this node that was queued for another node, but never sent. It is sent
@@ -39,7 +40,7 @@ pub trait KeyedTable: Any + Send + Sync {
     fn session_lost(&self, node: &LocalNode, peer: Creation);
 
     /// Passes everything that the table still has to other nodes, and waits until they have stopped
-    /// sending to this one. Entities that are still busy at `kill_at` are killed. From the second
+    /// sending to this one. Processes that are still busy at `kill_at` are killed. From the second
     /// call on, the table takes no new messages.
     #[doc(hidden)]
     fn close(&self, node: &LocalNode, kill_at: Instant)
@@ -53,26 +54,26 @@ pub trait KeyedTable: Any + Send + Sync {
     #[doc(hidden)]
     fn is_full(&self, to: &KeyedId) -> bool;
 
-    /// Returns the protocol name of the entities.
+    /// Returns the name of the protocol.
     fn name(&self) -> &'static str;
 
-    /// Returns the number of entities that run on this node.
+    /// Returns the number of the table's processes that run on this node.
     fn running(&self) -> usize;
 
-    /// Returns the size of the messages that wait until their entity's node is known.
+    /// Returns the size of the messages that wait until the node of their receiver is known.
     fn held_bytes(&self) -> usize;
 
-    /// Calls `visit` with the slot, the key and the pid of each entity that runs on this node. The
+    /// Calls `visit` with the slot, the key and the pid of each process that runs on this node. The
     /// slot is locked meanwhile, so `visit` must not send messages.
     fn for_each(&self, visit: &mut dyn FnMut(u16, &EncodedKey, Pid));
 }
 
-/// A copy of a call that is queued for an entity of another node. It is needed if the connection
-/// breaks before the call is sent.
+/// A copy of a call that is queued for a keyed process of another node. It is needed if the
+/// connection breaks before the call is sent.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct KeyedCall {
-    /// The entity.
+    /// The receiver.
     pub to: Arc<KeyedId>,
     /// The call.
     pub message: Encoded,
@@ -81,7 +82,7 @@ pub struct KeyedCall {
 }
 
 impl KeyedCall {
-    /// Copies a call that is being queued. Returns `None` if `to` is not an entity.
+    /// Copies a call that is being queued. Returns `None` if `to` has no key.
     #[must_use]
     #[inline]
     pub fn copy(to: &Target, message: &Encoded, now: fn() -> Instant) -> Option<Box<Self>> {
@@ -96,9 +97,8 @@ impl KeyedCall {
     }
 }
 
-/// The entity tables of a node, by protocol. A linked list that only grows, so that a call to an
-/// entity can read it without a lock. A linear search is fast enough, because a program has few
-/// entity types.
+/// The tables of a node, by protocol. A linked list that only grows, so that a call can read it
+/// without a lock. A linear search is fast enough, because a program has few tables.
 #[derive(Default)]
 pub(super) struct KeyedTables(OnceLock<Box<Entry>>);
 
@@ -115,7 +115,7 @@ impl KeyedTables {
 }
 
 impl LocalNode {
-    /// Returns the table for the entities with this protocol. If there is none, `make` creates it.
+    /// Returns the table of this protocol. If there is none, `make` creates it.
     #[inline]
     pub fn entity_table(
         &self,
@@ -145,13 +145,13 @@ impl LocalNode {
         entries.map(|it| &*it.table)
     }
 
-    /// Like [`entity_tables`](Self::entity_tables), with the table of the distributed children.
+    /// Returns all tables, including that of [`KeyedId::UNLISTED_PROTOCOL`].
     #[doc(hidden)]
     pub fn all_tables(&self) -> impl Iterator<Item = &dyn KeyedTable> {
         self.inner().keyed_tables.entries().map(|it| &*it.table)
     }
 
-    /// Gives a call that was queued for the node `lost`, but never sent, back to its entity table.
+    /// Gives a call that was queued for the node `lost`, but never sent, back to its table.
     /// If its caller sent it again instead, later messages could overtake it. Several calls must be
     /// given back in reverse order. Returns `false` if the call was not taken.
     pub fn take_back_entity_call(&self, lost: Creation, call: Box<KeyedCall>) -> bool {
@@ -168,7 +168,7 @@ impl LocalNode {
         false
     }
 
-    /// If `target` is an entity that this node has to look up, returns its table and its id.
+    /// If `target` has a key that this node has to look up, returns its table and its id.
     #[doc(hidden)]
     pub fn keyed_table_of<'a>(
         &self,

@@ -5,9 +5,8 @@
 //! these processes checks the lease itself, because a separate task that suspended them could run
 //! too late.
 //!
-//! A node with a store has a second lease, which it renews in the store. The processes that depend
-//! on that lease, and their descendants, are *fenced*: when it expires, they pause even in the
-//! middle of a handler.
+//! The *fence* is a second, stricter deadline. It applies to the processes that are *fenced*, and to
+//! their descendants: when it has passed, they pause even in the middle of a handler.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,8 +24,8 @@ use crate::process::AnyProcess;
 pub(super) struct Lease {
     /// The uptime of the node at which the lease ends, in microseconds.
     end: AtomicU64,
-    /// The uptime of the node at which its lease in the store ends, in microseconds.
-    store_end: AtomicU64,
+    /// The uptime of the node after which fenced processes pause, in microseconds.
+    fence_end: AtomicU64,
     fenced: Mutex<BTreeSet<Pid>>,
     /// The processes that wait for the next renewal.
     waiting: Mutex<BTreeMap<Pid, Waker>>,
@@ -37,7 +36,7 @@ impl Lease {
     pub(super) const fn new() -> Self {
         Self {
             end: AtomicU64::new(u64::MAX),
-            store_end: AtomicU64::new(u64::MAX),
+            fence_end: AtomicU64::new(u64::MAX),
             fenced: Mutex::new(BTreeSet::new()),
             waiting: Mutex::new(BTreeMap::new()),
         }
@@ -80,15 +79,16 @@ impl LocalNode {
         lease.wake_all();
     }
 
-    /// Like [`renew_lease`](Self::renew_lease), for the lease in the store.
+    /// Lets the [fenced](Self::fence) processes run until the [uptime](Self::uptime) of the node is
+    /// `end`. Before the first call, there is no limit.
     #[doc(hidden)]
     pub fn renew_fence(&self, end: Duration) {
         let lease = &self.inner().lease;
-        lease.store_end.store(micros(end), Ordering::Release);
+        lease.fence_end.store(micros(end), Ordering::Release);
         lease.wake_all();
     }
 
-    /// Fences a process: it only runs while the node holds its lease in the store. Undone by
+    /// Fences a process: it only runs until the deadline of the fence. Undone by
     /// [`unfence`](Self::unfence).
     #[doc(hidden)]
     pub fn fence(&self, pid: Pid) {
@@ -96,13 +96,13 @@ impl LocalNode {
         self.require_lease(pid);
     }
 
-    /// Undoes `fence`: the process no longer depends on the node's lease in the store.
+    /// Undoes `fence`: the process runs regardless of the deadline of the fence.
     #[doc(hidden)]
     pub fn unfence(&self, pid: Pid) {
         self.inner().lease.fenced.lock().remove(&pid);
     }
 
-    /// Ends all processes that depend on the node's lease in the store.
+    /// Ends all fenced processes and their descendants.
     #[doc(hidden)]
     pub fn end_fenced(&self, reason: &ExitReason) {
         let mut fenced = self.processes();
@@ -121,10 +121,10 @@ impl LocalNode {
         }
     }
 
-    /// Makes a new process depend on the node's lease in the store if its parent does.
+    /// Makes a new process check the fence if its parent is fenced.
     #[inline]
     pub(super) fn inherit_fence(&self, process: &dyn AnyProcess) {
-        if self.inner().lease.store_end.load(Ordering::Relaxed) != u64::MAX
+        if self.inner().lease.fence_end.load(Ordering::Relaxed) != u64::MAX
             && process
                 .parent()
                 .is_some_and(|parent| self.is_fenced(parent))
@@ -139,7 +139,7 @@ impl LocalNode {
     }
 
     fn is_fenced_off(&self, pid: Pid, now: u64) -> bool {
-        now > self.inner().lease.store_end.load(Ordering::Acquire) && self.is_fenced(pid)
+        now > self.inner().lease.fence_end.load(Ordering::Acquire) && self.is_fenced(pid)
     }
 
     /// Waits until the node's leases allow the process `pid` to take a message.
@@ -149,11 +149,11 @@ impl LocalNode {
         lease.poll(pid, cx.waker(), has_ended)
     }
 
-    /// Waits until the process `pid` may be polled. A fenced process must wait while the node's
-    /// lease in the store has expired.
+    /// Waits until the process `pid` may be polled. A fenced process must wait while the deadline of
+    /// the fence has passed.
     pub(crate) fn poll_fence(&self, pid: Pid, waker: &Waker) -> Poll<()> {
         let lease = &self.inner().lease;
-        if lease.store_end.load(Ordering::Relaxed) == u64::MAX {
+        if lease.fence_end.load(Ordering::Relaxed) == u64::MAX {
             return Poll::Ready(());
         }
         let now = micros(self.uptime());

@@ -65,7 +65,7 @@ impl LocalNode {
         let mut message = self.timer_message(to, Some(message));
         if effects::are_held() {
             let (tx, rx) = oneshot::channel();
-            message.stored = Some(rx);
+            message.released = Some(rx);
             effects::hold(Box::new(move || {
                 let _cancelled = tx.send(());
             }));
@@ -109,7 +109,7 @@ impl LocalNode {
         TimerMessage {
             to,
             message: message.map(Contained::new),
-            stored: None,
+            released: None,
         }
     }
 }

@@ -48,7 +48,7 @@ pub struct Process<M> {
     mailbox: Mailbox<M>,
     relations: Mutex<Relations>,
     origin: Origin,
-    /// The key, if the process is an entity. The entity table has it too, but a log line can't ask
+    /// The key, if the process is keyed. Its table has it too, but a log line can't ask
     /// the table, because the code that logs may hold its lock.
     pub(super) key: Option<Box<EncodedKey>>,
 }
@@ -179,7 +179,7 @@ pub(crate) trait AnyProcess: Inspectable + Any + Send + Sync {
     fn take_exit(&self) -> Option<ExitReason>;
     /// Records that the process dropped a reply handle without a reply.
     fn set_unanswered(&self);
-    /// Stores the waker of the process's task.
+    /// Sets the waker of the process's task.
     fn bind_task(&self, waker: &Waker);
     /// Closes the mailbox and drops the messages that are left in it.
     fn close(&self);

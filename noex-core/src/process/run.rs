@@ -132,8 +132,8 @@ where
     }
 }
 
-/// Returns `true` if a process must not run now, because it depends on the node's lease in the
-/// store and that lease has expired, or because it was asked to exit.
+/// Returns `true` if a process must not run now, because it is fenced and the deadline of the fence
+/// has passed, or because it was asked to exit.
 #[inline(never)]
 fn is_paused(process: &dyn AnyProcess, waker: &Waker) -> bool {
     // Also check `EXIT`: if a lease was lost, its processes are asked to exit just before the next

@@ -179,7 +179,7 @@ pub fn current_server() -> Option<&'static str> {
     server.unwrap_or_default()
 }
 
-/// Returns the key of the entity that the running code belongs to, if any.
+/// Returns the key of the process that the running code belongs to, if any.
 #[doc(hidden)]
 #[must_use]
 pub fn current_key() -> Option<EncodedKey> {

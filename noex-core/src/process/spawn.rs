@@ -172,7 +172,7 @@ impl LocalNode {
         Unstarted(process)
     }
 
-    /// Returns the key of `pid`, if it is an entity of this node.
+    /// Returns the key of `pid`, if it is a keyed process of this node.
     #[doc(hidden)]
     #[must_use]
     pub fn key_of(&self, pid: Pid) -> Option<EncodedKey> {

@@ -24,7 +24,7 @@ const STRIDE_TIME: u32 = 20;
 /// Kept small, because every process has one.
 #[derive(Debug)]
 pub(super) struct TimeSlice {
-    /// When the clock was last checked, in microseconds. Only the lower bits are stored.
+    /// When the clock was last checked, in microseconds. Only the lower bits are kept.
     last_check: u32,
     stride: u8,
     until_check: u8,

@@ -24,9 +24,9 @@ pub(crate) struct TimerMessage {
     pub(crate) to: Weak<dyn AnyProcess>,
     /// The message to post. If `None`, the number of the timer is posted.
     pub(crate) message: Option<Contained<Box<dyn Any + Send>>>,
-    /// Set if a durable server started the timer. Completes when the state of that server is
-    /// stored; the message is not posted before then.
-    pub(crate) stored: Option<oneshot::Receiver<()>>,
+    /// Set if the timer was started while effects were held. Completes when they are released; the
+    /// message is not posted before then.
+    pub(crate) released: Option<oneshot::Receiver<()>>,
 }
 
 impl TimerMessage {
@@ -37,13 +37,13 @@ impl TimerMessage {
         };
         let message = self.message;
         let info = move || message.map_or(Info::Timer(timer), |it| Info::Other(it.into_inner()));
-        if let Some(mut stored) = self.stored
-            && let Err(error) = stored.try_recv()
+        if let Some(mut released) = self.released
+            && let Err(error) = released.try_recv()
         {
-            // Post the message once the state is stored. The task ends by itself, at the latest
+            // Post the message once it is released. The task ends by itself, at the latest
             // when the server has ended.
             return drop(task::spawn(&process.node().clone(), async move {
-                error == TryRecvError::Empty && stored.await.is_ok() && process.post(info())
+                error == TryRecvError::Empty && released.await.is_ok() && process.post(info())
             }));
         }
         process.post(info());

@@ -154,7 +154,7 @@ impl TraceContext {
         }
     }
 
-    /// Returns all but the `traceparent` as it is sent and stored, or `None` if there is nothing.
+    /// Returns all but the `traceparent` in its encoded form, or `None` if there is nothing.
     #[doc(hidden)]
     #[must_use]
     pub fn rest(&self) -> Option<String> {

@@ -49,7 +49,7 @@ pub(super) fn context() -> Option<TraceContext> {
 }
 
 pub(super) fn set_used() {
-    // A store for each scope would make the threads contend for the cache line.
+    // A write for each scope would make the threads contend for the cache line.
     if !IS_USED.load(Ordering::Relaxed) {
         IS_USED.store(true, Ordering::Relaxed);
     }

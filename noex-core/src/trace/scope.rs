@@ -82,17 +82,17 @@ impl Scope {
         fail(&self.span, reason);
     }
 
-    /// Ends the span of a handler. In a durable server, that happens when its changes are stored.
+    /// Ends the span of a handler. If its effects are held, that happens when they are released.
     pub fn end(self) {
         if !self.trace.is_sampled() || !effects::are_held() {
             return;
         }
-        let mut commit = Commit {
+        let mut held = HeldSpan {
             span: self.span,
             since: Instant::now(),
-            is_stored: false,
+            is_released: false,
         };
-        effects::notify(Box::new(move || commit.set_stored()));
+        effects::notify(Box::new(move || held.set_released()));
     }
 
     fn begin(mut trace: TraceContext, outer: Option<Id>, handler: Option<Handler<'_>>) -> Self {
@@ -174,25 +174,25 @@ impl Drop for Unfinished<'_> {
     }
 }
 
-/// The span of a handler that waits for its commit.
-struct Commit {
+/// The span of a handler that waits for the release of its effects.
+struct HeldSpan {
     span: Span,
     since: Instant,
-    is_stored: bool,
+    is_released: bool,
 }
 
-impl Commit {
-    const fn set_stored(&mut self) {
-        self.is_stored = true;
+impl HeldSpan {
+    const fn set_released(&mut self) {
+        self.is_released = true;
     }
 }
 
-impl Drop for Commit {
+impl Drop for HeldSpan {
     fn drop(&mut self) {
         // An exported span ends when it was last left.
         let _entered = self.span.enter();
         self.span.record("commit_wait_us", micros_since(self.since));
-        if !self.is_stored {
+        if !self.is_released {
             fail(&self.span, &effects::UNCONFIRMED);
         }
     }

@@ -15,9 +15,9 @@ pub enum Step {
     Call,
     /// A cast.
     Cast,
-    /// A durable message.
+    /// A message that was kept outside of a mailbox until its delivery.
     Delivery,
-    /// A timer, in memory or durable.
+    /// A timer.
     Timer,
     /// Work that a server has put off, as with `continue_with`.
     Continue,

@@ -22,7 +22,7 @@ pub(crate) struct LocalReplier(&'static ReplyCell);
 /// Answers one call from this node or another one. Its content, a `Replier`, can be taken out once,
 /// even through a shared reference.
 ///
-/// A handle points to the reply cell of the caller, or to a cell that stores the route to a caller
+/// A handle points to the reply cell of the caller, or to a cell that holds the route to a caller
 /// on another node. It is thus only one word, which keeps queued calls small.
 #[derive(Debug)]
 pub(in crate::call) struct Handle<R> {
@@ -72,7 +72,7 @@ impl LocalReplier {
         self.0.edge().get().caller()
     }
 
-    /// Stores `value` as the outcome of the call, and wakes the caller. The flags in `kind` tell
+    /// Writes `value` as the outcome of the call, and wakes the caller. The flags in `kind` tell
     /// the caller which type the value has.
     ///
     /// # Safety

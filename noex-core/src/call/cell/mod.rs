@@ -34,7 +34,7 @@
 //! cancellation:  IN_USE → SETTLED → CALLER_DONE → ANSWERED → recycled by the handle
 //! ```
 //!
-//! A `REMOTE` cell only stores the route to the caller, in `body`. It is used and recycled by its
+//! A `REMOTE` cell only holds the route to the caller, in `body`. It is used and recycled by its
 //! handle alone, so the rules below do not apply to it.
 //!
 //! # Field access

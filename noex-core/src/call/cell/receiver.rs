@@ -153,7 +153,7 @@ fn expired_outcome<R>(cell: &ReplyCell) -> Outcome<R> {
     }
 }
 
-/// Replaces the stored waker, because the receiver was polled with a different one.
+/// Replaces the cell's waker, because the receiver was polled with a different one.
 #[cold]
 fn replace_waker(cell: &'static ReplyCell, word: u64, caller: &Waker) {
     if !cell.change_caller(word, caller.clone()) {
@@ -172,7 +172,7 @@ impl<R> Drop for ReplyReceiver<R> {
 }
 
 /// Identifies the waiting task in the same way as [`Waker::will_wake`]. The caller compares this id
-/// instead of the stored waker, which another thread may take at any time.
+/// instead of the cell's waker, which another thread may take at any time.
 #[derive(Debug)]
 pub(super) struct WakerId([AtomicUsize; 2]);
 

@@ -162,7 +162,7 @@ impl ReplyCell {
         Expiry::from_bits(self.expiry.load(Ordering::Acquire))
     }
 
-    /// Sets the deadline of a call to `at`, unless it already has one. Returns the stored deadline,
+    /// Sets the deadline of a call to `at`, unless it already has one. Returns the cell's deadline,
     /// which belongs to another call if the cell was reused.
     pub(in crate::call) fn start(&self, generation: Generation, at: u64) -> Expiry {
         let (not_started, expiry) = (Expiry::NotStarted(generation), Expiry::At(at));
@@ -330,7 +330,7 @@ impl ReplyCell {
             .with_mut(|place| unsafe { std::mem::replace(&mut *place, caller) })
     }
 
-    /// Stores `value` in the body.
+    /// Writes `value` to the body.
     ///
     /// # Safety
     /// The body must belong to the calling thread, and be empty.
@@ -355,10 +355,10 @@ impl ReplyCell {
     pub(super) unsafe fn read_body<T>(&self) -> T {
         self.body.with_mut(|body| {
             if fits::<T>() {
-                // SAFETY: `write_body` stores a `T` of this size in place.
+                // SAFETY: `write_body` puts a `T` of this size in place.
                 unsafe { body.cast::<T>().read() }
             } else {
-                // SAFETY: `write_body` stores a `T` of this size in a box.
+                // SAFETY: `write_body` puts a `T` of this size in a box.
                 *unsafe { body.cast::<Box<T>>().read() }
             }
         })

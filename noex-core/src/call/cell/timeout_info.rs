@@ -38,7 +38,7 @@ impl TimeoutInfo {
     }
 
     pub(crate) const fn is_of(self, owner: u32) -> bool {
-        // Only the lower 28 bits of the id are stored. No program starts enough nodes for them to
+        // Only the lower 28 bits of the id are kept. No program starts enough nodes for them to
         // repeat.
         self.0 >> WAIT_BITS == owner as u64 & ((1 << (64 - WAIT_BITS)) - 1)
     }
@@ -62,7 +62,7 @@ pub(crate) enum Expiry {
 }
 
 impl Expiry {
-    /// The latest deadline that can be stored.
+    /// The latest deadline that fits.
     pub(crate) const MAX: u64 = RUNNING - 1;
 
     #[inline]
