@@ -6,3 +6,4 @@ mod code;
 mod layers;
 mod docs;
 mod events;
+mod core_terms;

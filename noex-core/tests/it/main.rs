@@ -7,6 +7,7 @@ mod congestion;
 mod mailbox;
 mod propagator;
 mod relations;
+mod sets;
 mod shutdown;
 mod support;
 mod timers;
