@@ -7,10 +7,9 @@
 //!
 //! The form is never decoded. `docs/protocol.md` specifies it.
 
-use std::any::type_name;
-
 use serde::ser::{self, Serialize, Serializer};
 
+use super::collection::Collection;
 use super::error::Error;
 use super::scope::REPLY_HANDLE;
 use crate::call::CallError;
@@ -313,12 +312,11 @@ impl<'a> Serializer for Writer<'a> {
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Written {
-        // serde has no other way to tell a set from a list.
-        let name = type_name::<I>().split('<').next().unwrap_or_default();
-        let sets = ["::HashSet", "::BTreeSet", "::BinaryHeap"];
-        let is_set = sets.iter().any(|it| name.ends_with(it));
+        let is_set = Collection::of::<I>().is_set();
         let mut parts = self.open(b'[', is_set, Content::Nothing);
-        items.into_iter().try_for_each(|it| parts.push(&it))?;
+        for item in items {
+            parts.push(&item)?;
+        }
         Ok(parts.close())
     }
 }

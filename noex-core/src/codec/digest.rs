@@ -1,12 +1,13 @@
-//! A digest of a value that ignores the order in maps and in hash sets.
+//! A digest of a value that ignores the order in maps and in sets.
 //!
 //! The encodings of two values can't be compared for this, because a set looks like a list in them.
 
-use std::any::type_name;
 use std::fmt::Error;
 use std::hash::{BuildHasher, Hash, RandomState};
 
 use serde::ser::{self, Serialize, Serializer};
+
+use super::collection::Collection;
 
 /// Returns the digest of `value` under `key`, or `None` if it can't be serialized.
 #[must_use]
@@ -158,13 +159,11 @@ impl<'a> Serializer for Digest<'a> {
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Digested {
-        // serde has no other way to tell a set from a list. If the name is not recognized, equal
-        // sets count as different, which is the safe side.
-        let name = type_name::<I>().split('<').next().unwrap_or_default();
-        let is_unordered = name.ends_with("::HashSet") || name.ends_with("::BinaryHeap");
+        // If a set is not recognized, equal sets count as different, which is the safe side.
+        let is_set = Collection::of::<I>().is_set();
         let mut parts = self.parts("serialize_seq");
         for item in items {
-            if is_unordered {
+            if is_set {
                 parts.add(&item)?;
             } else {
                 parts.push("", &item)?;

@@ -28,6 +28,7 @@ mod tree;
 mod partners;
 mod merge;
 mod preserve;
+mod collection;
 mod digest;
 mod canonical;
 
@@ -42,6 +43,7 @@ pub use shared_bytes::Bytes;
 pub use state::{check_state, decode_state, encode_state};
 pub use tree::{Tree, with_field};
 
+pub(crate) use collection::Collection;
 pub(crate) use payload::decode;
 pub(crate) use scope::{
     REPLY_HANDLE, destination, export, export_again, export_on_trial, import, is_trial,

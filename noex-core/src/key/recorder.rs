@@ -8,7 +8,7 @@ use serde::ser::{self, Error as _, Serialize, Serializer};
 
 use super::tree::{Form, Group, Tree};
 use crate::call::CallError;
-use crate::codec::DEPTH_MAX;
+use crate::codec::{Collection, DEPTH_MAX};
 
 /// The maximum number of nested parts of any kind. Options and newtypes are no levels, but they use
 /// the stack too.
@@ -148,14 +148,6 @@ fn too_deep() -> Error {
     Error::custom(format_args!(
         "nested more deeply than the limit of {DEPTH_MAX} levels"
     ))
-}
-
-/// Returns `true` for slices, `Vec` and the B-trees. This only saves the work of finding out
-/// whether their order is random.
-#[inline]
-fn has_fixed_order<Collection>() -> bool {
-    let name = type_name::<Collection>();
-    name.starts_with("&alloc::") || name.starts_with("&[")
 }
 
 type Name = &'static str;
@@ -318,9 +310,12 @@ impl<'a> Serializer for &'a mut Recorder {
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, elements: I) -> Result<(), Error> {
-        let is_list = has_fixed_order::<I>();
+        // Any other collection may be a set. Copies of the key show whether its order is random.
+        let is_list = Collection::of::<I>().has_fixed_order();
         let mut parts = self.begin(None, if is_list { Group::List } else { Group::Set })?;
-        elements.into_iter().try_for_each(|it| parts.element(&it))?;
+        for element in elements {
+            parts.element(&element)?;
+        }
         parts.finish()
     }
 
@@ -334,7 +329,7 @@ impl<'a> Serializer for &'a mut Recorder {
         for (key, value) in entries {
             ser::SerializeMap::serialize_entry(&mut parts, &key, &value)?;
         }
-        if has_fixed_order::<I>() {
+        if Collection::of::<I>().has_fixed_order() {
             parts.unordered = 0;
         }
         parts.finish()
