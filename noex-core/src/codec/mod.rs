@@ -24,6 +24,7 @@ mod loss;
 mod repair;
 mod error;
 mod path;
+mod untyped;
 mod tree;
 mod partners;
 mod merge;
@@ -42,6 +43,7 @@ pub use preserve::{Preserved, preserve};
 pub use shared_bytes::Bytes;
 pub use state::{check_state, decode_state, encode_state};
 pub use tree::{Tree, with_field};
+pub use untyped::{FromPart, Part, read_untyped};
 
 pub(crate) use collection::Collection;
 pub(crate) use payload::decode;

@@ -2,10 +2,9 @@
 
 use std::fmt;
 
-use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::codec::MARK;
+use crate::codec::{FromPart, MARK, Part, read_untyped};
 use crate::id::EncodedKey;
 
 /// A key, or a part of one. Floats are kept as their bits, so that each equals only itself.
@@ -208,52 +207,28 @@ impl Serialize for InForm<'_> {
 
 impl<'de> Deserialize<'de> for Tree {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(AnyValue)
+        read_untyped(deserializer)
     }
 }
 
-struct AnyValue;
-
-macro_rules! leaves {
-    ($($method:ident($($value:ident: $type:ty)?) => $tree:expr;)*) => {$(
-        fn $method<E: Error>(self $(, $value: $type)?) -> Result<Tree, E> {
-            Ok($tree)
-        }
-    )*};
-}
-
-impl<'de> Visitor<'de> for AnyValue {
-    type Value = Tree;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a key")
-    }
-
-    leaves! {
-        visit_unit() => Tree::Nil;
-        visit_bool(value: bool) => Tree::Bool(value);
-        visit_i64(value: i64) => Tree::Integer(value.into());
-        visit_u64(value: u64) => Tree::Integer(value.into());
-        visit_f32(value: f32) => Tree::F32(value.to_bits());
-        visit_f64(value: f64) => Tree::F64(value.to_bits());
-        visit_str(value: &str) => Tree::Text(value.into());
-        visit_bytes(value: &[u8]) => Tree::Bytes(value.into());
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Tree, A::Error> {
-        let elements = std::iter::from_fn(|| list.next_element().transpose());
-        Ok(Tree::Group(
-            Group::List,
-            elements.collect::<Result<_, _>>()?,
-        ))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Tree, A::Error> {
-        let mut entries = Vec::new();
-        while let Some((key, value)) = map.next_entry()? {
-            entries.push(Tree::Group(Group::Entry, vec![key, value]));
-        }
-        Ok(Tree::Group(Group::Map, entries))
+impl FromPart for Tree {
+    fn from_part(part: Part<'_, Self>) -> Option<Self> {
+        Some(match part {
+            Part::Nil => Self::Nil,
+            Part::Bool(flag) => Self::Bool(flag),
+            Part::Signed(number) => Self::Integer(number.into()),
+            Part::Unsigned(number) => Self::Integer(number.into()),
+            Part::F32(number) => Self::F32(number.to_bits()),
+            Part::F64(number) => Self::F64(number.to_bits()),
+            Part::Text(text) => Self::Text(text.into()),
+            Part::Bytes(bytes) => Self::Bytes(bytes.into()),
+            Part::List(elements) => Self::Group(Group::List, elements),
+            Part::Map(pairs) => {
+                let entry = |(key, value)| Self::Group(Group::Entry, vec![key, value]);
+                Self::Group(Group::Map, pairs.into_iter().map(entry).collect())
+            }
+            Part::Some(_) | Part::Extension(_) => return None,
+        })
     }
 }
 
