@@ -24,7 +24,7 @@ fn check(bytes: &[u8]) {
         return;
     };
     assert!(is_well_formed);
-    let encoded = encode_state(&value).and_then(|it| check_state::<Value>(&it).map(|()| it));
+    let encoded = encode_state(&value).and_then(|encoded| check_state::<Value>(&encoded).map(|()| encoded));
     match encoded {
         // The texts are compared, because NaN is not equal to itself.
         Ok(encoded) => {

@@ -126,19 +126,23 @@ pub fn immediately<T>(work: impl FnOnce() -> T) -> T {
 /// Runs `work`, and discards the effects that it holds.
 #[inline]
 pub fn discarding<T>(work: impl FnOnce() -> T) -> T {
-    let before = are_held().then(|| with_current(|it| it.state.lock().current.len()));
-    let done = work();
-    if let Some(before) = before {
-        drop(with_current(|it| it.state.lock().current.split_off(before)));
+    if !are_held() {
+        return work();
     }
+    let before = with_current(|effects| effects.state.lock().current.len());
+    let done = work();
+    let discarded = with_current(|effects| effects.state.lock().current.split_off(before));
+    drop(discarded);
     done
 }
 
 /// Returns the call of [`Effects::copy_reply`]. Must only be called if [`are_held`] returns `true`.
 pub(crate) fn copied_call() -> Option<ReplyAddress> {
     with_current(|effects| {
-        let is_copying = effects.is_copying.load(Ordering::Relaxed);
-        is_copying.then(|| Some(effects.state.lock().copied.as_ref()?.0))?
+        if !effects.is_copying.load(Ordering::Relaxed) {
+            return None;
+        }
+        Some(effects.state.lock().copied.as_ref()?.call)
     })
 }
 
@@ -146,7 +150,7 @@ pub(crate) fn copied_call() -> Option<ReplyAddress> {
 pub(crate) fn set_copied_reply(reply: CopiedReply) {
     with_current(|effects| {
         if let Some(copied) = &mut effects.state.lock().copied {
-            copied.1 = Some(reply);
+            copied.reply = Some(reply);
         }
     });
 }
@@ -181,10 +185,15 @@ struct State {
     /// The casts that are queued after a cast that has to wait. `None` if no cast is waiting.
     delayed: Option<VecDeque<Cast>>,
     waiters: Vec<Waker>,
-    /// The call of [`Effects::copy_reply`], and its reply.
-    copied: Option<Box<(ReplyAddress, Option<CopiedReply>)>>,
+    copied: Option<Box<CopiedCall>>,
     /// Why the sealed versions will not be released.
     refusal: Option<Box<ExitReason>>,
+}
+
+/// The call of [`Effects::copy_reply`], and its reply.
+struct CopiedCall {
+    call: ReplyAddress,
+    reply: Option<CopiedReply>,
 }
 
 impl Effects {
@@ -230,18 +239,18 @@ impl Effects {
 
     /// Keeps a copy of the reply to `call` when the handler sends it. `None` ends that.
     pub fn copy_reply(&self, call: Option<ReplyAddress>) {
-        self.state.lock().copied = call.map(|it| Box::new((it, None)));
+        self.state.lock().copied = call.map(|call| Box::new(CopiedCall { call, reply: None }));
         self.is_copying.store(call.is_some(), Ordering::Relaxed);
     }
 
     /// Takes the copy, if the reply has been sent.
     pub fn take_copied_reply(&self) -> Option<CopiedReply> {
-        self.state.lock().copied.as_mut()?.1.take()
+        self.state.lock().copied.as_mut()?.reply.take()
     }
 
     /// Returns the number of effects that the current handler has held since the last `seal`.
     pub fn held(&self) -> usize {
-        let is_effect = |it: &&Effect| !matches!(it, Effect::Notice(_));
+        let is_effect = |effect: &&Effect| !matches!(effect, Effect::Notice(_));
         self.state.lock().current.iter().filter(is_effect).count()
     }
 
@@ -254,18 +263,21 @@ impl Effects {
     /// Waits until all versions passed to `seal` are released, and their effects are sent.
     pub fn poll_sent(&self, cx: &Context<'_>) -> Poll<()> {
         ready!(self.poll_released(cx));
-        self.poll_until(cx, |it| it.delayed.is_none())
+        self.poll_until(cx, |state| state.delayed.is_none())
     }
 
     /// Like [`poll_sent`](Self::poll_sent), but does not wait for delayed casts.
     pub fn poll_released(&self, cx: &Context<'_>) -> Poll<()> {
-        self.poll_until(cx, |it| it.released >= it.sealed && !it.is_sending)
+        self.poll_until(cx, |state| {
+            state.released >= state.sealed && !state.is_sending
+        })
     }
 
     /// Waits until the server may take its next message.
     pub fn poll_room(&self, cx: &Context<'_>) -> Poll<()> {
-        self.poll_until(cx, |it| {
-            it.queue.len() + it.delayed.as_ref().map_or(0, VecDeque::len) < QUEUED_MAX
+        self.poll_until(cx, |state| {
+            let delayed = state.delayed.as_ref().map_or(0, VecDeque::len);
+            state.queue.len() + delayed < QUEUED_MAX
         })
     }
 
@@ -274,7 +286,11 @@ impl Effects {
         if is_ready(&state) {
             return Poll::Ready(());
         }
-        if !state.waiters.iter().any(|it| it.will_wake(cx.waker())) {
+        if !state
+            .waiters
+            .iter()
+            .any(|waiter| waiter.will_wake(cx.waker()))
+        {
             state.waiters.push(cx.waker().clone());
         }
         Poll::Pending
@@ -328,7 +344,9 @@ impl Effects {
         let mut next = None;
         self.change(|state| {
             next = state.delayed.as_mut().and_then(VecDeque::pop_front);
-            state.delayed.take_if(|_| next.is_none());
+            if next.is_none() {
+                state.delayed = None;
+            }
         });
         next
     }
@@ -370,8 +388,10 @@ impl Drop for Effects {
     fn drop(&mut self) {
         let mut state = mem::take(self.state.get_mut());
         if !state.current.is_empty() || !state.queue.is_empty() {
-            let reason =
-                (state.refusal.take()).map_or_else(|| ExitReason::error(UNCONFIRMED), |it| *it);
+            let reason = match state.refusal.take() {
+                Some(reason) => *reason,
+                None => ExitReason::error(UNCONFIRMED),
+            };
             self.as_process(&CallError::Exited(reason), || drop(state));
         }
     }

@@ -61,7 +61,8 @@ impl MessageFlow {
     /// when this value is dropped.
     #[inline]
     pub fn hold_credit(&mut self, account: Arc<dyn Account>, cost: u32) {
-        (self.account, self.cost) = (Some(account), cost);
+        self.account = Some(account);
+        self.cost = cost;
     }
 
     /// Gives the credit back now.
@@ -80,7 +81,9 @@ impl MessageFlow {
 impl Drop for MessageFlow {
     #[inline]
     fn drop(&mut self) {
-        if let Some(account) = self.account.take().filter(|_| self.cost > 0) {
+        if let Some(account) = self.account.take()
+            && self.cost > 0
+        {
             account.release(self.cost);
         }
     }
@@ -183,7 +186,8 @@ impl Waiting {
     /// Withdraws the message. Returns `false` if it was already sent.
     pub fn withdraw(&self) -> bool {
         let mut state = self.0.lock();
-        let (message, is_sent) = (state.message.take_if(|it| it.flow.can_wait), state.is_sent);
+        let message = state.message.take_if(|message| message.flow.can_wait);
+        let is_sent = state.is_sent;
         drop(state);
         if let Some(calls @ Calls::Forwarded(_)) = message.map(|message| message.calls())
             && let Some(node) = LocalNode::current()
@@ -245,6 +249,8 @@ impl Drop for Deferred {
         state.is_deferred = false;
         let sender = state.sender.take();
         drop(state);
-        sender.into_iter().for_each(Waker::wake);
+        if let Some(sender) = sender {
+            sender.wake();
+        }
     }
 }

@@ -24,7 +24,8 @@ pub struct NotText(pub String);
 /// [`NotText`] if the value is not valid UTF-8.
 pub fn variable(name: &str) -> Result<Option<String>, NotText> {
     match env::var(name) {
-        Ok(value) => Ok((!clean(&value).is_empty()).then_some(value)),
+        Ok(value) if clean(&value).is_empty() => Ok(None),
+        Ok(value) => Ok(Some(value)),
         Err(VarError::NotPresent) => Ok(None),
         Err(VarError::NotUnicode(_)) => Err(NotText(name.to_owned())),
     }
@@ -34,21 +35,32 @@ pub fn variable(name: &str) -> Result<Option<String>, NotText> {
 #[must_use]
 pub fn clean(written: &str) -> &str {
     let mut text = written.trim_matches(is_blank);
-    while let Some(inner) = QUOTES.iter().find_map(|&(open, close)| {
-        let inner = text.strip_prefix(open)?.strip_suffix(close)?;
-        // In `"a","b"`, the first and the last quote are not a pair.
-        (!inner.contains(close)).then_some(inner)
-    }) {
+    while let Some(inner) = unquote(text) {
         text = inner.trim_matches(is_blank);
     }
     text
+}
+
+/// Returns what is between the quotes, if `text` begins and ends with a pair of them.
+fn unquote(text: &str) -> Option<&str> {
+    for (open, close) in QUOTES {
+        // In `"a","b"`, the first and the last quote are not a pair.
+        if let Some(rest) = text.strip_prefix(open)
+            && let Some(inner) = rest.strip_suffix(close)
+            && !inner.contains(close)
+        {
+            return Some(inner);
+        }
+    }
+    None
 }
 
 /// Returns the path of the file that a setting means: the [cleaned](clean) one, unless a file has
 /// exactly the name that is written. This file may be in use, so it wins, with a warning.
 #[must_use]
 pub fn path<'a>(written: &'a str, cleaned: &'a str) -> &'a Path {
-    let (written, cleaned) = (Path::new(written), Path::new(cleaned));
+    let written = Path::new(written);
+    let cleaned = Path::new(cleaned);
     if written == cleaned || written.symlink_metadata().is_err() {
         return cleaned;
     }
@@ -81,8 +93,8 @@ pub fn is_blank(character: char) -> bool {
 /// Whether a character is one of the quotes that [`clean`] removes.
 #[must_use]
 pub fn is_quote(character: char) -> bool {
-    let is_it = |&(open, close): &(char, char)| character == open || character == close;
-    QUOTES.iter().any(is_it)
+    let is_in_pair = |&(open, close): &(char, char)| character == open || character == close;
+    QUOTES.iter().any(is_in_pair)
 }
 
 #[cfg(test)]

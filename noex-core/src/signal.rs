@@ -225,8 +225,10 @@ impl Encoded {
     #[must_use]
     #[inline]
     pub fn calls(&self) -> Calls {
-        let forwarded = || Calls::Forwarded(self.replies.to_vec());
-        self.own_call().map_or_else(forwarded, Calls::Own)
+        match self.own_call() {
+            Some(call) => Calls::Own(call),
+            None => Calls::Forwarded(self.replies.to_vec()),
+        }
     }
 
     /// Returns the reply address if the message is a call and contains no other reply handles.

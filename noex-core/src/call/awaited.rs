@@ -33,7 +33,7 @@ impl LocalNode {
             let own = edges.filter(|edge| edge.is_edge() && edge.caller() == caller);
             callees.extend(own.map(|edge| edge.callee()));
         });
-        let is_callee = |pid: &Pid| address(*pid).is_some_and(|it| callees.contains(&it));
+        let is_callee = |pid: &Pid| address(*pid).is_some_and(|callee| callees.contains(&callee));
         let processes = self.processes().into_iter().filter(is_callee);
         let mut nodes = self.outbound_calls().holders_for(caller);
         nodes.remove(&self.creation());
@@ -41,7 +41,7 @@ impl LocalNode {
             processes: processes.take(callees.len()).collect(),
             nodes: nodes
                 .into_iter()
-                .filter_map(|it| self.node_of(it))
+                .filter_map(|creation| self.node_of(creation))
                 .collect(),
         }
     }

@@ -212,7 +212,11 @@ impl Deadlines {
                 quiet = 0;
             }
             let tick = now + TICK;
-            let mut next = (earliest < NEVER).then(|| self.instant_of(earliest) + SLACK);
+            let mut next = if earliest < NEVER {
+                Some(self.instant_of(earliest) + SLACK)
+            } else {
+                None
+            };
             if quiet <= QUIET_TICKS {
                 next = Some(next.map_or(tick, |next| next.min(tick)));
             }
@@ -249,7 +253,9 @@ impl Deadlines {
     /// sweep, and the earliest deadline of those that still wait.
     fn sweep(&self, now: Instant, known: &mut Vec<ChunkState>, everything: bool) -> (bool, u64) {
         let now = self.nanos(now);
-        let (mut began, mut earliest, mut index) = (false, NEVER, 0);
+        let mut began = false;
+        let mut earliest = NEVER;
+        let mut index = 0;
         pool::for_each(|chunk, cells| {
             if known.len() == index {
                 known.push(ChunkState {

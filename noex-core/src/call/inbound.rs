@@ -58,8 +58,9 @@ impl InboundCall {
             Some(error) => error.clone(),
             None => CallError::ReplyDropped,
         };
-        self.take_replies()
-            .for_each(|remote| remote.fail(error.clone()));
+        for remote in self.take_replies() {
+            remote.fail(error.clone());
+        }
     }
 
     fn take_replies(&mut self) -> impl Iterator<Item = RemoteReplier> {
@@ -88,16 +89,20 @@ impl Inbound {
     ) -> Box<Self> {
         let open = |address: &ReplyAddress| Some(RemoteReplier::open(node, *address));
         let is_plain = message.remaining.is_none() && message.trace.is_none();
-        let call = (!is_plain || !message.replies.is_empty()).then(|| {
-            Box::new(InboundCall {
-                deadline: message.remaining.map(|it| deadline_after(now(), it)),
-                trace: message.trace.map(|it| Box::new((it, Instant::now()))),
+        let call = if is_plain && message.replies.is_empty() {
+            None
+        } else {
+            Some(Box::new(InboundCall {
+                deadline: message
+                    .remaining
+                    .map(|remaining| deadline_after(now(), remaining)),
+                trace: message.trace.map(|trace| Box::new((trace, Instant::now()))),
                 replies: match &*message.replies {
                     [only] => SmallVec::from_buf([open(only)]),
                     all => all.iter().map(open).collect(),
                 },
-            })
-        });
+            }))
+        };
         node.confirm_handles(from, &message.replies);
         let mut inbound = Box::new(Self {
             from: message.from,
@@ -150,10 +155,8 @@ impl Inbound {
     #[must_use]
     pub fn skip_reason(&self, now: Instant) -> Option<SkipReason> {
         let call = self.call.as_ref()?;
-        let (deadline, first) = (
-            call.deadline?,
-            call.replies.first().and_then(Option::as_ref),
-        );
+        let deadline = call.deadline?;
+        let first = call.replies.first().and_then(Option::as_ref);
         if now >= deadline {
             Some(SkipReason::Expired)
         } else if first.is_some_and(RemoteReplier::is_wanted) {
@@ -196,7 +199,7 @@ impl Inbound {
     /// Answers a call without decoding it. If effects are held, so is the answer.
     #[doc(hidden)]
     pub fn answer(self, answer: Result<Bytes, CallError>) {
-        if let Some(remote) = self.call.and_then(|mut it| it.take_replies().next()) {
+        if let Some(remote) = self.call.and_then(|mut call| call.take_replies().next()) {
             answer_encoded(remote, answer);
         }
     }
@@ -218,7 +221,10 @@ impl Inbound {
     #[doc(hidden)]
     #[must_use]
     pub fn own_call(&self) -> Option<ReplyAddress> {
-        let call = self.call.as_ref().filter(|it| it.is_own())?;
+        let call = self.call.as_ref()?;
+        if !call.is_own() {
+            return None;
+        }
         Some(call.replies.first()?.as_ref()?.address)
     }
 
@@ -228,14 +234,19 @@ impl Inbound {
     pub fn into_encoded(self) -> Encoded {
         let remaining = self.deadline();
         let remaining = remaining.map(|at| at.saturating_duration_since(Instant::now()));
-        let (mut replies, mut trace) = (Vec::new(), None);
+        let mut replies = Vec::new();
+        let mut trace = None;
         if let Some(mut call) = self.call {
             replies.extend(call.take_replies().map(RemoteReplier::into_address));
-            trace = call.trace.take().map(|it| it.0);
+            trace = call.trace.take().map(|traced| {
+                let (trace, _arrived) = *traced;
+                trace
+            });
         }
         let payload: Payload = self.payload.resize();
         let mut message = Encoded::new(self.from, self.protocol, remaining, replies, payload);
-        (message.trace, message.flow) = (trace, self.flow);
+        message.trace = trace;
+        message.flow = self.flow;
         message
     }
 
@@ -306,7 +317,8 @@ impl RemoteReplier {
     }
 
     pub(super) fn reply_encoded(self, body: &[u8]) {
-        let (call, body) = (self.address.call, Payload::copy_from_slice(body));
+        let call = self.address.call;
+        let body = Payload::copy_from_slice(body);
         self.answer(Signal::Reply { call, body });
     }
 

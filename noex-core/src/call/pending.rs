@@ -58,7 +58,11 @@ impl PendingCalls {
         let call = call_ref(index, generation);
         // Keep the lock, so that no answer arrives before the handle is marked as exported.
         let wanted = table.entries[index].replier.export(node, call);
-        let given_up = (!wanted).then(|| table.entries.remove(index));
+        let given_up = if wanted {
+            None
+        } else {
+            Some(table.entries.remove(index))
+        };
         drop(table);
         drop(given_up);
         call
@@ -134,8 +138,10 @@ impl PendingCalls {
         let entries = table
             .entries
             .iter()
-            .filter(|(_, it)| it.replier.caller() == caller);
-        entries.map(|(_, it)| it.handle_owner.holder()).collect()
+            .filter(|(_, entry)| entry.replier.caller() == caller);
+        entries
+            .map(|(_, entry)| entry.handle_owner.holder())
+            .collect()
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -147,7 +153,10 @@ impl Table {
     fn find(&mut self, call: CallRef) -> Option<(usize, &mut Entry)> {
         let index = usize::try_from(call.bits() & u64::from(u32::MAX)).ok()?;
         let entry = self.entries.get_mut(index)?;
-        (u64::from(entry.generation) == call.bits() >> 32).then_some((index, entry))
+        if u64::from(entry.generation) != call.bits() >> 32 {
+            return None;
+        }
+        Some((index, entry))
     }
 }
 

@@ -110,11 +110,14 @@ impl CallGuard {
     /// longer waits.
     #[must_use]
     pub fn deadline(&self, node: &LocalNode) -> Option<Instant> {
-        let (expiry, wait) = (self.cell.expiry(), self.cell.timeout_info().wait());
+        let expiry = self.cell.expiry();
+        let wait = self.cell.timeout_info().wait();
         // Check the status last: if the call has ended, the values read above may belong to a later
         // call.
-        let waiting = self.cell.status(self.generation) == CallStatus::Waiting;
-        waiting.then(|| match expiry {
+        if self.cell.status(self.generation) != CallStatus::Waiting {
+            return None;
+        }
+        Some(match expiry {
             Expiry::NotStarted(_) => Instant::now() + wait,
             Expiry::At(nanos) => node.deadlines().instant_of(nanos),
         })

@@ -80,7 +80,8 @@ impl ReplyHandleOwner {
         loop {
             let mut early = self.early.iter();
             let next = early.position(|(from, step)| self.counts(*from, step))?;
-            match self.early.remove(next).1 {
+            let (_from, step) = self.early.remove(next);
+            match step {
                 Step::Moved(to) => self.pass_on(to),
                 Step::Answered(answer) => return Some(answer),
             }
@@ -120,7 +121,11 @@ impl ReplyHandleOwner {
     }
 
     fn pass_on(&mut self, to: Creation) {
-        self.sender = Some(self.holder).filter(|holder| *holder != to);
+        self.sender = if self.holder == to {
+            None
+        } else {
+            Some(self.holder)
+        };
         if self.sender.is_some() && !self.former.contains(&self.holder) {
             self.former.push(self.holder);
         }

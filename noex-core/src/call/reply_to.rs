@@ -115,7 +115,7 @@ impl<R: Wire> ReplyTo<R> {
             && let Some(remote) = self.take_remote()
         {
             if remote.address() == copied {
-                return hold_and_copy(remote, reply.map(|it| encode_checked(&it)));
+                return hold_and_copy(remote, reply.map(|reply| encode_checked(&reply)));
             }
             self.0 = Handle::remote(remote);
         }

@@ -202,7 +202,8 @@ fn each_sweep_only_ends_the_calls_of_its_own_node() {
 #[test]
 fn a_node_that_is_dropped_ends_its_calls() {
     run(async {
-        let (mut futures, mut handles) = (Vec::new(), Vec::new());
+        let mut futures = Vec::new();
+        let mut handles = Vec::new();
         let node = node();
         for timeout in [SECOND / 2, 5 * SECOND] {
             let (future, handle, _) = ReplyFuture::<u64>::new(&node, timeout, Waker::noop());

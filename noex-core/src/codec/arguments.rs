@@ -193,19 +193,25 @@ impl<'de> Outline<'de> {
 
     /// Finds the field of each entry: by its name, then without underscores, then as the handle.
     fn assign(&mut self, fields: &'static [Name]) -> Result<(), Error> {
-        let is_sent = |field: Name| self.entries.iter().any(|it| it.name == field.as_bytes());
+        let is_sent = |field: Name| {
+            self.entries
+                .iter()
+                .any(|entry| entry.name == field.as_bytes())
+        };
         let free = fields.iter().copied();
-        let free: Vec<Name> = free.filter(|it| *it != HANDLE && !is_sent(it)).collect();
+        let free: Vec<Name> = free
+            .filter(|field| *field != HANDLE && !is_sent(field))
+            .collect();
         for entry in &mut self.entries {
             entry.field = match field_named(fields, entry.name) {
                 None => field_spelled_like(&free, &String::from_utf8_lossy(entry.name))?,
                 field => field,
             };
         }
-        let Some(&handle) = fields.iter().skip_while(|it| **it != HANDLE).nth(1) else {
+        let Some(&handle) = fields.iter().skip_while(|field| **field != HANDLE).nth(1) else {
             return Ok(());
         };
-        if self.entries.iter().all(|it| it.field != Some(handle)) {
+        if self.entries.iter().all(|entry| entry.field != Some(handle)) {
             let index = self.only_handle().ok_or_else(no_handle)?;
             self.entries[index].field = Some(handle);
         }
@@ -215,9 +221,12 @@ impl<'de> Outline<'de> {
     /// Returns an entry without a field that has the index of the message's only handle. If there
     /// are several, each gives the same handle.
     fn only_handle(&self) -> Option<usize> {
-        let is_handle = |it: &Entry<'_>| it.field.is_none() && it.starts_with(Token::U8(0));
-        let index = self.entries.iter().rposition(is_handle);
-        index.filter(|_| scope::handle_count() == 1)
+        if scope::handle_count() != 1 {
+            return None;
+        }
+        let is_handle =
+            |entry: &Entry<'_>| entry.field.is_none() && entry.starts_with(Token::U8(0));
+        self.entries.iter().rposition(is_handle)
     }
 
     fn report_dropped(&self) {
@@ -237,7 +246,10 @@ impl Entry<'_> {
 }
 
 fn field_named(fields: &[Name], name: &[u8]) -> Option<Name> {
-    fields.iter().copied().find(|it| it.as_bytes() == name)
+    fields
+        .iter()
+        .copied()
+        .find(|field| field.as_bytes() == name)
 }
 
 /// Returns the field that only differs from `name` by underscores at its start and its end.

@@ -96,7 +96,7 @@ impl<'a> Writer<'a> {
         Parts {
             out: self.0,
             start,
-            ends: is_sorted.then(Vec::new),
+            ends: if is_sorted { Some(Vec::new()) } else { None },
             least,
             variant: None,
         }
@@ -124,7 +124,7 @@ fn end_variant(out: &mut Vec<u8>, start: usize, inner: usize, content: Content) 
 impl Parts<'_> {
     /// Where the next part of a sorted collection begins.
     fn next_start(&self) -> usize {
-        let last = self.ends.as_ref().and_then(|it| it.last());
+        let last = self.ends.as_ref().and_then(|ends| ends.last());
         last.copied().unwrap_or(self.start + 1)
     }
 
@@ -139,8 +139,11 @@ impl Parts<'_> {
     }
 
     fn close(self) -> Content {
-        let (out, first) = (self.out, self.start + 1);
-        if let Some(ends) = self.ends.filter(|it| it.len() > 1) {
+        let out = self.out;
+        let first = self.start + 1;
+        if let Some(ends) = self.ends
+            && ends.len() > 1
+        {
             let starts = [first].into_iter().chain(ends.iter().copied());
             let mut parts: Vec<_> = starts.zip(&ends).map(|(at, end)| &out[at..*end]).collect();
             parts.sort_unstable();
@@ -268,7 +271,8 @@ impl<'a> Serializer for Writer<'a> {
         variant: Name,
         value: &T,
     ) -> Written {
-        let (start, inner) = (self.variant(variant), self.0.len());
+        let start = self.variant(variant);
+        let inner = self.0.len();
         let content = value.serialize(Writer(self.0))?;
         Ok(end_variant(self.0, start, inner, content))
     }
@@ -295,7 +299,11 @@ impl<'a> Serializer for Writer<'a> {
 
     fn serialize_map(self, len: Option<usize>) -> Opened<'a> {
         // A struct with a flattened field is a map without a length.
-        let least = len.map_or(Content::Empty, |_| Content::Nothing);
+        let least = if len.is_some() {
+            Content::Nothing
+        } else {
+            Content::Empty
+        };
         Ok(self.open(b'{', true, least))
     }
 

@@ -107,7 +107,7 @@ impl<'de> Decoder<'de> {
 
     #[inline]
     fn settle(&self) {
-        self.settled.update(|it| it + 1);
+        self.settled.update(|count| count + 1);
     }
 
     /// Reads a token for a visitor that has said which type it wants.
@@ -189,7 +189,9 @@ impl<'de> Decoder<'de> {
         arguments: Option<&mut Arguments<'de>>,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        let implied = arguments.as_ref().and_then(|it| it.implied_len());
+        let implied = arguments
+            .as_ref()
+            .and_then(|arguments| arguments.implied_len());
         let implied = implied.map(|len| (true, len));
         let (is_map, len) = match implied.or_else(|| self.input.short_header()) {
             Some(header) => header,
@@ -224,7 +226,8 @@ impl<'de> Decoder<'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         let mut children = self.open(len)?;
-        (children.fields, children.arguments) = (fields, arguments);
+        children.fields = fields;
+        children.arguments = arguments;
         let read = visitor.visit_map(&mut children);
         children.close(len, read.is_ok())?;
         read
@@ -282,7 +285,8 @@ impl<'de> Decoder<'de> {
     #[inline]
     fn guess_name(&mut self, names: &'static [Name]) {
         let text = { self.input }.short_text().unwrap_or_default();
-        let fits = |it: &&Name| it.len() == text.len() && it.as_bytes().first() == text.first();
+        let fits =
+            |name: &&Name| name.len() == text.len() && name.as_bytes().first() == text.first();
         self.likely_name = names.iter().take(GUESSES_MAX).find(fits).unwrap_or(&"");
     }
 
@@ -719,7 +723,8 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
         let mut rest = None;
         if let Some(message) = self.message_with_entries() {
             let [handle, after] = arguments::drop_all_but_handle(message)?;
-            (self.decoder.input, rest) = (handle, Some(after));
+            self.decoder.input = handle;
+            rest = Some(after);
             self.decoder.has_ignored = true;
         }
         let read = self.decoder.child(seed);
@@ -757,7 +762,9 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
             .decoder
             .visit_fields(fields, arguments.as_mut(), visitor)
         {
-            Err(error) if let Some(it) = &arguments => Err(it.explain(error).at(position)),
+            Err(error) if let Some(arguments) = &arguments => {
+                Err(arguments.explain(error).at(position))
+            }
             Err(error) => Err(error.at(position)),
             read => read,
         }

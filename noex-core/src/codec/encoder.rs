@@ -91,7 +91,8 @@ impl Encoder {
     /// If a byte string is the last doubt, returns the size of the output before it.
     #[inline]
     pub(super) fn lead_size(&self) -> Option<usize> {
-        let ((position, open), doubts) = (self.last_bytes, self.doubts());
+        let (position, open) = self.last_bytes;
+        let doubts = self.doubts();
         (open == doubts.open && doubts.are_all_counted() && !doubts.may_hide_scope)
             .then_some(position)
     }
@@ -104,9 +105,9 @@ impl Encoder {
 
     #[inline]
     fn add_doubt(&self) {
-        self.doubts.update(|it| Doubts {
-            open: it.open + 1,
-            ..it
+        self.doubts.update(|doubts| Doubts {
+            open: doubts.open + 1,
+            ..doubts
         });
     }
 
@@ -170,7 +171,7 @@ impl Encoder {
         )?;
         self.add_doubt();
         let small = small.filter(|_| self.form.is_marked());
-        match small.map(|it| (u64::try_from(it), i64::try_from(it))) {
+        match small.map(|number| (u64::try_from(number), i64::try_from(number))) {
             Some((Ok(unsigned), _)) => self.serialize_u64(unsigned),
             Some((_, Ok(signed))) => self.serialize_i64(signed),
             _ => {
@@ -205,7 +206,8 @@ impl Encoder {
     /// Gives the array or the map at `start` the length `count`.
     fn correct_header(&mut self, start: usize, is_map: bool, count: usize) -> Written {
         self.last_bytes = (0, 0);
-        let (end, kind) = (self.out.position(), if is_map { MAP } else { ARRAY });
+        let end = self.out.position();
+        let kind = if is_map { MAP } else { ARRAY };
         self.header(kind, count)?;
         let new_size = self.out.position() - end;
         let written = self.out.since(start);
@@ -243,7 +245,9 @@ impl Encoder {
     #[cold]
     fn end_extension(&mut self, start: usize) -> Written {
         let pair = self.out.since(start).to_vec();
-        let tokens = Reader::new(&pair).tokens().filter(|it| *it != Token::Mark);
+        let tokens = Reader::new(&pair)
+            .tokens()
+            .filter(|token| *token != Token::Mark);
         let (tag, data) = match tokens.collect::<Vec<_>>()[..] {
             [Token::Array(2), Token::U8(tag), Token::Bytes(data)] => (tag, data),
             [Token::Array(2), Token::I8(tag), Token::Bytes(data)] => (tag.cast_unsigned(), data),

@@ -71,17 +71,20 @@ impl Error {
     }
 
     pub(super) fn is_missing_field(&self) -> bool {
-        self.0.as_ref().is_some_and(|it| it.is_missing_field)
+        self.0
+            .as_ref()
+            .is_some_and(|details| details.is_missing_field)
     }
 
     /// Returns the cause, after the path of the field in `input`, which the decoder has read.
     #[cold]
     pub(super) fn describe_decoding(&self, input: Reader<'_>) -> String {
         let details = self.0.as_deref();
-        let start = details.and_then(|it| it.position);
+        let start = details.and_then(|details| details.position);
         let start = start.unwrap_or_else(|| input.position());
-        let culprit = details.and_then(|it| it.culprit.as_ref());
-        let exact = culprit.and_then(|it| path::only_match(input, start, &|token| it.is(token)));
+        let culprit = details.and_then(|details| details.culprit.as_ref());
+        let exact =
+            culprit.and_then(|culprit| path::only_match(input, start, &|token| culprit.is(token)));
         self.after(&path::to(input, Some(exact.unwrap_or(start))))
     }
 
@@ -105,10 +108,14 @@ impl Error {
             cause.replace_range(start..end, "…");
         }
         // This is all that serde says about such a number in a buffer.
-        let culprit = cause.ends_with("128 is not supported");
+        let culprit = if cause.ends_with("128 is not supported") {
+            Some(Culprit::Wide)
+        } else {
+            None
+        };
         Self(Some(Box::new(Details {
             cause,
-            culprit: culprit.then_some(Culprit::Wide),
+            culprit,
             ..Details::default()
         })))
     }

@@ -10,7 +10,7 @@ pub(super) const LARGE_SIZE: usize = 256 << 10;
 /// Whether this is a worker thread of a multi-threaded runtime, so that another thread can take
 /// over its tasks.
 pub(super) fn is_worker() -> bool {
-    let is_multi_thread = |it: Handle| it.runtime_flavor() == RuntimeFlavor::MultiThread;
+    let is_multi_thread = |runtime: Handle| runtime.runtime_flavor() == RuntimeFlavor::MultiThread;
     worker_index().is_some() && Handle::try_current().is_ok_and(is_multi_thread)
 }
 
@@ -75,8 +75,8 @@ mod tests {
         let node = LocalNode::start("a@localhost:1".parse().unwrap());
         let encoding = spawn_on(&Handle::current(), async move {
             let open = |()| ReplyFuture::<()>::new(&node, Duration::MAX, Waker::noop());
-            let [a, b, c] = [(); 3].map(open);
-            let message = (a.1, b.1, vec![true; LARGE_SIZE], Slow, c.1);
+            let [(_first, a), (_second, b), (_third, c)] = [(); 3].map(open);
+            let message = (a, b, vec![true; LARGE_SIZE], Slow, c);
             encode(&node, node.creation(), &message).unwrap()
         });
         let (payload, replies) = encoding.await.unwrap();

@@ -17,8 +17,13 @@ thread_local! {
     static PASSED: RefCell<[Entry; ENTRIES]> = const { RefCell::new([Entry::NONE; ENTRIES]) };
 }
 
-/// The address of the type's `Copier`, the number of doubts, and the size of the lead.
-type Key = (usize, usize, usize);
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Key {
+    /// The address of the type's `Copier`.
+    copier: usize,
+    doubts: usize,
+    lead_size: usize,
+}
 
 struct Entry {
     key: Key,
@@ -27,7 +32,11 @@ struct Entry {
 
 impl Entry {
     const NONE: Self = Self {
-        key: (0, 0, 0),
+        key: Key {
+            copier: 0,
+            doubts: 0,
+            lead_size: 0,
+        },
         bytes: [0; LEAD_SIZE_MAX],
     };
 }
@@ -41,11 +50,21 @@ impl<'a> Lead<'a> {
     /// Returns the lead of what `encoder` has written to `payload`, unless it is too long.
     #[inline(always)]
     pub(super) fn of(payload: &'a Payload, encoder: &Encoder, copy: Copier) -> Option<Self> {
-        let (size, open) = (encoder.lead_size()?, encoder.doubts().open);
-        let (copied, shared) = payload.parts();
-        let bytes = shared.first().map_or(copied, |it| it).get(..size)?;
-        let key = (copy as usize, open, size);
-        (size <= LEAD_SIZE_MAX).then_some(Self { key, bytes })
+        let lead_size = encoder.lead_size()?;
+        if lead_size > LEAD_SIZE_MAX {
+            return None;
+        }
+        let first_part = match payload.parts() {
+            (_, [first, ..]) => first.as_ref(),
+            (copied, []) => copied,
+        };
+        let bytes = first_part.get(..lead_size)?;
+        let key = Key {
+            copier: copy as usize,
+            doubts: encoder.doubts().open,
+            lead_size,
+        };
+        Some(Self { key, bytes })
     }
 
     #[inline]
@@ -66,6 +85,6 @@ impl<'a> Lead<'a> {
 
     #[inline]
     const fn index(&self) -> usize {
-        ((self.key.0 >> 4) + self.bytes.len()) % ENTRIES
+        ((self.key.copier >> 4) + self.bytes.len()) % ENTRIES
     }
 }

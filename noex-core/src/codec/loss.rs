@@ -12,7 +12,8 @@ const COMPARED_SIZE_MAX: usize = 64;
 
 /// Returns the number of tokens of `original` that `copy` does not have.
 pub(super) fn lost_tokens(original: Reader<'_>, copy: Reader<'_>) -> usize {
-    compare(original, copy).0
+    let (lost, _added) = compare(original, copy);
+    lost
 }
 
 /// Returns the number of tokens that only one of the two has.
@@ -27,11 +28,13 @@ fn compare(original: Reader<'_>, copy: Reader<'_>) -> (usize, usize) {
     if original.tokens().eq(copy.tokens()) {
         return (0, 0);
     }
-    let (original, copy) = (sorted_hashes(original), sorted_hashes(copy));
-    let (original_len, copy_len) = (original.len(), copy.len());
+    let original = sorted_hashes(original);
+    let copy = sorted_hashes(copy);
+    let original_len = original.len();
+    let copy_len = copy.len();
     let mut copy = copy.iter().peekable();
     let is_lost = |hash: &u64| {
-        while copy.next_if(|it| *it < hash).is_some() {}
+        while copy.next_if(|other| *other < hash).is_some() {}
         copy.next_if_eq(&hash).is_none()
     };
     let lost = original.into_iter().filter(is_lost).count();
@@ -40,7 +43,9 @@ fn compare(original: Reader<'_>, copy: Reader<'_>) -> (usize, usize) {
 
 /// Leaves out the sizes of maps, so that a field that only the copy has does not count as a loss.
 fn sorted_hashes(input: Reader<'_>) -> Vec<u64> {
-    let tokens = input.tokens().filter(|it| !matches!(it, Token::Map(1..)));
+    let tokens = input
+        .tokens()
+        .filter(|token| !matches!(token, Token::Map(1..)));
     let mut hashes: Vec<u64> = tokens.map(hash).collect();
     hashes.sort_unstable();
     hashes

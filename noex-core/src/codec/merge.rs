@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::partners::{Entry, Search, fits, partners_by_key, without_partner};
+use super::partners::{Search, fits, partners_by_key, without_partner};
 use super::token::{NIL, Token};
-use super::tree::{Lists, Shape, Tree, list_header, map_header, mark_of};
+use super::tree::{Entry, Lists, Shape, Tree, list_header, map_header, mark_of};
 
 /// A field, by its depth and its encoded name. It stands for this field in all elements of a list.
 pub(super) type Field = (usize, Vec<u8>);
@@ -55,7 +55,8 @@ impl<'s> Merge<'s> {
     /// The result has the form of `like`.
     pub(super) fn of<'a>(
         like: &[u8],
-        (earlier, loaded): (&Tree<'a>, &Tree<'a>),
+        earlier: &Tree<'a>,
+        loaded: &Tree<'a>,
         rules: &Rules,
         search: &'s Search,
     ) -> Self {
@@ -100,10 +101,10 @@ impl<'s> Merge<'s> {
         let mut partners = partners_by_key(earlier, loaded);
         let mut added = Vec::new();
         for index in without_partner(&partners, loaded.len()) {
-            let (key, value) = &loaded[index];
+            let Entry { key, value } = &loaded[index];
             if rules.aliases.contains(&(self.depth, key.bytes.to_vec())) {
-                let free = || (0..earlier.len()).filter(|it| partners[*it].is_none());
-                let fitting = free().find(|it| fits(&earlier[*it].1, value));
+                let free = || (0..earlier.len()).filter(|other| partners[*other].is_none());
+                let fitting = free().find(|other| fits(&earlier[*other].value, value));
                 if let Some(old_name) = fitting.or_else(|| free().next()) {
                     partners[old_name] = Some(index);
                 }
@@ -113,10 +114,10 @@ impl<'s> Merge<'s> {
         }
         self.bytes
             .extend(map_header(earlier.len() + added.len() / 2));
-        for ((key, value), partner) in earlier.iter().zip(partners) {
+        for (Entry { key, value }, partner) in earlier.iter().zip(partners) {
             self.bytes.extend(key.bytes);
-            let loaded = partner.map(|it| &loaded[it].1);
-            if loaded.is_some_and(|it| it.bytes == value.bytes) {
+            let loaded = partner.map(|index| &loaded[index].value);
+            if loaded.is_some_and(|loaded| loaded.bytes == value.bytes) {
                 self.bytes.extend(value.bytes);
                 continue;
             }
@@ -135,16 +136,17 @@ impl<'s> Merge<'s> {
         // A tuple can only get all of its new elements or none, because they have no names.
         let first = rest
             .iter()
-            .map(|it| &loaded[*it])
-            .min_by_key(|it| it.is_empty());
-        let is_added = first.is_some_and(|it| self.is_added(&[], it, rules));
+            .map(|index| &loaded[*index])
+            .min_by_key(|item| item.is_empty());
+        let is_added = first.is_some_and(|item| self.is_added(&[], item, rules));
         let added = if is_added { &rest[..] } else { &[] };
         self.bytes.extend(list_header(earlier.len() + added.len()));
         for (item, partner) in earlier.iter().zip(partners) {
-            self.child("[]", item, partner.map(|it| &loaded[it]), rules);
+            self.child("[]", item, partner.map(|index| &loaded[index]), rules);
         }
-        self.bytes
-            .extend(added.iter().flat_map(|it| loaded[*it].bytes));
+        for index in added {
+            self.bytes.extend(loaded[*index].bytes);
+        }
     }
 
     fn child<'a>(
@@ -178,7 +180,7 @@ impl<'s> Merge<'s> {
 
     fn is_added(&mut self, name: &[u8], value: &Tree<'_>, rules: &Rules) -> bool {
         let field = (self.depth, name.to_vec());
-        let is_allowed = rules.only.as_ref().is_none_or(|it| it.contains(&field));
+        let is_allowed = rules.only.as_ref().is_none_or(|only| only.contains(&field));
         self.new.insert(field);
         is_allowed && !(rules.skips_empty && value.is_empty())
     }

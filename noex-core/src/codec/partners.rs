@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::tree::{Lists, Shape, Tree};
+use super::tree::{Entry, Lists, Shape, Tree};
 
 /// The total size of the elements that are compared in vain for one state. After that, the rest are
 /// matched by their position.
@@ -12,8 +12,6 @@ const SEARCHED_SIZE_MAX: usize = 16 << 20;
 
 /// Maps with up to this many entries are searched without an index.
 const SCANNED_MAX: usize = 32;
-
-pub(super) type Entry<'a> = (Tree<'a>, Tree<'a>);
 
 /// For each earlier entry or element, the index of the loaded one.
 pub(super) type Partners = Vec<Option<usize>>;
@@ -36,26 +34,29 @@ impl Search {
         earlier: &[Tree<'a>],
         loaded: &[Tree<'a>],
     ) -> Partners {
-        let at_its_place = |index| {
-            loaded
-                .get(index)
-                .is_some_and(|it| fits(&earlier[index], it))
-        };
-        let mut partners: Partners = (0..earlier.len())
-            .map(|it| at_its_place(it).then_some(it))
-            .collect();
+        let mut partners: Partners = vec![None; earlier.len()];
+        for (index, (item, other)) in earlier.iter().zip(loaded).enumerate() {
+            if fits(item, other) {
+                partners[index] = Some(index);
+            }
+        }
         if partners.contains(&None) {
-            let lists = (earlier, loaded);
-            self.match_by(lists, &mut partners, |it| it.sorted(Lists::Unordered));
+            self.match_by(earlier, loaded, &mut partners, |item| {
+                item.sorted(Lists::Unordered)
+            });
             let names = shared_names(earlier.iter().chain(loaded));
-            self.match_by(lists, &mut partners, |item| {
-                let shared = plain_fields(item).filter(|it| names.contains(it.0));
+            self.match_by(earlier, loaded, &mut partners, |item| {
+                let shared = plain_fields(item).filter(|(name, _)| names.contains(name));
                 shared.collect::<BTreeSet<_>>()
             });
-            self.match_by(lists, &mut partners, |_| ());
+            self.match_by(earlier, loaded, &mut partners, |_| ());
         }
         let rest = without_partner(&partners, loaded.len());
-        for (partner, index) in partners.iter_mut().filter(|it| it.is_none()).zip(rest) {
+        for (partner, index) in partners
+            .iter_mut()
+            .filter(|partner| partner.is_none())
+            .zip(rest)
+        {
             *partner = Some(index);
         }
         partners
@@ -64,7 +65,8 @@ impl Search {
     /// Gives each element without a partner the first free one that has the same `key`, and fits.
     fn match_by<'a, K: Ord>(
         &self,
-        (earlier, loaded): (&[Tree<'a>], &[Tree<'a>]),
+        earlier: &[Tree<'a>],
+        loaded: &[Tree<'a>],
         partners: &mut Partners,
         key: impl Fn(&Tree<'a>) -> K,
     ) {
@@ -74,11 +76,14 @@ impl Search {
                 .or_default()
                 .push_back(index);
         }
-        for (item, partner) in earlier.iter().zip(partners).filter(|it| it.1.is_none()) {
+        for (item, partner) in earlier.iter().zip(partners) {
+            if partner.is_some() {
+                continue;
+            }
             let Some(free) = free.get_mut(&key(item)) else {
                 continue;
             };
-            for (position, other) in free.iter().map(|it| &loaded[*it]).enumerate() {
+            for (position, other) in free.iter().map(|index| &loaded[*index]).enumerate() {
                 if fits(item, other) {
                     *partner = free.remove(position);
                     break;
@@ -97,18 +102,17 @@ pub(super) fn partners_by_key<'a>(earlier: &[Entry<'a>], loaded: &[Entry<'a>]) -
     let mut indexes: BTreeMap<_, _> = loaded.iter().map(key_of).zip(0..).collect();
     earlier
         .iter()
-        .map(|it| indexes.remove(&key_of(it)))
+        .map(|entry| indexes.remove(&key_of(entry)))
         .collect()
 }
 
 /// Returns the indexes below `len` that are not among the `partners`.
 pub(super) fn without_partner(partners: &[Option<usize>], len: usize) -> Vec<usize> {
     let mut is_free = vec![true; len];
-    partners
-        .iter()
-        .flatten()
-        .for_each(|it| is_free[*it] = false);
-    (0..len).filter(|it| is_free[*it]).collect()
+    for index in partners.iter().flatten() {
+        is_free[*index] = false;
+    }
+    (0..len).filter(|index| is_free[*index]).collect()
 }
 
 /// Returns `true` if the two values agree in all parts that both of them have.
@@ -118,13 +122,15 @@ pub(super) fn fits<'a>(earlier: &Tree<'a>, loaded: &Tree<'a>) -> bool {
         (Shape::Map(earlier), Shape::Map(loaded)) if loaded.len() <= SCANNED_MAX => {
             earlier.iter().all(|entry| {
                 let key = key_of(entry);
-                let partner = loaded.iter().find(|it| key_of(it) == key);
-                partner.is_none_or(|it| fits(&entry.1, &it.1))
+                let partner = loaded.iter().find(|other| key_of(other) == key);
+                partner.is_none_or(|other| fits(&entry.value, &other.value))
             })
         }
         (Shape::Map(earlier), Shape::Map(loaded)) => {
             let mut pairs = earlier.iter().zip(partners_by_key(earlier, loaded));
-            pairs.all(|(entry, partner)| partner.is_none_or(|it| fits(&entry.1, &loaded[it].1)))
+            pairs.all(|(entry, partner)| {
+                partner.is_none_or(|index| fits(&entry.value, &loaded[index].value))
+            })
         }
         (Shape::List(items), Shape::List(others)) => {
             items.iter().zip(others).all(|(one, two)| fits(one, two))
@@ -134,7 +140,8 @@ pub(super) fn fits<'a>(earlier: &Tree<'a>, loaded: &Tree<'a>) -> bool {
     }
 }
 
-fn key_of<'a>((key, _): &Entry<'a>) -> Cow<'a, [u8]> {
+fn key_of<'a>(entry: &Entry<'a>) -> Cow<'a, [u8]> {
+    let key = &entry.key;
     match key.shape {
         Shape::Leaf(_) => key.bytes.into(),
         Shape::List(_) | Shape::Map(_) => key.sorted(Lists::Ordered).into(),
@@ -143,7 +150,11 @@ fn key_of<'a>((key, _): &Entry<'a>) -> Cow<'a, [u8]> {
 
 /// Returns the names of the [plain fields](plain_fields) that all of the `items` have.
 fn shared_names<'t, 'a: 't>(items: impl Iterator<Item = &'t Tree<'a>>) -> BTreeSet<&'a [u8]> {
-    let names = items.map(|item| plain_fields(item).map(|it| it.0).collect::<BTreeSet<_>>());
+    let names = items.map(|item| {
+        plain_fields(item)
+            .map(|(name, _)| name)
+            .collect::<BTreeSet<_>>()
+    });
     names.reduce(|all, own| &all & &own).unwrap_or_default()
 }
 
@@ -153,6 +164,6 @@ fn plain_fields<'a>(item: &Tree<'a>) -> impl Iterator<Item = (&'a [u8], &'a [u8]
         Shape::Map(entries) => &entries[..],
         Shape::Leaf(_) | Shape::List(_) => &[],
     };
-    let plain = entries.iter().filter(|it| it.1.leaf().is_some());
-    plain.map(|(name, value)| (name.bytes, value.bytes))
+    let plain = entries.iter().filter(|entry| entry.value.leaf().is_some());
+    plain.map(|entry| (entry.key.bytes, entry.value.bytes))
 }

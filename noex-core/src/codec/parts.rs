@@ -62,7 +62,7 @@ impl<const INLINE: usize> Payload<INLINE> {
     pub(crate) fn resize<const OTHER: usize>(self) -> Payload<OTHER> {
         let mut resized = Payload::EMPTY;
         match self.0 {
-            Parts::Inline(..) => resized.set(self.parts().0),
+            Parts::Inline(size, bytes) => resized.set(&bytes[..usize::from(size)]),
             Parts::Copied(bytes) => resized.0 = Parts::Copied(bytes),
             Parts::Shared(parts) => resized.0 = Parts::Shared(parts),
         }
@@ -104,14 +104,15 @@ impl<const INLINE: usize> Payload<INLINE> {
 
     #[inline]
     pub(super) fn reader(&self) -> Reader<'_> {
-        Reader::of_parts(self.parts())
+        let (copied, shared) = self.parts();
+        Reader::of_parts(copied, shared)
     }
 
     /// Returns all bytes. A large payload is only copied if it has several parts.
     #[must_use]
     pub fn into_bytes(self) -> Bytes {
         match self.0 {
-            Parts::Inline(..) => Bytes::copy_from_slice(self.parts().0),
+            Parts::Inline(size, bytes) => Bytes::copy_from_slice(&bytes[..usize::from(size)]),
             Parts::Copied(bytes) => bytes.into(),
             Parts::Shared(mut parts) if parts.len() == 1 => parts.remove(0),
             Parts::Shared(parts) => parts.concat().into(),
@@ -216,7 +217,8 @@ impl PayloadWriter {
     pub(super) fn since(&mut self, position: usize) -> &mut [u8] {
         if position < self.earlier_size {
             self.earlier.push(take(&mut self.last).into());
-            (self.last, self.earlier_size) = (take(&mut self.earlier).concat(), 0);
+            self.last = take(&mut self.earlier).concat();
+            self.earlier_size = 0;
         }
         &mut self.last[position - self.earlier_size..]
     }
@@ -245,7 +247,8 @@ impl PayloadWriter {
     #[cold]
     fn put_large(&mut self, bytes: &[u8]) -> Result<(), Error> {
         if bytes.len() >= SHARED_SIZE_MIN
-            && let Some(shared) = SERIALIZING.take().filter(|it| std::ptr::eq(&**it, bytes))
+            && let Some(shared) = SERIALIZING.take()
+            && std::ptr::eq(&*shared, bytes)
         {
             self.limit = self.limit.saturating_sub(self.last.len());
             self.earlier_size += self.last.len() + shared.len();

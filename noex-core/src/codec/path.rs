@@ -37,7 +37,8 @@ pub(super) fn to(mut input: Reader<'_>, target: Option<Position>) -> String {
         }
         let mut complete = token;
         while let Some(level) = levels.last_mut() {
-            (level.done, level.key) = (level.done + 1, complete);
+            level.done += 1;
+            level.key = complete;
             if level.done < level.header.children() {
                 break;
             }
@@ -65,9 +66,11 @@ pub(super) fn only_match(
     while input.position() != start {
         input.token().ok()?;
     }
-    let (mut left, mut found) = (1_u64, None);
+    let mut left = 1_u64;
+    let mut found = None;
     while left > 0 {
-        let (position, token) = (input.position(), input.token().ok()?);
+        let position = input.position();
+        let token = input.token().ok()?;
         left = (left - 1).saturating_add(token.children());
         if is_match(token) && found.replace(position).is_some() {
             return None;

@@ -150,9 +150,12 @@ fn write_erased(
         let cause = error.describe_encoding(payload.reader());
         return Err(Refusal::Unwritable(cause.into()));
     }
-    let Some(copy) = copy.filter(|_| !encoder.doubts().are_none()) else {
+    let Some(copy) = copy else {
         return Ok(());
     };
+    if encoder.doubts().are_none() {
+        return Ok(());
+    }
     if Lead::of(payload, &encoder, copy).is_some_and(Lead::has_passed) {
         return Ok(());
     }

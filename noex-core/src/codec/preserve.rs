@@ -3,6 +3,8 @@
 //! The program may not know all that the encoding contains, and may have made up values for new
 //! fields. The result must have both. `docs/design/versions.md` has the rules.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use super::merge::{Merge, Rules};
@@ -36,16 +38,21 @@ type Reload<'a> = &'a dyn Fn(&[u8]) -> Option<Bytes>;
 /// Combines the `earlier` encoding of a state with that of the value that was `loaded` from it.
 #[must_use]
 pub fn preserve(earlier: &Bytes, loaded: &[u8], reload: Reload<'_>) -> Preserved {
-    let trees = (*earlier != *loaded).then(|| Tree::parse(earlier).zip(Tree::parse(loaded)));
-    let Some((earlier_tree, loaded_tree)) = trees.flatten() else {
-        return Preserved {
-            data: earlier.clone(),
-            dropped: Vec::new(),
-            is_exact: *earlier == *loaded,
-        };
+    let unchanged = |is_exact| Preserved {
+        data: earlier.clone(),
+        dropped: Vec::new(),
+        is_exact,
+    };
+    if *earlier == *loaded {
+        return unchanged(true);
+    }
+    let (Some(earlier_tree), Some(loaded_tree)) = (Tree::parse(earlier), Tree::parse(loaded))
+    else {
+        return unchanged(false);
     };
     let pair = Pair {
-        bytes: (earlier, loaded),
+        earlier_bytes: earlier,
+        loaded_bytes: loaded,
         earlier: earlier_tree,
         loaded: loaded_tree,
         reload,
@@ -67,7 +74,8 @@ pub fn preserve(earlier: &Bytes, loaded: &[u8], reload: Reload<'_>) -> Preserved
 }
 
 struct Pair<'a> {
-    bytes: (&'a [u8], &'a [u8]),
+    earlier_bytes: &'a [u8],
+    loaded_bytes: &'a [u8],
     earlier: Tree<'a>,
     loaded: Tree<'a>,
     reload: Reload<'a>,
@@ -90,7 +98,8 @@ impl Pair<'_> {
             let with_replaced = self.rules_with_replaced(&rules, &best);
             let other = self.merge(&with_replaced);
             if self.comes_back(&other.bytes) {
-                (rules, best) = (with_replaced, other);
+                rules = with_replaced;
+                best = other;
             } else if has_new {
                 return self.last_resort(best);
             }
@@ -110,8 +119,9 @@ impl Pair<'_> {
 
     fn merge(&self, rules: &Rules) -> Merge<'_> {
         Merge::of(
-            self.bytes.0,
-            (&self.earlier, &self.loaded),
+            self.earlier_bytes,
+            &self.earlier,
+            &self.loaded,
             rules,
             &self.search,
         )
@@ -121,7 +131,7 @@ impl Pair<'_> {
     fn comes_back(&self, bytes: &[u8]) -> bool {
         let again = (self.reload)(bytes);
         let again = again.as_deref().and_then(Tree::parse);
-        again.is_some_and(|it| it.equals(&self.loaded, Lists::Unordered))
+        again.is_some_and(|tree| tree.equals(&self.loaded, Lists::Unordered))
     }
 
     /// Adds one new field after the other. The type refuses one that it has read under another name.
@@ -130,7 +140,7 @@ impl Pair<'_> {
         rules.only.get_or_insert_default();
         let (mut new, mut tried) = (self.merge(&rules).new, Vec::new());
         while tried.len() < FIELDS_MAX
-            && let Some(field) = new.iter().find(|it| !tried.contains(*it)).cloned()
+            && let Some(field) = new.iter().find(|field| !tried.contains(*field)).cloned()
         {
             let mut with_field = rules.clone();
             with_field
@@ -152,10 +162,14 @@ impl Pair<'_> {
     fn rules_with_replaced(&self, rules: &Rules, merge: &Merge<'_>) -> Rules {
         let again = (self.reload)(&merge.bytes);
         let again = again.as_deref().and_then(Tree::parse);
-        let changes =
-            again.map(|it| Merge::of(&[], (&self.loaded, &it), &Rules::default(), &self.search));
+        let replaced = match again {
+            Some(again) => {
+                Merge::of(&[], &self.loaded, &again, &Rules::default(), &self.search).dropped_at
+            }
+            None => BTreeSet::new(),
+        };
         Rules {
-            replaced: changes.map(|it| it.dropped_at).unwrap_or_default(),
+            replaced,
             ..rules.clone()
         }
     }
@@ -163,18 +177,18 @@ impl Pair<'_> {
     /// Looks for other bytes, because the `merged` ones would be loaded as another state. A new field
     /// may need the marked form, or the type may convert what it reads.
     fn last_resort<'s>(&self, mut merged: Merge<'s>) -> Merge<'s> {
-        let (earlier, loaded) = self.bytes;
         let reversed = Merge::of(
-            loaded,
-            (&self.loaded, &self.earlier),
+            self.loaded_bytes,
+            &self.loaded,
+            &self.earlier,
             &Rules::default(),
             &self.search,
         );
-        let mut candidates = [earlier, &reversed.bytes, loaded].into_iter();
-        if let Some(bytes) = candidates.find(|it| self.comes_back(it)) {
+        let mut candidates = [self.earlier_bytes, &reversed.bytes, self.loaded_bytes].into_iter();
+        if let Some(bytes) = candidates.find(|bytes| self.comes_back(bytes)) {
             merged.bytes = bytes.to_vec();
         } else if (self.reload)(&merged.bytes).is_none() {
-            merged.bytes = earlier.to_vec();
+            merged.bytes = self.earlier_bytes.to_vec();
         }
         merged
     }

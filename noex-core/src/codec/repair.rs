@@ -80,7 +80,9 @@ pub(super) struct Reading<'de> {
 pub(super) fn keeps_bytes(input: Reader<'_>, decoded: Write<'_>) -> bool {
     let count = |input: Reader<'_>| {
         let tokens = input.tokens();
-        tokens.filter(|it| matches!(it, Token::Bytes(_))).count()
+        tokens
+            .filter(|token| matches!(token, Token::Bytes(_)))
+            .count()
     };
     let is_less = |again: Reader<'_>| count(again) < count(input);
     count(input) == 0
@@ -92,17 +94,23 @@ impl<'de> Sites<'de> {
         let between = |start: Reader<'_>, rest: Reader<'_>| {
             &bytes[bytes.len() - start.len()..bytes.len() - rest.len()]
         };
-        let (mut input, mut fields, mut sites) = (Reader::new(bytes), Vec::new(), BTreeMap::new());
+        let mut input = Reader::new(bytes);
+        let mut fields = Vec::new();
+        let mut sites = BTreeMap::new();
         loop {
             let start = input;
-            let has_room = sites.len() < SITES_MAX && fields.len() <= DEPTH_MAX;
-            let Some(token) = input.token().ok().filter(|_| has_room) else {
-                return Self { bytes, sites };
+            if sites.len() >= SITES_MAX || fields.len() > DEPTH_MAX {
+                break;
+            }
+            let Ok(token) = input.token() else {
+                break;
             };
             let field = field_of(token, &mut fields);
             let (kind, bytes, (address, rest)) = match token {
-                Token::Bytes(it) if it.len() == 16 => (Kind::SixteenBytes, it, no_address(input)),
-                Token::Bytes(it) => (Kind::Bytes, it, no_address(input)),
+                Token::Bytes(content) if content.len() == 16 => {
+                    (Kind::SixteenBytes, content, no_address(input))
+                }
+                Token::Bytes(content) => (Kind::Bytes, content, no_address(input)),
                 Token::Array(0) => (Kind::EmptyArray, &[][..], no_address(input)),
                 _ if let Some((kind, found)) = address(token, start, input) => {
                     (kind, &[][..], found)
@@ -119,6 +127,7 @@ impl<'de> Sites<'de> {
             };
             sites.insert(start.position(), site);
         }
+        Self { bytes, sites }
     }
 
     /// Returns the reading whose value, encoded again, is closest to the bytes. Returns `None` if
@@ -126,15 +135,16 @@ impl<'de> Sites<'de> {
     /// comes back: otherwise it has invented data, such as an address for a list of four numbers.
     pub(super) fn best_reading(&'de self, copy: Copier) -> Option<Reading<'de>> {
         let input = Reader::new(self.bytes);
-        let mut best = (
-            self.loss(written(&mut Decoder::new(input), copy).as_ref()),
-            None,
-        );
+        let mut best_loss = self.loss(written(&mut Decoder::new(input), copy).as_ref());
+        let mut best_switches = None;
         // The readings that are next to the most successful ones come first.
         let mut queue = BinaryHeap::from([((Reverse(0), None), Reverse((0, 0)), BTreeSet::new())]);
         let mut known = BTreeSet::from([BTreeSet::new()]);
         for _ in 0..(WORK_MAX / self.bytes.len()).clamp(16, 512) {
-            let Some((.., switches)) = queue.pop().filter(|_| best.0 > 0) else {
+            if best_loss == 0 {
+                break;
+            }
+            let Some((.., switches)) = queue.pop() else {
                 break;
             };
             let reading = self.reading(switches.clone());
@@ -147,11 +157,12 @@ impl<'de> Sites<'de> {
                     queue.push((success, Reverse((next.len(), known.len())), next));
                 }
             }
-            if loss < best.0 && again.is_some_and(|it| reading.comes_back_in(&it)) {
-                best = (loss, Some(switches));
+            if loss < best_loss && again.is_some_and(|again| reading.comes_back_in(&again)) {
+                best_loss = loss;
+                best_switches = Some(switches);
             }
         }
-        best.1.map(|switches| self.reading(switches))
+        best_switches.map(|switches| self.reading(switches))
     }
 
     fn reading(&'de self, switches: BTreeSet<Switch<'de>>) -> Reading<'de> {
@@ -164,9 +175,10 @@ impl<'de> Sites<'de> {
 
     /// Returns the number of tokens that the decoded value has lost, or the maximum if it fails.
     fn loss(&self, again: Option<&Payload>) -> usize {
-        again.map_or(usize::MAX, |again| {
-            lost_tokens(Reader::new(self.bytes), again.reader())
-        })
+        match again {
+            Some(again) => lost_tokens(Reader::new(self.bytes), again.reader()),
+            None => usize::MAX,
+        }
     }
 }
 
@@ -176,7 +188,8 @@ fn written(decoder: &mut Decoder<'_>, copy: Copier) -> Option<Payload> {
     let copied = make_copy(copy, decoder, &[], &mut |_, copy| {
         again = write_as(Form::Compact, copy).ok();
     });
-    copied.ok().and(again).map(|it| it.payload)
+    copied.ok()?;
+    Some(again?.payload)
 }
 
 impl<'de> Reading<'de> {
@@ -189,7 +202,11 @@ impl<'de> Reading<'de> {
             Kind::EmptyArray => Replacement::Unit,
             Kind::NamedAddress | Kind::BareAddress => Replacement::Text(&site.address),
         };
-        self.replaces(site).then_some((replacement, site.rest))
+        if self.replaces(site) {
+            Some((replacement, site.rest))
+        } else {
+            None
+        }
     }
 
     fn replaces(&self, site: &Site<'de>) -> bool {
@@ -201,9 +218,13 @@ impl<'de> Reading<'de> {
     /// Returns `true` if `again` has the original form of all values that were replaced.
     fn comes_back_in(&self, again: &Payload) -> bool {
         let reached: BTreeSet<_> = self.reached.borrow().iter().copied().collect();
-        let sites = reached.iter().map(|it| &self.sites.sites[it]);
-        let replaced = sites.filter(|it| self.replaces(it));
-        let original: Vec<u8> = replaced.flat_map(|it| it.original).copied().collect();
+        let mut original = Vec::new();
+        for position in &reached {
+            let site = &self.sites.sites[position];
+            if self.replaces(site) {
+                original.extend_from_slice(site.original);
+            }
+        }
         lost_tokens(Reader::new(&original), again.reader()) == 0
     }
 
@@ -215,11 +236,19 @@ impl<'de> Reading<'de> {
     /// Returns the switches that would change this reading: whole kinds first, then the fields.
     fn next_switches(&self) -> Vec<Switch<'de>> {
         let reached = self.reached.borrow();
-        let reached: Vec<_> = reached.iter().map(|it| &self.sites.sites[it]).collect();
-        let kinds: BTreeSet<_> = reached.iter().map(|it| (it.kind, None)).collect();
+        let reached: Vec<_> = reached
+            .iter()
+            .map(|position| &self.sites.sites[position])
+            .collect();
+        let kinds: BTreeSet<_> = reached.iter().map(|site| (site.kind, None)).collect();
         let mut seen = BTreeSet::new();
-        let fields = reached.iter().rev().map(|it| (it.kind, Some(it.field)));
-        let fields = fields.filter(|it| seen.insert(*it)).take(FIELDS_MAX);
+        let fields = reached
+            .iter()
+            .rev()
+            .map(|site| (site.kind, Some(site.field)));
+        let fields = fields
+            .filter(|switch| seen.insert(*switch))
+            .take(FIELDS_MAX);
         kinds.into_iter().chain(fields).collect()
     }
 }
@@ -241,14 +270,15 @@ fn field_of<'de>(token: Token<'de>, levels: &mut Vec<Level<'de>>) -> &'de [u8] {
         {
             level.field = key;
         }
-        (level.left, field) = (level.left - 1, level.field);
+        level.left -= 1;
+        field = level.field;
     }
     levels.push(Level {
         left: token.children(),
         is_map: matches!(token, Token::Map(_)),
         field,
     });
-    while levels.pop_if(|it| it.left == 0).is_some() {}
+    while levels.pop_if(|level| level.left == 0).is_some() {}
     field
 }
 

@@ -71,7 +71,11 @@ fn leave<T>(take: impl FnOnce(&mut Scope) -> T) -> T {
 #[inline(always)]
 pub(super) fn begin_encoding(node: &LocalNode, to: Creation) {
     enter(|| Scope::Encoding {
-        node: (!is_current_node(node)).then(|| node.clone()),
+        node: if is_current_node(node) {
+            None
+        } else {
+            Some(node.clone())
+        },
         to,
         replies: Vec::new(),
         repeated: 0..0,
@@ -132,11 +136,15 @@ pub(super) fn slice_of_source(bytes: &[u8]) -> Option<Bytes> {
             Scope::Trial { parts, .. } => parts,
             Scope::Encoding { .. } => return None,
         };
-        let is_around = |it: &&Bytes| it.as_ptr_range().contains(&bytes.as_ptr());
-        let source = sources.iter().filter(is_around).find(|it| {
-            bytes.len() >= it.len() / 4 && bytes.as_ptr_range().end <= it.as_ptr_range().end
-        })?;
-        Some(source.slice_ref(bytes))
+        let wanted = bytes.as_ptr_range();
+        for source in sources {
+            let range = source.as_ptr_range();
+            let is_inside = range.contains(&wanted.start) && wanted.end <= range.end;
+            if is_inside && bytes.len() >= source.len() / 4 {
+                return Some(source.slice_ref(bytes));
+            }
+        }
+        None
     })
 }
 

@@ -133,19 +133,14 @@ mod tests {
         let value =
             [(1, 10), (2, 1 << 20), (3, 40_000)].map(|(byte, size)| Bytes::from(vec![byte; size]));
         let (payload, _) = encode(&node, node.creation(), &value).unwrap();
-        let is_part = |it: &Bytes| {
-            payload
-                .parts()
-                .1
-                .iter()
-                .any(|part| part.as_ptr() == it.as_ptr())
-        };
+        let (_, parts) = payload.parts();
+        let is_part = |bytes: &Bytes| parts.iter().any(|part| part.as_ptr() == bytes.as_ptr());
         assert_eq!(value.each_ref().map(is_part), [false, true, true]);
         let received = payload.into_bytes();
-        assert!(received == encode_value(&value.each_ref().map(|it| it.to_vec())).unwrap());
+        assert!(received == encode_value(&value.each_ref().map(|bytes| bytes.to_vec())).unwrap());
         let decoded: [Bytes; 3] = decode(&Payload::from(received.clone()), &mut []).unwrap();
         assert!(decoded == value);
-        let is_slice = |it: Bytes| received.as_ptr_range().contains(&it.as_ptr());
+        let is_slice = |bytes: Bytes| received.as_ptr_range().contains(&bytes.as_ptr());
         assert_eq!(decoded.map(is_slice), [false, true, false]);
     }
 }

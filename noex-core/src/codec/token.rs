@@ -40,14 +40,14 @@ pub(super) enum Token<'de> {
 impl Token<'_> {
     pub(super) fn integer(self) -> Option<i128> {
         Some(match self {
-            Self::U8(it) => it.into(),
-            Self::U16(it) => it.into(),
-            Self::U32(it) => it.into(),
-            Self::U64(it) => it.into(),
-            Self::I8(it) => it.into(),
-            Self::I16(it) => it.into(),
-            Self::I32(it) => it.into(),
-            Self::I64(it) => it.into(),
+            Self::U8(number) => number.into(),
+            Self::U16(number) => number.into(),
+            Self::U32(number) => number.into(),
+            Self::U64(number) => number.into(),
+            Self::I8(number) => number.into(),
+            Self::I16(number) => number.into(),
+            Self::I32(number) => number.into(),
+            Self::I64(number) => number.into(),
             _ => return None,
         })
     }
@@ -82,7 +82,7 @@ impl<'de> Reader<'de> {
 
     /// Parts may only end before or after the content of a byte string.
     #[inline]
-    pub(super) fn of_parts((input, later): (&'de [u8], &'de [Bytes])) -> Self {
+    pub(super) fn of_parts(input: &'de [u8], later: &'de [Bytes]) -> Self {
         let mut reader = Self { input, later };
         reader.skip_empty_parts();
         reader

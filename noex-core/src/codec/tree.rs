@@ -14,7 +14,14 @@ pub struct Tree<'a> {
 pub(super) enum Shape<'a> {
     Leaf(Token<'a>),
     List(Vec<Tree<'a>>),
-    Map(Vec<(Tree<'a>, Tree<'a>)>),
+    Map(Vec<Entry<'a>>),
+}
+
+/// An entry of a map, or a field of a struct.
+#[derive(Debug)]
+pub(super) struct Entry<'a> {
+    pub(super) key: Tree<'a>,
+    pub(super) value: Tree<'a>,
 }
 
 /// Whether the order of a list counts in a comparison. The bytes don't say whether it is a set.
@@ -46,11 +53,13 @@ impl<'a> Tree<'a> {
         let (mut out, mut parts): (_, Vec<_>) = match &self.shape {
             Shape::Leaf(_) => return self.bytes.to_vec(),
             Shape::List(items) => {
-                let parts = items.iter().map(|it| it.sorted(lists));
+                let parts = items.iter().map(|item| item.sorted(lists));
                 (list_header(items.len()), parts.collect())
             }
             Shape::Map(entries) => {
-                let entry = |it: &(Self, Self)| [it.0.sorted(lists), it.1.sorted(lists)].concat();
+                let entry = |Entry { key, value }: &Entry<'_>| {
+                    [key.sorted(lists), value.sorted(lists)].concat()
+                };
                 (
                     map_header(entries.len()),
                     entries.iter().map(entry).collect(),
@@ -71,14 +80,14 @@ impl<'a> Tree<'a> {
             (Shape::Leaf(one), Shape::Leaf(two)) => {
                 let is_same_number = match (one.integer(), two.integer()) {
                     (Some(one), Some(two)) => one == two,
-                    _ => float(*one).is_some_and(|it| Some(it) == float(*two)),
+                    _ => float(*one).is_some_and(|number| Some(number) == float(*two)),
                 };
                 self.bytes == other.bytes || is_same_number
             }
             (Shape::Leaf(Token::Bytes(bytes)), Shape::List(items))
             | (Shape::List(items), Shape::Leaf(Token::Bytes(bytes))) => {
-                let numbers = items.iter().map(|it| it.leaf()?.integer());
-                numbers.eq(bytes.iter().map(|it| Some(i128::from(*it))))
+                let numbers = items.iter().map(|item| item.leaf()?.integer());
+                numbers.eq(bytes.iter().map(|byte| Some(i128::from(*byte))))
             }
             _ => false,
         }
@@ -92,7 +101,7 @@ impl<'a> Tree<'a> {
             }
             Shape::Leaf(token) => float(*token) == Some(0.0),
             Shape::List(items) => items.is_empty(),
-            Shape::Map(entries) => entries.iter().all(|(_, value)| value.is_empty()),
+            Shape::Map(entries) => entries.iter().all(|entry| entry.value.is_empty()),
         }
     }
 
@@ -104,15 +113,27 @@ impl<'a> Tree<'a> {
     }
 
     fn read(input: &mut &'a [u8], depth: usize) -> Option<Self> {
-        let (start, mut reader) = (*input, Reader::new(input));
+        let start = *input;
+        let mut reader = Reader::new(input);
         while reader.eat(MARK) {}
         let token = reader.token().ok()?;
         *input = &start[start.len() - reader.len()..];
-        let mut next = || (depth < DEPTH_MAX).then(|| Self::read(input, depth + 1))?;
+        let mut next = || {
+            if depth < DEPTH_MAX {
+                Self::read(input, depth + 1)
+            } else {
+                None
+            }
+        };
         let shape = match token {
             Token::Array(len) => Shape::List((0..len).map(|_| next()).collect::<Option<_>>()?),
             Token::Map(len) => {
-                let entries = (0..len).map(|_| Some((next()?, next()?)));
+                let entries = (0..len).map(|_| {
+                    Some(Entry {
+                        key: next()?,
+                        value: next()?,
+                    })
+                });
                 Shape::Map(entries.collect::<Option<_>>()?)
             }
             leaf => Shape::Leaf(leaf),
@@ -130,28 +151,35 @@ pub fn with_field(map: &[u8], name: &str, value: &[u8]) -> Option<Vec<u8>> {
         return None;
     };
     let mut out = [mark_of(map), &map_header(entries.len() + 1)].concat();
-    for (key, value) in &entries {
+    for Entry { key, value } in &entries {
         out.extend([key.bytes, value.bytes].concat());
     }
-    out.push(0xa0 | u8::try_from(name.len()).ok().filter(|it| *it < 32)?);
+    if name.len() >= 32 {
+        return None;
+    }
+    out.push(0xa0 | name.len() as u8);
     out.extend([name.as_bytes(), Tree::parse(value)?.bytes].concat());
     Some(out)
 }
 
 /// Returns the mark at the start of a value in a marked form, or else nothing.
 pub(super) fn mark_of(bytes: &[u8]) -> &[u8] {
-    &bytes[..usize::from(bytes.first() == Some(&MARK))]
+    if bytes.first() == Some(&MARK) {
+        &[MARK]
+    } else {
+        &[]
+    }
 }
 
 pub(super) fn list_header(len: usize) -> Vec<u8> {
-    header((0x90, 0xdc), len)
+    header(0x90, 0xdc, len)
 }
 
 pub(super) fn map_header(len: usize) -> Vec<u8> {
-    header((0x80, 0xde), len)
+    header(0x80, 0xde, len)
 }
 
-fn header((short, long): (u8, u8), len: usize) -> Vec<u8> {
+fn header(short: u8, long: u8, len: usize) -> Vec<u8> {
     match len {
         0..16 => vec![short | len as u8],
         16..0x1_0000 => [&[long][..], &(len as u16).to_be_bytes()].concat(),
@@ -162,8 +190,15 @@ fn header((short, long): (u8, u8), len: usize) -> Vec<u8> {
 /// Returns a number as a float, if that is exact.
 fn float(token: Token<'_>) -> Option<f64> {
     match token {
-        Token::F32(it) => Some(it.into()),
-        Token::F64(it) => Some(it),
-        _ => (token.integer().filter(|it| it.abs() <= 1 << 53)).map(|it| it as f64),
+        Token::F32(number) => Some(number.into()),
+        Token::F64(number) => Some(number),
+        _ => {
+            let number = token.integer()?;
+            if number.abs() <= 1 << 53 {
+                Some(number as f64)
+            } else {
+                None
+            }
+        }
     }
 }

@@ -46,6 +46,13 @@ pub(super) struct Written {
     doubts: Doubts,
 }
 
+/// A form that has not passed its trial.
+struct Attempt {
+    form: Form,
+    payload: Payload,
+    outcome: Outcome,
+}
+
 /// What became of a value in one form.
 enum Outcome {
     Lost(usize),
@@ -92,7 +99,8 @@ pub(super) fn settle(
     before_repeat: fn(),
     copy: Copier,
 ) -> Result<(), Refusal> {
-    let (doubts, is_large) = (encoder.doubts(), encoder.out.has_stopped);
+    let doubts = encoder.doubts();
+    let is_large = encoder.out.has_stopped;
     let lead = Lead::of(payload, encoder, copy);
     let probe = || comes_back(payload, doubts, lead.as_ref(), copy);
     if !doubts.may_hide_scope && run_large_if(is_large, probe) {
@@ -113,7 +121,8 @@ pub(super) fn write_as(form: Form, write: Write<'_>) -> Result<Written, String> 
 fn write_with(mut encoder: Encoder, write: Write<'_>) -> Result<Written, String> {
     encoder.restart();
     let written = catch(|| write(&mut encoder)).unwrap_or_else(|panic| Err(Error::new(panic)));
-    let (mut payload, doubts) = (Payload::EMPTY, encoder.doubts());
+    let mut payload = Payload::EMPTY;
+    let doubts = encoder.doubts();
     encoder.out.finish(&mut payload);
     match written {
         Ok(()) => Ok(Written { payload, doubts }),
@@ -133,8 +142,11 @@ fn comes_back(payload: &Payload, doubts: Doubts, lead: Option<&Lead<'_>>, copy: 
                     && changed_tokens(payload.reader(), again.payload.reader()) == 0
             });
     };
-    let copied = make_copy(copy, &mut decoder, payload.parts().1, &mut inspect);
-    if let Some(lead) = lead.filter(|_| decoder.has_seen_enough) {
+    let (_, shared) = payload.parts();
+    let copied = make_copy(copy, &mut decoder, shared, &mut inspect);
+    if decoder.has_seen_enough
+        && let Some(lead) = lead
+    {
         lead.remember();
     }
     decoder.has_seen_enough || copied.is_ok() && is_same
@@ -149,12 +161,18 @@ fn choose(
 ) -> Result<(), Refusal> {
     // Only this form shows all differences. A type that can't be written in it has no choice.
     let exact = write_as(Form::Exact, write).map_err(|_cause| Refusal::Unknown)?;
-    let lists = (doubts.lists > 0 && payload.size() <= LISTS_SIZE_MAX).then_some(Form::Lists);
-    let marked = [Form::Exact, Form::ExactOptions, Form::LikeJson];
+    let tries_lists = doubts.lists > 0 && payload.size() <= LISTS_SIZE_MAX;
     let mut tried = Vec::new();
-    for form in [Form::Compact].into_iter().chain(lists).chain(marked) {
+    for form in [
+        Form::Compact,
+        Form::Lists,
+        Form::Exact,
+        Form::ExactOptions,
+        Form::LikeJson,
+    ] {
         let candidate = match form {
             Form::Compact => payload.clone(),
+            Form::Lists if !tries_lists => continue,
             Form::Exact => exact.payload.clone(),
             _ if let Ok(written) = write_as(form, write) => written.payload,
             _ => continue,
@@ -164,15 +182,19 @@ fn choose(
                 *payload = candidate;
                 return Ok(());
             }
-            outcome => tried.push((form, candidate, outcome)),
+            outcome => tried.push(Attempt {
+                form,
+                payload: candidate,
+                outcome,
+            }),
         }
     }
     // What every form loses is meant to change, like a field with `skip_deserializing`.
-    let losses = tried.iter().filter_map(|(_, it, outcome)| match outcome {
-        Outcome::Lost(count) => Some((count, it)),
+    let losses = tried.iter().filter_map(|attempt| match attempt.outcome {
+        Outcome::Lost(count) => Some((count, &attempt.payload)),
         Outcome::LostFragile | Outcome::Confused(_) | Outcome::Failed { .. } => None,
     });
-    if let Some((_, best)) = losses.min_by_key(|(count, _)| **count) {
+    if let Some((_, best)) = losses.min_by_key(|(count, _)| *count) {
         *payload = best.clone();
         return Ok(());
     }
@@ -195,7 +217,8 @@ fn try_out(candidate: &Payload, compact: &Payload, exact: &Written, copy: Copier
             }
         };
     };
-    match make_copy(copy, &mut decoder, candidate.parts().1, &mut inspect) {
+    let (_, shared) = candidate.parts();
+    match make_copy(copy, &mut decoder, shared, &mut inspect) {
         Ok(()) => outcome,
         Err(error) => Outcome::Failed {
             cause: error.describe_decoding(candidate.reader()),
@@ -207,12 +230,16 @@ fn try_out(candidate: &Payload, compact: &Payload, exact: &Written, copy: Copier
 /// Says where the compact form of `copy` differs from that of the original, if it does.
 fn confusion(original: &Payload, copy: Write<'_>) -> Option<String> {
     let copy = write_as(Form::Compact, copy).ok()?.payload;
-    let (mut own, mut other) = (original.reader(), copy.reader());
+    let mut own = original.reader();
+    let mut other = copy.reader();
     if changed_tokens(own, other) == 0 {
         return None;
     }
     let mut position = own.position();
-    while own.token().is_ok_and(|it| other.token().ok() == Some(it)) {
+    while own
+        .token()
+        .is_ok_and(|token| other.token().ok() == Some(token))
+    {
         position = own.position();
     }
     let error = Error::new("it would come back as an earlier variant that has the same text");
@@ -221,22 +248,25 @@ fn confusion(original: &Payload, copy: Write<'_>) -> Option<String> {
 
 /// Explains why no form works. Leaves the form in `payload` that another version of the type is
 /// most likely to read.
-fn refuse(payload: &mut Payload, tried: &[(Form, Payload, Outcome)], write: Write<'_>) -> Refusal {
-    if tried.iter().any(|it| matches!(it.2, Outcome::LostFragile)) {
+fn refuse(payload: &mut Payload, tried: &[Attempt], write: Write<'_>) -> Refusal {
+    if tried
+        .iter()
+        .any(|attempt| matches!(attempt.outcome, Outcome::LostFragile))
+    {
         let mut encoder = Encoder::new(Form::Compact);
         encoder.refuses_fragile = true;
         let cause = write_with(encoder, write).err();
         return Refusal::Unwritable(cause.as_deref().unwrap_or("the value changes").into());
     }
-    for (.., outcome) in tried {
-        if let Outcome::Confused(cause) = outcome {
+    for attempt in tried {
+        if let Outcome::Confused(cause) = &attempt.outcome {
             return Refusal::Unwritable(cause.as_str().into());
         }
     }
     let failure = |wanted: Form| {
-        tried.iter().find_map(|(form, it, outcome)| match outcome {
-            Outcome::Failed { cause, is_certain } if *form == wanted => {
-                Some((it, cause.as_str(), *is_certain))
+        tried.iter().find_map(|attempt| match &attempt.outcome {
+            Outcome::Failed { cause, is_certain } if attempt.form == wanted => {
+                Some((&attempt.payload, cause.as_str(), *is_certain))
             }
             _ => None,
         })

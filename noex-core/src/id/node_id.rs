@@ -70,7 +70,8 @@ impl NodeId {
         if port == 0 {
             return Err(NodeIdError::Port(port.to_string()));
         }
-        let (name, host) = (name.to_owned(), host.to_ascii_lowercase());
+        let name = name.to_owned();
+        let host = host.to_ascii_lowercase();
         Ok(Self(Arc::new(Parts { name, host, port })))
     }
 
@@ -113,7 +114,7 @@ fn is_host_name(host: &str) -> bool {
 /// text form.
 fn parse_port(text: &str) -> Option<u16> {
     let is_plain = text.starts_with(|first: char| matches!(first, '1'..='9'));
-    text.parse().ok().filter(|_| is_plain)
+    if is_plain { text.parse().ok() } else { None }
 }
 
 impl FromStr for NodeId {

@@ -405,7 +405,11 @@ impl Origin {
     /// Returns the process that this one was linked with when it was started, or else the process
     /// that started it. Returns `None` if that is not on the same node.
     pub(crate) fn parent(&self, node: &LocalNode) -> Option<Pid> {
-        (self.parent != 0).then(|| Pid::new(node.creation(), self.parent))
+        if self.parent == 0 {
+            None
+        } else {
+            Some(Pid::new(node.creation(), self.parent))
+        }
     }
 
     pub(super) fn age(&self, node: &LocalNode) -> Duration {

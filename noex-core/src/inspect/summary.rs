@@ -37,7 +37,8 @@ impl LocalNode {
     #[must_use]
     pub fn process_summary(&self, pid: Pid) -> Option<ProcessSummary> {
         let process = self.process(pid)?;
-        let (origin, mailbox) = (process.origin(), process.mailbox_info());
+        let origin = process.origin();
+        let mailbox = process.mailbox_info();
         Some(ProcessSummary {
             pid,
             server: origin.process_type().server_type().map(Cow::Borrowed),
@@ -54,6 +55,7 @@ impl LocalNode {
     /// same message. This finds slow handlers without reading the clock for each message.
     #[must_use]
     pub fn mark_handler(&self, pid: Pid) -> bool {
-        self.process(pid).is_some_and(|it| it.mark_handler())
+        self.process(pid)
+            .is_some_and(|process| process.mark_handler())
     }
 }

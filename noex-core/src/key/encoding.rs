@@ -79,7 +79,7 @@ impl Compact {
 /// [`CallError::Codec`] if the bytes are not a `K`.
 pub(crate) fn decode<K: Serialize + DeserializeOwned>(bytes: &EncodedKey) -> Result<K, CallError> {
     let key: K = decode_value(&bytes.0)?;
-    let has_these_bytes = |key: &K| Compact::of_scalar(key).is_ok_and(|it| are_alike(&it, bytes));
+    let has_these_bytes = |key: &K| Compact::of_scalar(key).is_ok_and(|own| are_alike(&own, bytes));
     if has_these_bytes(&key) {
         return Ok(key);
     }
@@ -103,10 +103,12 @@ pub(super) fn are_alike(one: &EncodedKey, other: &EncodedKey) -> bool {
 
 #[inline]
 fn within_limit(bytes: EncodedKey) -> Result<EncodedKey, CallError> {
-    match (bytes.0.len(), EncodedKey::SIZE_MAX) {
-        (size, limit) if size > limit => Err(CallError::TooLarge { size, limit }),
-        _fits => Ok(bytes),
+    let size = bytes.0.len();
+    let limit = EncodedKey::SIZE_MAX;
+    if size > limit {
+        return Err(CallError::TooLarge { size, limit });
     }
+    Ok(bytes)
 }
 
 /// Takes the first form in which the key comes back equal.
@@ -117,7 +119,10 @@ where
 {
     for form in [Form::Compact, Form::Named, Form::Readable] {
         let mut tree = record(key, form)?;
-        let copy = |tree: &Tree| decode::<K>(&tree.encode(form)).ok().filter(|it| it == key);
+        let copy = |tree: &Tree| match decode::<K>(&tree.encode(form)) {
+            Ok(copy) if copy == *key => Some(copy),
+            Ok(_) | Err(_) => None,
+        };
         let Some(first) = copy(&tree) else {
             continue;
         };
@@ -142,7 +147,7 @@ where
     let copy = decode_value::<K>(&tree.encode(Form::Readable).0);
     Err(explain(
         tree,
-        copy.and_then(|it| record(&it, Form::Readable)),
+        copy.and_then(|copy| record(&copy, Form::Readable)),
         type_name::<K>(),
     ))
 }

@@ -81,14 +81,16 @@ where
         let Ok(key) = decode::<K>(&value(form)?.encode(form)) else {
             continue;
         };
-        let (compact, tree) = (Compact::of(&key)?, record(&key, Form::Compact)?);
+        let compact = Compact::of(&key)?;
+        let tree = record(&key, Form::Compact)?;
         if !are_alike(&compact.bytes, &bytes) {
             continue;
         }
         if given.find(Tree::is_hidden_some).len() > tree.find(Tree::is_hidden_some).len() {
             return Err(explain(given, Ok(tree), type_name::<K>()));
         }
-        return Ok(compact.settle(&key)?.0);
+        let (settled, _copy) = compact.settle(&key)?;
+        return Ok(settled);
     }
     // The value is no `K`, but an earlier version of the program may have had such keys.
     encode_untyped(value)

@@ -32,10 +32,10 @@ pub(super) fn readings(typed: &Tree, written: &Tree) -> Vec<Tree> {
         (Group::Struct, _, Tree::Group(Group::List, _)) => groups(*group, assign(types, values)),
         (Group::Struct, ..) => vec![written.clone()],
         (_, _, Tree::Group(own, _)) if types.len() == values.len() => {
-            let pairs = types.iter().zip(values).rev();
-            let lists = pairs.fold(vec![Vec::new()], |rests, (typed, value)| {
-                prepend(&readings(typed, value), &rests)
-            });
+            let mut lists = vec![Vec::new()];
+            for (typed, value) in types.iter().zip(values).rev() {
+                lists = prepend(&readings(typed, value), &lists);
+            }
             groups(*own, lists)
         }
         _unknown => vec![written.clone()],
@@ -57,7 +57,9 @@ fn assign(fields: &[Tree], values: &[Tree]) -> Vec<Vec<Tree>> {
             let named = |value| Tree::Group(*name, vec![value]);
             let firsts: Vec<_> = readings(field, value).into_iter().map(named).collect();
             let mut here = prepend(&firsts, &ways[gaps]);
-            here.extend(ways.get(gaps + 1).into_iter().flatten().cloned());
+            if let Some(with_gap) = ways.get(gaps + 1) {
+                here.extend_from_slice(with_gap);
+            }
             here.truncate(READINGS_MAX);
             ways[gaps] = here;
         }
@@ -67,11 +69,16 @@ fn assign(fields: &[Tree], values: &[Tree]) -> Vec<Vec<Tree>> {
 
 /// Returns each of `rests` after each of `firsts`.
 fn prepend(firsts: &[Tree], rests: &[Vec<Tree>]) -> Vec<Vec<Tree>> {
-    let pairs = firsts
-        .iter()
-        .flat_map(|first| rests.iter().map(move |rest| (first, rest)));
-    let join = |(first, rest): (&Tree, &Vec<Tree>)| [std::slice::from_ref(first), rest].concat();
-    pairs.take(READINGS_MAX).map(join).collect()
+    let mut lists = Vec::new();
+    for first in firsts {
+        for rest in rests {
+            if lists.len() == READINGS_MAX {
+                return lists;
+            }
+            lists.push([std::slice::from_ref(first), rest].concat());
+        }
+    }
+    lists
 }
 
 fn groups(group: Group, lists: Vec<Vec<Tree>>) -> Vec<Tree> {

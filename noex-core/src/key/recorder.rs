@@ -73,12 +73,13 @@ impl Recorder {
         if let Err(error) = recorded {
             let steps = self.open.iter().map(|(group, done)| group.step(done.len()));
             let path: String = steps
-                .filter(|it| !it.is_empty())
+                .filter(|step| !step.is_empty())
                 .take(STEPS_SHOWN)
                 .collect();
             return Err(refusal(&path, error.to_string().escape_debug()));
         }
-        Ok(self.open.remove(0).1.pop().unwrap_or(Tree::Nil))
+        let (_root, mut children) = self.open.remove(0);
+        Ok(children.pop().unwrap_or(Tree::Nil))
     }
 
     #[inline]

@@ -77,7 +77,9 @@ impl Tree {
                 found.push(indices);
             }
         }
-        found.extend(is_wanted(self).then(Vec::new));
+        if is_wanted(self) {
+            found.push(Vec::new());
+        }
         found
     }
 
@@ -105,8 +107,10 @@ impl Tree {
 
     pub(super) fn encode(&self, form: Form) -> EncodedKey {
         let mut key = EncodedKey::default();
-        key.0.extend((form == Form::Readable).then_some(MARK));
-        if rmp_serde::encode::write(&mut key.0, &InForm(self, form)).is_err() {
+        if form == Form::Readable {
+            key.0.push(MARK);
+        }
+        if rmp_serde::encode::write(&mut key.0, &InForm { tree: self, form }).is_err() {
             // Only a malformed extension of MessagePack fails. No key is decoded from empty bytes.
             key.0.clear();
         }
@@ -149,9 +153,9 @@ impl Tree {
         };
         let is_word = text
             .bytes()
-            .all(|it| it.is_ascii_alphanumeric() || it == b'_');
-        let is_name = is_word && text.starts_with(|it: char| it.is_ascii_alphabetic());
-        is_name.then_some(text)
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let is_name = is_word && text.starts_with(|first: char| first.is_ascii_alphabetic());
+        if is_name { Some(text) } else { None }
     }
 }
 
@@ -167,11 +171,14 @@ impl Group {
 }
 
 /// Serializes a tree in the same way as the key that it was made of.
-struct InForm<'a>(&'a Tree, Form);
+struct InForm<'a> {
+    tree: &'a Tree,
+    form: Form,
+}
 
 impl Serialize for InForm<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (group, children) = match self.0 {
+        let (group, children) = match self.tree {
             Tree::Nil => return serializer.serialize_unit(),
             Tree::Bool(value) => return serializer.serialize_bool(*value),
             Tree::Integer(value @ ..0) => return serializer.serialize_i64(*value as i64),
@@ -182,7 +189,10 @@ impl Serialize for InForm<'_> {
             Tree::Bytes(bytes) => return serializer.serialize_bytes(bytes),
             Tree::Group(group, children) => (group, children),
         };
-        let of = |tree| InForm(tree, self.1);
+        let of = |tree| InForm {
+            tree,
+            form: self.form,
+        };
         let fields = children.iter().filter_map(|field| match field {
             Tree::Group(Group::Field(name), value) => Some((name, of(value.first()?))),
             _other => None,
@@ -191,8 +201,10 @@ impl Serialize for InForm<'_> {
             [key, value] => Some((of(key), of(value))),
             _other => None,
         });
-        match (group, &children[..], self.1) {
-            (Group::Struct, _, Form::Compact) => serializer.collect_seq(fields.map(|it| it.1)),
+        match (group, &children[..], self.form) {
+            (Group::Struct, _, Form::Compact) => {
+                serializer.collect_seq(fields.map(|(_name, value)| value))
+            }
             (Group::Struct, _, Form::Named | Form::Readable) => serializer.collect_map(fields),
             (Group::Map, ..) => serializer.collect_map(entries),
             (Group::Some, [inner], _) => of(inner).serialize(serializer),
@@ -250,7 +262,7 @@ impl fmt::Display for Tree {
             (Group::Map, [entry])
                 if let [name, fields] = entry.children()
                     && let Some(name) = name.as_name()
-                    && name.starts_with(|it: char| it.is_ascii_uppercase()) =>
+                    && name.starts_with(|first: char| first.is_ascii_uppercase()) =>
             {
                 match fields {
                     Self::Group(Group::List, many) if many.len() > 1 => show(name, "()", many, f),

@@ -41,13 +41,14 @@ impl Cause {
         let fields: Vec<(&str, String)> = line.fields().collect();
         // This line begins a partition, which a later line ends.
         let is_partition =
-            line.kind() == EventKind::ClaimTaken && fields.iter().any(|it| it.0 == "host");
+            line.kind() == EventKind::ClaimTaken && fields.iter().any(|(name, _)| *name == "host");
         if is_partition || !line.site.is_folded || is_always_logged(line.kind()) {
             return None;
         }
         let key = fields.iter().find(|(name, _)| *name == "key");
         let key = key.map_or("", |(_, key)| key);
-        let (mut subject, mut text) = (DefaultHasher::new(), DefaultHasher::new());
+        let mut subject = DefaultHasher::new();
+        let mut text = DefaultHasher::new();
         line.message.hash(&mut subject);
         for (name, value) in &fields {
             if TEXTS.contains(name) {
@@ -103,9 +104,13 @@ fn hash_without_details(text: &str, key: &str, hasher: &mut DefaultHasher) {
             part.hash(hasher);
             continue;
         }
-        words(part)
-            .filter(|word| !word.contains(char::is_numeric) && words(key).all(|it| it != *word))
-            .for_each(|word| word.hash(hasher));
+        for word in words(part) {
+            let is_detail =
+                word.contains(char::is_numeric) || words(key).any(|of_key| of_key == word);
+            if !is_detail {
+                word.hash(hasher);
+            }
+        }
     }
 }
 

@@ -68,7 +68,7 @@ impl Line {
         self.repeated = Some(1 + earlier.and_then(Self::repeated).unwrap_or(0));
         for (index, value) in self.values.iter_mut().enumerate() {
             let name = self.site.names[index];
-            match (&mut *value, earlier.map(|it| &it.values[index])) {
+            match (&mut *value, earlier.map(|line| &line.values[index])) {
                 // The first line has the backtrace.
                 _ if name == "backtrace" => *value = Value::Absent,
                 (Value::Number(sum), Some(Value::Number(more))) if SUMS.contains(&name) => {
@@ -115,10 +115,13 @@ impl Line {
 
     /// Returns the text of the [`Event`](crate::Event).
     pub(super) fn text(&self) -> String {
-        let fields = self.fields().filter(|(name, _)| *name != "backtrace");
-        fields.fold(self.message.clone(), |text, (name, value)| {
-            format!("{text} {name}={value}")
-        })
+        let mut text = self.message.clone();
+        for (name, value) in self.fields() {
+            if name != "backtrace" {
+                write!(text, " {name}={value}").expect("a string takes any text");
+            }
+        }
+        text
     }
 
     pub(super) fn write(&self) {
@@ -147,7 +150,10 @@ pub enum Argument<'a> {
 impl<'a> Argument<'a> {
     /// Shows `value`, or leaves the field out.
     pub fn optional(value: Option<&'a impl Display>) -> Self {
-        value.map_or(Self::Absent, |it| Self::Shown(it))
+        match value {
+            Some(value) => Self::Shown(value),
+            None => Self::Absent,
+        }
     }
 }
 
@@ -164,10 +170,10 @@ pub trait Plain {
 }
 
 macro_rules! plain {
-    ($($type:ty: |$it:ident| $argument:expr,)*) => {
+    ($($type:ty: |$value:ident| $argument:expr,)*) => {
         $(impl Plain for $type {
             fn argument(&self) -> Argument<'_> {
-                let $it = self;
+                let $value = self;
                 $argument
             }
         })*
@@ -175,13 +181,13 @@ macro_rules! plain {
 }
 
 plain! {
-    str: |it| Argument::Text(it),
-    String: |it| Argument::Text(it),
-    NodeId: |it| Argument::Shown(it),
-    bool: |it| Argument::Flag(*it),
-    u32: |it| Argument::Number(u64::from(*it)),
-    u64: |it| Argument::Number(*it),
-    usize: |it| Argument::Number(*it as u64),
+    str: |text| Argument::Text(text),
+    String: |text| Argument::Text(text),
+    NodeId: |id| Argument::Shown(id),
+    bool: |flag| Argument::Flag(*flag),
+    u32: |number| Argument::Number(u64::from(*number)),
+    u64: |number| Argument::Number(*number),
+    usize: |number| Argument::Number(*number as u64),
 }
 
 impl<T: Plain + ?Sized> Plain for &T {
@@ -216,9 +222,10 @@ impl Value {
             Argument::Debug(value) => text_of(format_args!("{value:?}")),
         };
         // Subscribers write a value with `%` as it is, but escape a string in their own way.
-        match shown.contains(is_unsafe) {
-            true => Self::Text(shown),
-            false => Self::Shown(display(shown)),
+        if shown.contains(is_unsafe) {
+            Self::Text(shown)
+        } else {
+            Self::Shown(display(shown))
         }
     }
 

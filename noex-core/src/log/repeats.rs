@@ -37,46 +37,57 @@ impl Repeats {
     /// Returns `line` if it must be logged now.
     pub(super) fn add(&mut self, cause: Cause, mut line: Line, now: Duration) -> Option<Line> {
         self.recent
-            .retain(|_, it| it.repetitions.is_some() || now < it.due);
+            .retain(|_, recent| recent.repetitions.is_some() || now < recent.due);
         let cause = self.within_limits(cause);
         line.has_mixed_causes = cause.text.is_none();
         if let Some(recent) = self.recent.get_mut(&cause) {
             recent.repetitions = Some(line.fold(recent.repetitions.as_ref()));
             return None;
         }
-        let (due, repetitions) = (now + FIRST_INTERVAL, None);
-        self.recent.insert(cause, Recent { due, repetitions });
+        let recent = Recent {
+            due: now + FIRST_INTERVAL,
+            repetitions: None,
+        };
+        self.recent.insert(cause, recent);
         Some(line)
     }
 
     /// Returns the lines with a count that must be logged now.
     pub(super) fn take_due(&mut self, now: Duration) -> Vec<Line> {
-        let due = self.recent.values_mut().filter(|it| it.due <= now);
-        let lines = due.filter_map(|recent| {
-            let line = recent.repetitions.take()?;
-            recent.due = now + INTERVAL;
-            Some(line)
-        });
-        lines.collect()
+        let mut lines = Vec::new();
+        for recent in self.recent.values_mut() {
+            if recent.due <= now
+                && let Some(line) = recent.repetitions.take()
+            {
+                recent.due = now + INTERVAL;
+                lines.push(line);
+            }
+        }
+        lines
     }
 
     /// Returns all lines with a count, and forgets all causes.
     pub(super) fn take_all(&mut self) -> Vec<Line> {
         let recent = std::mem::take(&mut self.recent).into_values();
-        recent.filter_map(|it| it.repetitions).collect()
+        recent.filter_map(|recent| recent.repetitions).collect()
     }
 
     pub(super) fn has_repetitions(&self) -> bool {
-        self.recent.values().any(|it| it.repetitions.is_some())
+        self.recent
+            .values()
+            .any(|recent| recent.repetitions.is_some())
     }
 
     fn within_limits(&self, cause: Cause) -> Cause {
         if self.recent.contains_key(&cause) {
             return cause;
         }
-        let of_site = self.recent.keys().filter(|it| it.site == cause.site);
-        let mut subjects: Vec<_> = of_site.map(|it| it.subject).collect();
-        let texts = subjects.iter().filter(|it| **it == cause.subject).count();
+        let of_site = self.recent.keys().filter(|known| known.site == cause.site);
+        let mut subjects: Vec<_> = of_site.map(|known| known.subject).collect();
+        let texts = subjects
+            .iter()
+            .filter(|subject| **subject == cause.subject)
+            .count();
         subjects.dedup();
         let (subject, text) = match texts {
             0 if subjects.len() >= SUBJECTS_MAX => (None, None),

@@ -42,28 +42,28 @@ macro_rules! report {
         $crate::report!(@ ($target, $level, $node, $kind, false) [] $($rest)*)
     };
     // Each of these rules converts one field into its name and its `Argument`.
-    (@ $head:tt [$($done:tt)*] $name:ident = %$it:expr, $($rest:tt)*) => {
-        $crate::report!(@ $head [$($done)* ($name, $crate::log::Argument::Shown(&$it))] $($rest)*)
+    (@ $head:tt [$($done:tt)*] $name:ident = %$arg:expr, $($rest:tt)*) => {
+        $crate::report!(@ $head [$($done)* ($name, $crate::log::Argument::Shown(&$arg))] $($rest)*)
     };
-    (@ $head:tt [$($done:tt)*] $name:ident = ?$it:expr, $($rest:tt)*) => {
-        $crate::report!(@ $head [$($done)* ($name, $crate::log::Argument::Debug(&$it))] $($rest)*)
+    (@ $head:tt [$($done:tt)*] $name:ident = ?$arg:expr, $($rest:tt)*) => {
+        $crate::report!(@ $head [$($done)* ($name, $crate::log::Argument::Debug(&$arg))] $($rest)*)
     };
-    (@ $head:tt [$($done:tt)*] $name:ident = $it:expr, $($rest:tt)*) => {
-        $crate::report!(@ $head [$($done)* ($name, $crate::log::Plain::argument(&$it))] $($rest)*)
+    (@ $head:tt [$($done:tt)*] $name:ident = $arg:expr, $($rest:tt)*) => {
+        $crate::report!(@ $head [$($done)* ($name, $crate::log::Plain::argument(&$arg))] $($rest)*)
     };
-    (@ $head:tt $done:tt %$it:ident, $($rest:tt)*) => {
-        $crate::report!(@ $head $done $it = %$it, $($rest)*)
+    (@ $head:tt $done:tt %$arg:ident, $($rest:tt)*) => {
+        $crate::report!(@ $head $done $arg = %$arg, $($rest)*)
     };
-    (@ $head:tt $done:tt ?$it:ident, $($rest:tt)*) => {
-        $crate::report!(@ $head $done $it = ?$it, $($rest)*)
+    (@ $head:tt $done:tt ?$arg:ident, $($rest:tt)*) => {
+        $crate::report!(@ $head $done $arg = ?$arg, $($rest)*)
     };
-    (@ $head:tt [$($done:tt)*] $it:ident?, $($rest:tt)*) => {
+    (@ $head:tt [$($done:tt)*] $arg:ident?, $($rest:tt)*) => {
         $crate::report!(@ $head [
-            $($done)* ($it, $crate::log::Argument::optional($it.as_ref()))
+            $($done)* ($arg, $crate::log::Argument::optional($arg.as_ref()))
         ] $($rest)*)
     };
-    (@ $head:tt $done:tt $it:ident, $($rest:tt)*) => {
-        $crate::report!(@ $head $done $it = $it, $($rest)*)
+    (@ $head:tt $done:tt $arg:ident, $($rest:tt)*) => {
+        $crate::report!(@ $head $done $arg = $arg, $($rest)*)
     };
     (
         @ ($target:expr, $level:ident, $node:expr, $kind:expr, $is_folded:literal)

@@ -50,11 +50,15 @@ impl<M> Mailbox<M> {
 impl Congestion {
     /// Moves the items that may be handled to the front. Returns `false` if there are none.
     fn reorder<M>(&mut self, batch: &mut Batch<M>, handled: u64, waker: &Waker) -> bool {
-        let lasts = |it: &Weak<dyn Account>| it.upgrade().is_some_and(|it| it.is_congested(waker));
+        let lasts = |account: &Weak<dyn Account>| {
+            account
+                .upgrade()
+                .is_some_and(|account| account.is_congested(waker))
+        };
         let is_known = batch
             .iter()
             .next()
-            .is_some_and(|it| it.is_from(&self.nodes));
+            .is_some_and(|item| item.is_from(&self.nodes));
         if !is_known || self.seen <= handled || !self.accounts.iter().all(lasts) {
             *self = Self {
                 seen: handled,
@@ -63,16 +67,16 @@ impl Congestion {
         }
         let seen = (self.seen - handled) as usize;
         let items = batch.queue();
-        let is_stop =
-            |it: &Incoming<M>| matches!(it, Incoming::Info(it) if matches!(**it, Info::Stop(_)));
+        let is_stop = |item: &Incoming<M>| matches!(item, Incoming::Info(info) if matches!(**info, Info::Stop(_)));
         // If the next unexamined item is a request to stop, handle the skipped items despite the
         // congestion, because the request must neither wait nor overtake them.
         if items.get(seen).is_some_and(is_stop) {
             return true;
         }
-        let (mut unseen, mut free) = (items.split_off(seen), Vec::new());
+        let mut unseen = items.split_off(seen);
+        let mut free = Vec::new();
         let mut is_mixed = false;
-        while let Some(item) = unseen.pop_front_if(|it| !is_stop(it)) {
+        while let Some(item) = unseen.pop_front_if(|item| !is_stop(item)) {
             self.seen += 1;
             let known = self.nodes.len();
             if self.skips(&item, waker) {
@@ -89,7 +93,9 @@ impl Congestion {
         }
         let is_ready = !free.is_empty() || !unseen.is_empty();
         items.append(&mut unseen);
-        free.into_iter().rev().for_each(|it| items.push_front(it));
+        for item in free.into_iter().rev() {
+            items.push_front(item);
+        }
         is_ready
     }
 

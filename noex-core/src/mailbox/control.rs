@@ -139,24 +139,29 @@ impl Control {
     /// Returns the state to keep after the process has ended with `reason`. Only an exit reason
     /// other than `Normal` and non-zero counters are kept. Returns `None` if there is neither.
     fn remains(&self, reason: &ExitReason) -> Option<Box<Self>> {
-        let exit = (*reason != ExitReason::Normal).then(|| reason.clone());
-        let counted = |extras: &&MailboxExtras| {
-            extras.dropped > 0 || extras.skipped != SkippedCalls::default()
+        let exit = if *reason == ExitReason::Normal {
+            None
+        } else {
+            Some(reason.clone())
         };
-        let extras = self.extras.as_deref().filter(counted).map(|extras| {
-            Box::new(MailboxExtras {
-                dropped: extras.dropped,
-                skipped: extras.skipped,
-                ..MailboxExtras::default()
-            })
-        });
-        (exit.is_some() || extras.is_some()).then(|| {
-            Box::new(Self {
-                exit,
-                extras,
-                ..Self::default()
-            })
-        })
+        let extras = match self.extras.as_deref() {
+            Some(extras) if extras.dropped > 0 || extras.skipped != SkippedCalls::default() => {
+                Some(Box::new(MailboxExtras {
+                    dropped: extras.dropped,
+                    skipped: extras.skipped,
+                    ..MailboxExtras::default()
+                }))
+            }
+            Some(_) | None => None,
+        };
+        if exit.is_none() && extras.is_none() {
+            return None;
+        }
+        Some(Box::new(Self {
+            exit,
+            extras,
+            ..Self::default()
+        }))
     }
 
     pub(super) fn has_waiting_senders(&self) -> bool {

@@ -34,7 +34,10 @@ impl<M> Incoming<M> {
         let Self::Encoded(inbound) = self else {
             return false;
         };
-        inbound.is_call() && inbound.account().is_some_and(|it| it.is_congested(waker))
+        inbound.is_call()
+            && inbound
+                .account()
+                .is_some_and(|account| account.is_congested(waker))
     }
 
     /// Returns `true` if the item was sent by one of these other nodes.
@@ -43,7 +46,7 @@ impl<M> Incoming<M> {
             Self::Message(_) => false,
             Self::Encoded(inbound) => inbound
                 .account()
-                .is_some_and(|it| nodes.contains(&it.node())),
+                .is_some_and(|account| nodes.contains(&account.node())),
             Self::Info(info) => match &**info {
                 Info::Down(Down { pid, .. }) | Info::Exit(Exit { from: pid, .. }) => {
                     nodes.contains(&pid.creation())

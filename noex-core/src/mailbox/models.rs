@@ -72,7 +72,8 @@ impl Reader {
                 self.mailbox.update_batch_len(self.batch.len());
             } else {
                 let cx = Context::from_waker(&self.waker);
-                let (mailbox, batch) = (&self.mailbox, &mut self.batch);
+                let mailbox = &self.mailbox;
+                let batch = &mut self.batch;
                 if mailbox.is_still_empty(&cx)
                     || mailbox.poll_recv(&mut place, batch, &cx).is_pending()
                 {
@@ -90,7 +91,8 @@ impl Reader {
 
 /// Pushes `count` messages from another thread.
 fn sender(mailbox: &Shared, mark: &Arc<()>, count: usize) -> thread::JoinHandle<()> {
-    let (mailbox, mark) = (Arc::clone(mailbox), Arc::clone(mark));
+    let mailbox = Arc::clone(mailbox);
+    let mark = Arc::clone(mark);
     spawn(move || {
         for number in 0..count {
             mailbox.push((Arc::clone(&mark), number)).unwrap();
@@ -100,7 +102,8 @@ fn sender(mailbox: &Shared, mark: &Arc<()>, count: usize) -> thread::JoinHandle<
 
 /// Pushes one message from another thread, and waits for room if necessary.
 fn patient_sender(mailbox: &Shared, mark: &Arc<()>, number: usize) -> thread::JoinHandle<bool> {
-    let (mailbox, mark) = (Arc::clone(mailbox), Arc::clone(mark));
+    let mailbox = Arc::clone(mailbox);
+    let mark = Arc::clone(mark);
     spawn(move || {
         let (task, waker) = task();
         let mut message = (mark, number);
@@ -134,7 +137,8 @@ fn loom_a_push_wakes_a_receiver_that_waits() {
 fn loom_a_message_that_is_pushed_while_the_mailbox_closes_is_dropped_once() {
     loom::model(|| {
         let (mailbox, mark) = mailbox(4);
-        let (queue, message) = (Arc::clone(&mailbox), (Arc::clone(&mark), 0));
+        let queue = Arc::clone(&mailbox);
+        let message = (Arc::clone(&mark), 0);
         let pushing = spawn(move || match queue.push(message) {
             Ok(()) => true,
             Err(PushError::Closed(_)) => false,
@@ -154,7 +158,8 @@ fn loom_a_request_to_exit_wakes_a_receiver_that_waits() {
     bounded(3, || {
         let (mailbox, mark) = mailbox(4);
         let mut reader = Reader::new(&mailbox);
-        let (queue, pushing) = (Arc::clone(&mailbox), sender(&mailbox, &mark, 1));
+        let queue = Arc::clone(&mailbox);
+        let pushing = sender(&mailbox, &mark, 1);
         let killing = spawn(move || {
             queue.request_exit(ExitReason::Killed);
             queue.request_exit(ExitReason::Normal);

@@ -96,7 +96,8 @@ impl<M> Mailbox<M> {
         let queued = self.waiting(state) as u64;
         let (until, count) = &mut state.control().extras().overdraft;
         if handled >= *until {
-            (*until, *count) = (handled + queued, 0);
+            *until = handled + queued;
+            *count = 0;
         }
         *count = count.saturating_add(1);
         *count <= self.capacity

@@ -187,7 +187,8 @@ impl<M> Mailbox<M> {
     /// Closes the mailbox and returns the items that are left in the queue.
     pub(crate) fn close(&self) -> impl Sized + use<M> {
         let mut state = self.state.lock();
-        (state.sealed, state.closed) = (true, true);
+        state.sealed = true;
+        state.closed = true;
         let rest = std::mem::replace(&mut state.rest, Batch::new());
         let left = (state.first.take().map(Contained::new), rest);
         let control = state.control.as_mut().map(|control| control.close());

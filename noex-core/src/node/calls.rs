@@ -91,13 +91,23 @@ impl LocalNode {
         target: &Target,
         message: Encoded,
     ) -> Result<Option<Waiting>, RouteError> {
-        let (me, to, pending) = (self.creation(), target.creation(), &self.inner().pending);
-        let own = message
-            .remaining
-            .and_then(|_| message.replies.first().copied());
-        let own = own.filter(|first| first.node == me && pending.redirect(first.call, me, to));
+        let me = self.creation();
+        let to = target.creation();
+        let pending = &self.inner().pending;
+        let own = match message.replies.first() {
+            Some(&first)
+                if message.remaining.is_some()
+                    && first.node == me
+                    && pending.redirect(first.call, me, to) =>
+            {
+                Some(first)
+            }
+            Some(_) | None => None,
+        };
         let others = message.replies[usize::from(own.is_some())..].to_vec();
-        others.iter().for_each(|call| self.watch_handle(*call, to));
+        for call in &others {
+            self.watch_handle(*call, to);
+        }
         let waiting = self.route_message(target, message).inspect_err(|_| {
             for call in &others {
                 self.inner().forwarded.lock().remove(*call);
@@ -116,8 +126,9 @@ impl LocalNode {
     /// waits.
     #[must_use]
     pub fn is_cancelled(&self, message: &Encoded) -> bool {
-        let is_over =
-            |it: ReplyAddress| it.node == self.creation() && !self.inner().pending.is_open(it.call);
+        let is_over = |address: ReplyAddress| {
+            address.node == self.creation() && !self.inner().pending.is_open(address.call)
+        };
         matches!(message.calls(), Calls::Own(call) if is_over(call))
     }
 
@@ -234,12 +245,14 @@ impl LocalNode {
             StepOutcome::Answered(replier, owner, answer) => {
                 // Tell the nodes that forwarded the handle that the call is over. Tell the holder
                 // too, because the handle may have reached it even if another node failed the call.
-                let holder = Some(owner.holder()).filter(|holder| *holder != from);
                 let mut forwarders = owner.forwarders().peekable();
                 if forwarders.peek().is_some() {
-                    forwarders
-                        .chain(holder)
-                        .for_each(|node| self.cancel_at(call, node));
+                    for node in forwarders {
+                        self.cancel_at(call, node);
+                    }
+                    if owner.holder() != from {
+                        self.cancel_at(call, owner.holder());
+                    }
                 }
                 match answer {
                     Answer::Reply(body) => replier.reply_encoded(body),

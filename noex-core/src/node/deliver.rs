@@ -310,7 +310,8 @@ impl LocalNode {
     /// Like [`post`](Self::post), but the process receives `info` before its queued messages.
     #[doc(hidden)]
     pub fn post_urgent(&self, pid: Pid, info: Info) -> bool {
-        self.process(pid).is_some_and(|it| it.post_urgent(info))
+        self.process(pid)
+            .is_some_and(|process| process.post_urgent(info))
     }
 }
 
@@ -331,7 +332,8 @@ async fn report_dropped_casts(node: WeakNode) {
                 Target::Keyed { id, .. } => Some(id.key.clone()),
                 _ => pid.and_then(|pid| own.key_of(*pid)),
             };
-            let (key, node) = (key.map(|key| format!("{key:?}")), own.node_of(from));
+            let key = key.map(|key| format!("{key:?}"));
+            let node = own.node_of(from);
             report!(
                 warn,
                 own,
@@ -387,7 +389,8 @@ mod tests {
         let options = SpawnOptions::default().capacity(NonZeroUsize::MIN);
         let process = node.spawn(options, |_mailbox: Receiver<()>| std::future::pending());
         process.mailbox().push(()).unwrap();
-        let (to, peer) = (Target::Process(process.pid()), Creation::from_bits(7));
+        let to = Target::Process(process.pid());
+        let peer = Creation::from_bits(7);
         for _ in 0..3 {
             let cast = Encoded::new(None, 0, None, Vec::new(), Bytes::new());
             node.deliver(peer, &to, Signal::Message(cast));

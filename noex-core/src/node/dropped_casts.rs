@@ -33,8 +33,11 @@ impl DroppedCasts {
     /// which ends the reports.
     pub(super) fn report(&mut self) -> Option<BTreeMap<(Target, Creation), u64>> {
         self.is_reporting = !self.counters.is_empty();
-        self.is_reporting
-            .then(|| std::mem::take(&mut self.counters))
+        if self.is_reporting {
+            Some(std::mem::take(&mut self.counters))
+        } else {
+            None
+        }
     }
 }
 

@@ -141,21 +141,25 @@ impl LocalNode {
     /// Returns the tables of all entity types that this node hosts or has called.
     pub fn entity_tables(&self) -> impl Iterator<Item = &dyn KeyedTable> {
         let entries = self.inner().keyed_tables.entries();
-        let entries = entries.filter(|it| it.protocol != KeyedId::UNLISTED_PROTOCOL);
-        entries.map(|it| &*it.table)
+        let entries = entries.filter(|entry| entry.protocol != KeyedId::UNLISTED_PROTOCOL);
+        entries.map(|entry| &*entry.table)
     }
 
     /// Returns all tables, including that of [`KeyedId::UNLISTED_PROTOCOL`].
     #[doc(hidden)]
     pub fn all_tables(&self) -> impl Iterator<Item = &dyn KeyedTable> {
-        self.inner().keyed_tables.entries().map(|it| &*it.table)
+        self.inner()
+            .keyed_tables
+            .entries()
+            .map(|entry| &*entry.table)
     }
 
     /// Gives a call that was queued for the node `lost`, but never sent, back to its table.
     /// If its caller sent it again instead, later messages could overtake it. Several calls must be
     /// given back in reverse order. Returns `false` if the call was not taken.
     pub fn take_back_entity_call(&self, lost: Creation, call: Box<KeyedCall>) -> bool {
-        let (me, pending) = (self.creation(), &self.inner().pending);
+        let me = self.creation();
+        let pending = &self.inner().pending;
         let mut entries = self.inner().keyed_tables.entries();
         if let Some(entry) = entries.find(|entry| entry.protocol == call.to.protocol)
             && let Some(own) = call.message.own_call()
@@ -179,6 +183,10 @@ impl LocalNode {
         };
         let mut entries = self.inner().keyed_tables.entries();
         let entry = entries.find(|entry| entry.protocol == id.protocol)?;
-        (*node == self.creation()).then_some((&*entry.table, id))
+        if *node == self.creation() {
+            Some((&*entry.table, id))
+        } else {
+            None
+        }
     }
 }

@@ -144,7 +144,8 @@ impl LocalNode {
 
     /// Waits until the node's leases allow the process `pid` to take a message.
     pub(crate) fn poll_lease(&self, pid: Pid, cx: &Context<'_>) -> Poll<()> {
-        let (lease, now) = (&self.inner().lease, micros(self.uptime()));
+        let lease = &self.inner().lease;
+        let now = micros(self.uptime());
         let has_ended = || now > lease.end.load(Ordering::Acquire) || self.is_fenced_off(pid, now);
         lease.poll(pid, cx.waker(), has_ended)
     }

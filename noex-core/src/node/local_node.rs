@@ -159,7 +159,8 @@ impl LocalNode {
             timers,
             timers_task: timers_task.abort_handle(),
         }));
-        let (sweep, weak) = (Arc::clone(&node.0.deadlines), node.downgrade());
+        let sweep = Arc::clone(&node.0.deadlines);
+        let weak = node.downgrade();
         // The task ends by itself, after the node is dropped and its last call is over.
         drop(node.spawn_task(Box::pin(async move { sweep.run(weak).await })));
         runtimes::add(&node);

@@ -40,7 +40,11 @@ impl Observers {
                 Target::Process(pid) => *pid == down.pid,
                 other => other.creation() == down.pid.creation(),
             });
-        let waiting = expected.then(|| table.remove(&down.monitor)).flatten();
+        let waiting = if expected {
+            table.remove(&down.monitor)
+        } else {
+            None
+        };
         drop(table);
         if let Some((_, waiting)) = waiting {
             // Sending fails if the future was dropped in the meantime.
@@ -118,11 +122,10 @@ impl Ended {
 
     pub(super) fn of(node: &LocalNode, target: Target) -> Self {
         if target.creation() == node.creation() {
-            let process = node.process_at(&target);
-            return process.map_or_else(
-                || Self::known(ExitReason::NoProcess),
-                |process| Self::of_process(&*process),
-            );
+            return match node.process_at(&target) {
+                Some(process) => Self::of_process(&*process),
+                None => Self::known(ExitReason::NoProcess),
+            };
         }
         let observers = &node.inner().observers;
         let monitor = observers.next_ref();

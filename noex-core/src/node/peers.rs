@@ -94,9 +94,11 @@ pub(crate) struct PeerTable {
 impl PeerTable {
     pub(super) fn up(&mut self, peer: &Peer) {
         self.up.insert(peer.creation, peer.id.clone());
-        self.crashed.retain(|it| *it != peer.creation);
+        self.crashed.retain(|crashed| *crashed != peer.creation);
         let before = self.last.insert(peer.id.clone(), peer.creation);
-        if let Some(before) = before.filter(|before| *before != peer.creation) {
+        if let Some(before) = before
+            && before != peer.creation
+        {
             self.superseded
                 .push_back(Peer::new(peer.id.clone(), before));
             if self.superseded.len() > SUPERSEDED_MAX {
@@ -118,14 +120,18 @@ impl PeerTable {
 
     /// Whether a later run of the same node is known.
     pub(super) fn is_superseded(&self, creation: Creation) -> bool {
-        self.superseded.iter().any(|it| it.creation == creation)
+        self.superseded.iter().any(|peer| peer.creation == creation)
     }
 
     /// Finds a run that is down, as long as it is remembered.
     fn find_former(&self, creation: Creation) -> Option<NodeId> {
-        let superseded = self.superseded.iter().map(|it| (&it.id, &it.creation));
+        let superseded = self
+            .superseded
+            .iter()
+            .map(|peer| (&peer.id, &peer.creation));
         let mut runs = self.last.iter().chain(superseded);
-        runs.find_map(|(id, run)| (*run == creation).then(|| id.clone()))
+        let (id, _) = runs.find(|(_, run)| **run == creation)?;
+        Some(id.clone())
     }
 
     pub(super) fn find(&self, creation: Creation) -> Option<NodeId> {
@@ -165,7 +171,9 @@ impl LocalNode {
     /// sent yet.
     pub fn session_lost(&self, lost: Creation) {
         self.inner().peer_quotas.lock().forget(lost);
-        self.all_tables().for_each(|it| it.session_lost(self, lost));
+        for table in self.all_tables() {
+            table.session_lost(self, lost);
+        }
         self.fail_calls_via(lost);
         self.inbound_calls().disconnect(lost);
         self.inner().observers.disconnect(lost);

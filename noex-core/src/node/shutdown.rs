@@ -120,7 +120,9 @@ impl LocalNode {
     /// [`current`](Self::current) no longer finds this node through its tokio runtime.
     pub fn kill_processes(&self) {
         runtimes::remove(self.runtime(), self.creation());
-        self.all_tables().for_each(|table| table.abandon(self));
+        for table in self.all_tables() {
+            table.abandon(self);
+        }
         // Kill the oldest processes first, so that a supervisor is killed before its children and
         // can't restart them.
         for pid in self.processes() {

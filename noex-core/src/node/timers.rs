@@ -102,10 +102,11 @@ impl LocalNode {
     }
 
     fn timer_message(&self, to: Pid, message: Option<Box<dyn Any + Send>>) -> TimerMessage {
-        let process = self.process(to);
-        // If the process does not exist, use a dangling reference, so that the timer has no effect.
-        let missing = || Weak::<Process<()>>::new() as Weak<dyn AnyProcess>;
-        let to = process.map_or_else(missing, |process| Arc::downgrade(&process));
+        let to: Weak<dyn AnyProcess> = match self.process(to) {
+            Some(process) => Arc::downgrade(&process),
+            // With a dangling reference, the timer has no effect.
+            None => Weak::<Process<()>>::new(),
+        };
         TimerMessage {
             to,
             message: message.map(Contained::new),

@@ -74,10 +74,11 @@ impl<M: Send + 'static> Receiver<M> {
         let mut next = None;
         poll_fn(|cx| {
             ready!(self.inbox.poll_next(&self.process, &mut next, cx));
-            next.take().map_or(Poll::Pending, |next| {
-                self.note(&next);
-                Poll::Ready(next)
-            })
+            let Some(next) = next.take() else {
+                return Poll::Pending;
+            };
+            self.note(&next);
+            Poll::Ready(next)
         })
         .await
     }
@@ -136,7 +137,8 @@ impl<M: Send + 'static> Receiver<M> {
             while let Some(request) = ready!(poll_control(&self.process, &self.inbox.batch, cx)) {
                 drop(request);
             }
-            let (mailbox, batch) = (self.process.mailbox(), &mut self.inbox.batch);
+            let mailbox = self.process.mailbox();
+            let batch = &mut self.inbox.batch;
             loop {
                 let found = batch.iter().skip(seen).position(&mut wanted);
                 if let Some(found) = found.and_then(|found| batch.remove(seen + found)) {

@@ -77,9 +77,12 @@ impl Scope {
     pub(crate) fn run<T>(&mut self, work: impl FnOnce() -> T) -> (T, Option<Vec<Unanswered>>) {
         let before = self.swap();
         let done = work();
-        let dropped = self.swap() > before;
-        let take = |current: &mut Current| current.unanswered.split_off(before);
-        (done, dropped.then(|| CURRENT.with_borrow_mut(take)))
+        let after = self.swap();
+        if after <= before {
+            return (done, None);
+        }
+        let dropped = CURRENT.with_borrow_mut(|current| current.unanswered.split_off(before));
+        (done, Some(dropped))
     }
 }
 
@@ -223,7 +226,8 @@ pub(crate) fn current_node() -> Option<LocalNode> {
 /// returns it. Cheaper than that function, because it changes no reference count.
 #[inline]
 pub(crate) fn is_current_node(node: &LocalNode) -> bool {
-    let is_bound = |bound: &Arc<OnceLock<LocalNode>>| bound.get().is_some_and(|it| it.is(node));
+    let is_bound =
+        |bound: &Arc<OnceLock<LocalNode>>| bound.get().is_some_and(|bound| bound.is(node));
     let is_current = CURRENT.try_with(|current| match &current.borrow().scope {
         Scope::Process(process) => Ok(process.node().is(node)),
         Scope::Node(entered) => Ok(entered.is(node)),
@@ -250,7 +254,7 @@ pub fn is_across_test_network<'a>(target: impl FnOnce() -> &'a LocalNode) -> boo
         // A killed node would neither answer a call nor let it time out.
         Scope::None => target.test_control().is_killed(),
     };
-    is_simulated(target) && CURRENT.try_with(|it| check(&it.borrow().scope)) == Ok(true)
+    is_simulated(target) && CURRENT.try_with(|current| check(&current.borrow().scope)) == Ok(true)
 }
 
 /// Makes the node in `cell` the default current node of this thread. `cell` may be filled later.

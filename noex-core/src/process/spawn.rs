@@ -210,11 +210,9 @@ impl LocalNode {
         L: Future<Output = ExitReason> + Send + 'static,
     {
         let mut task = Box::pin(task);
-        let guard = task
-            .is_starting()
-            .then(|| InlineStartGuard::enter(self.runtime()));
         // The process outlives the request that starts it, so it does not join that trace.
-        if let Some(_guard) = guard.flatten()
+        if task.is_starting()
+            && let Some(_guard) = InlineStartGuard::enter(self.runtime())
             && effects::immediately(|| trace::outside(|| task.as_mut().poll_start())).is_ready()
         {
             return;
@@ -278,10 +276,11 @@ impl InlineStartGuard {
     pub(super) fn enter(runtime: &Handle) -> Option<Self> {
         let depth = DEPTH.get();
         let is_within = || Handle::try_current().is_ok_and(|here| here.id() == runtime.id());
-        (depth < DEPTH_MAX && is_within()).then(|| {
-            DEPTH.set(depth + 1);
-            Self(PhantomData)
-        })
+        if depth >= DEPTH_MAX || !is_within() {
+            return None;
+        }
+        DEPTH.set(depth + 1);
+        Some(Self(PhantomData))
     }
 }
 

@@ -230,7 +230,8 @@ fn covered_by(signal: &Signal) -> Option<Input> {
 
 #[test]
 fn every_signal_that_changes_relations_is_an_input_of_the_table() {
-    let (from, reason) = (PEER, ExitReason::Killed);
+    let from = PEER;
+    let reason = ExitReason::Killed;
     let signals = [
         Signal::Link { from },
         Signal::Unlink { from },
@@ -540,7 +541,8 @@ fn a_lost_node_only_breaks_relations_with_its_own_processes() {
         relations.monitor(monitor, pid).unwrap();
     }
     let broken = relations.disconnect(STRANGER.creation());
-    let (links, monitors) = (vec![STRANGER], vec![(UNSET, STRANGER)]);
+    let links = vec![STRANGER];
+    let monitors = vec![(UNSET, STRANGER)];
     assert_eq!(broken, BrokenRelations { links, monitors });
     let left = ExitNotifications {
         links: vec![PEER, STRANGER],

@@ -33,11 +33,11 @@ pub fn run_as<T>(
     pid: Pid,
     work: impl FnOnce() -> T,
 ) -> (Result<T, Panic>, DroppedReplies) {
-    let mut scope = node.process(pid).map_or_else(
+    let mut scope = match node.process(pid) {
+        Some(process) => Scope::Process(process),
         // The process was killed in the meantime, so dropped calls fail at once.
-        || Scope::Node(node.clone()),
-        Scope::Process,
-    );
+        None => Scope::Node(node.clone()),
+    };
     let (outcome, unanswered) = scope.run(|| catch(work));
     (outcome, DroppedReplies(unanswered.map(Box::new)))
 }
@@ -57,7 +57,11 @@ impl DroppedReplies {
     /// calls don't fail yet.
     pub fn take() -> Self {
         let calls = take_unanswered();
-        Self((!calls.is_empty()).then(|| Box::new(calls)))
+        if calls.is_empty() {
+            Self(None)
+        } else {
+            Self(Some(Box::new(calls)))
+        }
     }
 }
 

@@ -78,7 +78,8 @@ mod tests {
     /// Returns how many of `messages` are handled in one time slice, if each one takes `each` to
     /// handle.
     fn handled(messages: u32, each: Duration) -> u32 {
-        let (mut time_slice, mut began) = (TimeSlice::new(), None);
+        let mut time_slice = TimeSlice::new();
+        let mut began = None;
         let mut is_over = |count: &u32| {
             let now = Duration::from_secs(1) + each * *count;
             time_slice.should_check_clock() && time_slice.check(*began.get_or_insert(now), now)
@@ -124,7 +125,8 @@ mod tests {
 
     #[test]
     fn short_time_slices_in_quick_succession_rarely_check_the_clock() {
-        let (mut time_slice, mut now) = (TimeSlice::new(), Duration::from_secs(1));
+        let mut time_slice = TimeSlice::new();
+        let mut now = Duration::from_secs(1);
         let mut checks = 0;
         for _ in 0..100 {
             for _ in 0..2 {

@@ -159,7 +159,7 @@ impl TestControl {
     }
 
     pub(crate) fn is_killed(&self) -> bool {
-        (self.0.as_ref()).is_some_and(|it| it.state.lock().condition == Condition::Killed)
+        (self.0.as_ref()).is_some_and(|control| control.state.lock().condition == Condition::Killed)
     }
 
     /// Returns a future that only runs while the node runs.

@@ -49,7 +49,11 @@ impl<T> TimerQueue<T> {
     /// Removes all timers of `owner`.
     pub(super) fn remove_all(&mut self, owner: Pid) -> Vec<T> {
         let every = (owner, TimerRef::from_bits(0))..=(owner, TimerRef::from_bits(u64::MAX));
-        let gone: Vec<_> = self.owned.range(every).map(|(key, _)| key.1).collect();
+        let gone: Vec<_> = self
+            .owned
+            .range(every)
+            .map(|((_, timer), _)| *timer)
+            .collect();
         let gone = gone.into_iter();
         gone.filter_map(|timer| self.remove(owner, timer).map(|(_, value)| value))
             .collect()
@@ -58,10 +62,11 @@ impl<T> TimerQueue<T> {
     /// Removes and returns the earliest timer that is due. If several have the same time, the
     /// oldest one is first.
     pub(super) fn poll_due(&mut self, now: Instant) -> Option<(TimerRef, T)> {
-        let first = self
-            .due
-            .first_entry()
-            .filter(|entry| entry.key().0 <= now)?;
+        let first = self.due.first_entry()?;
+        let (deadline, _) = *first.key();
+        if deadline > now {
+            return None;
+        }
         let ((_, timer), (owner, value)) = first.remove_entry();
         self.owned.remove(&(owner, timer));
         Some((timer, value))

@@ -36,7 +36,10 @@ impl TimerMessage {
             return;
         };
         let message = self.message;
-        let info = move || message.map_or(Info::Timer(timer), |it| Info::Other(it.into_inner()));
+        let info = move || match message {
+            Some(message) => Info::Other(message.into_inner()),
+            None => Info::Timer(timer),
+        };
         if let Some(mut released) = self.released
             && let Err(error) = released.try_recv()
         {

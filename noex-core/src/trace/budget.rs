@@ -22,9 +22,12 @@ impl BaggageBudget {
     /// Counts the baggage of a received message until it is freed, or removes it if there is no
     /// room. If it is equal to that of the last message, both share it.
     pub fn keep(&mut self, trace: &mut Option<TraceContext>) {
-        let Some(new) = trace.as_mut().filter(|it| it.counted_size() > 0) else {
+        let Some(new) = trace else {
             return;
         };
+        if new.counted_size() == 0 {
+            return;
+        }
         if self.last.as_ref().is_some_and(|last| new.share(last)) {
             return;
         }
@@ -37,22 +40,31 @@ impl BaggageBudget {
     /// Counts a copy of the baggage until the result is dropped, or removes the baggage from
     /// `trace` if there is no room.
     pub fn charge(&mut self, trace: &mut TraceContext) -> Option<BaggageCharge> {
-        let size = Some(trace.counted_size()).filter(|it| *it > 0)?;
+        let size = trace.counted_size();
+        if size == 0 {
+            return None;
+        }
         if self.used.load(Ordering::Relaxed) + size > BAGGAGE_QUEUED_MAX {
             trace.remove_baggage();
             return None;
         }
         self.used.fetch_add(size, Ordering::Relaxed);
-        Some(BaggageCharge(Arc::clone(&self.used), size))
+        Some(BaggageCharge {
+            used: Arc::clone(&self.used),
+            size,
+        })
     }
 }
 
 /// A part of a [`BaggageBudget`]. Dropping it gives that part back.
 #[derive(Debug)]
-pub struct BaggageCharge(Arc<AtomicUsize>, usize);
+pub struct BaggageCharge {
+    used: Arc<AtomicUsize>,
+    size: usize,
+}
 
 impl Drop for BaggageCharge {
     fn drop(&mut self) {
-        self.0.fetch_sub(self.1, Ordering::Relaxed);
+        self.used.fetch_sub(self.size, Ordering::Relaxed);
     }
 }

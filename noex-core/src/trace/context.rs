@@ -77,23 +77,26 @@ impl TraceContext {
     pub fn from_headers(
         headers: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<[u8]>)>,
     ) -> Self {
-        let mut found = [
-            ("traceparent", vec![]),
-            ("tracestate", vec![]),
-            ("baggage", vec![]),
-        ];
+        let mut parents = Vec::new();
+        let mut states = Vec::new();
+        let mut baggages = Vec::new();
         for (name, value) in headers {
-            let is_named = |it: &&mut (&str, _)| it.0.eq_ignore_ascii_case(name.as_ref());
-            if let Some((_, values)) = found.iter_mut().find(is_named) {
-                values.push(String::from_utf8_lossy(value.as_ref()).into_owned());
-            }
+            let values = match name.as_ref() {
+                name if name.eq_ignore_ascii_case("traceparent") => &mut parents,
+                name if name.eq_ignore_ascii_case("tracestate") => &mut states,
+                name if name.eq_ignore_ascii_case("baggage") => &mut baggages,
+                _ => continue,
+            };
+            values.push(String::from_utf8_lossy(value.as_ref()).into_owned());
         }
-        let [parent, state, baggage] = found.each_ref().map(|it| it.1.iter().map(String::as_str));
-        let parent = { parent }.next().and_then(|it| it.parse().ok());
+        let parent: Option<TraceParent> = parents.first().and_then(|text| text.parse().ok());
+        if parent.is_none() {
+            states.clear();
+        }
         Self(Arc::new(Fields {
             parent,
-            state: STATE.join(state.filter(|_| parent.is_some())),
-            baggage: BAGGAGE.join(baggage),
+            state: STATE.join(states.iter().map(String::as_str)),
+            baggage: BAGGAGE.join(baggages.iter().map(String::as_str)),
             ..Fields::default()
         }))
     }
@@ -105,7 +108,7 @@ impl TraceContext {
     /// marks such as `.`, `_` and `-`. With any other key, nothing is set.
     #[must_use]
     pub fn with_baggage(self, key: &str, value: impl AsRef<str>) -> Self {
-        self.changed(|it| it.baggage = with_member(&it.baggage, key, value.as_ref()))
+        self.changed(|fields| fields.baggage = with_member(&fields.baggage, key, value.as_ref()))
     }
 
     /// Runs `future` as part of this trace, in a `tracing` span named `request`.
@@ -132,13 +135,15 @@ impl TraceContext {
 
     /// Returns the names and values of the headers for a request to another service.
     pub fn headers(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
-        let parent = self.0.parent.map(|it| it.to_string());
+        let parent = self.0.parent.map(|parent| parent.to_string());
         let headers = [
             ("traceparent", parent.unwrap_or_default()),
             ("tracestate", self.0.state.to_string()),
             ("baggage", self.0.baggage.to_string()),
         ];
-        headers.into_iter().filter(|it| !it.1.is_empty())
+        headers
+            .into_iter()
+            .filter(|(_name, value)| !value.is_empty())
     }
 
     /// Continues below the current context, unless this one belongs to another trace. So a request
@@ -158,9 +163,16 @@ impl TraceContext {
     #[doc(hidden)]
     #[must_use]
     pub fn rest(&self) -> Option<String> {
-        let (steps, state, baggage) = (self.0.steps, &self.0.state, &self.0.baggage);
-        let is_empty = steps == 0 && state.is_empty() && baggage.is_empty();
-        (!is_empty).then(|| format!("{steps}\n{state}\n{baggage}"))
+        let Fields {
+            steps,
+            state,
+            baggage,
+            ..
+        } = &*self.0;
+        if *steps == 0 && state.is_empty() && baggage.is_empty() {
+            return None;
+        }
+        Some(format!("{steps}\n{state}\n{baggage}"))
     }
 
     /// Reads a `traceparent` and a [`rest`](Self::rest). Ignores what is not valid.
@@ -170,7 +182,7 @@ impl TraceContext {
         let mut lines = rest.unwrap_or_default().split('\n');
         Some(Self(Arc::new(Fields {
             parent: Some(parent.parse().ok()?),
-            steps: lines.next().and_then(|it| it.parse().ok()).unwrap_or(0),
+            steps: lines.next().and_then(|line| line.parse().ok()).unwrap_or(0),
             state: STATE.join(lines.next()),
             baggage: BAGGAGE.join(lines.next()),
             charge: Charged::default(),
@@ -181,14 +193,21 @@ impl TraceContext {
     #[doc(hidden)]
     #[must_use]
     pub fn trace_id(&self) -> Option<String> {
-        self.0.parent.map(|it| format!("{:032x}", it.trace_id()))
+        self.0
+            .parent
+            .map(|parent| format!("{:032x}", parent.trace_id()))
     }
 
     /// Returns the value of the log field `baggage`.
     #[doc(hidden)]
     #[must_use]
     pub fn baggage_text(&self) -> Option<&str> {
-        Some(&*self.0.baggage).filter(|it| !it.is_empty())
+        let baggage = &*self.0.baggage;
+        if baggage.is_empty() {
+            None
+        } else {
+            Some(baggage)
+        }
     }
 
     /// Returns how many bytes the baggage and the state count for in a queue.
@@ -231,18 +250,17 @@ impl TraceContext {
 
     /// Returns the context of `parent`, with the rest of `outer` if that is the same trace.
     pub(super) fn of_parent(parent: TraceParent, outer: Option<Self>) -> Self {
-        let is_same = |it: &Self| {
-            it.parent()
-                .is_some_and(|it| it.trace_id() == parent.trace_id())
+        let rest = match outer {
+            Some(outer) if outer.parent().map(TraceParent::trace_id) == Some(parent.trace_id()) => {
+                outer
+            }
+            Some(_) | None => Self::default(),
         };
-        outer
-            .filter(is_same)
-            .unwrap_or_default()
-            .with_parent(parent)
+        rest.with_parent(parent)
     }
 
     pub(super) fn with_parent(self, parent: TraceParent) -> Self {
-        self.changed(|it| it.parent = Some(parent))
+        self.changed(|fields| fields.parent = Some(parent))
     }
 
     /// Returns the context of a `span` that was begun within this one. The baggage stays, even if
@@ -253,8 +271,10 @@ impl TraceContext {
         } else {
             0
         };
-        self.with_baggage_of(span).changed(|it| {
-            (it.parent, it.state, it.steps) = (span.0.parent, Arc::clone(&span.0.state), steps);
+        self.with_baggage_of(span).changed(|fields| {
+            fields.parent = span.0.parent;
+            fields.state = Arc::clone(&span.0.state);
+            fields.steps = steps;
         })
     }
 
@@ -264,7 +284,7 @@ impl TraceContext {
         if steps == self.0.steps {
             return Some(self);
         }
-        Some(self.changed(|it| it.steps = steps))
+        Some(self.changed(|fields| fields.steps = steps))
     }
 
     pub(super) fn is_sampled(&self) -> bool {
@@ -276,11 +296,11 @@ impl TraceContext {
         let Some(other) = other.baggage_text() else {
             return self;
         };
-        self.changed(|it| it.baggage = BAGGAGE.join([&*it.baggage, other]))
+        self.changed(|fields| fields.baggage = BAGGAGE.join([&*fields.baggage, other]))
     }
 
     fn is_same_trace(&self, other: &Self) -> bool {
-        let id = |it: &Self| it.0.parent.map(TraceParent::trace_id);
+        let id = |trace: &Self| trace.0.parent.map(TraceParent::trace_id);
         id(self) == id(other)
     }
 

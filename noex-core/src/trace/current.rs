@@ -38,14 +38,21 @@ struct Entered {
 /// Runs `work` without the current trace and spans. For code that runs for another process.
 #[inline]
 pub fn outside<T>(work: impl FnOnce() -> T) -> T {
-    let is_used = IS_USED.load(Ordering::Relaxed);
-    let _restore = is_used.then(|| (LeftSpans::leave(), enter(None)));
+    let _restore = if IS_USED.load(Ordering::Relaxed) {
+        Some((LeftSpans::leave(), enter(None)))
+    } else {
+        None
+    };
     work()
 }
 
 #[inline]
 pub(super) fn context() -> Option<TraceContext> {
-    IS_USED.load(Ordering::Relaxed).then(find)?
+    if IS_USED.load(Ordering::Relaxed) {
+        find()
+    } else {
+        None
+    }
 }
 
 pub(super) fn set_used() {
@@ -59,7 +66,7 @@ pub(super) fn set_used() {
 pub(super) fn enter(trace: Option<TraceContext>) -> Restore {
     Restore(replace(Entered {
         trace,
-        parent: PARENT.try_with(|it| *it).ok(),
+        parent: PARENT.try_with(|parent| *parent).ok(),
         span: Propagator::get().and_then(|_| Span::current().id()),
     }))
 }
@@ -99,15 +106,15 @@ impl Drop for LeftSpans {
 
 fn replace(entered: Entered) -> Entered {
     // Access fails while the thread exits.
-    let before = ENTERED.try_with(|it| it.replace(entered));
+    let before = ENTERED.try_with(|current| current.replace(entered));
     before.unwrap_or_default()
 }
 
 #[inline(never)]
 fn find() -> Option<TraceContext> {
-    let entered = ENTERED.try_with(|it| it.borrow().clone());
+    let entered = ENTERED.try_with(|current| current.borrow().clone());
     let entered = entered.unwrap_or_default();
-    let trace = match PARENT.try_with(|it| *it) {
+    let trace = match PARENT.try_with(|parent| *parent) {
         Ok(parent) if Some(parent) != entered.parent => {
             Some(TraceContext::of_parent(parent, entered.trace))
         }
@@ -115,7 +122,10 @@ fn find() -> Option<TraceContext> {
     };
     let of_span = Propagator::get().and_then(|propagator| {
         let span = Span::current();
-        span.id().filter(|it| Some(it) != entered.span.as_ref())?;
+        let id = span.id()?;
+        if Some(id) == entered.span {
+            return None;
+        }
         propagator.context_of(&span)
     });
     match of_span {

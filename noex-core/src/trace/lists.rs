@@ -31,17 +31,20 @@ impl List {
     /// Joins `headers` into one list. Leaves out the members that are not valid, that don't fit, or
     /// that have the key of an earlier one.
     pub(super) fn join<'a>(&self, headers: impl IntoIterator<Item = &'a str>) -> Arc<str> {
-        let (mut list, mut keys) = (String::new(), Vec::new());
-        for member in headers.into_iter().flat_map(|it| it.split(',')) {
+        let mut list = String::new();
+        let mut keys = Vec::new();
+        for member in headers.into_iter().flat_map(|header| header.split(',')) {
             if keys.len() == self.members_max {
                 break;
             }
-            let (key, comma) = (key_of(member), if keys.is_empty() { "" } else { "," });
+            let key = key_of(member);
+            let comma = if keys.is_empty() { "" } else { "," };
             if let Some(member) = (self.clean)(member)
                 && list.len() + comma.len() + member.len() <= self.size_max
                 && !keys.contains(&key)
             {
-                list.extend([comma, &member]);
+                list.push_str(comma);
+                list.push_str(&member);
                 keys.push(key);
             }
         }
@@ -66,54 +69,91 @@ pub(super) fn with_member(baggage: &str, key: &str, value: &str) -> Arc<str> {
             write!(member, "%{byte:02X}").expect("a string takes any text");
         }
     }
-    let others = baggage.split(',').filter(|it| key_of(it) != key);
+    let others = baggage.split(',').filter(|other| key_of(other) != key);
     BAGGAGE.join([&*member].into_iter().chain(others))
 }
 
 /// Returns the decoded value of `key` in `baggage`, without its properties.
 pub(super) fn value_of(baggage: &str, key: &str) -> Option<String> {
-    let member = baggage.split(',').find(|it| key_of(it) == key)?;
-    let mut rest = member.split(';').next()?.split_once('=')?.1.as_bytes();
-    let mut value = Vec::new();
-    let digit = |byte: &u8| u8::try_from(char::from(*byte).to_digit(16)?).ok();
+    let member = baggage.split(',').find(|member| key_of(member) == key)?;
+    let without_properties = member.split(';').next()?;
+    let (_key, value) = without_properties.split_once('=')?;
+    Some(percent_decode(value))
+}
+
+/// Decodes each `%` that is followed by two hex digits. Any other `%` stays as it is.
+fn percent_decode(text: &str) -> String {
+    let mut decoded = Vec::new();
+    let mut rest = text.as_bytes();
     while let [first, others @ ..] = rest {
-        let escaped = match rest {
-            [b'%', high, low, after @ ..] => digit(high).zip(digit(low)).zip(Some(after)),
-            _ => None,
-        };
-        let (byte, after) =
-            escaped.map_or((*first, others), |((high, low), it)| (high << 4 | low, it));
-        value.push(byte);
-        rest = after;
+        if let [b'%', high, low, after @ ..] = rest
+            && let Some(high) = hex_digit(*high)
+            && let Some(low) = hex_digit(*low)
+        {
+            decoded.push(high << 4 | low);
+            rest = after;
+        } else {
+            decoded.push(*first);
+            rest = others;
+        }
     }
-    Some(String::from_utf8_lossy(&value).into_owned())
+    String::from_utf8_lossy(&decoded).into_owned()
+}
+
+fn hex_digit(byte: u8) -> Option<u8> {
+    let digit = char::from(byte).to_digit(16)?;
+    u8::try_from(digit).ok()
 }
 
 fn key_of(member: &str) -> &str {
-    trim(member.split_once('=').map_or(member, |it| it.0))
+    match member.split_once('=') {
+        Some((key, _value)) => trim(key),
+        None => trim(member),
+    }
 }
 
 /// Removes all blanks, so that a member can't look like further fields of a log line.
 fn clean_baggage(member: &str) -> Option<String> {
-    let parts = member.split(';').enumerate().map(|(place, part)| {
-        let (key, value) = (key_of(part), part.split_once('=').map(|it| trim(it.1)));
-        match value {
-            _ if !is_token(key) => None,
-            Some(value) => (value.bytes().all(is_octet)).then(|| format!("{key}={value}")),
-            // Only a property can be without a value.
-            None => (place > 0).then(|| key.to_owned()),
+    let mut parts = Vec::new();
+    for (index, part) in member.split(';').enumerate() {
+        let key = key_of(part);
+        if !is_token(key) {
+            return None;
         }
-    });
-    Some(parts.collect::<Option<Vec<_>>>()?.join(";"))
+        match part.split_once('=') {
+            Some((_key, value)) => {
+                let value = trim(value);
+                if !value.bytes().all(is_octet) {
+                    return None;
+                }
+                parts.push(format!("{key}={value}"));
+            }
+            // Only a property can be without a value.
+            None if index == 0 => return None,
+            None => parts.push(key.to_owned()),
+        }
+    }
+    Some(parts.join(";"))
 }
 
 fn clean_state(member: &str) -> Option<String> {
     let (key, value) = trim(member).split_once('=')?;
-    let is_of_key = |it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-' | b'*' | b'/' | b'@');
-    let is_of_value = |it| matches!(it, b' '..=b'~') && it != b'=';
-    let is_valid = key.bytes().all(is_of_key) && value.bytes().all(is_of_value);
-    let has_size = |text: &str| (1..=256).contains(&text.len());
-    (is_valid && has_size(key) && has_size(value)).then(|| format!("{key}={value}"))
+    if is_state_key(key) && is_state_value(value) {
+        Some(format!("{key}={value}"))
+    } else {
+        None
+    }
+}
+
+fn is_state_key(key: &str) -> bool {
+    let is_allowed =
+        |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-' | b'*' | b'/' | b'@');
+    (1..=256).contains(&key.len()) && key.bytes().all(is_allowed)
+}
+
+fn is_state_value(value: &str) -> bool {
+    let is_allowed = |byte| matches!(byte, b' '..=b'~') && byte != b'=';
+    (1..=256).contains(&value.len()) && value.bytes().all(is_allowed)
 }
 
 fn trim(text: &str) -> &str {
@@ -121,7 +161,7 @@ fn trim(text: &str) -> &str {
 }
 
 fn is_token(text: &str) -> bool {
-    let is_allowed = |it: u8| it.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&it);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
     !text.is_empty() && text.bytes().all(is_allowed)
 }
 
@@ -143,9 +183,14 @@ mod tests {
 
     #[test]
     fn a_list_stays_within_its_limits() {
-        let many: Vec<_> = (0..100).map(|it| format!("k{it}=1")).collect();
-        let count = |list: &List| list.join(many.iter().map(|it| &**it)).split(',').count();
-        assert_eq!((count(&BAGGAGE), count(&STATE)), (64, 32));
+        let many: Vec<_> = (0..100).map(|index| format!("k{index}=1")).collect();
+        let count = |list: &List| {
+            list.join(many.iter().map(String::as_str))
+                .split(',')
+                .count()
+        };
+        assert_eq!(count(&BAGGAGE), 64);
+        assert_eq!(count(&STATE), 32);
         let full = format!("a={}", "x".repeat(8_190));
         assert_eq!(*BAGGAGE.join([&*full, "b=1"]), full);
         assert_eq!(&*BAGGAGE.join([&*format!("{full}x"), "b=1"]), "b=1");
@@ -155,7 +200,7 @@ mod tests {
     fn any_value_comes_back_as_it_was_set() {
         for value in ["", "acme", "a b,c;d=e\n\u{1b}\u{202e}", "%41", "100%"] {
             let baggage = with_member("key=old,other=1", "key", value);
-            assert!(baggage.bytes().all(|it| it.is_ascii_graphic()));
+            assert!(baggage.bytes().all(|byte| byte.is_ascii_graphic()));
             assert_eq!(value_of(&baggage, "key").as_deref(), Some(value));
             assert_eq!(value_of(&baggage, "other").as_deref(), Some("1"));
         }

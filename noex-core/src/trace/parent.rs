@@ -101,7 +101,8 @@ impl FromStr for TraceParent {
     fn from_str(text: &str) -> Result<Self, TraceParentError> {
         let mut parts = text.split('-');
         let [version] = hex(parts.next())?;
-        let (trace_id, parent_id) = (hex(parts.next())?, hex(parts.next())?);
+        let trace_id = hex(parts.next())?;
+        let parent_id = hex(parts.next())?;
         let [flags] = hex(parts.next())?;
         // Only version 0 has exactly four parts. Later versions of the header may append more.
         let is_too_long = version == 0 && parts.next().is_some();
@@ -119,10 +120,15 @@ impl FromStr for TraceParent {
 /// Parses exactly `N` bytes, written as lower-case hexadecimal digits.
 fn hex<const N: usize>(text: Option<&str>) -> Result<[u8; N], TraceParentError> {
     let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-    text.filter(|text| text.len() == 2 * N && text.bytes().all(is_digit))
-        .and_then(|text| u128::from_str_radix(text, 16).ok())
-        .and_then(|value| value.to_be_bytes().last_chunk().copied())
-        .ok_or(TraceParentError)
+    if let Some(text) = text
+        && text.len() == 2 * N
+        && text.bytes().all(is_digit)
+        && let Ok(number) = u128::from_str_radix(text, 16)
+        && let Some(bytes) = number.to_be_bytes().last_chunk()
+    {
+        return Ok(*bytes);
+    }
+    Err(TraceParentError)
 }
 
 impl fmt::Display for TraceParent {
@@ -139,7 +145,8 @@ mod tests {
 
     #[test]
     fn only_valid_headers_are_accepted() {
-        let (trace, parent) = ("a1".repeat(16), "b2".repeat(8));
+        let trace = "a1".repeat(16);
+        let parent = "b2".repeat(8);
         for (text, is_valid) in [
             (format!("00-{trace}-{parent}-01"), true),
             (format!("01-{trace}-{parent}-01-later"), true),

@@ -28,7 +28,8 @@ pub fn set_trace_propagator(
     extract: impl Fn(&Span, &HashMap<String, String>) + Send + Sync + 'static,
 ) -> bool {
     current::set_used();
-    let (inject, extract) = (Box::new(inject), Box::new(extract));
+    let inject = Box::new(inject);
+    let extract = Box::new(extract);
     PROPAGATOR.set(Propagator { inject, extract }).is_ok()
 }
 
@@ -50,14 +51,22 @@ impl Propagator {
     pub(super) fn context_of(&self, span: &Span) -> Option<TraceContext> {
         let mut headers = Headers::new();
         catch(|| (self.inject)(span, &mut headers)).ok()?;
-        let is_known = headers.contains_key("traceparent");
-        let trace = is_known.then(|| TraceContext::from_headers(&headers));
-        trace.filter(|it| it.parent().is_some())
+        if !headers.contains_key("traceparent") {
+            return None;
+        }
+        let trace = TraceContext::from_headers(&headers);
+        if trace.parent().is_some() {
+            Some(trace)
+        } else {
+            None
+        }
     }
 
     /// Returns `false` if the library has panicked.
     pub(super) fn set_parent(&self, span: &Span, parent: &TraceContext) -> bool {
-        let headers = parent.headers().map(|(name, it)| (name.to_owned(), it));
+        let headers = parent
+            .headers()
+            .map(|(name, value)| (name.to_owned(), value));
         catch(|| (self.extract)(span, &headers.collect())).is_ok()
     }
 }

@@ -51,14 +51,16 @@ impl Scope {
     /// Returns the scope of the running code, so that another thread can enter it.
     #[must_use]
     pub fn current() -> Option<Self> {
-        let (trace, span) = (TraceContext::current()?, Span::current());
+        let trace = TraceContext::current()?;
+        let span = Span::current();
         Some(Self { trace, span })
     }
 
     pub(super) fn request(trace: TraceContext) -> Self {
         // Within another span, a new trace would be exported as a part of that span's trace.
         let is_root = trace.parent().is_none() && Propagator::get().is_some();
-        Self::begin(trace, Span::current().id().filter(|_| !is_root), None)
+        let outer = if is_root { None } else { Span::current().id() };
+        Self::begin(trace, outer, None)
     }
 
     /// Runs `work` in this scope. If it panics, the span has failed.
@@ -128,7 +130,7 @@ fn new_span(
     handler: Option<Handler<'_>>,
     name: Option<&str>,
 ) -> Span {
-    let handler = handler.filter(|_| trace.is_sampled());
+    let handler = if trace.is_sampled() { handler } else { None };
     // Use the level `error`, so that the span is enabled whenever any log line is.
     tracing::error_span!(
         target: TraceParent::TARGET, parent: outer, "request",
@@ -137,9 +139,9 @@ fn new_span(
         otel.name = name,
         server = handler.and_then(|_| current_server()),
         key = handler.and_then(|_| current_key()).map(field::debug),
-        kind = handler.map(|it| it.step.name()),
-        message_name = handler.map(|it| it.message),
-        mailbox_wait_us = handler.and_then(|it| it.queued).map(micros_since),
+        kind = handler.map(|handler| handler.step.name()),
+        message_name = handler.map(|handler| handler.message),
+        mailbox_wait_us = handler.and_then(|handler| handler.queued).map(micros_since),
         commit_wait_us = Empty,
         otel.status_description = Empty,
     )
@@ -147,8 +149,8 @@ fn new_span(
 
 /// Returns a name such as `Cart.add`.
 fn exported_name(handler: Handler<'_>) -> String {
-    let path = handler.protocol.and_then(|it| it.split('<').next());
-    match path.and_then(|it| it.rsplit("::").next()) {
+    let path = handler.protocol.and_then(|name| name.split('<').next());
+    match path.and_then(|path| path.rsplit("::").next()) {
         Some(server) => format!("{server}.{}", handler.message),
         None => handler.message.to_owned(),
     }

@@ -15,8 +15,13 @@ const TASK_TIME_MAX: Duration = Duration::from_hours(1);
 
 /// Runs `future` within `scope`, if there is one.
 pub fn within<F: Future>(scope: Option<Scope>, future: F) -> impl Future<Output = F::Output> {
-    let scope = scope.map(|it| Box::new((it, None)));
-    Scoped { scope, future }
+    let active = scope.map(|scope| {
+        Box::new(ActiveScope {
+            scope,
+            deadline: None,
+        })
+    });
+    Scoped { active, future }
 }
 
 /// Runs `future` [`outside`] of the current trace, if `is_outside`.
@@ -41,15 +46,23 @@ pub fn in_task<F: Future>(future: F) -> impl Future<Output = F::Output> {
         message: "task",
         queued: None,
     };
-    let scope = TraceContext::current().and_then(|it| Scope::handler(it, task));
-    let scope = scope.map(|it| Box::new((it, Some(Instant::now() + TASK_TIME_MAX))));
-    Scoped { scope, future }
+    let scope = TraceContext::current().and_then(|sender| Scope::handler(sender, task));
+    let active = scope.map(|scope| {
+        let deadline = Some(Instant::now() + TASK_TIME_MAX);
+        Box::new(ActiveScope { scope, deadline })
+    });
+    Scoped { active, future }
+}
+
+struct ActiveScope {
+    scope: Scope,
+    /// When the future leaves the scope at the latest.
+    deadline: Option<Instant>,
 }
 
 pin_project! {
     struct Scoped<F> {
-        // The scope, and when it ends at the latest.
-        scope: Option<Box<(Scope, Option<Instant>)>>,
+        active: Option<Box<ActiveScope>>,
         #[pin]
         future: F,
     }
@@ -60,10 +73,14 @@ impl<F: Future> Future for Scoped<F> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
-        this.scope
-            .take_if(|it| it.1.is_some_and(|end| Instant::now() >= end));
-        match this.scope {
-            Some(scope) => scope.0.enter(|| this.future.poll(cx)),
+        if let Some(active) = this.active
+            && let Some(deadline) = active.deadline
+            && Instant::now() >= deadline
+        {
+            *this.active = None;
+        }
+        match this.active {
+            Some(active) => active.scope.enter(|| this.future.poll(cx)),
             None => this.future.poll(cx),
         }
     }

@@ -33,7 +33,7 @@ impl Step {
             Self::Cast | Self::Delivery | Self::Continue | Self::Task => 1,
             Self::Timer => TIMER_STEPS,
         };
-        steps.checked_add(count).filter(|it| *it <= STEPS_MAX)
+        steps.checked_add(count).filter(|sum| *sum <= STEPS_MAX)
     }
 
     /// Returns the value of the field `kind` of a span.

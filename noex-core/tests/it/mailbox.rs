@@ -59,7 +59,8 @@ async fn senders_that_gave_up_do_not_use_up_the_wake_ups_of_others() {
 
 #[tokio::test]
 async fn a_signal_to_a_name_on_an_earlier_run_of_the_node_is_dropped() {
-    let (node, former) = (LocalNode::start(id(1)), Creation::from_bits(1));
+    let node = LocalNode::start(id(1));
+    let former = Creation::from_bits(1);
     let process = node.spawn::<(), _, _>(SpawnOptions::default(), |_mailbox| async {
         std::future::pending().await
     });
@@ -85,7 +86,8 @@ async fn unread_floods_are_bounded_and_counted() {
     let process = node.spawn::<(), _, _>(SpawnOptions::default(), |_mailbox| async {
         std::future::pending().await
     });
-    let (to, from) = (Target::Process(process.pid()), node.creation());
+    let to = Target::Process(process.pid());
+    let from = node.creation();
     for _ in 0..20 {
         let payload = vec![0; 1 << 20].into();
         node.deliver(from, &to, Signal::Flood { from, payload });
@@ -97,11 +99,9 @@ async fn unread_floods_are_bounded_and_counted() {
 /// Sends `Signal::Flood` messages of 1 MiB each to `process` until its mailbox is full. Returns how
 /// many were accepted.
 fn fill<M>(node: &LocalNode, process: &Process<M>) -> usize {
-    let (to, from, dropped) = (
-        Target::Process(process.pid()),
-        node.creation(),
-        node.dead_letters(),
-    );
+    let to = Target::Process(process.pid());
+    let from = node.creation();
+    let dropped = node.dead_letters();
     let accepted = |_: &_| {
         let payload = vec![0; 1 << 20].into();
         node.deliver(from, &to, Signal::Flood { from, payload });

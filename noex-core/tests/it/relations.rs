@@ -119,7 +119,8 @@ async fn dependent_peers_are_those_with_a_monitor_or_link_across() {
             .map(|node| node.dependent_peers().into_iter().collect())
     };
     let bound = || bound().collect::<Vec<Vec<_>>>();
-    let (one, two) = (nodes[0].creation(), nodes[1].creation());
+    let one = nodes[0].creation();
+    let two = nodes[1].creation();
     let none = [vec![], vec![], vec![]];
     let both = [vec![two], vec![one], vec![]];
     assert_eq!(bound(), none);

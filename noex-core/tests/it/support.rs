@@ -52,7 +52,8 @@ impl Net {
 
     /// Cuts the connection between two nodes. Each one reports the other as down.
     pub(crate) fn cut(&self, one: &LocalNode, other: &LocalNode) {
-        let (here, there) = (one.creation(), other.creation());
+        let here = one.creation();
+        let there = other.creation();
         self.0.lock().cut.extend([(here, there), (there, here)]);
         for (node, lost) in [(one, other), (other, one)] {
             node.peer_down(&peer(lost), NodeDownReason::ConnectionClosed);

@@ -35,7 +35,9 @@ async fn due(mailbox: &mut Receiver<()>) -> Option<TimerRef> {
 async fn timers_fire_in_the_order_of_their_times() {
     let node = LocalNode::start(id(1));
     let process = run(&node, |mut mailbox| async move {
-        let (node, pid, began) = (mailbox.node().clone(), mailbox.pid(), Instant::now());
+        let node = mailbox.node().clone();
+        let pid = mailbox.pid();
+        let began = Instant::now();
         let late = node.start_timer(pid, 3 * SECOND);
         sleep(SECOND).await;
         let early = node.start_timer(pid, SECOND);
@@ -94,7 +96,8 @@ async fn a_timer_that_is_started_for_an_owner_that_has_ended_is_removed() {
             }
         })
     };
-    let (owner, other) = (idle(), idle());
+    let owner = idle();
+    let other = idle();
     owner.mailbox().push(ExitReason::Normal).unwrap();
     node.ended(owner.pid()).await;
     let hour = Duration::from_secs(3600);

@@ -85,7 +85,8 @@ impl LocalReplier {
         let (mut word, caller) = cell.settle();
         while word & CALLER_DONE == 0 {
             let answered = word | ANSWERED | kind;
-            let (ok, err) = (Ordering::AcqRel, Ordering::Acquire);
+            let ok = Ordering::AcqRel;
+            let err = Ordering::Acquire;
             match cell.word.compare_exchange_weak(word, answered, ok, err) {
                 Ok(_) => {
                     if let Some(caller) = caller {

@@ -88,7 +88,8 @@ impl<R> ReplyReceiver<R> {
                 return Some(self.take(cell, word, holder));
             }
             let exported = cell.exported(word);
-            let (ok, err) = (Ordering::AcqRel, Ordering::Acquire);
+            let ok = Ordering::AcqRel;
+            let err = Ordering::Acquire;
             match cell
                 .word
                 .compare_exchange_weak(word, word | CALLER_DONE, ok, err)

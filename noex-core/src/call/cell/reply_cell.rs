@@ -165,7 +165,8 @@ impl ReplyCell {
     /// Sets the deadline of a call to `at`, unless it already has one. Returns the cell's deadline,
     /// which belongs to another call if the cell was reused.
     pub(in crate::call) fn start(&self, generation: Generation, at: u64) -> Expiry {
-        let (not_started, expiry) = (Expiry::NotStarted(generation), Expiry::At(at));
+        let not_started = Expiry::NotStarted(generation);
+        let expiry = Expiry::At(at);
         let started = self.expiry.compare_exchange(
             not_started.bits(),
             expiry.bits(),
@@ -194,7 +195,8 @@ impl ReplyCell {
             }
             let held = if word & WAKER_LOCKED == 0 { PINNED } else { 0 };
             let expired = word | SETTLED | EXPIRED | held;
-            let (ok, err) = (Ordering::AcqRel, Ordering::Acquire);
+            let ok = Ordering::AcqRel;
+            let err = Ordering::Acquire;
             match self.word.compare_exchange_weak(word, expired, ok, err) {
                 // The caller is replacing its waker right now. It will see `SETTLED` and poll
                 // again, so it needs no wake-up.
@@ -232,7 +234,8 @@ impl ReplyCell {
     /// is no longer `word`, which the caller has read before. In this case, the caller must poll
     /// again.
     pub(super) fn change_caller(&self, word: u64, caller: Waker) -> bool {
-        let (ok, err) = (Ordering::AcqRel, Ordering::Relaxed);
+        let ok = Ordering::AcqRel;
+        let err = Ordering::Relaxed;
         let is_busy = word & SETTLED == 0
             && self
                 .word

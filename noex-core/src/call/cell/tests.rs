@@ -114,7 +114,8 @@ fn encoded_replies_and_errors_are_told_apart() {
 #[test]
 fn an_expired_call_is_over_when_both_sides_are_done() {
     let _alone = alone();
-    let (reply, count) = (Arc::new(()), Arc::new(Count::default()));
+    let reply = Arc::new(());
+    let count = Arc::new(Count::default());
     let mut call = open::<Arc<()>>(Waker::from(Arc::clone(&count)));
     assert_eq!(call.cell.waiting(), Some(call.generation));
     assert!(call.cell.expire(call.generation));
@@ -146,7 +147,8 @@ fn a_reply_to_an_expired_call_arrives_if_its_caller_has_not_polled() {
 #[test]
 fn an_unwanted_reply_is_dropped() {
     let _alone = alone();
-    let (reply, count) = (Arc::new(()), Arc::new(Count::default()));
+    let reply = Arc::new(());
+    let count = Arc::new(Count::default());
     let mut call = open::<Arc<()>>(Waker::from(Arc::clone(&count)));
     drop(call.waiting);
     assert_eq!(Arc::strong_count(&count), 1);

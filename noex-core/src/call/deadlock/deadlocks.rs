@@ -58,14 +58,16 @@ impl LocalNode {
     /// ```
     #[must_use]
     pub fn deadlocks(&self) -> Deadlocks {
-        Deadlocks(self.deadlock_reports().0.subscribe())
+        Deadlocks(self.deadlock_reports().subscribers.subscribe())
     }
 
     /// Sets whether a deadlock fails one of its calls with
     /// [`CallError::Deadlock`](crate::CallError::Deadlock), even if none of the calls asked for it.
     /// Off by default.
     pub fn fail_on_deadlock(&self, fail: bool) {
-        self.deadlock_reports().1.store(fail, Ordering::Relaxed);
+        self.deadlock_reports()
+            .fails_calls
+            .store(fail, Ordering::Relaxed);
     }
 }
 
@@ -95,20 +97,26 @@ impl Deadlocks {
 
 /// The channel to the deadlock subscribers, and the node's `fail_on_deadlock` setting.
 #[derive(Debug)]
-pub(crate) struct DeadlockReports(broadcast::Sender<Deadlock>, AtomicBool);
+pub(crate) struct DeadlockReports {
+    subscribers: broadcast::Sender<Deadlock>,
+    fails_calls: AtomicBool,
+}
 
 impl DeadlockReports {
     pub(crate) fn new() -> Self {
-        Self(broadcast::Sender::new(REPORTS_MAX), AtomicBool::new(false))
+        Self {
+            subscribers: broadcast::Sender::new(REPORTS_MAX),
+            fails_calls: AtomicBool::new(false),
+        }
     }
 
     pub(super) fn publish(&self, deadlock: Deadlock) {
         // Sending only fails if there are no subscribers.
-        drop(self.0.send(deadlock));
+        drop(self.subscribers.send(deadlock));
     }
 
     pub(super) fn fails_calls(&self) -> bool {
-        self.1.load(Ordering::Relaxed)
+        self.fails_calls.load(Ordering::Relaxed)
     }
 }
 

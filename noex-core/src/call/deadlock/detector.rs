@@ -38,11 +38,11 @@ impl<C: Copy + Ord> Detector<C> {
 
     /// Schedules a check, because new calls have begun.
     pub(super) fn handle_calls(&mut self, now: Instant) {
-        let next = *self.next.get_or_insert(now + AGE);
-        self.next = Some(
-            self.not_before
-                .map_or(next, |not_before| next.max(not_before)),
-        );
+        let mut next = self.next.unwrap_or(now + AGE);
+        if let Some(not_before) = self.not_before {
+            next = next.max(not_before);
+        }
+        self.next = Some(next);
     }
 
     /// Handles the result of a check that began at `now` and lasted for `took`. `edges` are all
@@ -63,7 +63,11 @@ impl<C: Copy + Ord> Detector<C> {
         self.believed.extend(confirmed.iter().cloned());
         let pause = AGE.max(took.saturating_mul(SHARE));
         self.not_before = Some(now + pause);
-        self.next = (!suspected.is_empty()).then(|| now + pause);
+        self.next = if suspected.is_empty() {
+            None
+        } else {
+            Some(now + pause)
+        };
         self.suspected = suspected;
         confirmed
     }
@@ -99,7 +103,8 @@ mod tests {
 
     #[test]
     fn a_cycle_that_is_found_twice_is_reported_once() {
-        let (mut detector, mut now) = (Detector::new(), begin());
+        let mut detector = Detector::new();
+        let mut now = begin();
         assert_eq!(detector.poll_timeout(), None);
         detector.handle_calls(now);
         now += AGE;
@@ -115,7 +120,8 @@ mod tests {
 
     #[test]
     fn other_calls_of_the_same_processes_are_another_cycle() {
-        let (mut detector, now) = (Detector::new(), begin());
+        let mut detector = Detector::new();
+        let now = begin();
         assert!(check(&mut detector, cycle(2), now).is_empty());
         assert!(check(&mut detector, cycle(3), now + AGE).is_empty());
         assert_eq!(check(&mut detector, cycle(3), now + 2 * AGE), [cycle(3)]);
@@ -123,7 +129,8 @@ mod tests {
 
     #[test]
     fn a_cycle_that_disappeared_is_suspected_again() {
-        let (mut detector, now) = (Detector::new(), begin());
+        let mut detector = Detector::new();
+        let now = begin();
         check(&mut detector, cycle(2), now);
         check(&mut detector, Vec::new(), now + AGE);
         assert!(check(&mut detector, cycle(2), now + 2 * AGE).is_empty());
@@ -131,7 +138,8 @@ mod tests {
 
     #[test]
     fn slow_checks_are_rare() {
-        let (mut detector, now) = (Detector::<u32>::new(), begin());
+        let mut detector = Detector::<u32>::new();
+        let now = begin();
         detector.handle_edges(Vec::new(), now, AGE);
         assert_eq!(detector.poll_timeout(), None);
         detector.handle_calls(now + AGE);

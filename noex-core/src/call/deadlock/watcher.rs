@@ -80,7 +80,10 @@ fn edge_of(cell: &'static ReplyCell, owner: u32) -> Option<Edge<WaitingCall>> {
     // Check the generation again: if the call has ended in the meantime, the values read above may
     // belong to another call.
     let is_edge = is_own && edge.is_edge() && cell.waiting() == Some(generation);
-    is_edge.then(|| Edge {
+    if !is_edge {
+        return None;
+    }
+    Some(Edge {
         call: WaitingCall {
             cell,
             generation,
@@ -127,12 +130,11 @@ fn report(node: &LocalNode, deadlocks: &[Cycle<WaitingCall>]) {
 /// any one if `fail_on_deadlock` is set for the node. Otherwise does nothing.
 fn fail_one(node: &LocalNode, cycle: &Cycle<WaitingCall>) {
     let asked = cycle.iter().find(|edge| edge.call.edge.fails_on_deadlock());
-    let of_node = || {
-        cycle
-            .first()
-            .filter(|_| node.deadlock_reports().fails_calls())
+    let failing = match asked {
+        None if node.deadlock_reports().fails_calls() => cycle.first(),
+        asked => asked,
     };
-    if let Some(edge) = asked.or_else(of_node) {
+    if let Some(edge) = failing {
         let call = edge.call;
         call.cell.fail_deadlocked(call.generation, call.edge);
     }

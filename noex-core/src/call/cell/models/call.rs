@@ -47,7 +47,8 @@ pub(super) struct Call {
 impl Call {
     pub(super) fn open() -> (Self, ReplyReceiver<Reply>, Handle<Reply>) {
         pool::forget_all();
-        let (cell, task) = (pool::take(), task());
+        let cell = pool::take();
+        let task = task();
         let caller = Waker::from(Arc::clone(&task));
         cell.edge().set(CallEdge::none());
         let (waiting, handle, generation) = cell.open(timeout_info(OWNER), None, caller);
@@ -68,7 +69,8 @@ impl Call {
 
     /// Times the call out from another thread, as the deadline sweep or a server would.
     pub(super) fn expire(&self) -> thread::JoinHandle<()> {
-        let (cell, generation) = (self.cell, self.generation);
+        let cell = self.cell;
+        let generation = self.generation;
         spawn(move || {
             cell.expire(generation);
         })

@@ -87,7 +87,8 @@ fn loom_an_expired_call_reports_its_expiry_if_its_handle_is_dropped() {
     loom::model(|| {
         let (call, mut waiting, mut handle) = Call::open();
         // Act like a server that finds an expired call and drops its handle.
-        let (cell, generation) = (call.cell, call.generation);
+        let cell = call.cell;
+        let generation = call.generation;
         let server = spawn(move || {
             cell.expire(generation);
             drop(own(&mut handle));
@@ -131,7 +132,8 @@ fn loom_an_expiry_races_with_a_change_of_the_waker() {
 fn loom_a_deadlock_races_with_a_change_of_the_waker() {
     loom::model(|| {
         let (call, mut waiting, handle) = Call::open();
-        let (cell, generation) = (call.cell, call.generation);
+        let cell = call.cell;
+        let generation = call.generation;
         let fail = move || cell.fail_deadlocked(generation, CallEdge::none());
         let threads = [spawn(fail)];
         let deadlock = Outcome::Failed(CallError::Deadlock);

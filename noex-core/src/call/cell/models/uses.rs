@@ -37,7 +37,8 @@ fn loom_a_sweep_sets_the_deadlines_of_its_own_calls_only() {
     loom::model(|| {
         let (call, waiting, handle) = Call::open();
         let cell = call.cell;
-        let (first, at) = (call.generation, Expiry::At(7));
+        let first = call.generation;
+        let at = Expiry::At(7);
         let threads = [spawn(move || {
             if let Some(generation) = cell.waiting()
                 && cell.timeout_info().is_of(OWNER)
@@ -89,9 +90,11 @@ fn loom_a_sweep_expires_its_own_calls_only() {
 fn loom_a_guard_sees_the_deadline_of_its_own_call_only() {
     loom::model(|| {
         let (call, waiting, handle) = Call::open();
-        let (cell, generation) = (call.cell, call.generation);
+        let cell = call.cell;
+        let generation = call.generation;
         let threads = [spawn(move || {
-            let (expiry, timeout_info) = (cell.expiry(), cell.timeout_info());
+            let expiry = cell.expiry();
+            let timeout_info = cell.timeout_info();
             if cell.status(generation) == CallStatus::Waiting {
                 assert_eq!(expiry, Expiry::NotStarted(generation));
                 assert!(timeout_info.is_of(OWNER));
@@ -107,7 +110,8 @@ fn loom_a_guard_sees_the_deadline_of_its_own_call_only() {
 fn loom_a_call_expires_while_a_sweep_sets_its_deadline() {
     loom::model(|| {
         let (call, mut waiting, handle) = Call::open();
-        let (cell, generation) = (call.cell, call.generation);
+        let cell = call.cell;
+        let generation = call.generation;
         let threads = [
             spawn(move || assert_eq!(cell.start(generation, 7), Expiry::At(7))),
             call.expire(),
