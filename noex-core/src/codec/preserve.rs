@@ -138,7 +138,8 @@ impl Pair<'_> {
     fn rules_with_aliases(&self) -> Rules {
         let mut rules = Rules::default();
         rules.only.get_or_insert_default();
-        let (mut new, mut tried) = (self.merge(&rules).new, Vec::new());
+        let mut new = self.merge(&rules).new;
+        let mut tried = Vec::new();
         while tried.len() < FIELDS_MAX
             && let Some(field) = new.iter().find(|field| !tried.contains(*field)).cloned()
         {

@@ -198,7 +198,11 @@ impl<M> Mailbox<M> {
     /// Returns the maximum number of messages that may wait, or `None` if there is no limit.
     #[must_use]
     pub fn capacity(&self) -> Option<usize> {
-        (self.capacity < u32::MAX).then_some(self.capacity as usize)
+        if self.capacity == u32::MAX {
+            None
+        } else {
+            Some(self.capacity as usize)
+        }
     }
 
     /// Returns the number of messages that the process has taken out of its mailbox. Can lag by a

@@ -158,7 +158,8 @@ async fn a_flood_that_is_posted_to_a_process_leaves_room_after_it_was_handled() 
             mailbox.recv().await;
         }
     });
-    let (from, payload) = (node.creation(), vec![0; 1 << 20].into());
+    let from = node.creation();
+    let payload = vec![0; 1 << 20].into();
     assert!(node.post(process.pid(), Info::Flood { from, payload }));
     until("it takes the flood", || process.mailbox().is_empty()).await;
     assert_eq!(fill(&node, &process), 8);
