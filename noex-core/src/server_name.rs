@@ -12,10 +12,11 @@ const MOVED: [(&str, &str); 1] = [(
 /// Returns the name of the server type `S`: its path, or its released path if it has moved.
 #[must_use]
 pub fn server_name<S: ?Sized>() -> &'static str {
-    released(type_name::<S>())
-}
-
-fn released(path: &'static str) -> &'static str {
-    let moved = MOVED.iter().find(|(current, _)| *current == path);
-    moved.map_or(path, |(_, released)| released)
+    let path = type_name::<S>();
+    for (current, released) in MOVED {
+        if current == path {
+            return released;
+        }
+    }
+    path
 }

@@ -34,6 +34,10 @@ const EXEMPT_TEXTS: &[&str] = &[
     "fn take_back_entity_call",
     // The value of the field `kind` of a span.
     "\"durable\"",
+    // The path of a moved server, which is replaced by its released name.
+    "noex_placement::host::server::DistributedSupervisor",
+    // The text of a released error.
+    "the store has not confirmed the state",
     // The documentation of released items.
     "Returns the tables of all entity types",
     "In a durable server, the reply is only sent once the state of the server has been stored.",
