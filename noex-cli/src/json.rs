@@ -2,11 +2,10 @@
 //! field, the name of which begins with `$`.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::io::{self, Write};
 
-use noex_core::codec::decode_value;
-use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use noex_core::codec::{FromPart, Part, decode_value, read_untyped};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::ser::Formatter;
 use serde_json::{Number, Serializer, Value};
@@ -36,62 +35,33 @@ struct Json(Value);
 
 impl<'de> Deserialize<'de> for Json {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(AnyValue).map(Self)
+        read_untyped(deserializer)
     }
 }
 
-struct AnyValue;
-
-macro_rules! leaves {
-    ($($method:ident($($value:ident: $type:ty)?) => $json:expr;)*) => {$(
-        fn $method<E: Error>(self $(, $value: $type)?) -> Result<Value, E> {
-            Ok($json)
-        }
-    )*};
-}
-
-impl<'de> Visitor<'de> for AnyValue {
-    type Value = Value;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a value")
-    }
-
-    leaves! {
-        visit_unit() => Value::Null;
-        visit_bool(value: bool) => value.into();
-        visit_i64(value: i64) => value.into();
-        visit_u64(value: u64) => value.into();
-        // A cast would turn 0.1 into 0.10000000149011612.
-        visit_f32(value: f32) => float(value.to_string().parse().expect("it is a float"));
-        visit_f64(value: f64) => float(value);
-        visit_str(value: &str) => value.into();
-        visit_bytes(value: &[u8]) => tagged("$bytes", hex(value));
-    }
-
-    fn visit_some<D: Deserializer<'de>>(self, inner: D) -> Result<Value, D::Error> {
-        Ok(tagged("$some", inner.deserialize_any(self)?))
-    }
-
-    /// An extension of MessagePack is a pair of its type and its bytes.
-    fn visit_newtype_struct<D: Deserializer<'de>>(self, pair: D) -> Result<Value, D::Error> {
-        Ok(tagged("$ext", pair.deserialize_any(self)?))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Value, A::Error> {
-        let mut elements = Vec::new();
-        while let Some(Json(element)) = list.next_element()? {
-            elements.push(element);
-        }
-        Ok(Value::Array(elements))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
-        let mut entries = Vec::new();
-        while let Some((Json(key), Json(value))) = map.next_entry()? {
-            entries.push((key, value));
-        }
-        Ok(object(entries))
+impl FromPart for Json {
+    fn from_part(part: Part<'_, Self>) -> Option<Self> {
+        let value = match part {
+            Part::Nil => Value::Null,
+            Part::Bool(flag) => flag.into(),
+            Part::Signed(number) => number.into(),
+            Part::Unsigned(number) => number.into(),
+            // A cast would turn 0.1 into 0.10000000149011612.
+            Part::F32(number) => float(number.to_string().parse().expect("it is a float")),
+            Part::F64(number) => float(number),
+            Part::Text(text) => text.into(),
+            Part::Bytes(bytes) => tagged("$bytes", hex(bytes)),
+            Part::List(elements) => elements.into_iter().map(|Self(element)| element).collect(),
+            Part::Map(entries) => {
+                let entries = entries
+                    .into_iter()
+                    .map(|(Self(key), Self(value))| (key, value));
+                object(entries.collect())
+            }
+            Part::Some(Self(content)) => tagged("$some", content),
+            Part::Extension(Self(pair)) => tagged("$ext", pair),
+        };
+        Some(Self(value))
     }
 }
 

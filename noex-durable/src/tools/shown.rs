@@ -2,8 +2,7 @@
 
 use std::fmt::{self, Debug, Write};
 
-use noex_core::codec::decode_value;
-use serde::de::{Error, MapAccess, SeqAccess, Visitor};
+use noex_core::codec::{FromPart, Part, decode_value, read_untyped};
 use serde::{Deserialize, Deserializer};
 
 /// A decoded value of any type, for display. `serde_json::Value` can't be used, because it supports
@@ -83,51 +82,26 @@ impl Debug for Shown {
 
 impl<'de> Deserialize<'de> for Shown {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(ShownVisitor)
+        read_untyped(deserializer)
     }
 }
 
-struct ShownVisitor;
-
-macro_rules! visit_plain {
-    ($($method:ident($plain:ty)),*) => {$(
-        fn $method<E: Error>(self, value: $plain) -> Result<Shown, E> {
-            Ok(Shown::Plain(format!("{value:?}")))
-        }
-    )*};
-}
-
-impl<'de> Visitor<'de> for ShownVisitor {
-    type Value = Shown;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a value")
-    }
-
-    visit_plain! { visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64) }
-    visit_plain! { visit_str(&str), visit_bytes(&[u8]) }
-
-    fn visit_unit<E: Error>(self) -> Result<Shown, E> {
-        Ok(Shown::Plain("null".into()))
-    }
-
-    fn visit_some<D: Deserializer<'de>>(self, content: D) -> Result<Shown, D::Error> {
-        Shown::deserialize(content)
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Shown, A::Error> {
-        let mut items = Vec::new();
-        while let Some(item) = list.next_element()? {
-            items.push(item);
-        }
-        Ok(Shown::List(items))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Shown, A::Error> {
-        let mut pairs = Vec::new();
-        while let Some(pair) = map.next_entry()? {
-            pairs.push(pair);
-        }
-        Ok(Shown::Map(pairs))
+impl FromPart for Shown {
+    fn from_part(part: Part<'_, Self>) -> Option<Self> {
+        let plain = |value: &dyn Debug| Self::Plain(format!("{value:?}"));
+        Some(match part {
+            Part::Nil => Self::Plain("null".into()),
+            Part::Bool(flag) => plain(&flag),
+            Part::Signed(number) => plain(&number),
+            Part::Unsigned(number) => plain(&number),
+            Part::F32(number) => plain(&f64::from(number)),
+            Part::F64(number) => plain(&number),
+            Part::Text(text) => plain(&text),
+            Part::Bytes(bytes) => plain(&bytes),
+            Part::List(items) => Self::List(items),
+            Part::Map(pairs) => Self::Map(pairs),
+            Part::Some(content) => content,
+            Part::Extension(_) => return None,
+        })
     }
 }
