@@ -35,10 +35,6 @@ const QUEUED_MAX: usize = 1_024;
 /// The number of effects that one handler can hold before its further casts are refused.
 const CURRENT_MAX: usize = 65_536;
 
-/// The text of the error with which held replies fail if their version is neither released nor
-/// refused.
-pub const UNCONFIRMED: &str = "the store has not confirmed the state";
-
 /// What a handler has replied to the call of [`Effects::copy_reply`].
 #[derive(Debug)]
 #[expect(
@@ -155,6 +151,12 @@ pub(crate) fn set_copied_reply(reply: CopiedReply) {
     });
 }
 
+/// Returns the text that was passed to [`Effects::new`]. Must only be called if [`are_held`] returns
+/// `true`.
+pub(crate) fn unreleased_text() -> &'static str {
+    with_current(|effects| effects.unreleased_text)
+}
+
 fn with_current<T>(work: impl FnOnce(&Effects) -> T) -> T {
     CURRENT.with_borrow(|effects| work(effects.as_ref().expect("effects are held")))
 }
@@ -164,6 +166,7 @@ fn with_current<T>(work: impl FnOnce(&Effects) -> T) -> T {
 /// when this value is dropped fail with [`CallError::Exited`].
 pub struct Effects {
     process: Arc<dyn AnyProcess>,
+    unreleased_text: &'static str,
     state: Mutex<State>,
     /// Whether `copied` is set, so that other replies need no lock for it.
     is_copying: AtomicBool,
@@ -197,10 +200,15 @@ struct CopiedCall {
 }
 
 impl Effects {
-    /// Creates an empty list of effects.
-    pub fn new<M: Send + 'static>(process: Arc<Process<M>>) -> Arc<Self> {
+    /// Creates an empty list of effects. `unreleased_text` is the text of the error with which held
+    /// replies fail if their version is neither released nor refused.
+    pub fn new<M: Send + 'static>(
+        process: Arc<Process<M>>,
+        unreleased_text: &'static str,
+    ) -> Arc<Self> {
         Arc::new(Self {
             process,
+            unreleased_text,
             state: Mutex::default(),
             is_copying: AtomicBool::new(false),
         })
@@ -390,7 +398,7 @@ impl Drop for Effects {
         if !state.current.is_empty() || !state.queue.is_empty() {
             let reason = match state.refusal.take() {
                 Some(reason) => *reason,
-                None => ExitReason::error(UNCONFIRMED),
+                None => ExitReason::error(self.unreleased_text),
             };
             self.as_process(&CallError::Exited(reason), || drop(state));
         }

@@ -6,8 +6,7 @@
 use std::fmt;
 
 use noex_core::ExitReason;
-use noex_core::effects::UNCONFIRMED;
-use noex_gen_server::durable::OutsideCauses;
+use noex_gen_server::durable::{OutsideCauses, UNCONFIRMED};
 
 use crate::StoreError;
 use crate::backend::BackendError;

@@ -36,8 +36,6 @@ const EXEMPT_TEXTS: &[&str] = &[
     "\"durable\"",
     // The path of a moved server, which is replaced by its released name.
     "noex_placement::host::server::DistributedSupervisor",
-    // The text of a released error.
-    "the store has not confirmed the state",
     // The documentation of released items.
     "Returns the tables of all entity types",
     "In a durable server, the reply is only sent once the state of the server has been stored.",

@@ -92,7 +92,7 @@ impl Scope {
         let mut held = HeldSpan {
             span: self.span,
             since: Instant::now(),
-            is_released: false,
+            failure: Some(effects::unreleased_text()),
         };
         effects::notify(Box::new(move || held.set_released()));
     }
@@ -180,12 +180,13 @@ impl Drop for Unfinished<'_> {
 struct HeldSpan {
     span: Span,
     since: Instant,
-    is_released: bool,
+    /// The error with which the span ends. `None` once the effects are released.
+    failure: Option<&'static str>,
 }
 
 impl HeldSpan {
     const fn set_released(&mut self) {
-        self.is_released = true;
+        self.failure = None;
     }
 }
 
@@ -194,8 +195,8 @@ impl Drop for HeldSpan {
         // An exported span ends when it was last left.
         let _entered = self.span.enter();
         self.span.record("commit_wait_us", micros_since(self.since));
-        if !self.is_released {
-            fail(&self.span, &effects::UNCONFIRMED);
+        if let Some(failure) = self.failure {
+            fail(&self.span, &failure);
         }
     }
 }

@@ -41,6 +41,7 @@ pub use view::{HasView, View};
 pub use wake_up::{is_wake_up, wake_up};
 
 pub use crate::wrapped::{Absent, Answer, Origin, OutsideCauses, RequestId};
+pub use start::UNCONFIRMED;
 
 pub(crate) use held_cast::hold_cast;
 pub(crate) use start::{serve_named, start};

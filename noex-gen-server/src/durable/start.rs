@@ -23,6 +23,9 @@ use crate::versions::{self, EncodedState, Loaded, Storable};
 use crate::wrapped::{self, Absent, Answer};
 use crate::{Accepted, Context, Flow, GenServer, Name, Request, StartError};
 
+/// The text of the error with which held replies fail if the outcome of their commit is not known.
+pub const UNCONFIRMED: &str = "the store has not confirmed the state";
+
 /// How long an ending server waits for its remaining casts to be sent. The wait is limited because
 /// their receivers may be moving, and may themselves be waiting for this server to move.
 const LAST_CASTS_TIMEOUT: Duration = Duration::from_millis(100);
@@ -128,7 +131,7 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
     init_timeout: Option<Duration>,
 ) -> Result<impl Future<Output = ExitReason> + Send, ExitReason> {
     let process = Arc::clone(server.cx.process());
-    let effects = Effects::new(Arc::clone(&process));
+    let effects = Effects::new(Arc::clone(&process), UNCONFIRMED);
     let first_state = async {
         let args = Contained::new(args?);
         let opening = open(&server.cx, location, &effects);
