@@ -1,4 +1,4 @@
-//! Pure: `Collection`, which recognizes sets.
+//! `Collection`: recognizes sets.
 //!
 //! serde passes a set to a serializer like a list, so only the name of its type tells them apart.
 //! Digests and encoded keys outlive the program, so the answers for a type must never change.

@@ -75,7 +75,7 @@ mod tests {
         let node = LocalNode::start("a@localhost:1".parse().unwrap());
         let encoding = spawn_on(&Handle::current(), async move {
             let open = |()| ReplyFuture::<()>::new(&node, Duration::MAX, Waker::noop());
-            let [(_first, a), (_second, b), (_third, c)] = [(); 3].map(open);
+            let [(_first, a, _), (_second, b, _), (_third, c, _)] = [(); 3].map(open);
             let message = (a, b, vec![true; LARGE_SIZE], Slow, c);
             encode(&node, node.creation(), &message).unwrap()
         });
