@@ -25,6 +25,7 @@ mod leases;
 mod records;
 mod receipts;
 mod messages;
+mod due_scan;
 mod log;
 mod view;
 mod conflicts;
@@ -41,8 +42,8 @@ pub use tools::{RefreshReport, Repair, ServerId, StateKey};
 // These are for the other crates of noex.
 pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
 pub use conflicts::{ClusterName, States};
+pub use due_scan::{DueScan, DueServer, SCAN_INTERVAL, Sought};
 pub use leases::{Claim, LEAD_TIME};
-pub use messages::MessageScanner;
 pub use records::{DueWork, NewerFormat, WorkStatus};
 pub use store::encode_key;
 pub use tools::{Details, MessageRef, ParkedPages, Shown, StateType};

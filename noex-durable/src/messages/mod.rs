@@ -15,10 +15,7 @@ mod failure;
 mod post;
 mod post_shell;
 mod aftermath;
-mod message_scanner;
 mod named_scan;
-
-pub use message_scanner::MessageScanner;
 
 pub(crate) use aftermath::Aftermath;
 pub(crate) use lanes::Lane;

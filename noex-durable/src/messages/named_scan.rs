@@ -2,38 +2,31 @@
 //! have been lost, and a timer that is far ahead has none.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use noex_core::task;
 use tokio::time::sleep;
 
-use super::message_scanner::MessageScanner;
-use crate::backend::Key;
-use crate::backend::auxiliary::ReceiverSlot;
 use crate::leases::Lease;
-
-/// The pause between two scans.
-const SCAN_INTERVAL: Duration = Duration::from_secs(1);
+use crate::{DueScan, SCAN_INTERVAL, Sought, Store};
 
 /// Scans for the named servers of this `kind` until the lease ends, unless that is done already.
 pub(crate) fn scan_for_names(lease: &Arc<Lease>, kind: &Arc<str>) {
     if !lease.scanned_kinds.lock().insert(Arc::clone(kind)) {
         return;
     }
-    let (weak, kind) = (Arc::downgrade(lease), Arc::clone(kind));
+    let weak_lease = Arc::downgrade(lease);
+    let kind = Arc::clone(kind);
     drop(task::spawn(&lease.node, async move {
-        loop {
+        sleep(SCAN_INTERVAL).await;
+        while let Some(lease) = weak_lease.upgrade()
+            && !lease.has_ended()
+            && let Ok(store) = Store::of(&lease.node)
+        {
+            let mut scan = DueScan::new(&store, &lease.node, &kind, Sought::MessagesOfNames);
+            // The scan wakes the servers that run here. A message starts no named server.
+            while let Some(_not_running) = scan.next_page().await {}
+            drop((store, lease));
             sleep(SCAN_INTERVAL).await;
-            let Some(lease) = weak.upgrade().filter(|it| !it.has_ended()) else {
-                return;
-            };
-            let mut scanner = MessageScanner::new(&lease.node, &kind, vec![ReceiverSlot::NAMED]);
-            while let Some(page) = scanner.next(lease.auxiliary()).await {
-                for found in page {
-                    let (kind, key) = (Arc::clone(&kind), found.key);
-                    lease.wake(&Key { kind, key });
-                }
-            }
         }
     }));
 }

@@ -11,11 +11,10 @@ use noex_gen_server::durable::{format_of, has_history, is_durable};
 use noex_gen_server::{ServerRef, Start, StartError};
 
 use super::Entity;
-use super::alarms::start_due;
+use super::due_work::{Purpose, start_due};
 use super::names::host_name;
 use super::slots::{Durable, Slots, TableRef};
 use super::table::Table;
-use super::wake_ups::wake_due;
 use crate::host::{DistributedSupervisor, start_host};
 use crate::plan::Settings;
 
@@ -164,10 +163,12 @@ fn start_slots<E: Entity>(
         && let Some(format) = format_of::<E>()
     {
         slots.durable = Some(Durable {
-            scans: [
-                task::spawn(node, start_due::<E>(node.clone(), store.clone(), limit)),
-                task::spawn(node, wake_due::<E>(node.clone(), store.clone(), limit)),
-            ],
+            scans: [Purpose::Alarms, Purpose::Messages].map(|purpose| {
+                task::spawn(
+                    node,
+                    start_due::<E>(node.clone(), store.clone(), purpose, limit),
+                )
+            }),
             store,
             format,
             has_history: has_history::<E>(),

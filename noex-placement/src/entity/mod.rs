@@ -30,7 +30,7 @@ mod moving;
 mod departure;
 mod leaving;
 mod arriving;
-mod alarms;
+mod due_work;
 mod alarm_pacer;
 mod wake_ups;
 

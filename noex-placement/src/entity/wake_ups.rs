@@ -2,26 +2,18 @@
 //! sender, and when a scan finds them.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{LocalNode, Target};
-use noex_durable::backend::auxiliary::ReceiverSlot;
-use noex_durable::{DueWork, MessageScanner, Store};
-use noex_gen_server::durable::{EntitySlot, has_casts, wake_up};
+use noex_gen_server::durable::{EntitySlot, wake_up};
 use noex_gen_server::entity::protocol_of;
-use tokio::time::sleep;
 
-use super::alarm_pacer::{AlarmPacer, Attempt, Progress};
-use super::alarms::StartedEntity;
+use super::alarm_pacer::Attempt;
+use super::due_work::StartedEntity;
 use super::entities::{Entities, Found};
 use super::table::Table;
 use super::{Entity, key};
-use crate::clock::now;
 use crate::courier::{Problem, SLOTS};
-
-/// The pause between two scans.
-const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the slot with this `number`, through which the store wakes an `E`.
 pub(super) fn entity_slot<E: Entity>(number: u16) -> EntitySlot {
@@ -49,42 +41,8 @@ fn wake<E: Entity>(node: &LocalNode, slot: u16, key: &EncodedKey) {
     }
 }
 
-/// Scans the store periodically, and wakes each entity of this node's slots that has a row due
-/// soon. Runs until its task is aborted.
-pub(super) async fn wake_due<E: Entity>(node: LocalNode, store: Store, limit: usize) {
-    let table = Table::<E>::of(&node).expect("the host has found it");
-    let mut pacer = AlarmPacer::new(limit);
-    let start = |key: &EncodedKey| start::<E>(&node, table, key);
-    let look =
-        |started: &StartedEntity<E>, due| match started.progress(&store, DueWork::Messages(due)) {
-            // A message that fails has a delay of its own, which must not hold back others.
-            Progress::Failed if started.process.mailbox().handled() > 0 => Progress::Done,
-            other => other,
-        };
-    let is_own = |slot: &u16| table.seats.common.holder(*slot) == Some(node.creation());
-    while has_casts::<E>() {
-        sleep(SCAN_INTERVAL).await;
-        pacer.begin_scan(look, now());
-        let slots = (0..SLOTS)
-            .filter(is_own)
-            .map(ReceiverSlot::entity)
-            .collect();
-        let mut scanner = MessageScanner::new(&node, E::protocol(), slots);
-        while let Some(page) = scanner.next(store.backend().auxiliary()).await {
-            for found in page {
-                if !store.wake(E::protocol(), &found.key) {
-                    pacer.add(found.key, found.due.time(), now());
-                }
-            }
-            while let Some(pause) = pacer.advance(start, look, now()) {
-                sleep(pause).await;
-            }
-        }
-    }
-}
-
 /// Starts an entity with a wake-up in its mailbox.
-fn start<E: Entity>(
+pub(super) fn start_with_wake_up<E: Entity>(
     node: &LocalNode,
     table: &Table<E>,
     key: &EncodedKey,
