@@ -16,9 +16,14 @@ const FOREIGN_WORDS: &[&str] = &[
     "stores",
 ];
 
-/// The files that define `EventKind` and `CallError`. These released enums have variants for all
-/// layers, and their documentation is written for users.
-const EXEMPT_FILES: &[&str] = &["noex-core/src/event.rs", "noex-core/src/call/error.rs"];
+const EXEMPT_FILES: &[&str] = &[
+    // `EventKind` and `CallError`. These released enums have variants for all layers, and their
+    // documentation is written for users.
+    "noex-core/src/event.rs",
+    "noex-core/src/call/error.rs",
+    // The released names of servers that have moved.
+    "noex-core/src/server_name.rs",
+];
 
 const EXEMPT_TEXTS: &[&str] = &[
     // Variants of these two enums.
@@ -34,8 +39,6 @@ const EXEMPT_TEXTS: &[&str] = &[
     "fn take_back_entity_call",
     // The value of the field `kind` of a span.
     "\"durable\"",
-    // The path of a moved server, which is replaced by its released name.
-    "noex_placement::host::server::DistributedSupervisor",
     // The documentation of released items.
     "Returns the tables of all entity types",
     "In a durable server, the reply is only sent once the state of the server has been stored.",

@@ -40,8 +40,8 @@ impl CallWindow {
     pub(super) fn advance(&mut self, mut totals: Totals, now: Duration) -> Vec<CallRow> {
         // The calls of the observer itself are not shown.
         totals.retain(|(server, message), _| {
-            // A node without a store, or of an earlier release, fails the comparison of stores.
-            let own = ["noex_observe::", "noex_durable::"];
+            // A node without a store fails the comparison of stores.
+            let own = ["noex_observe::", "noex_gen_server::store::"];
             !own.iter().any(|prefix| server.starts_with(prefix)) && *message != "WhichChildren"
         });
         while self
