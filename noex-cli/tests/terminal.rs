@@ -5,18 +5,18 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::num::NonZeroUsize;
-use std::process::{Child, Command, Output};
+use std::process::{Command, Output};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use noex::prelude::*;
+use noex_testkit::{Process, TIMEOUT};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
 use serde_json::Value;
 use tokio::net::TcpSocket;
 use tokio::time::{interval, timeout};
 
-const TIMEOUT: Duration = Duration::from_secs(20);
 const TOKEN: &str = "a-token-for-tests-only";
 
 /// A process name with escape sequences that would clear the screen if printed unchanged, and with
@@ -99,7 +99,7 @@ async fn exits_with(code: i32, arguments: &[&str]) -> String {
 
 /// A program in a pseudo-terminal of 80 columns and 24 rows.
 struct Terminal {
-    child: Child,
+    process: Process,
     keyboard: File,
     /// The side of the program. macOS resets the modes of a terminal when this side is closed.
     device: File,
@@ -137,7 +137,7 @@ impl Terminal {
             }
         });
         Self {
-            child: command.spawn().unwrap(),
+            process: Process::spawn_with_own_stdout(&mut command),
             keyboard,
             device: device(),
             display,
@@ -174,13 +174,6 @@ impl Terminal {
     }
 }
 
-impl Drop for Terminal {
-    fn drop(&mut self) {
-        // Ignore errors, because the program may have exited already.
-        drop((self.child.kill(), self.child.wait()));
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn contract_c72_top_shows_nodes_processes_the_tree_and_one_process() {
     let (node, till, port) = start().await;
@@ -210,7 +203,7 @@ async fn contract_c72_top_shows_nodes_processes_the_tree_and_one_process() {
     top.expect("", &["Showing old data", "MAILBOX"]);
     top.expect("q", &[]);
     top.wait(|screen| !screen.alternate_screen() && !screen.hide_cursor());
-    assert!(top.child.wait().unwrap().success() && top.echoes());
+    assert!(top.process.wait().success() && top.echoes());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
+use noex_testkit::{Browser, free_port};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::browser::Browser;
-use crate::support::{Example, TIMEOUT, free_port, node_command, poll};
+use crate::support::{Example, TIMEOUT, node_command, poll};
 
 const MARKUP: &str = "<img src=x onerror=alert(1)><b>bold</b>";
 
@@ -92,12 +92,12 @@ fn a_second_node_on_the_file_continues_the_answer_of_a_killed_one() {
 }
 
 #[cfg(feature = "postgres")]
-#[test]
+#[tokio::test]
 #[ignore = "needs PostgreSQL"]
-fn contract_c69_a_follower_on_another_node_sees_an_answer_through_a_move_and_a_kill() {
-    let postgres = crate::postgres::Postgres::start();
+async fn contract_c69_a_follower_on_another_node_sees_an_answer_through_a_move_and_a_kill() {
+    let postgres = noex_testkit::PostgresServer::new().await;
     let start = |name: &str, seeds: &[Example]| {
-        Example::serve(node_command("agents", name, seeds).env("NOEX_STORE", &postgres.url))
+        Example::serve(node_command("agents", name, seeds).env("NOEX_STORE", postgres.url()))
     };
     let mut nodes = vec![start("a", &[])];
     let mut client = Client::connect(&nodes[0]);

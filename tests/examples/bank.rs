@@ -103,12 +103,12 @@ fn contract_c68_the_bank_applies_each_transfer_once_through_kills_on_a_file() {
 }
 
 #[cfg(feature = "postgres")]
-#[test]
+#[tokio::test]
 #[ignore = "needs PostgreSQL"]
-fn contract_c68_a_kill_of_one_of_three_banks_fails_no_request_to_the_others() {
-    let postgres = crate::postgres::Postgres::start();
+async fn contract_c68_a_kill_of_one_of_three_banks_fails_no_request_to_the_others() {
+    let postgres = noex_testkit::PostgresServer::new().await;
     let start = |name, seeds: &[Example]| {
-        Example::serve(node_command("bank", name, seeds).env("NOEX_STORE", &postgres.url))
+        Example::serve(node_command("bank", name, seeds).env("NOEX_STORE", postgres.url()))
     };
     let (names, mut nodes) = (["a", "b", "c"], Vec::new());
     for name in names {
@@ -134,7 +134,7 @@ fn contract_c68_a_kill_of_one_of_three_banks_fails_no_request_to_the_others() {
 
     let readme = include_str!("../../examples/bank/README.md");
     let top_ten = readme.lines().find(|it| it.starts_with("SELECT")).unwrap();
-    let rows = postgres.query(top_ten).unwrap();
+    let rows = postgres.psql(top_ten);
     let cents = |row| serde_json::from_str::<Value>(row).unwrap()["cents"].as_u64();
     let total: Option<u64> = rows.lines().map(cents).sum();
     assert_eq!(total, Some(ACCOUNTS * DEPOSIT));

@@ -2,17 +2,18 @@
 
 use std::fs;
 
+use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 
-use crate::postgres::Postgres;
 use crate::support::command;
 
-#[test]
+#[tokio::test]
 #[ignore = "needs PostgreSQL"]
-fn the_first_command_uses_a_database_and_leaves_no_file() {
-    let (postgres, temporary) = (Postgres::start(), TempDir::new().unwrap());
+async fn the_first_command_uses_a_database_and_leaves_no_file() {
+    let postgres = PostgresServer::new().await;
+    let temporary = TempDir::new().unwrap();
     let mut demo = command("cluster");
-    demo.env("NOEX_STORE", &postgres.url);
+    demo.env("NOEX_STORE", postgres.url());
     let output = demo.env("TMPDIR", temporary.path()).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);

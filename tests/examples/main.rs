@@ -6,12 +6,6 @@
 )]
 
 mod support;
-#[cfg(feature = "store")]
-#[expect(clippy::unwrap_used, reason = "test helpers may panic, like tests")]
-#[path = "../processes/browser.rs"]
-mod browser;
-#[cfg(feature = "postgres")]
-mod postgres;
 
 #[cfg(feature = "store")]
 mod agents;

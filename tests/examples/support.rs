@@ -2,31 +2,19 @@
 
 use std::io::{Write, read_to_string};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use noex_testkit::Process;
+use rustix::process::Signal;
 use serde_json::Value;
-use tempfile::NamedTempFile;
-
-#[cfg(feature = "store")]
-pub(crate) use self::free_port::free_port;
-
-#[cfg(feature = "store")]
-#[path = "../processes/free_port.rs"]
-mod free_port;
 
 /// How long to wait for something that should happen soon.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the command for an example, which `cargo test` builds first. It listens on free ports.
 pub(crate) fn command(example: &str) -> Command {
-    let mut path = std::env::current_exe().expect("this test runs from a file");
-    path.pop();
-    path.set_file_name(format!("examples/{example}"));
-    assert!(path.exists(), "run `cargo build --example {example}` first");
-    let mut command = Command::new(path);
+    let mut command = Command::new(noex_testkit::example(example));
     command
         .env("NOEX_PORT", "0")
         .envs([("HTTP_ADDR", "127.0.0.1:0"), ("CHAT_ADDR", "127.0.0.1:0")])
@@ -54,26 +42,15 @@ pub(crate) fn cluster(example: &str, names: &[&str]) -> Vec<Example> {
 
 /// A process that is killed when this is dropped.
 pub(crate) struct Example {
-    process: Child,
-    output: NamedTempFile,
-    log: NamedTempFile,
+    process: Process,
     /// The address for clients, once it is known.
     pub(crate) addr: Option<String>,
 }
 
 impl Example {
     pub(crate) fn spawn(command: &mut Command) -> Self {
-        let output = NamedTempFile::new().expect("a temporary file");
-        let log = NamedTempFile::new().expect("a temporary file");
-        let process = command
-            .stdout(output.reopen().expect("the file exists"))
-            .stderr(log.reopen().expect("the file exists"))
-            .spawn()
-            .expect("the example starts");
         Self {
-            process,
-            output,
-            log,
+            process: Process::spawn(command),
             addr: None,
         }
     }
@@ -91,12 +68,12 @@ impl Example {
     }
 
     pub(crate) fn wait_for_success(&mut self) {
-        let status = poll(|| self.process.try_wait().expect("a child process"));
+        let status = self.process.wait_within(TIMEOUT);
         assert!(status.success(), "{status}");
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.process), signal).expect("it runs");
+        self.process.signal(signal);
     }
 
     /// Sends a request and returns the status and the body of the response.
@@ -129,7 +106,7 @@ impl Example {
 
     /// Returns the standard output so far.
     pub(crate) fn output(&self) -> String {
-        complete_lines(&self.output)
+        self.process.output().text()
     }
 
     /// Returns the fields of the log lines that contain `text`.
@@ -140,24 +117,13 @@ impl Example {
 
     /// Returns the log lines that contain `text`.
     pub(crate) fn lines(&self, text: &str) -> Vec<Value> {
-        let log = complete_lines(&self.log);
-        let lines = log.lines().filter(|line| line.contains(text));
-        lines.map(json).collect()
+        let lines = self.process.log().lines_with(&[text]);
+        lines.iter().map(|line| json(line)).collect()
     }
 
     fn id(&self) -> String {
         let id = |line: &str| json(line)["node"].as_str().map(String::from);
-        poll(|| complete_lines(&self.log).lines().find_map(id))
-    }
-}
-
-impl Drop for Example {
-    fn drop(&mut self) {
-        // The process may have ended already.
-        drop(self.process.kill());
-        drop(self.process.wait());
-        // This is only shown if the test fails.
-        println!("{}{}", self.output(), complete_lines(&self.log));
+        poll(|| self.process.log().text().lines().find_map(id))
     }
 }
 
@@ -171,22 +137,8 @@ pub(crate) fn response(stream: TcpStream) -> (u16, String) {
 
 /// Calls `check` until it returns a value.
 #[track_caller]
-pub(crate) fn poll<T>(mut check: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(value) = check() {
-            return value;
-        }
-        assert!(Instant::now() < deadline, "timed out");
-        thread::sleep(Duration::from_millis(10));
-    }
-}
-
-/// Reads a file without its last line, if the process is still writing this line.
-fn complete_lines(file: &NamedTempFile) -> String {
-    let bytes = fs::read(file).expect("the file is readable");
-    let text = String::from_utf8_lossy(&bytes);
-    text.trim_end_matches(|letter| letter != '\n').into()
+pub(crate) fn poll<T>(check: impl FnMut() -> Option<T>) -> T {
+    noex_testkit::poll(TIMEOUT, check)
 }
 
 fn json(line: &str) -> Value {

@@ -1,10 +1,12 @@
 //! The address that a node advertises on a host that is in several networks.
 
-use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::network::{Network, address};
+use noex_testkit::{Network, host_address, run};
+use tempfile::TempDir;
+
+use crate::hosts::HOSTS;
 use crate::support::{NodeProcess, Plan};
 
 /// Mounts the hosts file `$0`, turns off DNS, and runs the program.
@@ -17,7 +19,7 @@ const WITH_HOSTS_FILE: &str = r#"
 /// a private IPv4 network, which the others can't reach.
 struct Site {
     network: Network,
-    files: PathBuf,
+    files: TempDir,
 }
 
 fn private(host: usize) -> String {
@@ -29,8 +31,8 @@ fn six(host: usize) -> String {
 }
 
 impl Site {
-    fn new(name: &str) -> Self {
-        let network = Network::new();
+    fn new() -> Self {
+        let network = Network::create(HOSTS);
         for host in 0..3 {
             let (private, six) = (private(host), six(host));
             let script = format!(
@@ -40,11 +42,10 @@ impl Site {
                  ip route add default via 172.19.{host}.1
                  ip -6 address add {six}/64 dev eth0 nodad"
             );
-            network.run(host, &script);
+            network.host(host).run(&script);
         }
-        let files = std::env::temp_dir().join(format!("noex-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&files).unwrap();
-        std::fs::write(files.join("nsswitch.conf"), "hosts: files\n").unwrap();
+        let files = TempDir::new().unwrap();
+        std::fs::write(files.path().join("nsswitch.conf"), "hosts: files\n").unwrap();
         let site = Self { network, files };
         site.resolve_to(&[]);
         site
@@ -52,29 +53,22 @@ impl Site {
 
     /// Sets the addresses of the name `shop.internal`.
     fn resolve_to(&self, addresses: &[String]) {
-        let lines = addresses.iter().map(|it| it.clone() + " shop.internal\n");
-        std::fs::write(self.files.join("hosts"), lines.collect::<String>()).unwrap();
+        let lines = addresses.iter().map(|ip| format!("{ip} shop.internal\n"));
+        std::fs::write(self.files.path().join("hosts"), lines.collect::<String>()).unwrap();
     }
 
     fn plan(&self, host: usize, listen: &str, seeds: &str) -> Plan {
-        let enter = self.network.enter(host);
-        let enter = [enter.get_program()].into_iter().chain(enter.get_args());
-        let enter = enter.map(|word| word.to_str().unwrap());
-        let files = self.files.to_str().unwrap();
-        let words = enter.chain(["unshare", "--mount", "sh", "-c", WITH_HOSTS_FILE, files]);
+        let files = self.files.path().to_str().unwrap();
+        let mut prefix = self.network.host(host).prefix();
+        prefix
+            .extend(["unshare", "--mount", "sh", "-c", WITH_HOSTS_FILE, files].map(str::to_owned));
         Plan::new(&format!("node{host}"))
-            .prefix(words.map(str::to_owned).collect())
+            .prefix(prefix)
             .port(4369)
             .seed(seeds)
             .variable("NOEX_LISTEN", listen)
             .variable("NOEX_DISCOVERY_INTERVAL", "200ms")
             .variable("RESOLV_MULTI", "on")
-    }
-}
-
-impl Drop for Site {
-    fn drop(&mut self) {
-        drop(std::fs::remove_dir_all(&self.files));
     }
 }
 
@@ -96,17 +90,20 @@ fn assert_reachable(mut nodes: [NodeProcess; 3], expected: fn(usize) -> String) 
 #[test]
 #[ignore = "needs root, network namespaces and nft"]
 fn contract_c73_nodes_advertise_the_address_from_which_they_reach_their_seeds() {
-    let site = Site::new("seeds");
+    let site = Site::new();
     // The only seed of the first node is the node itself.
     let start = |listen, seed: String| [0, 1, 2].map(|it| site.plan(it, listen, &seed).start());
     assert_reachable(start("::", format!("[{}]:4369", six(0))), six);
-    assert_reachable(start("0.0.0.0", format!("{}:4369", address(0))), address);
+    assert_reachable(
+        start("0.0.0.0", format!("{}:4369", host_address(0))),
+        host_address,
+    );
 }
 
 #[test]
 #[ignore = "needs root, network namespaces and nft"]
 fn a_node_waits_for_the_addresses_of_a_seed_that_does_not_resolve_yet() {
-    let site = Site::new("late");
+    let site = Site::new();
     let plan = |host| site.plan(host, "::", "shop.internal:4369");
     let first = plan(0).variable("NOEX_JOIN_TIMEOUT", "30s");
     let first = std::thread::spawn(|| first.start());
@@ -120,7 +117,7 @@ fn a_node_waits_for_the_addresses_of_a_seed_that_does_not_resolve_yet() {
 #[tokio::test]
 #[ignore = "needs root, network namespaces and nft"]
 async fn a_node_keeps_the_address_of_its_default_route_unless_the_seeds_show_another() {
-    let site = Site::new("usual");
+    let site = Site::new();
     let host_of = |plan: Plan| {
         plan.variable("NOEX_JOIN_TIMEOUT", "0s")
             .start()
@@ -152,11 +149,11 @@ async fn a_node_keeps_the_address_of_its_default_route_unless_the_seeds_show_ano
 #[test]
 #[ignore = "needs root, network namespaces and nft"]
 fn a_node_does_not_advertise_a_virtual_ip_that_is_its_seed() {
-    let site = Site::new("virtual");
+    let site = Site::new();
     let script = "ip address add 10.96.0.10/32 dev lo; ip address add 10.96.0.11/32 dev lo
                   ip address add 10.77.0.100/32 dev eth0
                   ip -6 address add fdcc::10/128 dev lo nodad";
-    site.network.run(0, script);
+    site.network.host(0).run(script);
     for seed in ["10.96.0.10:4369", "10.77.0.100:4369", "[fdcc::10]:4369"] {
         let plan = site.plan(0, "::", seed).variable("NOEX_JOIN_TIMEOUT", "0s");
         assert_eq!(plan.start().id.host(), private(0), "{seed}");
@@ -166,27 +163,21 @@ fn a_node_does_not_advertise_a_virtual_ip_that_is_its_seed() {
 #[test]
 #[ignore = "needs root, network namespaces and nft"]
 fn a_node_in_one_network_without_a_default_route_finds_its_address_by_the_name_of_a_seed() {
-    let site = Site::new("closed");
-    site.resolve_to(&[address(4)]);
+    let site = Site::new();
+    site.resolve_to(&[host_address(4)]);
     let plan = site.plan(3, "0.0.0.0", "shop.internal:4369");
     let node = plan.variable("NOEX_JOIN_TIMEOUT", "0s").start();
-    assert_eq!(node.id.host(), address(3));
+    assert_eq!(node.id.host(), host_address(3));
 }
 
 #[test]
 #[ignore = "needs root, network namespaces and nft"]
 fn a_lookup_that_hangs_delays_a_node_only_if_it_has_a_choice_and_may_wait() {
-    let site = Site::new("hanging");
+    let site = Site::new();
     // The resolver waits forever for a writer of this pipe.
-    let hosts = site.files.join("hosts");
+    let hosts = site.files.path().join("hosts");
     std::fs::remove_file(&hosts).unwrap();
-    assert!(
-        Command::new("mkfifo")
-            .arg(hosts)
-            .status()
-            .unwrap()
-            .success()
-    );
+    run(Command::new("mkfifo").arg(hosts));
     let start = |host, seeds: &str, join_timeout: &str| {
         let (plan, began) = (site.plan(host, "0.0.0.0", seeds), Instant::now());
         let node = plan.variable("NOEX_JOIN_TIMEOUT", join_timeout).start();
@@ -196,8 +187,10 @@ fn a_lookup_that_hangs_delays_a_node_only_if_it_has_a_choice_and_may_wait() {
     };
     assert_eq!(start(0, "shop.internal:4369", "0s").id.host(), private(0));
 
-    let seed = site.plan(4, &address(4), "").start();
-    site.network.run(3, "ip route add default via 10.77.0.254");
+    let seed = site.plan(4, &host_address(4), "").start();
+    site.network
+        .host(3)
+        .run("ip route add default via 10.77.0.254");
     let seeds = format!("shop.internal:4369,{}", seed.address());
-    assert_eq!(start(3, &seeds, "60s").id.host(), address(3));
+    assert_eq!(start(3, &seeds, "60s").id.host(), host_address(3));
 }

@@ -4,8 +4,7 @@ use std::fmt;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How long to wait for something that should happen soon.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
+use noex_testkit::TIMEOUT;
 
 /// The events that all nodes reported, in the order in which they arrived.
 #[derive(Default)]

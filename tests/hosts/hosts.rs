@@ -3,14 +3,19 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::ops::{Range, RangeInclusive};
-use std::process::{Child, ChildStdin, Stdio};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
-use crate::event_log::{Entry, EventLog, TIMEOUT};
-use crate::network::{Change, HOSTS, Network, address};
-use crate::support::program;
+use noex_testkit::{
+    Change, Network, NodeCommand, Process, SECRET, TIMEOUT, block_until, example, host_address,
+};
+
+use crate::event_log::{Entry, EventLog};
+
+/// The number of hosts.
+pub(crate) const HOSTS: usize = 5;
 
 /// The heartbeat settings of most tests, and the time after which a silent node is down.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(300);
@@ -40,10 +45,9 @@ pub(crate) struct Hosts {
 /// The process of a node. The node shuts down when the standard input of the process closes.
 /// Dropping this kills it.
 pub(crate) struct NodeProcess {
-    child: Child,
+    _process: Process,
     /// Whether the node has reported that it is ready.
     is_running: Arc<AtomicBool>,
-    _input: ChildStdin,
 }
 
 impl Hosts {
@@ -66,7 +70,7 @@ impl Hosts {
         Self {
             nodes: (0..HOSTS).map(|_| None).collect(),
             events: Arc::default(),
-            network: Network::new(),
+            network: Network::create(HOSTS),
             settings,
         }
     }
@@ -84,30 +88,23 @@ impl Hosts {
 
     /// Starts the node of a host. Its seed is the first host.
     pub(crate) fn start_node(&mut self, host: usize) {
-        let mut command = self.network.enter(host);
-        command
-            .arg(program("test_node"))
-            .env("NOEX_NAME", format!("node{host}"))
-            .env("NOEX_LISTEN", address(host))
-            .env("NOEX_PORT", PORT.to_string())
-            .env("NOEX_SEEDS", format!("{}:{PORT}", address(0)))
-            .env("NOEX_SECRET", "a secret for tests only")
-            .env("NOEX_JOIN_TIMEOUT", "500ms")
-            .env("NOEX_RECONNECT_MAX_DELAY", "1s")
-            .env(
-                "NOEX_HEARTBEAT_INTERVAL",
-                format!("{}ms", INTERVAL.as_millis()),
-            )
-            .env("NOEX_MISS_THRESHOLD", THRESHOLD.to_string())
-            .env("RUST_LOG", "warn")
-            .envs(self.settings.clone())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        let mut child = command.spawn().expect("the node's program starts");
-        let input = child.stdin.take().expect("it is piped");
-        let output = BufReader::new(child.stdout.take().expect("it is piped"));
-        let log = BufReader::new(child.stderr.take().expect("it is piped"));
+        let mut node = NodeCommand::new(example("test_node"), &format!("node{host}"))
+            .prefix(self.network.host(host).prefix())
+            .listen(&host_address(host))
+            .port(PORT)
+            .seed(format!("{}:{PORT}", host_address(0)))
+            .secret(Some(SECRET))
+            .heartbeat_interval(INTERVAL)
+            .log("warn")
+            .variable("NOEX_JOIN_TIMEOUT", "500ms")
+            .variable("NOEX_RECONNECT_MAX_DELAY", "1s")
+            .variable("NOEX_MISS_THRESHOLD", THRESHOLD);
+        for (name, value) in &self.settings {
+            node = node.variable(name, value);
+        }
+        // The events come through a pipe, so that their times are exact.
+        let mut process = Process::spawn_with_own_stdout(node.command().stdout(Stdio::piped()));
+        let output = BufReader::new(process.take_stdout());
         self.events.clear(host);
         let events = Arc::clone(&self.events);
         let is_running = Arc::new(AtomicBool::new(false));
@@ -116,25 +113,18 @@ impl Hosts {
             for line in output.lines().map_while(Result::ok) {
                 runs.fetch_or(line.starts_with("ready "), Ordering::Relaxed);
                 if let Some((of, what)) = read(&line) {
-                    let (at, reporter) = (Instant::now(), host);
                     events.add(Entry {
-                        at,
-                        reporter,
+                        at: Instant::now(),
+                        reporter: host,
                         of,
                         what,
                     });
                 }
             }
         });
-        std::thread::spawn(move || {
-            for line in log.lines().map_while(Result::ok) {
-                eprintln!("{host}: {line}");
-            }
-        });
         self.nodes[host] = Some(NodeProcess {
-            child,
+            _process: process,
             is_running,
-            _input: input,
         });
     }
 
@@ -142,7 +132,11 @@ impl Hosts {
     pub(crate) fn wait_ready(&self, host: usize) {
         let node = self.nodes[host].as_ref().expect("it was started");
         let is_running = || node.is_running.load(Ordering::Relaxed);
-        eventually(&format!("the node of host {host} is ready"), is_running);
+        block_until(
+            TIMEOUT,
+            &format!("the node of host {host} is ready"),
+            is_running,
+        );
     }
 
     /// Waits until each node sees all the others.
@@ -253,22 +247,6 @@ impl Hosts {
     }
 }
 
-impl NodeProcess {
-    /// Kills the process with SIGKILL.
-    pub(crate) fn kill(mut self) {
-        self.child.kill().expect("the process runs");
-        self.child.wait().expect("it ends");
-    }
-}
-
-impl Drop for NodeProcess {
-    fn drop(&mut self) {
-        // The process may have ended by itself.
-        drop(self.child.kill());
-        drop(self.child.wait());
-    }
-}
-
 fn starting() -> RwLockWriteGuard<'static, ()> {
     // A poisoned lock is fine: it protects no data.
     STARTING.write().unwrap_or_else(PoisonError::into_inner)
@@ -278,18 +256,6 @@ fn starting() -> RwLockWriteGuard<'static, ()> {
 /// [`Hosts::heal`] take it themselves, so a test must not hold it when it calls them.
 pub(crate) fn undisturbed() -> RwLockReadGuard<'static, ()> {
     STARTING.read().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Polls until `condition` returns `true`, for conditions that should hold soon but cause no event.
-///
-/// # Panics
-/// If the condition does not hold in time.
-pub(crate) fn eventually(what: &str, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out: {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
 }
 
 /// Returns the hosts that are up for `reporter`, according to its events.

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use crate::hosts::Hosts;
-use crate::network::HOSTS;
+use crate::hosts::{HOSTS, Hosts};
 
 /// How long the packet loss lasts if there is no outage.
 const TIME: Duration = Duration::from_secs(8);

@@ -13,18 +13,11 @@
     reason = "test helpers may panic, like tests"
 )]
 
-#[path = "../processes/open_files.rs"]
-mod open_files;
 #[path = "../processes/support.rs"]
-#[expect(
-    dead_code,
-    unused_imports,
-    reason = "most of it is for tests on one host"
-)]
+#[expect(dead_code, reason = "most of it is for tests on one host")]
 mod support;
 #[path = "../processes/places.rs"]
 mod places;
-mod network;
 mod event_log;
 mod hosts;
 mod silence;

@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
+use noex_testkit::host_address;
+
 use crate::hosts::{DETECTION, Hosts};
-use crate::network::address;
 
 #[test]
 #[ignore = "needs root, network namespaces and nft"]
@@ -23,7 +24,11 @@ fn assert_stay_up_without(ways: &[(usize, usize)]) {
     let hosts = Hosts::start();
     let began = Instant::now();
     let rule = |(from, to): &(usize, usize)| {
-        format!("ip saddr {} ip daddr {} drop", address(*from), address(*to))
+        format!(
+            "ip saddr {} ip daddr {} drop",
+            host_address(*from),
+            host_address(*to)
+        )
     };
     hosts
         .network

@@ -1,16 +1,15 @@
 //! Children of a distributed supervisor while the network between their hosts fails. All hosts run
 //! the same program, and call all children by name.
 
-use std::process::Command;
 use std::time::{Duration, Instant};
 
+use noex_testkit::{Network, TIMEOUT, host_address, is_long_run};
 use tokio::time::{sleep, timeout};
 
-use crate::hosts::{DETECTION, INTERVAL, THRESHOLD};
-use crate::network::{HOSTS, Network, address};
-use crate::places::{Places, agreed_places, check_time, count, is_long};
+use crate::hosts::{DETECTION, HOSTS, INTERVAL, THRESHOLD};
+use crate::places::{Places, agreed_places, check_time, count};
 use crate::splits::{MINORITY, apart};
-use crate::support::{NodeProcess, Plan, TIMEOUT};
+use crate::support::{NodeProcess, Plan};
 
 const WORKERS: usize = 20;
 
@@ -20,26 +19,24 @@ async fn start() -> (Network, Vec<NodeProcess>) {
 }
 
 async fn start_with(change: impl Fn(usize, Plan) -> Plan) -> (Network, Vec<NodeProcess>) {
-    let network = Network::new();
+    let network = Network::create(HOSTS);
     let starts = (0..HOSTS).map(|host| {
-        let command = network.enter(host);
-        let words = [command.get_program()]
-            .into_iter()
-            .chain(command.get_args());
-        let words = words
-            .map(|word| word.to_str().unwrap().to_owned())
-            .collect();
+        let prefix = network.host(host).prefix();
         let plan = Plan::new(&format!("n{host}")).program("workers");
-        let plan = plan.prefix(words).port(4369).interval(INTERVAL).log("info");
         let plan = plan
-            .variable("NOEX_LISTEN", &address(host))
+            .prefix(prefix)
+            .port(4369)
+            .interval(INTERVAL)
+            .log("info");
+        let plan = plan
+            .variable("NOEX_LISTEN", &host_address(host))
             .variable("NOEX_JOIN_TIMEOUT", "1m")
             .variable("NOEX_RECONNECT_MAX_DELAY", "1s")
             .variable("NOEX_MISS_THRESHOLD", &THRESHOLD)
             .variable("TEST_HOSTS", &HOSTS)
             .variable("TEST_WORKERS", &WORKERS)
             .variable("TEST_CALLS", &50);
-        let seeds = (0..HOSTS).map(|host| format!("{}:4369", address(host)));
+        let seeds = (0..HOSTS).map(|host| format!("{}:4369", host_address(host)));
         let plan = seeds.fold(plan, |plan, seed| plan.seed(&seed));
         let plan = change(host, plan);
         std::thread::spawn(|| plan.start())
@@ -94,22 +91,14 @@ async fn contract_c64_after_a_split_the_children_of_the_larger_side_stay() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root, network namespaces, nft and faketime"]
 async fn contract_c64_the_larger_side_also_wins_if_the_clocks_are_an_hour_apart() {
-    let print_library = ["-m", "now", "printenv", "LD_PRELOAD"];
-    let library = Command::new("faketime").args(print_library).output();
-    let library = library.expect("this test needs faketime");
-    let library = String::from_utf8(library.stdout).unwrap();
     // By the wall clock, the claims of the smaller side are the older ones.
     let slow_clock = |host, plan: Plan| {
-        plan.variable("LD_PRELOAD", library.trim())
-            .variable("DONT_FAKE_MONOTONIC", "1")
-            .variable(
-                "FAKETIME",
-                if MINORITY.contains(&host) {
-                    "-1h"
-                } else {
-                    "+0"
-                },
-            )
+        let offset = if MINORITY.contains(&host) {
+            "-1h"
+        } else {
+            "+0"
+        };
+        plan.shift_clock(offset)
     };
     let (network, nodes) = start_with(slow_clock).await;
     let hour = |host: usize| nodes[host].log()[0].split(':').next().map(str::to_owned);
@@ -124,7 +113,7 @@ async fn split_and_heal(network: Network, nodes: Vec<NodeProcess>) {
     let lost = on(&[2, 3, 4], &before);
     let small = agreed_places(minority, WORKERS, &lost).await;
     let large = agreed_places(majority, WORKERS, &on(&MINORITY, &before)).await;
-    sleep(if is_long() {
+    sleep(if is_long_run() {
         Duration::from_secs(20)
     } else {
         DETECTION
@@ -152,7 +141,7 @@ async fn contract_c64_a_host_that_is_cut_off_in_one_direction_loses_its_children
     for end in ["saddr", "daddr"] {
         let before = agreed_places(&nodes, WORKERS, &Places::new()).await;
         let lost = on(&[4], &before);
-        network.set_bridge_rules(&[format!("ip {end} {} drop", address(4))]);
+        network.set_bridge_rules(&[format!("ip {end} {} drop", host_address(4))]);
         let during = agreed_places(&nodes[..4], WORKERS, &lost).await;
         // If the network is repaired before this host has lost the others, its children stay.
         agreed_places(&nodes[4..], WORKERS, &on(&[0, 1, 2, 3], &before)).await;

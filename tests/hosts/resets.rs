@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use crate::hosts::{DETECTION, Hosts, eventually, undisturbed};
-use crate::network::{Change, address};
+use noex_testkit::{Change, TIMEOUT, block_until, host_address};
+
+use crate::hosts::{DETECTION, Hosts, undisturbed};
 
 const OTHERS: [usize; 4] = [0, 1, 2, 3];
 const LOST: usize = 4;
@@ -13,7 +14,7 @@ fn resets(from: &[usize]) -> Vec<String> {
     let rule = |host: &usize| {
         format!(
             "ip saddr {} tcp flags & rst == 0 reject with tcp reset",
-            address(*host)
+            host_address(*host)
         )
     };
     from.iter().map(rule).collect()
@@ -65,9 +66,11 @@ fn contract_c31_connections_that_are_reset_once_are_opened_again_and_no_node_is_
     let hosts = Hosts::start();
     // Each session has two connections. If both nodes dialled, there are more for a moment.
     let count = 2 * OTHERS.len();
-    eventually("there is one session with each of the others", || {
-        hosts.network.connections(LOST).len() == count
-    });
+    block_until(
+        TIMEOUT,
+        "there is one session with each of the others",
+        || hosts.network.connections(LOST).len() == count,
+    );
     // New connections use other ports, so these rules do not match them.
     let connections = hosts.network.connections(LOST);
     let rules: Vec<String> = connections
@@ -75,10 +78,14 @@ fn contract_c31_connections_that_are_reset_once_are_opened_again_and_no_node_is_
         .map(|connection| format!("{connection} reject with tcp reset"))
         .collect();
     hosts.network.set_input_rules(LOST, &rules);
-    eventually("new connections have replaced the old ones", || {
-        let left = hosts.network.connections(LOST);
-        left.len() == count && !left.iter().any(|left| connections.contains(left))
-    });
+    block_until(
+        TIMEOUT,
+        "new connections have replaced the old ones",
+        || {
+            let left = hosts.network.connections(LOST);
+            left.len() == count && !left.iter().any(|left| connections.contains(left))
+        },
+    );
     hosts.events.expect_none_for(DETECTION);
 }
 

@@ -1,7 +1,8 @@
 //! Hosts that can't be heard, or can't hear the others.
 
+use noex_testkit::{Change, host_address};
+
 use crate::hosts::{DETECTION, Hosts, INTERVAL, SPLIT_BOUND, THRESHOLD, undisturbed};
-use crate::network::{Change, address};
 
 const OTHERS: [usize; 4] = [0, 1, 2, 3];
 const LOST: usize = 4;
@@ -22,7 +23,7 @@ fn contract_c21_a_host_that_falls_silent_is_down_in_time_on_all_others() {
 /// Cuts one host off. It and the others must report each other down in time. Returns when it was
 /// cut off.
 pub(crate) fn falls_silent(hosts: &Hosts) -> Change {
-    let lost = address(LOST);
+    let lost = host_address(LOST);
     let rules = ["saddr", "daddr"].map(|end| format!("ip {end} {lost} drop"));
     let cut = hosts.separate(&rules, &[OTHERS.to_vec(), vec![LOST]]);
     let window = INTERVAL * (THRESHOLD - 1)..=DETECTION + DETECTION / 10;
@@ -48,7 +49,7 @@ fn contract_c21_a_host_that_hears_nothing_but_is_heard_is_down_in_time_on_all_ot
 /// Drops the packets to the host (`daddr`) or from it (`saddr`).
 fn one_way(end: &str) {
     let hosts = Hosts::start();
-    let rule = format!("ip {end} {} drop", address(LOST));
+    let rule = format!("ip {end} {} drop", host_address(LOST));
     let cut = hosts.separate(&[rule], &[OTHERS.to_vec(), vec![LOST]]);
     let window = INTERVAL * (THRESHOLD - 1)..=SPLIT_BOUND;
     hosts.assert_reported_down(&OTHERS, &[LOST], (cut, window), "heartbeat_timeout");
@@ -61,12 +62,13 @@ fn one_way(end: &str) {
 #[ignore = "needs root, network namespaces and nft"]
 fn contract_c31_a_node_that_restarts_while_it_is_cut_off_rejoins_when_the_network_is_back() {
     let mut hosts = Hosts::start();
-    let lost = address(LOST);
+    let lost = host_address(LOST);
     let rules = ["saddr", "daddr"].map(|end| format!("ip {end} {lost} drop"));
     let undisturbed = undisturbed();
     let cut = hosts.network.set_bridge_rules(&rules);
     // The others can't notice the kill, because the host is already cut off.
-    hosts.nodes[LOST].take().expect("it runs").kill();
+    // Dropping the process kills it with SIGKILL.
+    hosts.nodes[LOST] = None;
     hosts.wait_down_on(&OTHERS, LOST);
     drop(undisturbed);
     let window = INTERVAL * (THRESHOLD - 1)..=DETECTION + DETECTION / 10;

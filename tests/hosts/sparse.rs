@@ -1,7 +1,8 @@
 //! Clusters in which only two nodes watch each node, so that not every pair has a session.
 
-use crate::hosts::{DETECTION, Hosts};
-use crate::network::{HOSTS, address};
+use noex_testkit::host_address;
+
+use crate::hosts::{DETECTION, HOSTS, Hosts};
 use crate::silence::falls_silent;
 
 /// Starts all hosts, with two observers for each node.
@@ -22,7 +23,7 @@ fn contract_c21_with_two_observers_a_silent_host_is_down_in_time_on_all_others()
 fn contract_c21_with_two_observers_hosts_that_can_not_reach_each_other_stay_up() {
     let hosts = sparse();
     for other in 1..HOSTS {
-        let (from, to) = (address(0), address(other));
+        let (from, to) = (host_address(0), host_address(other));
         let rules = [(&from, &to), (&to, &from)]
             .map(|(from, to)| format!("ip saddr {from} ip daddr {to} drop"));
         hosts.network.set_bridge_rules(&rules);

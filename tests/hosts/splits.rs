@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use noex_testkit::host_address;
+
 use crate::hosts::{DETECTION, Hosts, INTERVAL, SPLIT_BOUND, THRESHOLD, undisturbed};
-use crate::network::address;
 
 pub(crate) const MINORITY: [usize; 2] = [0, 1];
 const MAJORITY: [usize; 3] = [2, 3, 4];
@@ -11,7 +12,7 @@ const MAJORITY: [usize; 3] = [2, 3, 4];
 /// Rules for the bridge that separate the two sides.
 pub(crate) fn apart() -> Vec<String> {
     let list = |side: &[usize]| {
-        let addresses: Vec<String> = side.iter().map(|host| address(*host)).collect();
+        let addresses: Vec<String> = side.iter().map(|host| host_address(*host)).collect();
         format!("{{ {} }}", addresses.join(", "))
     };
     let (minority, majority) = (list(&MINORITY), list(&MAJORITY));

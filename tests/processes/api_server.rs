@@ -1,29 +1,30 @@
 //! `ApiServer`: the API server of Kubernetes on loopback, with its own etcd. There are no
 //! controllers and no kubelet, so it checks and stores objects, but runs no pods.
 
-use std::fs::{self, File};
-use std::process::{Child, Command, Output};
+use std::fs;
+use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
+use noex_testkit::{Process, free_port};
 use serde_json::json;
 use tempfile::TempDir;
-
-use crate::support::free_port;
 
 /// The server needs a few seconds of processor time to start.
 const START_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A running API server. Dropping this kills it.
 pub(crate) struct ApiServer {
-    children: Vec<Child>,
+    processes: Vec<Process>,
     /// The home and the working directory of all commands. It has a copy of `deploy/`.
     folder: TempDir,
 }
 
 impl ApiServer {
     pub(crate) fn start() -> Self {
-        let (children, folder) = (Vec::new(), tempfile::tempdir().unwrap());
-        let mut server = Self { children, folder };
+        let mut server = Self {
+            processes: Vec::new(),
+            folder: tempfile::tempdir().unwrap(),
+        };
         let [clients, peers] = [(); 2].map(|()| format!("http://127.0.0.1:{}", free_port()));
         let port = free_port();
         server.write_kubeconfig(port);
@@ -63,25 +64,18 @@ impl ApiServer {
     }
 
     fn spawn(&mut self, program: &str, arguments: &str) {
-        let log = File::create(self.folder.path().join(format!("{program}.log"))).unwrap();
         let mut command = self.command(program);
-        let child = command
-            .args(arguments.split_whitespace())
-            .stderr(log)
-            .spawn();
-        let child = child.unwrap_or_else(|error| panic!("this test needs {program}: {error}"));
-        self.children.push(child);
+        command.args(arguments.split_whitespace());
+        self.processes.push(Process::spawn(&mut command).quiet());
     }
 
-    fn wait_until_ready(&mut self) {
+    fn wait_until_ready(&self) {
         self.run("kubectl version --client");
         let deadline = Instant::now() + START_TIMEOUT;
         let check = "kubectl get --raw /readyz; kubectl get namespace default";
         while !self.try_run(check).status.success() {
-            let is_running = |child: &mut Child| child.try_wait().unwrap().is_none();
-            if !self.children.iter_mut().all(is_running) || Instant::now() > deadline {
-                panic!("no API server:\n{}", self.run("tail -n 20 ./*.log"));
-            }
+            let has_failed = self.processes.iter().any(Process::has_ended);
+            assert!(!has_failed && Instant::now() < deadline, "no API server");
             std::thread::sleep(Duration::from_millis(500));
         }
     }
@@ -119,15 +113,5 @@ impl ApiServer {
             .env("KUBECONFIG", self.folder.path().join("kubeconfig"))
             .current_dir(&self.folder);
         command
-    }
-}
-
-impl Drop for ApiServer {
-    fn drop(&mut self) {
-        for child in &mut self.children {
-            // The process may have ended by itself.
-            drop(child.kill());
-            drop(child.wait());
-        }
     }
 }

@@ -3,11 +3,12 @@
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, eventually};
 use rustix::process::Signal;
 
 use crate::mesh::known;
 use crate::part::PartClient;
-use crate::support::{NodeProcess, Plan, TIMEOUT, config, down, eventually};
+use crate::support::{NodeProcess, Plan, config, down};
 
 /// Starts the test's own node, and a shop with `log` and these children.
 async fn start(children: &'static [&'static str]) -> (Node, NodeProcess) {

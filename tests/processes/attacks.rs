@@ -6,15 +6,15 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use noex::prelude::*;
+use noex_testkit::{Fault, Side, TamperingProxy, eventually};
 use rustix::process::Signal;
 use snow::{Builder, HandshakeState};
 
 use crate::mesh::{Mesh, ask, ask_to_ask, known};
 use crate::probe::{Probe, ProbeCall, ProbeCast};
-use crate::proxy::{Fault, From, Proxy};
 use crate::secrecy::through_a_proxy;
 use crate::strangers::send;
-use crate::support::{NodeProcess, Plan, eventually};
+use crate::support::{NodeProcess, Plan};
 
 /// Words of the log line about a message that was changed or forged.
 const FORGED: &[&str] = &["WARN", "failed authentication"];
@@ -24,18 +24,18 @@ const NO_NODE: &[&str] = &["WARN", "not a node of this cluster"];
 /// The test's node and `b`, and `c`, which has reached `b` through a proxy.
 struct Scene {
     mesh: Mesh<1>,
-    proxy: Proxy,
+    proxy: TamperingProxy,
     c: NodeProcess,
 }
 
 impl Scene {
     async fn set() -> Self {
         let mesh = Mesh::start_with_log("info", ["b"]).await;
-        let proxy = Proxy::start(mesh.others[0].address());
+        let proxy = TamperingProxy::start(mesh.others[0].address());
         Self::set_with(mesh, proxy).await
     }
 
-    async fn set_with(mesh: Mesh<1>, proxy: Proxy) -> Self {
+    async fn set_with(mesh: Mesh<1>, proxy: TamperingProxy) -> Self {
         let c = Plan::new("c").log("info").seed(&proxy.address).start();
         c.wait_up(&mesh.others[0].id);
         let scene = Self { mesh, proxy, c };
@@ -78,7 +78,7 @@ impl Scene {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c11_a_flipped_bit_is_refused_once_and_survived() {
     let scene = Scene::set().await;
-    scene.proxy.inject(From::Client, Fault::Flip);
+    scene.proxy.inject(Side::Client, Fault::Flip);
     let _lost = scene.call().await;
     scene.is_refused_once_and_survived(scene.b(), FORGED).await;
 }
@@ -89,7 +89,7 @@ async fn contract_c11_a_flipped_bit_ends_the_connection_and_the_message_is_dropp
     let _inside = node.enter();
     let pid = known(&node, "probe-b").await;
     // The last connection that a session opens carries the messages.
-    proxy.inject(From::Client, Fault::Flip);
+    proxy.inject(Side::Client, Fault::Flip);
     Probe::cast(pid, ProbeCast::Note(1)).unwrap();
     let both_ended = async || proxy.ended() == 2;
     eventually("the session ends", both_ended).await;
@@ -116,7 +116,7 @@ async fn a_call_fails_at_once_if_its_handle_is_lost_between_two_other_nodes() {
     let _inside = scene.mesh.enter();
     // While `b` is suspended, no other signal can end the session before the handle is sent.
     scene.b().signal(Signal::STOP);
-    scene.proxy.inject(From::Client, Fault::Flip);
+    scene.proxy.inject(Side::Client, Fault::Flip);
     let lent = Probe::call(Global("probe-c"), |it| {
         ProbeCall::LendTo("probe-b".into(), it)
     });
@@ -136,7 +136,7 @@ async fn contract_c11_two_frames_that_were_swapped_are_refused_once_and_survived
     let start = |reply| ProbeCall::Start("second".to_owned(), reply);
     ask("probe-c", start).await.unwrap();
     known(&scene.mesh, "second").await;
-    scene.proxy.inject(From::Client, Fault::Swap);
+    scene.proxy.inject(Side::Client, Fault::Swap);
     let second = async {
         let is_held = async || scene.proxy.has_injected();
         eventually("the first one is held", is_held).await;
@@ -150,7 +150,7 @@ async fn contract_c11_two_frames_that_were_swapped_are_refused_once_and_survived
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c11_a_repeated_frame_is_refused_once_and_survived() {
     let scene = Scene::set().await;
-    scene.proxy.inject(From::Client, Fault::Repeat);
+    scene.proxy.inject(Side::Client, Fault::Repeat);
     let _lost = scene.call().await;
     scene.is_refused_once_and_survived(scene.b(), FORGED).await;
 }
@@ -158,7 +158,7 @@ async fn contract_c11_a_repeated_frame_is_refused_once_and_survived() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c11_a_reflected_frame_is_refused_once_and_survived() {
     let scene = Scene::set().await;
-    scene.proxy.inject(From::Client, Fault::Reflect);
+    scene.proxy.inject(Side::Client, Fault::Reflect);
     let _lost = scene.call().await;
     scene.is_refused_once_and_survived(&scene.c, FORGED).await;
 }
@@ -166,7 +166,7 @@ async fn contract_c11_a_reflected_frame_is_refused_once_and_survived() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c11_a_truncated_stream_is_a_lost_session_and_not_a_goodbye() {
     let scene = Scene::set().await;
-    scene.proxy.inject(From::Client, Fault::Truncate);
+    scene.proxy.inject(Side::Client, Fault::Truncate);
     let lost = scene.call().await;
     assert_eq!(lost, Err(CallError::NoConnection { sent: true }));
     let address = scene.c.id.to_string();
@@ -182,16 +182,16 @@ async fn contract_c11_a_handshake_that_was_edited_on_the_way_is_refused_once_and
     // The client sends the first and the third message, the server sends the second one.
     for (from, number, refuser, words) in [
         (
-            From::Client,
+            Side::Client,
             0,
             "c",
             &["WARN", "handshake rejected by the peer"][..],
         ),
-        (From::Server, 0, "c", NO_NODE),
-        (From::Client, 1, "b", &["WARN", "malformed or forged"]),
+        (Side::Server, 0, "c", NO_NODE),
+        (Side::Client, 1, "b", &["WARN", "malformed or forged"]),
     ] {
         let mesh = Mesh::start_with_log("info", ["b"]).await;
-        let proxy = Proxy::start_with(mesh.others[0].address(), from, number, Fault::Flip);
+        let proxy = TamperingProxy::start_with(mesh.others[0].address(), from, number, Fault::Flip);
         let scene = Scene::set_with(mesh, proxy).await;
         let (refuser, other) = match refuser {
             "b" => (scene.b(), &scene.c),
@@ -208,7 +208,8 @@ async fn contract_c11_a_handshake_that_was_edited_on_the_way_is_refused_once_and
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c11_a_message_that_is_reflected_to_its_sender_is_refused() {
     let mesh = Mesh::start_with_log("info", ["b"]).await;
-    let proxy = Proxy::start_with(mesh.others[0].address(), From::Client, 0, Fault::Reflect);
+    let proxy =
+        TamperingProxy::start_with(mesh.others[0].address(), Side::Client, 0, Fault::Reflect);
     let scene = Scene::set_with(mesh, proxy).await;
     scene.c.logged(NO_NODE).await;
     assert_eq!(scene.c.logged_times(NO_NODE), 1, "{:?}", scene.c.log());
@@ -252,7 +253,7 @@ async fn contract_c11_a_replayed_session_gets_no_answer() {
 )]
 async fn contract_c11_a_handshake_that_is_replayed_after_a_restart_is_refused() {
     let mut b = Plan::new("b").start();
-    let proxy = Proxy::start(b.address());
+    let proxy = TamperingProxy::start(b.address());
     let mut c = Plan::new("c").seed(&proxy.address).start();
     c.wait_up(&b.id);
     c.kill();

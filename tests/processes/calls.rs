@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, eventually};
 use rustix::process::Signal;
 
 use crate::mesh::{Mesh, ask, ask_to_ask, known};
 use crate::probe::{FoundRef, Probe, ProbeCall};
-use crate::support::{Plan, TIMEOUT, config, eventually};
+use crate::support::{Plan, config};
 
 /// Anything that does not have to wait takes less than this.
 const AT_ONCE: Duration = Duration::from_millis(500);

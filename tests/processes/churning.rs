@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use noex::cluster::{ClusterEvent, Events};
 use noex::process::NodeId;
+use noex_testkit::eventually;
 use rustix::process::Signal;
 
 use crate::mesh::Mesh;
-use crate::support::{NodeProcess, Plan, config, eventually};
+use crate::support::{NodeProcess, Plan, config};
 
 /// The environment variable with the seed of the run. Set it to repeat a run.
 const SEED: &str = "NOEX_TEST_SEED";

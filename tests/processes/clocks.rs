@@ -1,21 +1,10 @@
 //! Nodes with wall clocks that are an hour apart.
 
-use std::process::Command;
-
 use noex::prelude::*;
+use noex_testkit::eventually;
 
 use crate::probe::Probe;
-use crate::support::{Plan, config, eventually};
-
-/// Shifts the wall clock of a process, for example by `-1h`.
-fn shifted(plan: Plan, offset: &str) -> Plan {
-    let print_library = ["-m", "now", "printenv", "LD_PRELOAD"];
-    let library = Command::new("faketime").args(print_library).output();
-    let library = String::from_utf8(library.expect("this test needs faketime").stdout).unwrap();
-    plan.variable("LD_PRELOAD", library.trim())
-        .variable("DONT_FAKE_MONOTONIC", "1")
-        .variable("FAKETIME", offset)
-}
+use crate::support::{Plan, config};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs faketime"]
@@ -27,7 +16,7 @@ async fn a_node_with_a_slow_clock_that_starts_apart_loses_its_younger_name_and_w
     // The difference between the ages, which must be more than the delay of a message.
     tokio::time::sleep(std::time::Duration::from_secs(2)).await;
     let plan = Plan::new("slow").arguments(&["ledger"]);
-    let slow = shifted(plan, "-1h").start();
+    let slow = plan.shift_clock("-1h").start();
     let both = config("bridge").seed(own.id().to_string());
     let _bridge = Node::start(both.seed(slow.id.to_string())).await.unwrap();
     slow.logged(&["event=name_conflict", "ledger"]).await;

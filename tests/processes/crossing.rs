@@ -1,23 +1,18 @@
 //! Nodes that dial each other at the same moment.
 
-use std::net::TcpListener;
 use std::time::Duration;
 
 use noex::prelude::*;
+use noex_testkit::{eventually, free_port};
 
 use crate::probe::{Probe, ProbeCall};
-use crate::support::{Plan, config, eventually};
-
-/// Returns two ports that are free at the moment.
-fn free_ports() -> [u16; 2] {
-    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    listeners.map(|listener| listener.local_addr().unwrap().port())
-}
+use crate::support::{Plan, config};
 
 /// Starts two nodes that have each other as seed. Returns `None` if another program has taken one
 /// of the ports in the meantime.
 async fn pair() -> Option<[Node; 2]> {
-    let [one, other] = free_ports();
+    let one = free_port();
+    let other = free_port();
     let start = |name: &str, port: u16, seed: u16| {
         let seed = format!("127.0.0.1:{seed}");
         Node::start(config(name).port(port).seed(seed))
@@ -79,7 +74,8 @@ async fn downs(events: &mut Events) -> Vec<NodeDownReason> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn processes_that_dial_each_other_keep_one_session() {
     for _round in 0..5 {
-        let [one, other] = free_ports();
+        let one = free_port();
+        let other = free_port();
         let start = |name: &'static str, port: u16, seed: u16| {
             let seed = format!("127.0.0.1:{seed}");
             std::thread::spawn(move || Plan::new(name).port(port).seed(&seed).start())

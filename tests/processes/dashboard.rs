@@ -2,15 +2,14 @@
 
 use std::io::{BufRead, BufReader, Write, read_to_string};
 use std::net::TcpStream;
-use std::process::Command;
 use std::time::Duration;
 
+use noex_testkit::{Browser, TIMEOUT, cli, eventually};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::browser::Browser;
 use crate::observing::Observed;
-use crate::support::{Plan, TIMEOUT, eventually};
+use crate::support::Plan;
 
 pub(crate) const TOKEN: &str = "a-token-for-tests-only";
 const LOCAL: &str = "Host: localhost";
@@ -62,10 +61,10 @@ fn pid_of(node: &Observed, text: &str) -> String {
 
 /// Runs `noex status` with only these variables. Returns its exit code and all that it has printed.
 pub(crate) fn status(arguments: &[&str], variables: &[(&str, &str)]) -> (i32, String) {
-    let mut command = Command::new(std::env::current_exe().unwrap().with_file_name("../noex"));
+    let mut command = cli();
     command.arg("status").args(arguments).env_clear();
     let output = command.envs(variables.iter().copied()).output();
-    let output = output.expect("run `cargo build -p noex-cli` first");
+    let output = output.unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat());
     (output.status.code().unwrap(), text.unwrap())
 }

@@ -1,12 +1,12 @@
 //! The dashboard and `noex status` behind nginx, with TLS, a password and a prefix.
 
+use noex_testkit::{Browser, eventually, free_port};
 use serde_json::json;
 
-use crate::browser::Browser;
 use crate::dashboard::{TOKEN, status};
 use crate::nginx::{Nginx, PASSWORD};
 use crate::observing::Observed;
-use crate::support::{Plan, eventually, free_port};
+use crate::support::Plan;
 
 /// Makes nginx pass the password on, and keep each response until it is complete.
 const BUFFERING: (&str, &str) = (

@@ -1,6 +1,7 @@
 //! The text of users can't change the text around it, on the page or in a terminal.
 
-use crate::browser::Browser;
+use noex_testkit::Browser;
+
 use crate::dashboard::{shop, status};
 
 /// How the page shows `CONTROLS` of `observed_shop.rs`.

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use noex_testkit::{Browser, SECRET, eventually, free_port};
 use serde_json::{Value, json};
 
-use crate::browser::Browser;
 use crate::dashboard::{INTERVAL, get, shop, status};
 use crate::observing::Observed;
-use crate::support::{Plan, SECRET, eventually, free_port};
+use crate::support::Plan;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 

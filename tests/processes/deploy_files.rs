@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use noex::observe::parse_address;
 use noex::prelude::*;
+use noex_testkit::SECRET;
 use tempfile::NamedTempFile;
 
 use crate::manifest::{
     Manifest, NAMESPACE, Pairs, docker_instruction, environment, headless_name, port, read,
     replicas,
 };
-use crate::support::SECRET;
 
 /// The documented limit for the orderly stop of a program.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);

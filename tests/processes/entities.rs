@@ -8,18 +8,19 @@ use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, eventually, is_long_run};
 use rustix::process::Signal;
 use tempfile::NamedTempFile;
 
 use crate::checker::assert_correct;
 use crate::history::{Event, Run};
-use crate::places::{check_time, is_long};
-use crate::support::{NodeProcess, Plan, TIMEOUT, config, eventually};
+use crate::places::check_time;
+use crate::support::{NodeProcess, Plan, config};
 
 #[tokio::test]
 #[ignore = "takes long: restarts and kills nodes under load"]
 async fn contract_c59_entities_under_load_lose_only_what_a_killed_node_had() {
-    let keys = if is_long() { 100_000 } else { 2_000 };
+    let keys = if is_long_run() { 100_000 } else { 2_000 };
     let mut cluster = Cluster::start(keys);
     cluster.call_all();
 
@@ -33,7 +34,7 @@ async fn contract_c59_entities_under_load_lose_only_what_a_killed_node_had() {
     cluster.join();
     cluster.call_all();
 
-    for _ in 0..if is_long() { 4 } else { 2 } {
+    for _ in 0..if is_long_run() { 4 } else { 2 } {
         let (began, (_, mut node)) = (Instant::now(), cluster.take_oldest());
         node.signal(Signal::TERM);
         assert!(node.ended(TIMEOUT), "the exit code is not 0");
@@ -42,7 +43,7 @@ async fn contract_c59_entities_under_load_lose_only_what_a_killed_node_had() {
     }
     let joined = Instant::now();
     cluster.join();
-    if is_long() {
+    if is_long_run() {
         cluster.wait_for_even_load(joined);
     }
 
@@ -137,7 +138,7 @@ impl Cluster {
             .program("ledgers")
             .variable("TEST_RUN", &self.runs)
             .variable("TEST_KEYS", &self.keys)
-            .variable("TEST_PAUSE", if is_long() { "5" } else { "30" })
+            .variable("TEST_PAUSE", if is_long_run() { "5" } else { "30" })
             .variable("TEST_HISTORY", &self.history.path().display())
             // A node that is slow must neither run alone nor be considered down.
             .variable("NOEX_JOIN_TIMEOUT", "1m")

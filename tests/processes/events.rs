@@ -5,10 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, eventually};
 
 use crate::mesh::{Mesh, ask};
 use crate::probe::{Probe, ProbeCall};
-use crate::support::{Plan, TIMEOUT, config, down, eventually, up};
+use crate::support::{Plan, config, down, up};
 
 /// How many events are kept for a slow subscriber.
 const EVENTS_MAX: usize = 1_024;

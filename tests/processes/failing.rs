@@ -4,11 +4,12 @@ use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::eventually;
 use rustix::process::Signal;
 
 use crate::mesh::{Mesh, ask, known};
 use crate::probe::{Probe, ProbeCall, ProbeCast};
-use crate::support::{INTERVAL, NodeProcess, Plan, THRESHOLD, config, down, eventually, up};
+use crate::support::{INTERVAL, NodeProcess, Plan, THRESHOLD, config, down, up};
 
 /// Returns the up and down events about the node `of` since `events` began, in the format that the
 /// node processes print.

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use noex::cluster::StaticList;
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, TamperingProxy, eventually};
 
 use crate::joining::dead_seed;
 use crate::mesh::{ask, ask_to_ask, known};
 use crate::probe::ProbeCall;
-use crate::proxy::Proxy;
-use crate::support::{JOIN_TIMEOUT, NodeProcess, Plan, TIMEOUT, config, down, eventually, up};
+use crate::support::{JOIN_TIMEOUT, NodeProcess, Plan, config, down, up};
 
 /// Returns a plan for a node that waits at most 1 s before it dials its seeds again.
 fn eager(name: &str) -> Plan {
@@ -198,7 +198,7 @@ async fn contract_c03_a_seed_that_led_to_the_node_itself_can_lead_to_others_late
     let other_at: SocketAddr = format!("127.0.0.1:{}", other.id.port()).parse().unwrap();
     let (_, port) = dead_seed();
     // At first, this proxy connects the node to itself, as a load balancer can.
-    let balancer = Proxy::start(SocketAddr::from(([127, 0, 0, 1], port)));
+    let balancer = TamperingProxy::start(SocketAddr::from(([127, 0, 0, 1], port)));
     let seed = balancer.address.to_string();
     let process = eager("a").port(port).seed(&seed).start();
     assert!(balancer.connection_count() > 0);
@@ -349,7 +349,7 @@ async fn contract_c08_halves_that_were_started_apart_merge_when_they_meet_at_a_s
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c02_a_node_behind_a_forwarded_port_is_reached_at_its_advertised_address() {
     let (_, port) = dead_seed();
-    let outside = Proxy::start(SocketAddr::from(([127, 0, 0, 1], port)));
+    let outside = TamperingProxy::start(SocketAddr::from(([127, 0, 0, 1], port)));
     let inner = Plan::new("a").port(port);
     let inner = inner.variable("NOEX_ADVERTISE", &outside.address).start();
     assert_eq!(inner.id.port(), outside.address.port());

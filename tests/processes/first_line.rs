@@ -3,10 +3,11 @@
 use std::time::Instant;
 
 use noex::prelude::*;
+use noex_testkit::TIMEOUT;
 
 use crate::joining::dead_seed;
 use crate::probe::Probe;
-use crate::support::{NodeProcess, Plan, TIMEOUT, config};
+use crate::support::{NodeProcess, Plan, config};
 
 /// The number of names. There are so many that the registry sends them in several messages.
 const NAMES: usize = 5_000;

@@ -1,10 +1,11 @@
 //! Nodes that can't write their log.
 
 use noex::prelude::*;
+use noex_testkit::eventually;
 
 use crate::mesh::{Mesh, ask};
 use crate::probe::{Probe, ProbeCall};
-use crate::support::{Plan, config, down, eventually, up};
+use crate::support::{Plan, config, down, up};
 
 /// Every write to this file fails, as on a full disk.
 const FULL_DISK: &str = "/dev/full";
@@ -12,8 +13,9 @@ const FULL_DISK: &str = "/dev/full";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs the /dev/full of Linux")]
 async fn a_node_with_its_log_on_a_full_disk_keeps_running() {
+    let prefix = ["sh", "-c", r#"exec "$@" 2>"$0""#, FULL_DISK].map(str::to_owned);
     // With this level, all threads of the node write log lines.
-    let plan = |name| Plan::new(name).log("trace").log_file(FULL_DISK);
+    let plan = |name| Plan::new(name).log("trace").prefix(prefix.to_vec());
     let mut mesh = Mesh::start_with(config("t"), ["b", "c"].map(plan)).await;
     let node = mesh.node.clone();
     let _inside = node.enter();

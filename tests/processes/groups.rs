@@ -2,10 +2,11 @@
 
 use noex::Wire;
 use noex::prelude::*;
+use noex_testkit::eventually;
 
 use crate::mesh::{Mesh, ask};
 use crate::probe::{GroupCall, Probe, ProbeCall};
-use crate::support::{NodeProcess, eventually};
+use crate::support::NodeProcess;
 
 async fn ask_of_groups<R: Wire>(asked: &str, make: impl FnOnce(ReplyTo<R>) -> GroupCall) -> R {
     ask(asked, |reply| ProbeCall::Group(make(reply))).await

@@ -4,11 +4,12 @@
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, eventually};
 use rustix::process::Signal;
 use tokio::time::sleep;
 
 use crate::counter::{Counter, CounterClient};
-use crate::support::{NodeProcess, Plan, TIMEOUT, config, eventually};
+use crate::support::{NodeProcess, Plan, config};
 use crate::worker::find;
 
 /// No node may be considered down in these tests because the machine is busy.

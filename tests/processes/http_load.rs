@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use crate::support::TIMEOUT;
+use noex_testkit::TIMEOUT;
 
 /// The number of counters of the service.
 pub(crate) const COUNTERS: usize = 12;

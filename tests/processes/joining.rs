@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, free_port};
 
 use crate::mesh::{Mesh, ask, ask_to_ask, known};
 use crate::probe::ProbeCall;
-use crate::support::{JOIN_TIMEOUT, Plan, TIMEOUT, config, free_port};
+use crate::support::{JOIN_TIMEOUT, Plan, config};
 
 /// Returns the address of a seed where no node listens, and its port.
 pub(crate) fn dead_seed() -> (String, u16) {

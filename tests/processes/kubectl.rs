@@ -3,11 +3,12 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
+use noex_testkit::free_port;
 use serde_json::Value;
 
 use crate::api_server::ApiServer;
 use crate::manifest::{Manifest, readme_commands};
-use crate::support::{Plan, free_port};
+use crate::support::Plan;
 
 /// The commands that need Docker or a kubelet.
 const LEFT_OUT: [&str; 3] = ["docker ", "kubectl rollout status", "kubectl port-forward"];

@@ -6,9 +6,8 @@ use noex_durable::backend::auxiliary::{
 };
 use noex_durable::backend::{Commit, Key, Row};
 use noex_durable::encode_key;
+use noex_testkit::Browser;
 use serde_json::json;
-
-use crate::browser::Browser;
 
 /// Would run a script if the page took it for markup.
 const MARKUP: &str = "<img src=x onerror=alert(1)>";

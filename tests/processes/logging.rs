@@ -2,16 +2,15 @@
 
 use std::process::Command;
 
+use noex_testkit::example;
 use serde_json::Value;
-
-use crate::support::program;
 
 /// How the text of `tests/programs/logging.rs` begins when it is escaped.
 const ESCAPED: &str = r"a\n2026-01-01T00:00:00Z ERROR forged\r";
 
 /// Runs a program to its end. Returns its log, and whether it has succeeded.
 fn run(name: &str, variables: &[(&str, &str)]) -> (String, bool) {
-    let output = Command::new(program("test_node"))
+    let output = Command::new(example("test_node"))
         .envs([("TEST_PROGRAM", name), ("NOEX_PORT", "0")])
         .envs([("RUST_LOG", "info"), ("RUST_BACKTRACE", "0")])
         .envs(variables.iter().copied())

@@ -10,12 +10,10 @@
     reason = "test helpers may panic, like tests"
 )]
 
-mod open_files;
 mod support;
 mod probe;
 mod part;
 mod mesh;
-mod proxy;
 mod joining;
 mod first_line;
 mod finding;
@@ -39,7 +37,6 @@ mod calls;
 mod puppet;
 mod pairs;
 mod observing;
-mod browser;
 #[cfg(feature = "store")]
 mod ledger;
 mod dashboard;

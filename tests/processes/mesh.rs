@@ -4,9 +4,10 @@ use std::ops::Deref;
 
 use noex::Wire;
 use noex::prelude::*;
+use noex_testkit::eventually;
 
 use crate::probe::{Probe, ProbeCall};
-use crate::support::{NodeProcess, Plan, config, eventually};
+use crate::support::{NodeProcess, Plan, config};
 
 /// The test's own node, which runs `probe-t`, and nodes in processes.
 pub(crate) struct Mesh<const N: usize> {

@@ -4,10 +4,11 @@ use std::net::{IpAddr, UdpSocket};
 use std::sync::mpsc::channel;
 use std::sync::{Arc, Mutex};
 
+use noex_testkit::Namespace;
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Packet, PacketFlag, QTYPE, RCODE, ResourceRecord, TYPE};
 
-use crate::namespace::{NAME_SERVER, Namespace};
+use crate::namespace::NAME_SERVER;
 
 /// A DNS server. It runs until the test's process ends.
 pub(crate) struct NameServer {

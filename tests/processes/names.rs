@@ -4,10 +4,11 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, eventually};
 
 use crate::mesh::{Mesh, ask, known, whereis};
 use crate::probe::{Probe, ProbeCall};
-use crate::support::{NodeProcess, Plan, TIMEOUT, config, eventually};
+use crate::support::{NodeProcess, Plan, config};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c53_a_child_of_a_killed_node_answers_under_its_name_on_another() {

@@ -1,13 +1,10 @@
 //! `Nginx`: a proxy on loopback with the configuration from the guide.
 
 use std::fs;
-use std::net::TcpStream;
-use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 
+use noex_testkit::{Process, free_port, run, start_nginx};
 use tempfile::TempDir;
-
-use crate::support::{eventually, free_port};
 
 /// It has characters that a URL must encode, and one that it need not.
 pub(crate) const PASSWORD: &str = "Hunter/2@x";
@@ -24,7 +21,7 @@ const CERTIFICATES: &str = "
 
 /// Dropping this kills the proxy.
 pub(crate) struct Nginx {
-    child: Child,
+    _process: Process,
     pub(crate) port: u16,
     folder: TempDir,
 }
@@ -33,16 +30,19 @@ impl Nginx {
     /// Starts a proxy for the node with this HTTP port. Each of `changes` replaces a text of the
     /// configuration.
     pub(crate) async fn start(node: u16, changes: &[(&str, &str)]) -> Self {
-        let (folder, port) = (TempDir::new().unwrap(), free_port());
+        let folder = TempDir::new().unwrap();
+        let port = free_port();
         let path = folder.path();
-        let mut shell = Command::new("sh");
-        let made = shell.args(["-ec", CERTIFICATES]).current_dir(path).output();
-        assert!(made.as_ref().unwrap().status.success(), "{made:?}");
+        run(Command::new("sh")
+            .args(["-ec", CERTIFICATES])
+            .current_dir(path));
         fs::write(path.join("users"), format!("ann:{{PLAIN}}{PASSWORD}\n")).unwrap();
 
-        let block = GUIDE.split_once("```nginx").unwrap().1;
-        let mut server = block.split_once("```").unwrap().0.to_owned();
-        let (listen, node) = (format!("listen 127.0.0.1:{port}"), format!(":{node}"));
+        let (_, rest) = GUIDE.split_once("```nginx").unwrap();
+        let (block, _) = rest.split_once("```").unwrap();
+        let mut server = block.to_owned();
+        let listen = format!("listen 127.0.0.1:{port}");
+        let node = format!(":{node}");
         let places = [
             (":9464", &*node),
             ("listen 443", &listen),
@@ -53,25 +53,15 @@ impl Nginx {
             server = server.replace(old, new);
         }
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
-        let temporary = temporary.map(|it| format!("{it}_temp_path {it};")).concat();
-        let config = format!(
-            "daemon off; master_process off; pid nginx.pid; error_log stderr; events {{}}
-            http {{ access_log access.log; {temporary} {server} }}"
-        );
-        fs::write(path.join("nginx.conf"), config).unwrap();
-
-        // This folder is only in the `PATH` of root.
-        let program = Some("/usr/sbin/nginx").filter(|it| Path::new(it).exists());
-        let mut command = Command::new(program.unwrap_or("nginx"));
-        command.args(["-c", "nginx.conf", "-p"]).arg(path);
-        let nginx = Self {
-            child: command.spawn().expect("this test needs the program nginx"),
+        let temporary = temporary
+            .map(|kind| format!("{kind}_temp_path {kind};"))
+            .concat();
+        let settings = format!("http {{ access_log access.log; {temporary} {server} }}");
+        Self {
+            _process: start_nginx(path, &settings, &[port]).await,
             port,
             folder,
-        };
-        let is_open = async || TcpStream::connect(("127.0.0.1", port)).is_ok();
-        eventually("nginx listens", is_open).await;
-        nginx
+        }
     }
 
     /// Returns the URL of the dashboard, with the user and the password.
@@ -87,13 +77,7 @@ impl Nginx {
     /// Returns how many requests for this path have succeeded.
     pub(crate) fn served(&self, path: &str) -> usize {
         let log = fs::read_to_string(self.file("access.log")).unwrap();
-        let is_it = |line: &&str| line.contains(path) && line.contains("\" 200 ");
-        log.lines().filter(is_it).count()
-    }
-}
-
-impl Drop for Nginx {
-    fn drop(&mut self) {
-        drop((self.child.kill(), self.child.wait()));
+        let is_served = |line: &&str| line.contains(path) && line.contains("\" 200 ");
+        log.lines().filter(is_served).count()
     }
 }

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use noex::observe::{EventKind, SortBy};
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, eventually, free_port};
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::support::{NodeProcess, Plan, TIMEOUT, config, eventually, free_port};
+use crate::support::{NodeProcess, Plan, config};
 
 const TRACE_ID: &str = "0123456789abcdef0123456789abcdef";
 const TILL: &str = r#"server="test_node::observed::Till""#;

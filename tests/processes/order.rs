@@ -1,10 +1,10 @@
 //! What one process sends to another arrives in order, on one node and between nodes.
 
 use noex::prelude::*;
+use noex_testkit::eventually;
 
 use crate::mesh::{Mesh, ask};
 use crate::probe::{Probe, ProbeCall, ProbeCast};
-use crate::support::eventually;
 
 /// More messages than fit in one write.
 const MANY: u64 = 20_000;

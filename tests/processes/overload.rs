@@ -7,13 +7,13 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use noex::CastError;
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, eventually, is_long_run};
 use rustix::process::Signal;
 use tokio::time::{Instant, timeout};
 
 use crate::mesh::{Mesh, ask};
-use crate::places::is_long;
 use crate::probe::{FLOOD_MAX, Probe, ProbeCall, ProbeCast};
-use crate::support::{Plan, TIMEOUT, config, eventually};
+use crate::support::{Plan, config};
 
 /// How long a node reads nothing.
 const SUSPENDED: Duration = Duration::from_secs(1);
@@ -104,7 +104,7 @@ async fn contract_c63_casts_to_a_slow_server_all_arrive_and_its_node_stays_withi
         is_over.store(true, Ordering::Relaxed);
         calls.await.unwrap().unwrap() as f64 / time.as_secs_f64()
     };
-    let time = Duration::from_secs(if is_long() { 60 } else { 2 });
+    let time = Duration::from_secs(if is_long_run() { 60 } else { 2 });
     let alone = calls_in(time / 4).await;
     let (before, end) = (mesh.others[0].memory(), Instant::now() + time);
     let producer = noex::spawn(async move {
@@ -349,7 +349,7 @@ async fn contract_c63_calls_wait_in_the_mailbox_while_their_replies_would_exceed
     .await;
     Probe::cast(Global("probe-t"), ProbeCast::Block(2 * SUSPENDED)).unwrap();
     slow.await.unwrap().unwrap();
-    let later_rounds = (1..if is_long() { 10 } else { 1 }).map(|_| round());
+    let later_rounds = (1..if is_long_run() { 10 } else { 1 }).map(|_| round());
     for call in [calls].into_iter().chain(later_rounds).flatten() {
         assert_eq!(call.await.unwrap().unwrap().len(), SIZE);
     }

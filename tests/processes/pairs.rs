@@ -14,6 +14,7 @@ use noex_core::call::ReplyFuture;
 use noex_core::codec::{self, Payload};
 use noex_core::signal::Encoded;
 use noex_gen_server::entity::protocol_of;
+use noex_testkit::{TIMEOUT, eventually};
 
 use crate::mesh::Mesh;
 use crate::puppet::Action::{
@@ -22,7 +23,7 @@ use crate::puppet::Action::{
     Stop, Suspend, TrapExit, Unlink,
 };
 use crate::puppet::{Filter, Puppet, PuppetCall, Seen};
-use crate::support::{Plan, TIMEOUT, config, eventually};
+use crate::support::{Plan, config};
 
 const SHORT: Duration = Duration::from_millis(30);
 

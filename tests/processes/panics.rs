@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::eventually;
 
 use crate::mesh::{Mesh, ask, whereis};
 use crate::probe::{Probe, ProbeCall};
-use crate::support::{Plan, config, eventually};
+use crate::support::{Plan, config};
 
 /// Makes `pid` panic while another call is in its queue. Both callers must get the reason in time.
 async fn panic(pid: Pid, message: &str) {

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, eventually, free_port, is_long_run};
 use rustix::process::Signal;
 use tokio::time::sleep;
 
 use crate::first_line::start_together;
-use crate::places::{Places, agreed_places, check_time, count, is_long, places_of};
-use crate::support::{
-    INTERVAL, NodeProcess, Plan, THRESHOLD, TIMEOUT, config, eventually, free_port,
-};
+use crate::places::{Places, agreed_places, check_time, count, places_of};
+use crate::support::{INTERVAL, NodeProcess, Plan, THRESHOLD, config};
 use crate::worker::find;
 
 /// The workers of most tests.
@@ -148,7 +147,7 @@ async fn contract_c62_nodes_that_are_restarted_in_turn_fail_no_call_and_restart_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c53_only_calls_in_flight_to_a_killed_node_fail_and_only_its_children_move() {
     let mut cluster = Cluster::start(4, WORKERS, &[]);
-    let calls = cluster.restart_each(NodeProcess::kill).await;
+    let calls = cluster.restart_each(|node| node.kill()).await;
     let calls = cluster.stop(calls);
     let mut errors = calls.errors.keys();
     assert!(errors.all(|error| error == "NoConnection { sent: true }"));
@@ -179,7 +178,7 @@ async fn contract_c64_children_that_replace_those_of_a_suspended_node_stay_when_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c53_a_child_that_always_fails_is_restarted_less_and_less_often_and_alone() {
-    let seconds = if is_long() { 60 } else { 5 };
+    let seconds = if is_long_run() { 60 } else { 5 };
     let cluster = Cluster::start(
         3,
         5,
@@ -216,7 +215,7 @@ async fn contract_c46_programs_that_start_together_start_a_server_that_is_missin
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c53_hundreds_of_children_answer_soon_after_their_node_was_killed() {
-    let many = if is_long() { 6_000 } else { 300 };
+    let many = if is_long_run() { 6_000 } else { 300 };
     // The nodes may be too busy for heartbeats while they start so many children.
     let settings = [
         ("TEST_WORKERS", many),

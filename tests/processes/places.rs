@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::support::{NodeProcess, eventually};
+use noex_testkit::{eventually, is_long_run};
+
+use crate::support::NodeProcess;
 
 /// Where each worker runs: the name of the node and the process.
 pub(crate) type Places = BTreeMap<usize, String>;
@@ -36,14 +38,9 @@ pub(crate) fn count(nodes: &[NodeProcess], word: &str) -> usize {
     lines.filter(|line| line.starts_with(word)).count()
 }
 
-/// Whether the tests run in their long form, as `scripts/placement_table.sh` runs them.
-pub(crate) fn is_long() -> bool {
-    std::env::var_os("NOEX_LONG_TESTS").is_some()
-}
-
 /// Prints how long something took. The goal is only checked in the long form, because it needs an
 /// optimized build and a machine that does nothing else.
 pub(crate) fn check_time(what: &str, took: Duration, goal: Duration) {
     println!("measured: {what}: {} ms", took.as_millis());
-    assert!(took <= goal || !is_long(), "the goal is {goal:?}");
+    assert!(took <= goal || !is_long_run(), "the goal is {goal:?}");
 }

@@ -2,21 +2,18 @@
 //! as the kubelet does it.
 
 use std::fs::{self, Permissions};
-use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use noex_testkit::{Namespace, Process, TIMEOUT, example};
+use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::http_load::request;
 use crate::manifest::{Manifest, docker_instruction, environment, headless_name, port};
-use crate::namespace::Namespace;
-use crate::support::{collect, program};
 
 /// The address of the bridge between the pods, and of their name server.
 pub(crate) const GATEWAY: &str = "10.244.2.1";
@@ -57,9 +54,8 @@ pub(crate) enum Image {
 pub(crate) struct Pod {
     pub(crate) name: String,
     pub(crate) ip: IpAddr,
-    child: Child,
+    process: Process,
     root: TempDir,
-    log: Arc<Mutex<Vec<String>>>,
     liveness: HttpProbe,
     readiness: HttpProbe,
     deleted: Option<Instant>,
@@ -86,40 +82,34 @@ impl Pod {
         );
         write(root.path(), &secret_path(), &secrets.join("\n"));
         let variables = environment(&name, ip).into_iter();
-        let (example, selector) = match image {
+        let (program, selector) = match image {
             Image::Current => ("service", None),
             Image::Next => ("test_node", Some("TEST_PROGRAM=next_service")),
         };
         let entrypoint = docker_instruction("ENTRYPOINT");
-        let mut child = Command::new("unshare")
+        let mut command = Command::new("unshare");
+        command
             .args(["--mount", "--net", "sh", "-ec", START, "pod"])
             .args(variables.map(|(name, value)| format!("{name}={value}")))
             .args(selector)
             .env("ON_BRIDGE", bridge.prefix().join(" "))
             .env("GATEWAY", GATEWAY)
             .env("IP", ip.to_string())
-            .env("PROGRAM", program(example))
+            .env("PROGRAM", example(program))
             .env("ENTRYPOINT", entrypoint.trim_matches(['[', '"', ']']))
             .env("OWNER", docker_instruction("USER"))
             .current_dir(&root)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let log = collect(child.stderr.take().unwrap());
-        let ready = BufReader::new(child.stdout.as_mut().unwrap())
-            .lines()
-            .next();
+            .stdin(Stdio::null());
+        let process = Process::spawn(&mut command);
+        let ready = process.read_line(TIMEOUT);
         assert!(ready.is_some(), "{name} could not be set up");
         let mut liveness = HttpProbe::new("livenessProbe", ip);
         liveness.is_passing = true;
         Self {
             name,
             ip,
-            child,
+            process,
             root,
-            log,
             liveness,
             readiness: HttpProbe::new("readinessProbe", ip),
             deleted: None,
@@ -135,14 +125,14 @@ impl Pod {
 
     /// Sends the probes and the signal that are due. Returns whether the pod still exists.
     pub(crate) fn reconcile(&mut self) -> bool {
-        if let Some(status) = self.child.try_wait().unwrap() {
+        if let Some(status) = self.process.status() {
             let was_signalled = self.deleted.is_some() && self.pre_stop_deadline.is_none();
             assert!(was_signalled && status.success(), "{}: {status}", self.name);
             return self.is_endpoint();
         }
         let is_due = |deadline: &mut Instant| *deadline <= Instant::now();
         if self.pre_stop_deadline.take_if(is_due).is_some() {
-            kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
+            self.process.signal(Signal::TERM);
         }
         if self.deleted.is_none() {
             self.readiness.run_if_due();
@@ -168,16 +158,7 @@ impl Pod {
     }
 
     pub(crate) fn logged_times(&self, text: &str) -> usize {
-        let log = self.log.lock().unwrap();
-        log.iter().filter(|line| line.contains(text)).count()
-    }
-}
-
-impl Drop for Pod {
-    fn drop(&mut self) {
-        // The process may have ended by itself.
-        drop(self.child.kill());
-        drop(self.child.wait());
+        self.process.log().lines_with(&[text]).len()
     }
 }
 
@@ -207,7 +188,8 @@ impl HttpProbe {
         }
         self.next = Instant::now() + self.settings.seconds("periodSeconds");
         if self.is_answered() {
-            (self.failures, self.is_passing) = (0, true);
+            self.failures = 0;
+            self.is_passing = true;
         } else {
             self.failures += 1;
             self.is_passing &= self.failures < self.settings.number("failureThreshold");

@@ -3,23 +3,24 @@
 use std::fmt::Write;
 use std::fs;
 use std::net::SocketAddr;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::{Process, TIMEOUT, eventually, free_port};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::http_load::request;
-use crate::support::{NodeProcess, Plan, TIMEOUT, config, eventually, free_port};
+use crate::support::{NodeProcess, Plan, config};
 
 /// Prometheus takes 5 s to find its targets.
 const QUERY_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A running Prometheus. Dropping this kills it.
 struct Prometheus {
-    child: Child,
+    _process: Process,
     addr: SocketAddr,
     _folder: TempDir,
 }
@@ -39,13 +40,13 @@ impl Prometheus {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("settings.yaml"), settings.to_string()).unwrap();
         let addr = SocketAddr::from(([127, 0, 0, 1], free_port()));
-        let child = Command::new("prometheus")
+        let mut command = Command::new("prometheus");
+        command
             .args(["--config.file=settings.yaml", "--storage.tsdb.path=data"])
             .args(["--log.level=warn", &format!("--web.listen-address={addr}")])
-            .current_dir(&folder)
-            .spawn();
+            .current_dir(&folder);
         Self {
-            child: child.expect("this test needs prometheus"),
+            _process: Process::spawn(&mut command),
             addr,
             _folder: folder,
         }
@@ -76,14 +77,6 @@ impl Prometheus {
 
     fn wait_for_scrape(&self, node: &NodeProcess) {
         self.wait_for(&format!(r#"noex_node_info{{node="{}"}}"#, node.id));
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        // The process may have ended by itself.
-        drop(self.child.kill());
-        drop(self.child.wait());
     }
 }
 

@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 
 use noex::cluster::Jitter;
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, eventually};
 use rustix::process::Signal;
 
 use crate::churning::take_turns;
 use crate::failing::events_of;
 use crate::mesh::{Mesh, ask, known};
 use crate::probe::ProbeCall;
-use crate::support::{Plan, TIMEOUT, config, down, eventually, up};
+use crate::support::{Plan, config, down, up};
 
 /// The delay before the first attempt to reconnect, and the longest delay. They are shorter than
 /// the defaults, so that the test takes less time.

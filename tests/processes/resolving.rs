@@ -3,9 +3,11 @@
 
 use std::sync::Arc;
 
+use noex_testkit::{Namespace, eventually};
+
 use crate::name_server::NameServer;
-use crate::namespace::{Namespace, OWN_ADDRESS, POD_NAME};
-use crate::support::{NodeProcess, Plan, eventually};
+use crate::namespace::{self, OWN_ADDRESS, POD_NAME};
+use crate::support::{NodeProcess, Plan};
 
 const PORT: u16 = 4369;
 
@@ -36,7 +38,7 @@ async fn met(nodes: &[&NodeProcess]) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root and network namespaces"]
 async fn contract_c03_nodes_that_are_added_to_a_host_name_are_found_as_long_as_a_node_runs() {
-    let namespace = Arc::new(Namespace::new());
+    let namespace = Arc::new(namespace::with_resolver());
     let names = NameServer::start(&namespace);
     // The name has no addresses yet. The other nodes have no seed, so only this one can find them.
     let finder = plan(&namespace, "finder", "127.0.0.2")
@@ -75,7 +77,7 @@ async fn contract_c03_nodes_that_are_added_to_a_host_name_are_found_as_long_as_a
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root and network namespaces"]
 async fn contract_c03_nodes_that_share_a_name_find_each_other_and_skip_themselves() {
-    let namespace = Arc::new(Namespace::new());
+    let namespace = Arc::new(namespace::with_resolver());
     let names = NameServer::start(&namespace);
     names.set(&["127.0.0.2", "::1", "127.0.0.3"]);
     let hosts = [("a", "127.0.0.2"), ("b", "::1"), ("c", "127.0.0.3")];
@@ -91,7 +93,7 @@ async fn contract_c03_nodes_that_share_a_name_find_each_other_and_skip_themselve
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root and network namespaces"]
 async fn contract_c02_a_seed_with_a_name_and_a_host_name_is_resolved() {
-    let namespace = Arc::new(Namespace::new());
+    let namespace = Arc::new(namespace::with_resolver());
     let names = NameServer::start(&namespace);
     names.set(&["127.0.0.2"]);
     let first = plan(&namespace, "first", "127.0.0.2").start();
@@ -104,7 +106,7 @@ async fn contract_c02_a_seed_with_a_name_and_a_host_name_is_resolved() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root and network namespaces"]
 async fn contract_c02_a_node_that_listens_everywhere_finds_out_where_others_reach_it() {
-    let namespace = Namespace::new();
+    let namespace = namespace::with_resolver();
     let everywhere = |name| plan(&namespace, name, "0.0.0.0").variable("HOSTNAME", "shop-0");
     let machine = everywhere("machine").port(PORT + 1).start();
     assert_eq!(
@@ -134,7 +136,7 @@ const IPV6_ALONE: &str = "
 #[ignore = "needs root and network namespaces"]
 async fn a_node_that_listens_at_an_unreachable_address_logs_a_warning() {
     // This fails with the reason if the machine does not allow namespaces.
-    drop(Namespace::new());
+    drop(Namespace::create());
     let words = ["unshare", "--net", "sh", "-c", IPV6_ALONE];
     let alone = |listen| {
         let plan = Plan::new("six").variable("NOEX_LISTEN", listen);

@@ -4,10 +4,11 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use noex::prelude::*;
+use noex_testkit::eventually;
 
 use crate::probe::{Probe, ProbeCall, ProbeCast};
 use crate::sparse::{KEPT, Sparse};
-use crate::support::{INTERVAL, eventually};
+use crate::support::INTERVAL;
 
 /// How long a session must be idle until it is closed.
 const IDLE: Duration = Duration::from_millis(200);

@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use noex::prelude::*;
+use noex_testkit::eventually;
 use tempfile::TempDir;
 
 use crate::mesh::{Mesh, ask, known};
 use crate::probe::{Probe, ProbeCall, ProbeCast};
-use crate::support::{NodeProcess, Plan, config, eventually};
+use crate::support::{NodeProcess, Plan, config};
 
 const OLD: &str = "the secret that everybody has at first";
 const NEW: &str = "the secret that everybody has at last";

@@ -1,18 +1,21 @@
 //! What an eavesdropper can learn, and whether a node keeps its secret in memory.
 
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+
 use noex::prelude::*;
+use noex_testkit::{Process, SECRET, TamperingProxy};
 
 use crate::mesh::{ask, known};
 use crate::probe::ProbeCall;
-use crate::proxy::Proxy;
-use crate::support::{NodeProcess, Plan, SECRET, config, contains};
+use crate::support::{NodeProcess, Plan, config};
 
 const PAYLOAD: &str = "a text that only the two of them may read";
 
 /// Starts a node in a process, and a node in the test that reaches it through a proxy.
-pub(crate) async fn through_a_proxy() -> (Node, Proxy, NodeProcess) {
+pub(crate) async fn through_a_proxy() -> (Node, TamperingProxy, NodeProcess) {
     let process = Plan::new("b").start();
-    let proxy = Proxy::start(process.address());
+    let proxy = TamperingProxy::start(process.address());
     let node = config("t").seed(proxy.address.to_string());
     let node = Node::start(node).await.unwrap();
     known(&node, "probe-b").await;
@@ -58,7 +61,7 @@ async fn contract_c13_a_running_node_has_no_secret_in_its_memory_and_none_in_its
     let secret = Secret::generate();
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("secret");
-    std::fs::write(&path, secret.expose()).unwrap();
+    fs::write(&path, secret.expose()).unwrap();
     let node = Node::start(config("t").secret(secret.clone()))
         .await
         .unwrap();
@@ -77,6 +80,30 @@ async fn contract_c13_a_running_node_has_no_secret_in_its_memory_and_none_in_its
     let log = process.log();
     assert!(log.iter().all(|line| !line.contains(secret.expose())));
     // The name of the probe is found, which shows that the search works.
-    assert!(process.memory_holds("probe-b"));
-    assert!(!process.memory_holds(secret.expose()));
+    assert!(memory_holds(&process, "probe-b"));
+    assert!(!memory_holds(&process, secret.expose()));
+}
+
+/// Whether this text is anywhere in the writable memory of the process. Only for Linux.
+fn memory_holds(process: &Process, text: &str) -> bool {
+    let folder = format!("/proc/{}", process.pid());
+    let maps = fs::read_to_string(format!("{folder}/maps")).expect("it runs");
+    let memory = File::open(format!("{folder}/mem")).expect("its parent may read it");
+    maps.lines()
+        .filter(|line| line.contains(" rw"))
+        .any(|line| {
+            let (range, _) = line.split_once(' ').unwrap();
+            let (start, end) = range.split_once('-').unwrap();
+            let start = u64::from_str_radix(start, 16).unwrap();
+            let end = u64::from_str_radix(end, 16).unwrap();
+            let mut bytes = vec![0; (end - start) as usize];
+            // Memory that was freed in the meantime can't be read.
+            let is_read = memory.read_exact_at(&mut bytes, start).is_ok();
+            is_read && contains(&bytes, text)
+        })
+}
+
+fn contains(bytes: &[u8], text: &str) -> bool {
+    let mut windows = bytes.windows(text.len());
+    windows.any(|window| window == text.as_bytes())
 }

@@ -1,6 +1,8 @@
 //! Nodes whose variables and files are written as people save and type them.
 
-use crate::support::{Plan, SECRET};
+use noex_testkit::SECRET;
+
+use crate::support::Plan;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_join_whichever_of_them_has_padding_around_the_secret() {

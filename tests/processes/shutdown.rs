@@ -6,12 +6,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::eventually;
 use rustix::process::Signal;
 use tokio::task::JoinHandle;
 
 use crate::mesh::{Mesh, ask, known, whereis};
 use crate::probe::{Probe, ProbeCall};
-use crate::support::{down, eventually};
+use crate::support::down;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contract_c54_a_program_that_gets_sigterm_answers_leaves_and_exits_with_0() {

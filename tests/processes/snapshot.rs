@@ -4,10 +4,11 @@ use std::time::{Duration, Instant};
 
 use noex::cluster::{NodeInfo, NodeStatus, Snapshot};
 use noex::prelude::*;
+use noex_testkit::{TIMEOUT, eventually};
 
 use crate::mesh::{Mesh, ask};
 use crate::probe::{Probe, ProbeCall};
-use crate::support::{INTERVAL, Plan, THRESHOLD, TIMEOUT, config, down, eventually, up};
+use crate::support::{INTERVAL, Plan, THRESHOLD, config, down, up};
 
 fn statuses(snapshot: &Snapshot) -> Vec<(&NodeId, NodeStatus)> {
     let nodes = snapshot.nodes.iter();

@@ -7,11 +7,12 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::eventually;
 use rustix::process::Signal;
 
 use crate::mesh::{ask, ask_to_ask, known, whereis};
 use crate::probe::{GroupCall, Probe, ProbeCall, ProbeCast};
-use crate::support::{INTERVAL, NodeProcess, Plan, config, down, eventually};
+use crate::support::{INTERVAL, NodeProcess, Plan, config, down};
 
 /// Anything that does not have to wait for a time-out takes less than this.
 const AT_ONCE: Duration = Duration::from_millis(500);

@@ -1,11 +1,12 @@
 //! The same supervised program on several nodes, with a child that has a cluster-wide name.
 
 use noex::prelude::*;
+use noex_testkit::eventually;
 use rustix::process::Signal;
 
 use crate::mesh::ask;
 use crate::probe::{Probe, ProbeCall, ProbeCast};
-use crate::support::{NodeProcess, Plan, config, eventually};
+use crate::support::{NodeProcess, Plan, config};
 
 /// The name of the child.
 const NAME: &str = "the one";

@@ -4,16 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeFrom;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use noex_testkit::{Namespace, SECRET, TIMEOUT};
 
 use crate::http_load::{COUNTERS, HttpLoad, increment};
 use crate::manifest::{Manifest, headless_name, port, replicas};
 use crate::name_server::NameServer;
-use crate::namespace::Namespace;
+use crate::namespace;
 use crate::pod::{GATEWAY, Image, Pod};
-use crate::support::{SECRET, TIMEOUT};
 
 #[test]
 #[ignore = "needs root and network namespaces"]
@@ -76,11 +76,11 @@ fn contract_c73_an_upgrade_to_the_next_version_fails_no_request() {
 
 /// Deploys the manifests, and runs `change`. No request may fail, from the first ready pod on.
 fn under_load(change: fn(&mut StatefulSet)) {
-    let namespace = Namespace::new();
+    let namespace = namespace::with_resolver();
     // The test needs a thread of its own, because the thread stays in the namespace.
     let test = std::thread::spawn(move || {
         namespace.enter();
-        add_bridge();
+        add_bridge(&namespace);
         let mut set = StatefulSet::new(Arc::new(namespace));
         let spec = Manifest::kubernetes("stateful-set").at("spec");
         assert_eq!(spec.text("podManagementPolicy"), "Parallel");
@@ -92,18 +92,14 @@ fn under_load(change: fn(&mut StatefulSet)) {
     test.join().expect("the test passes");
 }
 
-fn add_bridge() {
+fn add_bridge(namespace: &Namespace) {
     // Without a fixed MAC address, a bridge changes it when pods come and go.
     let script = format!(
         "setpriv --version
          ip link add br0 address 02:00:00:00:00:01 up type bridge
          ip address add {GATEWAY}/24 dev br0"
     );
-    let output = Command::new("sh").args(["-ec", &script]).output().unwrap();
-    assert!(
-        output.status.success(),
-        "this test needs network bridges and setpriv: {output:?}"
-    );
+    namespace.run(&script);
 }
 
 struct StatefulSet {

@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 
 use noex::cluster::{Cluster, ConfigError};
 use noex::prelude::*;
+use noex_testkit::{SECRET, TIMEOUT};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::mesh::{Mesh, ask};
 use crate::probe::ProbeCall;
-use crate::support::{Plan, SECRET, TIMEOUT};
+use crate::support::Plan;
 
 /// The number of connections of each kind, and by how many KiB the node may grow for all of them:
 /// less than 4 KiB for each.

@@ -1,15 +1,14 @@
 //! Nodes that reach each other through nginx, which is restarted.
 
-use std::net::TcpStream;
-use std::path::PathBuf;
-use std::process::{Child, Command};
 use std::time::Duration;
 
 use noex::prelude::*;
+use noex_testkit::{Process, eventually, free_port, start_nginx};
+use tempfile::TempDir;
 use tokio::time::sleep;
 
 use crate::probe::{Probe, ProbeCall, ProbeCast};
-use crate::support::{NodeProcess, Plan, config, down, eventually, free_port};
+use crate::support::{NodeProcess, Plan, config, down};
 
 /// With this heartbeat interval, a silent node is down after 9 s.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -19,61 +18,43 @@ const NAME: &str = "ledger";
 
 /// nginx, which forwards a port for each node. Dropping this kills it.
 struct Nginx {
-    folder: PathBuf,
-    /// For each node, the port that it advertises and the one on which it listens.
-    ports: [(u16, u16); 3],
-    process: Option<Child>,
+    process: Option<Process>,
+    /// For each node, the port that it advertises.
+    front_ports: [u16; 3],
+    /// For each node, the port on which it listens.
+    back_ports: [u16; 3],
+    folder: TempDir,
 }
 
 impl Nginx {
     async fn new() -> Self {
-        let ports = [(); 3].map(|()| (free_port(), free_port()));
-        let folder = std::env::temp_dir().join(format!("noex-tcp-proxy-{}", ports[0].0));
-        let servers = ports.map(|(front, back)| {
-            format!("server {{ listen 127.0.0.1:{front}; proxy_pass 127.0.0.1:{back}; }}")
-        });
-        let settings = format!(
-            "load_module /usr/lib/nginx/modules/ngx_stream_module.so;
-             daemon off; master_process off; pid nginx.pid; events {{}} stream {{ {} }}",
-            servers.concat()
-        );
-        std::fs::create_dir_all(&folder).unwrap();
-        std::fs::write(folder.join("nginx.conf"), settings).unwrap();
         let mut nginx = Self {
-            folder,
-            ports,
             process: None,
+            front_ports: [(); 3].map(|()| free_port()),
+            back_ports: [(); 3].map(|()| free_port()),
+            folder: TempDir::new().unwrap(),
         };
         nginx.start().await;
         nginx
     }
 
     async fn start(&mut self) {
-        let mut command = Command::new("nginx");
-        command.args(["-e", "error.log", "-c", "nginx.conf", "-p"]);
-        let process = command.arg(&self.folder).spawn();
-        self.process = Some(process.expect("this test needs nginx"));
-        let is_open = |(front, _): &(u16, u16)| TcpStream::connect(("127.0.0.1", *front)).is_ok();
-        eventually("nginx listens", async || self.ports.iter().all(is_open)).await;
+        let mut servers = String::new();
+        for (front, back) in self.front_ports.iter().zip(self.back_ports) {
+            servers +=
+                &format!("server {{ listen 127.0.0.1:{front}; proxy_pass 127.0.0.1:{back}; }}");
+        }
+        let module = "/usr/lib/nginx/modules/ngx_stream_module.so";
+        let settings = format!("load_module {module}; stream {{ {servers} }}");
+        self.process = Some(start_nginx(self.folder.path(), &settings, &self.front_ports).await);
     }
 
     fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            // The process may have ended by itself.
-            drop(process.kill());
-            drop(process.wait());
-        }
+        self.process = None;
     }
 
     fn address(&self, node: usize) -> String {
-        format!("127.0.0.1:{}", self.ports[node].0)
-    }
-}
-
-impl Drop for Nginx {
-    fn drop(&mut self) {
-        self.kill();
-        drop(std::fs::remove_dir_all(&self.folder));
+        format!("127.0.0.1:{}", self.front_ports[node])
     }
 }
 
@@ -90,12 +71,12 @@ impl Scene {
     async fn start(adjust: fn(ClusterConfig) -> ClusterConfig, behind_proxy: &str) -> Self {
         let nginx = Nginx::new().await;
         let own = config("t")
-            .port(nginx.ports[0].1)
+            .port(nginx.back_ports[0])
             .advertise(nginx.address(0));
         let own = Node::start(adjust(own.heartbeat_interval(INTERVAL)));
         let own = own.await.unwrap();
         let start = |name, node: usize| {
-            let plan = Plan::new(name).port(nginx.ports[node].1).seed(own.id());
+            let plan = Plan::new(name).port(nginx.back_ports[node]).seed(own.id());
             plan.variable("NOEX_ADVERTISE", &nginx.address(node))
                 .variable("NOEX_BEHIND_PROXY", behind_proxy)
                 .variable("NOEX_JOIN_TIMEOUT", "20s")

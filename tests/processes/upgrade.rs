@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use noex::prelude::*;
 use noex_cluster::NextVersion;
+use noex_testkit::eventually;
 
 use crate::mesh::{Mesh, ask, ask_to_ask, known};
 use crate::probe::ProbeCall;
-use crate::support::{Plan, config, eventually};
+use crate::support::{Plan, config};
 
 /// The words of every log line about a connection that was refused or given up.
 const REFUSED: &[&str] = &["WARN", "address="];

@@ -1,8 +1,8 @@
 //! Nodes that dial each other at the same moment.
 
 use noex_cluster::ClusterEvent;
+use noex_testkit::free_port;
 
-use super::free_port::free_port;
 use super::harness::{config, start};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -50,7 +50,7 @@ async fn garbage_does_not_disturb_a_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn silent_connections_leave_room_for_members() {
-    crate::open_files::raise_limit();
+    noex_testkit::raise_open_files_limit();
     let mut a = start(config("a", &[]));
     let mut silent = Vec::new();
     for _ in 0..100 {

@@ -1,9 +1,9 @@
 //! Nodes join a cluster by their seeds.
 
 use noex_cluster::{NextVersion, Status};
+use noex_testkit::free_port;
 use tokio::time::timeout;
 
-use super::free_port::free_port;
 use super::harness::{DEADLINE, config, start, start_with_sync};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

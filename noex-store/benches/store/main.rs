@@ -46,14 +46,10 @@ mod auction;
 mod crashing;
 #[path = "../../tests/it/nodes.rs"]
 mod nodes;
-#[path = "../../tests/it/postgres_server.rs"]
-mod postgres_server;
 #[path = "../../tests/it/node/program.rs"]
 mod program;
 #[path = "../../tests/it/node/protocol.rs"]
 mod protocol;
-#[path = "../../tests/it/proxy.rs"]
-mod proxy;
 #[path = "../../../examples/durable_auction/room.rs"]
 mod room;
 #[path = "../../tests/it/support.rs"]
@@ -63,10 +59,10 @@ use std::env;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-use crate::postgres_server::PostgresServer;
 use crate::scratch_store::ScratchStore;
 
 const STORES: [&str; 2] = ["file", "postgres"];

@@ -4,13 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use noex_testkit::{Cut, PostgresServer, Proxy, postgres_url};
 use rustix::process::Signal;
 use tokio::time::sleep;
 
 use crate::nodes::Nodes;
-use crate::postgres_server::{PostgresServer, url_of};
 use crate::protocol::{ACCOUNTS, Event, Plan, Run, TICKERS};
-use crate::proxy::{Cut, Proxy};
 
 const OUTAGE: Duration = Duration::from_secs(10);
 
@@ -22,8 +21,8 @@ pub(crate) async fn measure() {
         pause: Duration::from_millis(20),
         ..Plan::default()
     };
-    let nodes = &mut Nodes::new(url_of(proxy.port), plan);
-    nodes.program = std::env::current_exe().unwrap();
+    let program = std::env::current_exe().unwrap();
+    let nodes = &mut Nodes::of_program(program, postgres_url(proxy.port), plan);
     nodes.fill().await;
     println!(
         "\n{:<32} without answers  failed calls  restarts  goal",
@@ -44,7 +43,7 @@ pub(crate) async fn measure() {
     };
     line(nodes, "SIGSTOP", "", freeze).await;
     let cut_off = async |nodes: &mut Nodes, run| {
-        proxy.cut(Cut::FromProcess(nodes.running[&run].child.id()));
+        proxy.cut(Cut::FromProcess(nodes.running[&run].process.pid()));
         nodes.served(Some(run)).await;
         proxy.cut(Cut::Nothing);
     };

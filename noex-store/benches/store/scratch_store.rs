@@ -8,9 +8,9 @@ use noex::store::Store;
 use noex_core::codec::encode_value;
 use noex_durable::backend::auxiliary::AuxiliaryRows;
 use noex_durable::backend::{Commit, Key, Row};
+use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 
-use crate::postgres_server::PostgresServer;
 use crate::spy::Spy;
 
 pub(crate) enum ScratchStore {

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use noex::prelude::*;
+use noex_testkit::PostgresServer;
 use redb::{Database, TableDefinition};
 use tempfile::TempDir;
 
-use crate::postgres_server::PostgresServer;
 use crate::rounds::{
     CALLERS, POOL_SIZE, STATE_SIZE, header, line, medians, rate, repeat, round_time,
 };

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex::prelude::*;
+use noex_testkit::PostgresServer;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio_postgres::{Client, Statement};
 
-use crate::postgres_server::PostgresServer;
 use crate::rounds::{CALLERS, POOL_SIZE, header, line, medians, micros, rate, repeat, time, total};
 use crate::scratch_store::ScratchStore;
 use crate::speed::{Durable, DurableClient};

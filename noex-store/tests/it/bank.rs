@@ -2,24 +2,24 @@
 //! test orders.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::Write;
-use std::process::{Child, Command, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
-use tempfile::TempDir;
+use noex_testkit::{NodeCommand, NodeGroup, Process, example, free_port};
 
-use crate::support::{eventually, free_port};
+use crate::support::{TIMEOUT, eventually};
 
 pub(crate) struct Bank {
-    /// The values of `TEST_BANK` and `NOEX_CLUSTER_NAME` for the next node.
+    /// The value of `TEST_BANK` for the next node.
     pub(crate) role: &'static str,
-    pub(crate) cluster_name: String,
     /// Whether the next node gets the running ones as its seeds.
     pub(crate) has_seeds: bool,
-    running: BTreeMap<&'static str, (Child, u16)>,
-    folder: TempDir,
+    running: BTreeMap<&'static str, BankNode>,
+    pub(crate) group: NodeGroup,
     orders: u64,
+}
+
+struct BankNode {
+    process: Process,
+    port: u16,
 }
 
 /// A call that a node was ordered to make.
@@ -30,63 +30,56 @@ impl Bank {
     pub(crate) fn new(role: &'static str) -> Self {
         Self {
             role,
-            cluster_name: format!("test{}", rand::random::<u32>()),
             has_seeds: true,
             running: BTreeMap::new(),
-            folder: TempDir::new().unwrap(),
+            group: NodeGroup::default(),
             orders: 0,
         }
     }
 
     /// Starts a node, and returns the outcome of starting its servers. `url` may be empty.
     pub(crate) async fn start(&mut self, name: &'static str, url: &str) -> String {
-        let (port, test) = (free_port(), std::env::current_exe().unwrap());
-        let seeds = self.running.values().filter(|_| self.has_seeds);
-        let seeds: Vec<_> = seeds.map(|it| format!("127.0.0.1:{}", it.1)).collect();
-        let file = |kind| File::create(self.folder.path().join(format!("{name}.{kind}"))).unwrap();
-        let child = Command::new(test.with_file_name("../examples/test_store_node"))
-            .env("TEST_BANK", self.role)
-            .env("NOEX_STORE", url)
-            .env("NOEX_CLUSTER_NAME", &self.cluster_name)
-            .env("NOEX_NAME", name)
-            .env("NOEX_PORT", port.to_string())
-            .env("NOEX_ADVERTISE", format!("127.0.0.1:{port}"))
-            .env("NOEX_SEEDS", seeds.join(","))
-            .env("RUST_LOG", "info")
-            .current_dir(&self.folder)
-            .stdin(Stdio::piped())
-            .stdout(file("out"))
-            .stderr(file("log"))
-            .spawn()
-            .expect("run `cargo build -p noex-store --examples` first");
-        self.running.insert(name, (child, port));
+        let port = free_port();
+        let mut node = NodeCommand::new(example("test_store_node"), name)
+            .port(port)
+            .advertise(port)
+            .store(url)
+            .log("info")
+            .variable("TEST_BANK", self.role);
+        if self.has_seeds {
+            node = node.seed_ports(self.running.values().map(|node| node.port));
+        }
+        let process = self.group.spawn(node);
+        self.running.insert(name, BankNode { process, port });
         self.answer(Order(name, 0)).await
     }
 
     /// Orders `node` to add `amount` to the account `key`, in a handler that is `busy` for seconds.
     pub(crate) fn order(&mut self, node: &'static str, [key, amount, busy]: [u64; 3]) -> Order {
         self.orders += 1;
-        let mut input = self.running[node].0.stdin.as_ref().unwrap();
+        let line = format!("{} {key} {amount} {busy}\n", self.orders);
         // If the node has ended, `answer` says so.
-        let _has_ended = writeln!(input, "{} {key} {amount} {busy}", self.orders);
+        let _has_ended = self.running[node].process.write(&line);
         Order(node, self.orders)
     }
 
     /// Waits for the outcome of an order: `100 on a`, or a line that starts with `failed`.
     pub(crate) async fn answer(&mut self, Order(node, number): Order) -> String {
+        let prefix = format!("{number} ");
         let mut answer = None;
         eventually("the node answers", async || {
-            let ended = match self.running.get_mut(node) {
-                Some((child, _)) => child.try_wait().unwrap().map(|it| it.to_string()),
-                None => Some("stopped".into()),
+            let failure = match self.running.get_mut(node) {
+                Some(node) => node
+                    .process
+                    .status()
+                    .map(|status| format!("failed: {status}")),
+                None => Some("failed: stopped".into()),
             };
-            let output = self.read(node, "out");
-            let mut lines = output.split_inclusive('\n');
-            let line =
-                lines.find_map(|it| it.strip_prefix(&format!("{number} "))?.strip_suffix('\n'));
-            answer = line
-                .map(String::from)
-                .or_else(|| ended.map(|it| format!("failed: {it}")));
+            let output = self.group.output(node).text();
+            answer = match output.lines().find_map(|line| line.strip_prefix(&prefix)) {
+                Some(line) => Some(line.to_owned()),
+                None => failure,
+            };
             answer.is_some()
         })
         .await;
@@ -111,19 +104,12 @@ impl Bank {
     }
 
     pub(crate) async fn stop(&mut self, node: &'static str) {
-        let child = &mut self.running.get_mut(node).unwrap().0;
-        kill_process(Pid::from_child(child), Signal::TERM).unwrap();
-        eventually("the node has stopped", async || {
-            child.try_wait().unwrap().is_some()
-        })
-        .await;
-        self.running.remove(node);
+        let mut node = self.running.remove(node).unwrap();
+        node.process.terminate(TIMEOUT).await;
     }
 
     pub(crate) fn kill(&mut self, node: &'static str) {
-        let (mut child, _) = self.running.remove(node).unwrap();
-        child.kill().unwrap();
-        child.wait().unwrap();
+        self.running.remove(node).unwrap().process.kill();
     }
 
     pub(crate) async fn logs(&self, node: &str, text: &str) {
@@ -134,22 +120,6 @@ impl Bank {
     }
 
     pub(crate) fn log(&self, node: &str) -> String {
-        self.read(node, "log")
-    }
-
-    fn read(&self, node: &str, kind: &str) -> String {
-        fs::read_to_string(self.folder.path().join(format!("{node}.{kind}"))).unwrap()
-    }
-}
-
-impl Drop for Bank {
-    fn drop(&mut self) {
-        for node in Vec::from_iter(self.running.keys().copied()) {
-            self.kill(node);
-        }
-        if std::thread::panicking() {
-            self.folder.disable_cleanup(true);
-            eprintln!("the logs are in {}", self.folder.path().display());
-        }
+        self.group.log(node).text()
     }
 }

@@ -7,12 +7,12 @@ use std::process::Command;
 
 use noex::prelude::*;
 use noex_durable::backend::Row;
+use noex_testkit::{PostgresServer, example};
 use serde_json::json;
 use tempfile::TempDir;
 
 use crate::cli::file_url;
 use crate::copy::write;
-use crate::postgres_server::PostgresServer;
 use crate::stored_wallets::{Cents, Place, euros, on_each_store, state};
 
 on_each_store!(a_check_reports_formats_failures_and_dropped_fields);
@@ -150,8 +150,7 @@ async fn a_key_that_decodes_fails_if_no_call_reaches_it_and_so_does_a_panic() {
 
 /// Returns the test program, with a `main` that would fail, and with ports that it can't listen on.
 fn program(taken: &TcpListener) -> Command {
-    let test = std::env::current_exe().unwrap();
-    let mut command = Command::new(test.with_file_name("../examples/test_store_node"));
+    let mut command = Command::new(example("test_store_node"));
     let port = taken.local_addr().unwrap().port().to_string();
     command.env_clear().env("RELEASE_TASK", "none");
     command.env("NOEX_PORT", &port).env("NOEX_HTTP", &port);

@@ -8,7 +8,7 @@ pub(crate) fn file_url(folder: impl AsRef<Path>, name: &str) -> String {
 }
 
 pub(crate) fn command(arguments: &[&str]) -> Command {
-    let mut command = Command::new(std::env::current_exe().unwrap().with_file_name("../noex"));
+    let mut command = noex_testkit::cli();
     command.args(arguments);
     command
 }
@@ -17,7 +17,7 @@ pub(crate) fn command(arguments: &[&str]) -> Command {
 pub(crate) async fn noex(arguments: &[&str]) -> Result<String, String> {
     let mut command = command(arguments);
     let output = tokio::task::spawn_blocking(move || command.output()).await;
-    let output = output.unwrap().expect("run `cargo build -p noex-cli`");
+    let output = output.unwrap().unwrap();
     let text = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
     assert!(matches!(output.status.code(), Some(0 | 2)), "{text}");
     match output.status.success() {

@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
+use noex_testkit::{Cut, PgBouncer, PostgresServer, Proxy, is_long_run, postgres_url};
 use rand::seq::SliceRandom;
 use rustix::process::Signal;
 use tokio::time::Instant;
 
 use crate::checker::check;
 use crate::nodes::Nodes;
-use crate::pgbouncer::PgBouncer;
-use crate::postgres_server::{PostgresServer, url_of};
 use crate::protocol::{Event, Order, Plan, Run, Step};
-use crate::proxy::{Cut, Proxy};
 use crate::support::eventually;
 
 /// Creates a trigger that records each write that clears an alarm, which means that an auction has
@@ -81,7 +79,7 @@ async fn contract_c65_a_kill_between_any_two_steps_of_a_handover_loses_no_answer
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs PostgreSQL and the /proc of Linux"]
 async fn contract_c53_an_auction_with_all_faults_loses_no_bid_ends_once_and_never_runs_twice() {
-    let is_long = std::env::var_os("NOEX_LONG_TESTS").is_some();
+    let is_long = is_long_run();
     let plan = Plan {
         min_hosts: 3,
         has_auctions: true,
@@ -180,7 +178,7 @@ impl Cluster {
         noex_store::open(&server.url()).await.unwrap();
         server.execute(RECORD_ENDINGS).await;
         let (proxy, pause) = (Proxy::start(port).await, Duration::from_millis(400));
-        let mut nodes = Nodes::new(url_of(proxy.port), Plan { pause, ..plan });
+        let mut nodes = Nodes::new(postgres_url(proxy.port), Plan { pause, ..plan });
         nodes.fill().await;
         Self {
             nodes,
@@ -212,7 +210,7 @@ impl Cluster {
 
     async fn inject(&mut self, fault: Fault, victim: Run) {
         let nodes = &mut self.nodes;
-        let from_victim = Cut::FromProcess(nodes.running[&victim].child.id());
+        let from_victim = Cut::FromProcess(nodes.running[&victim].process.pid());
         if matches!(fault, Fault::CutFromCluster | Fault::CutFromBoth) {
             for (run, node) in &nodes.running {
                 node.proxy.cut(if *run == victim {

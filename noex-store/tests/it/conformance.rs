@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use noex_durable::backend::{Backend, BackendError, Beat, Key, Replacement, Row, Scan, StateInfo};
+use noex_testkit::PostgresServer;
 use tempfile::TempDir;
-
-use crate::postgres_server::PostgresServer;
 
 #[tokio::test]
 async fn the_file_conforms() {

@@ -8,13 +8,13 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use noex_durable::backend::{Key, Row};
+use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 
 use crate::checker::check;
 use crate::cli::{assert_fails, backup, command, copy, file_url, noex};
 use crate::conformance::{row, write_all};
 use crate::nodes::Nodes;
-use crate::postgres_server::PostgresServer;
 use crate::protocol::{ACCOUNTS, Event, Order, Plan, now};
 
 /// Returns states that fill several batches, with different versions, formats and alarms.

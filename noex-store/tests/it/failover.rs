@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use noex::prelude::*;
 use noex_durable::backend::{Answer, BackendError, Scan};
+use noex_testkit::{Cut, PgBouncer, PostgresPair, Replication};
 use rustix::process::Signal;
 use tokio::time::Instant;
 
@@ -12,10 +13,7 @@ use crate::checker::verdict;
 use crate::conformance::{read, row, write_all};
 use crate::nodes::Nodes;
 use crate::note::{NoteClient, start_note};
-use crate::pgbouncer::PgBouncer;
-use crate::postgres_pair::{PostgresPair, Replication};
 use crate::protocol::Plan;
-use crate::proxy::Cut;
 use crate::support::{TIMEOUT, eventually};
 
 #[tokio::test]

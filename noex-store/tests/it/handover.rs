@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use noex::prelude::*;
+use noex_testkit::PostgresServer;
 
 use crate::counter::{Counter, CounterClient};
 use crate::host::{Host, start_caller};
-use crate::postgres_server::PostgresServer;
 use crate::support::TIMEOUT;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

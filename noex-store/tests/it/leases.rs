@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use noex_testkit::{PostgresServer, postgres_url};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
 use crate::bank::Bank;
-use crate::postgres_server::{PostgresServer, url_of};
 use crate::support::eventually;
 
 /// Starts the nodes "a" and "b". The account 1 runs on "a", and has a balance of 100.
@@ -45,7 +45,7 @@ async fn contract_c65_a_busy_node_keeps_its_lease_and_a_blocked_one_gives_it_up(
 #[ignore = "needs PostgreSQL"]
 async fn contract_c65_a_crashed_node_is_replaced_although_the_database_is_slow() {
     let (server, millis) = (PostgresServer::new().await, Arc::new(AtomicU64::new(0)));
-    let url = url_of(slow_proxy(server.port, Arc::clone(&millis)).await);
+    let url = postgres_url(slow_proxy(server.port, Arc::clone(&millis)).await);
     let mut bank = two_nodes([&url, &url]).await;
     millis.store(1_100, Ordering::Relaxed);
     assert_eq!(bank.add("b", 1).await, "101 on a");
@@ -60,7 +60,7 @@ async fn contract_c65_a_crashed_node_is_replaced_although_the_database_is_slow()
 #[ignore = "needs PostgreSQL"]
 async fn a_node_starts_and_reconnects_although_the_database_is_slow() {
     let (server, millis) = (PostgresServer::new().await, Arc::new(AtomicU64::new(0)));
-    let url = url_of(slow_proxy(server.port, Arc::clone(&millis)).await);
+    let url = postgres_url(slow_proxy(server.port, Arc::clone(&millis)).await);
     let mut bank = Bank::new("entity");
     bank.start("a", &url).await;
     assert_eq!(bank.add("a", 100).await, "100 on a");

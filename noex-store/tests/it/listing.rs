@@ -6,6 +6,7 @@ use std::process::Stdio;
 
 use noex::prelude::*;
 use noex_durable::backend::Row;
+use noex_testkit::PostgresServer;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -13,7 +14,6 @@ use crate::cli::{assert_fails, command, file_url, noex};
 use crate::conformance::row;
 use crate::copy::{states, write};
 use crate::note::{NoteClient, start_note};
-use crate::postgres_server::PostgresServer;
 use crate::stored_wallets::{euros, state};
 
 /// Returns the lines that `noex store` prints.

@@ -45,12 +45,8 @@ mod host;
 mod ledger;
 mod nodes;
 mod note;
-mod pgbouncer;
-mod postgres_pair;
-mod postgres_server;
 #[path = "node/protocol.rs"]
 mod protocol;
-mod proxy;
 mod support;
 mod waiting;
 #[path = "node/wallet.rs"]

@@ -1,7 +1,8 @@
 //! Tests a cluster with two stores, and a store with two clusters.
 
+use noex_testkit::PostgresServer;
+
 use crate::bank::Bank;
-use crate::postgres_server::PostgresServer;
 
 async fn new_database(server: &PostgresServer, name: &str) -> String {
     server.execute(&format!("CREATE DATABASE {name}")).await;
@@ -87,7 +88,7 @@ async fn contract_c65_a_second_cluster_is_refused_until_the_first_has_ended() {
     bank.start("a", &server.url()).await;
     assert_eq!(bank.add("a", 100).await, "100 on a");
     bank.has_seeds = false;
-    bank.cluster_name += "-renamed";
+    bank.group.cluster_name += "-renamed";
     let advice = "give each cluster its own database or schema";
     assert!(bank.start("b", &server.url()).await.contains(advice));
     assert_eq!(bank.add("a", 0).await, "100 on a");

@@ -1,84 +1,78 @@
 //! `Nodes`: the nodes of one test, each an OS process, with their recorded events and their logs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::io::{Read, Write};
+use std::fs::File;
+use std::io::Read;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::ExitStatus;
+use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use noex_testkit::{NodeCommand, NodeGroup, Process, Proxy, example, free_port};
+use rustix::process::Signal;
 use serde_json::json;
-use tempfile::TempDir;
 
 use crate::protocol::{ACCOUNTS, Entry, Event, Order, Plan, Run, TICKERS, now};
-use crate::proxy::Proxy;
-use crate::support::{eventually, free_port};
+use crate::support::eventually;
 
 pub(crate) struct Nodes {
-    pub(crate) program: PathBuf,
+    program: PathBuf,
     /// The store URL and the settings for the next node that is started.
     pub(crate) url: String,
     pub(crate) plan: Plan,
     pub(crate) running: BTreeMap<Run, NodeProcess>,
-    /// Random, so that these nodes don't join another test that reuses the port of a killed node.
-    cluster_name: String,
-    folder: TempDir,
+    group: NodeGroup,
     history: Vec<Entry>,
     history_file: File,
     unparsed: String,
 }
 
 pub(crate) struct NodeProcess {
-    pub(crate) child: Child,
+    pub(crate) process: Process,
     /// The proxy through which the other nodes reach this node.
     pub(crate) proxy: Proxy,
 }
 
 impl Nodes {
     pub(crate) fn new(url: String, plan: Plan) -> Self {
-        let (folder, test) = (TempDir::new().unwrap(), std::env::current_exe().unwrap());
+        Self::of_program(example("test_store_node"), url, plan)
+    }
+
+    pub(crate) fn of_program(program: PathBuf, url: String, plan: Plan) -> Self {
+        let group = NodeGroup::default();
         Self {
-            program: test.with_file_name("../examples/test_store_node"),
+            program,
             url,
             plan,
             running: BTreeMap::new(),
-            cluster_name: format!("test{}", rand::random::<u32>()),
             history: Vec::new(),
-            history_file: File::create_new(folder.path().join("history")).unwrap(),
+            history_file: File::create_new(group.folder().join("history")).unwrap(),
             unparsed: String::new(),
-            folder,
+            group,
         }
     }
 
     /// Starts a node that joins the running ones.
     pub(crate) async fn start(&mut self) -> Run {
         self.plan.run += 1;
-        let (run, port) = (self.plan.run, free_port());
+        let run = self.plan.run;
+        let port = free_port();
         let proxy = Proxy::start(port).await;
-        let address = |proxy: &Proxy| format!("127.0.0.1:{}", proxy.port);
-        let seeds: Vec<_> = self.running.values().map(|it| address(&it.proxy)).collect();
         let store = if self.plan.can_crash {
             "TEST_STORE"
         } else {
             "NOEX_STORE"
         };
-        let child = Command::new(&self.program)
-            .env(store, &self.url)
-            .env("TEST_PLAN", json!(self.plan).to_string())
-            .env("NOEX_CLUSTER_NAME", &self.cluster_name)
-            .env("NOEX_NAME", format!("n{run}"))
-            .env("NOEX_PORT", port.to_string())
-            .env("NOEX_ADVERTISE", address(&proxy))
-            .env("NOEX_SEEDS", seeds.join(","))
-            .env("NOEX_HEARTBEAT_INTERVAL", "500ms")
-            .env("RUST_LOG", "info")
-            .current_dir(&self.folder)
-            .stdin(Stdio::piped())
-            .stderr(File::create(self.log_path(run)).unwrap())
-            .spawn()
-            .expect("run `cargo build -p noex-store --examples` first");
-        self.running.insert(run, NodeProcess { child, proxy });
+        let node = NodeCommand::new(&self.program, &format!("n{run}"))
+            .port(port)
+            .advertise(proxy.port)
+            .seed_ports(self.running.values().map(|node| node.proxy.port))
+            .heartbeat_interval(Duration::from_millis(500))
+            .log("info")
+            .variable(store, &self.url)
+            .variable("TEST_PLAN", json!(self.plan));
+        let process = self.group.spawn(node);
+        self.running.insert(run, NodeProcess { process, proxy });
         eventually("the node has started", async || !self.log(run).is_empty()).await;
         run
     }
@@ -94,7 +88,8 @@ impl Nodes {
     /// Waits until every account has answered a new call from every node, and every ticker has
     /// ticked. Ignores the node `without`.
     pub(crate) async fn served(&mut self, without: Option<Run>) {
-        let (since, mut read) = (now(), self.history().len());
+        let since = now();
+        let mut read = self.history().len();
         let callers = self.running.len() - without.iter().len();
         let mut seen = BTreeSet::new();
         eventually("all items are served", async || {
@@ -120,12 +115,12 @@ impl Nodes {
 
     pub(crate) async fn order(&mut self, run: Run, order: Order) {
         let read = self.history().len();
-        let mut input = self.running[&run].child.stdin.as_ref().unwrap();
-        writeln!(input, "{}", json!(order)).unwrap();
+        let line = format!("{}\n", json!(order));
+        self.running[&run].process.write(&line).unwrap();
         eventually("the node obeys", async || {
             self.history()[read..]
                 .iter()
-                .any(|it| matches!(it.event, Event::Obeyed))
+                .any(|entry| matches!(entry.event, Event::Obeyed))
         })
         .await;
     }
@@ -134,17 +129,17 @@ impl Nodes {
     pub(crate) async fn ended(&mut self, runs: &[Run]) -> ExitStatus {
         let mut ended = None;
         eventually("a node has ended", async || {
-            let mut nodes = self
-                .running
-                .iter_mut()
-                .filter(|(run, _)| runs.contains(run));
-            ended = nodes.find_map(|(run, node)| Some((*run, node.child.try_wait().unwrap()?)));
+            let has_ended = |run: &&Run| {
+                self.running
+                    .get(run)
+                    .is_some_and(|node| node.process.has_ended())
+            };
+            ended = runs.iter().find(has_ended);
             ended.is_some()
         })
         .await;
-        let (run, status) = ended.unwrap();
-        self.running.remove(&run);
-        status
+        let mut node = self.running.remove(ended.unwrap()).unwrap();
+        node.process.wait()
     }
 
     pub(crate) async fn crashed(&mut self, runs: &[Run]) {
@@ -162,16 +157,18 @@ impl Nodes {
 
     /// Returns the node with the most accounts.
     pub(crate) fn busiest(&mut self) -> Run {
-        let hosts = self.history().iter().filter_map(|it| match &it.event {
-            Event::Handling {
+        let mut hosts = BTreeMap::new();
+        for entry in self.history() {
+            if let Event::Handling {
                 item,
                 epoch: Some(_),
                 ..
-            } => Some((item, it.run)),
-            _ => None,
-        });
-        let hosts: BTreeMap<_, _> = hosts.collect();
-        let count = |run: &&Run| hosts.values().filter(|it| it == run).count();
+            } = &entry.event
+            {
+                hosts.insert(item, entry.run);
+            }
+        }
+        let count = |run: &&Run| hosts.values().filter(|host| host == run).count();
         *hosts.values().max_by_key(count).unwrap()
     }
 
@@ -179,26 +176,22 @@ impl Nodes {
         self.history_file
             .read_to_string(&mut self.unparsed)
             .unwrap();
-        let complete = self
-            .unparsed
-            .drain(..self.unparsed.rfind('\n').unwrap_or(0));
-        for line in complete
-            .as_str()
-            .lines()
-            .filter_map(|it| it.strip_suffix("};"))
-        {
-            self.history
-                .push(serde_json::from_str(&format!("{line}}}")).unwrap());
+        let end = self.unparsed.rfind('\n').unwrap_or(0);
+        for line in self.unparsed.drain(..end).as_str().lines() {
+            if let Some(start) = line.strip_suffix("};") {
+                let entry = serde_json::from_str(&format!("{start}}}"));
+                self.history.push(entry.unwrap());
+            }
         }
         &self.history
     }
 
     pub(crate) fn signal(&self, run: Run, signal: Signal) {
-        kill_process(Pid::from_child(&self.running[&run].child), signal).unwrap();
+        self.running[&run].process.signal(signal);
     }
 
     pub(crate) fn log(&self, run: Run) -> String {
-        fs::read_to_string(self.log_path(run)).unwrap()
+        self.group.log(&format!("n{run}")).text()
     }
 
     /// Returns how often the running nodes have logged `text`.
@@ -207,36 +200,5 @@ impl Nodes {
             .keys()
             .map(|run| self.log(*run).matches(text).count())
             .sum()
-    }
-
-    fn log_path(&self, run: Run) -> PathBuf {
-        self.folder.path().join(format!("n{run}.log"))
-    }
-}
-
-impl Drop for Nodes {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            self.folder.disable_cleanup(true);
-            eprintln!(
-                "the history and the logs are in {}",
-                self.folder.path().display()
-            );
-            // The folder may be gone when the failure is read.
-            for (run, node) in &mut self.running {
-                let log = fs::read_to_string(self.folder.path().join(format!("n{run}.log")));
-                let (log, status) = (log.unwrap_or_default(), node.child.try_wait());
-                let lines = Vec::from_iter(log.lines());
-                let last = lines[lines.len().saturating_sub(10)..].join("\n");
-                eprintln!("n{run} has the exit status {status:?}, and has logged:\n{last}");
-            }
-        }
-    }
-}
-
-impl Drop for NodeProcess {
-    fn drop(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
     }
 }

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use noex::prelude::*;
 use noex_durable::backend::auxiliary::NextAttempt;
 use noex_durable::backend::{Commit, Row};
+use noex_testkit::PostgresServer;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -13,7 +14,6 @@ use tokio::net::TcpStream;
 
 use crate::cli::{assert_fails, command, file_url, noex};
 use crate::listing::store;
-use crate::postgres_server::PostgresServer;
 use crate::support::eventually;
 use crate::waiting::{SINCE, account, accounts, commit, message};
 

@@ -3,11 +3,10 @@
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use noex_durable::backend::{BackendError, Row};
+use noex_testkit::{PgBouncer, PostgresServer};
 use tokio_postgres::Client;
 
 use crate::conformance::{conforms, read, row, write_all};
-use crate::pgbouncer::PgBouncer;
-use crate::postgres_server::PostgresServer;
 use crate::support::eventually;
 
 /// The pool has one session, so all clients see what one of them leaves in it.

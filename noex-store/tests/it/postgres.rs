@@ -5,13 +5,12 @@ use std::collections::BTreeSet;
 use futures_util::future::join_all;
 use noex::prelude::*;
 use noex_durable::backend::{Beat, Row};
+use noex_testkit::{Cut, PostgresServer, Proxy, postgres_url};
 use rustix::process::Signal;
 use tokio::time::Instant;
 
 use crate::conformance::{row, write_all};
 use crate::note::{NoteClient, start_note};
-use crate::postgres_server::{PostgresServer, url_of};
-use crate::proxy::{Cut, Proxy};
 use crate::support::{TIMEOUT, eventually};
 
 const CONNECTIONS: &str = "pg_stat_activity WHERE application_name = 'noex'";
@@ -210,7 +209,7 @@ async fn contract_c65_a_row_that_the_database_rejects_ends_only_its_server() {
 async fn a_server_continues_after_dead_connections_and_after_the_promotion_of_a_standby() {
     let mut server = PostgresServer::new().await;
     let (node, proxy) = (Node::start_local().await, Proxy::start(server.port).await);
-    let two_hosts = url_of(proxy.port).replace('@', "@127.0.0.1:1,");
+    let two_hosts = postgres_url(proxy.port).replace('@', "@127.0.0.1:1,");
     let store = node.open_store(&two_hosts).await.unwrap();
     let note = start_note(&node, "a").await;
     proxy.cut(Cut::OpenedBefore(Instant::now()));
@@ -218,7 +217,7 @@ async fn a_server_continues_after_dead_connections_and_after_the_promotion_of_a_
 
     server.stop(Signal::INT);
     server
-        .command("touch".as_ref())
+        .command("touch")
         .arg("standby.signal")
         .status()
         .unwrap();

@@ -10,11 +10,10 @@ use noex_durable::backend::auxiliary::{
 };
 use noex_durable::backend::auxiliary_tables::{LogPosition, LogRead, ViewList};
 use noex_durable::backend::{Backend, BackendError, Commit, Key, Row};
+use noex_testkit::{PgBouncer, PostgresServer};
 
 use crate::conformance::{read, row};
-use crate::pgbouncer::PgBouncer;
 use crate::postgres::refused;
-use crate::postgres_server::PostgresServer;
 use crate::support::eventually;
 
 const TABLES: &str = "noex_receipt, noex_message, noex_log, noex_trim, noex_view";

@@ -1,13 +1,13 @@
 //! Tests that noex sets or checks the settings of PostgreSQL that it relies on.
 
 use noex_durable::backend::BackendError;
+use noex_testkit::{PostgresServer, run};
 use rustix::process::Signal;
 
 use crate::conformance::{read, row, write_all};
 use crate::nodes::Nodes;
-use crate::postgres_server::PostgresServer;
 use crate::protocol::Plan;
-use crate::support::{eventually, run};
+use crate::support::eventually;
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL and openssl"]
@@ -15,7 +15,7 @@ async fn contract_c65_each_setting_of_the_server_is_set_or_checked() {
     let mut server = PostgresServer::new().await;
     let certificate = "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 \
                        -subj /CN=server -keyout server.key -out server.crt";
-    let mut openssl = server.command("openssl".as_ref());
+    let mut openssl = server.command("openssl");
     run(openssl.args(certificate.split_whitespace()));
     server.stop(Signal::INT);
     server.start(&["--ssl=on", "--fsync=off"]).await;

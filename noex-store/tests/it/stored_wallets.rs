@@ -6,10 +6,10 @@ use noex::testing::{TestCluster, cluster};
 use noex_core::codec::encode_value;
 use noex_durable::backend::{Key, Row};
 use noex_durable::encode_key;
+use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 
 use crate::cli::file_url;
-use crate::postgres_server::PostgresServer;
 
 /// Format 0.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]

@@ -2,9 +2,8 @@
 
 use std::fs;
 
+use noex_testkit::PostgresServer;
 use tempfile::TempDir;
-
-use crate::postgres_server::PostgresServer;
 
 /// Opens a store, closes it, and returns its id.
 async fn id_of(url: &str) -> u64 {

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use noex::prelude::*;
+use noex_testkit::PostgresServer;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use crate::host::{Host, start_caller};
-use crate::postgres_server::PostgresServer;
 use crate::support::{TIMEOUT, eventually};
 use crate::wallet::{ThirdWallet, Wallet, WalletClient};
 

@@ -100,7 +100,7 @@ const SERVERS: [(&str, &str); 9] = [
 async fn contract_c65_tls_is_used_and_checked_as_by_psql() {
     let mut lab = Lab::new(&["a"]).await;
     lab.create_store(0, "shop", "public").await;
-    let data = lab.servers[0].folder.path().to_owned();
+    let data = lab.servers[0].folder().to_owned();
     let read = |name: &str| fs::read_to_string(data.join(name)).unwrap();
     fs::write(data.join("extensions"), EXTENSIONS).unwrap();
     lab.openssl(CERTIFICATES);

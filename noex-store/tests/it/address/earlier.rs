@@ -120,7 +120,7 @@ async fn the_first_start_goes_where_psql_goes_if_the_earlier_place_has_no_server
     let (port, warning) = ("postgres://ann@{ip}/shop", "can't be examined");
     let (url, locked) = ("postgres://{ip}:{a}", "postgres://rita@{ip}:{a}");
     // The first release would log in as the user of the operating system.
-    let rules = lab.servers[0].folder.path().join("pg_hba.conf");
+    let rules = lab.servers[0].folder().join("pg_hba.conf");
     let text = std::fs::read_to_string(&rules).unwrap();
     let text = text.replace("all all   all trust", "all admin all trust");
     std::fs::write(rules, text).unwrap();

@@ -6,14 +6,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use noex_testkit::{PostgresServer, connect, example, postgres_program, run};
 use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
-use tokio_postgres::NoTls;
-
-use crate::postgres_server::{PostgresServer, find_programs};
-use crate::support::run;
 
 /// Describes the session: the server, the database and schema, the user, and the transport.
 const SESSION: &str = "concat_ws(' ', current_setting('cluster_name'),
@@ -64,7 +61,7 @@ impl Lab {
                 server.execute(statement).await;
             }
             let rules = RULES.replace("hostssl   all carl  all cert", "");
-            fs::write(server.folder.path().join("pg_hba.conf"), rules).unwrap();
+            fs::write(server.folder().join("pg_hba.conf"), rules).unwrap();
             server.stop(Signal::INT);
             server.start(&[]).await;
             lab.servers.push(server);
@@ -75,7 +72,7 @@ impl Lab {
     /// Restarts the first server with TLS. It accepts client certificates from `root.crt`.
     pub(super) async fn use_certificate(&mut self, name: &str) {
         let server = &mut self.servers[0];
-        fs::write(server.folder.path().join("pg_hba.conf"), RULES).unwrap();
+        fs::write(server.folder().join("pg_hba.conf"), RULES).unwrap();
         server.stop(Signal::INT);
         let certificate = format!("--ssl_cert_file={name}.crt");
         let key = format!("--ssl_key_file={name}.key");
@@ -105,8 +102,7 @@ impl Lab {
 
     pub(super) async fn execute(&self, server: usize, database: &str, script: &str) {
         let url = self.url(server, database);
-        let (client, connection) = tokio_postgres::connect(&url, NoTls).await.unwrap();
-        tokio::spawn(connection);
+        let client = connect(&url).await;
         client.batch_execute(script).await.unwrap();
     }
 
@@ -140,7 +136,7 @@ impl Lab {
     pub(super) fn openssl(&self, lines: &str) {
         let key = "-nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256";
         for line in lines.trim().replace("{key}", key).lines() {
-            let mut command = self.servers[0].command("openssl".as_ref());
+            let mut command = self.servers[0].command("openssl");
             run(command.args(line.split_whitespace()));
         }
     }
@@ -179,10 +175,10 @@ impl Lab {
         environment: &str,
         address: &str,
     ) -> Result<(String, String), String> {
-        let before = Vec::from_iter(self.servers.iter().map(|it| log_of(it).len()));
+        let before = Vec::from_iter(self.servers.iter().map(|server| server.log().len()));
         let log = self.task(&current(), "start", environment, address).await?;
         let logs = self.servers.iter().zip(before);
-        let logged = String::from_iter(logs.map(|(it, start)| log_of(it).split_off(start)));
+        let logged = String::from_iter(logs.map(|(server, start)| server.log().split_off(start)));
         let session = logged
             .split_once("session <")
             .and_then(|it| it.1.split_once('>'));
@@ -214,7 +210,7 @@ impl Lab {
     }
 
     pub(super) fn fill(&self, text: &str) -> String {
-        let data = self.servers[0].folder.path().to_str().unwrap();
+        let data = self.servers[0].folder().to_str().unwrap();
         let text = text
             .replace("{folder}", self.folder.path().to_str().unwrap())
             .replace("{data}", data)
@@ -227,7 +223,7 @@ impl Lab {
     }
 
     async fn psql(&self, environment: &str, address: &str) -> Result<String, String> {
-        let mut command = Command::new(find_programs().unwrap().join("psql"));
+        let mut command = Command::new(postgres_program("psql"));
         command.env_clear();
         command.args(["-XAtw", "-d", address, "-c", &format!("SELECT {SESSION}")]);
         let output = self.output(command, environment).await;
@@ -256,10 +252,5 @@ impl Lab {
 
 /// Returns the path of the node program of the working tree.
 pub(super) fn current() -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    test.with_file_name("../examples/test_store_node")
-}
-
-fn log_of(server: &PostgresServer) -> String {
-    fs::read_to_string(server.folder.path().join("log")).unwrap()
+    example("test_store_node")
 }

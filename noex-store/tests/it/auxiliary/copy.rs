@@ -8,6 +8,7 @@ use std::pin::pin;
 use noex_durable::backend::NO_LEASE;
 use noex_durable::backend::auxiliary::{AuxiliaryRows, Receipt};
 use noex_store::{CopyError, Progress, Step};
+use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 
 use super::file::{contains, layout};
@@ -15,7 +16,6 @@ use super::writer::{
     FAR, Reader, SLOT, Writer, all_rows, entries, key, receipt, receipts, trim, view, with,
 };
 use crate::cli::file_url;
-use crate::postgres_server::PostgresServer;
 use crate::support::eventually;
 
 const KIND: &str = "kind";

@@ -3,6 +3,7 @@
 use noex_durable::backend::auxiliary::{AuxiliaryRows, Message};
 use noex_durable::backend::auxiliary_tables::Verdict;
 use noex_durable::backend::{Backend, Key};
+use noex_testkit::PostgresServer;
 use rand::prelude::*;
 use tempfile::TempDir;
 use tokio::runtime::Builder;
@@ -11,7 +12,6 @@ use super::writer::{
     FAR, SLOT, Writer, failed, key, message, parked, removal, set, text, timer, to,
 };
 use crate::cli::file_url;
-use crate::postgres_server::PostgresServer;
 
 const KIND: &str = "random";
 const STEPS: u64 = 100;

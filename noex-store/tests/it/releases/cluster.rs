@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::process::{Child, Command};
 
+use noex_testkit::{PostgresServer, free_port};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 use tempfile::TempDir;
 
 use super::program::Program;
 use crate::cli::file_url;
-use crate::postgres_server::PostgresServer;
-use crate::support::{eventually, free_port};
+use crate::support::eventually;
 
 pub(super) const TOKEN: &str = "5d1c8e3fa94b7720";
 

@@ -5,10 +5,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use noex_testkit::{PostgresServer, run};
 use tempfile::TempDir;
-
-use crate::postgres_server::PostgresServer;
-use crate::support::run;
 
 fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()

@@ -1,11 +1,11 @@
 //! Reads the fixtures of each release, through the store and through their servers.
 
+use noex_testkit::PostgresServer;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::program::{Program, Release};
 use crate::cli::{file_url, noex};
-use crate::postgres_server::PostgresServer;
 
 const FILES: [&str; 2] = ["closed.redb", "killed.redb"];
 

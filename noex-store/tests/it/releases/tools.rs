@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
+use noex_testkit::PostgresServer;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -11,7 +12,6 @@ use super::stored::check_whole;
 use crate::checking::check_store;
 use crate::cli::{assert_fails, backup, copy, file_url, noex};
 use crate::copy::{interrupt_copy_to_file, interrupt_copy_to_postgres, states, write};
-use crate::postgres_server::PostgresServer;
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use noex_testkit::{PostgresPair, Replication, is_long_run};
 use rand::seq::{IteratorRandom, SliceRandom};
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -9,7 +10,6 @@ use tokio::time::Instant;
 
 use super::audit::audit;
 use super::tellers::Tellers;
-use crate::postgres_pair::{PostgresPair, Replication};
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
@@ -20,10 +20,6 @@ enum Fault {
     Deployment,
     /// The primary crashes, and the standby is promoted.
     FailOver,
-}
-
-fn is_long() -> bool {
-    std::env::var_os("NOEX_LONG_TESTS").is_some()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -47,7 +43,7 @@ async fn contract_c68_each_transfer_is_applied_once_through_faults_of_nodes_and_
             tellers.work(300).await;
             suffer(fault, &mut tellers, &mut pair).await;
         }
-        if !is_long() || began.elapsed() > Duration::from_mins(10) {
+        if !is_long_run() || began.elapsed() > Duration::from_mins(10) {
             break;
         }
     }
@@ -61,7 +57,7 @@ async fn contract_c68_each_transfer_is_applied_once_through_kills_of_the_node_of
     let folder = TempDir::new().unwrap();
     let url = format!("file:{}/data", folder.path().display());
     let mut tellers = Tellers::new(url.clone());
-    let kills = if is_long() { 100 } else { 10 };
+    let kills = if is_long_run() { 100 } else { 10 };
     for kill in 0..kills {
         let node = tellers.start().await;
         tellers.work(rand::random_range(1..300)).await;

@@ -4,19 +4,16 @@
 //! same. A failed call fails the test.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fs::File;
-use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, TryRecvError, channel};
+use std::process::ExitStatus;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use noex_testkit::{NodeCommand, NodeGroup, Process, example, free_port};
+use rustix::process::Signal;
 use serde_json::json;
-use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use crate::ledger::{Report, Transfer};
-use crate::support::{TIMEOUT, free_port};
+use crate::support::TIMEOUT;
 
 const ACCOUNTS: u64 = 1_000;
 
@@ -37,8 +34,7 @@ pub(super) struct Tellers {
     nodes: BTreeMap<usize, Teller>,
     ended: BTreeMap<usize, ExitStatus>,
     url: String,
-    cluster_name: String,
-    folder: TempDir,
+    group: NodeGroup,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,9 +46,8 @@ pub(super) enum Outcome {
 }
 
 struct Teller {
-    child: Child,
+    process: Process,
     port: u16,
-    reports: Receiver<Report>,
     is_ready: bool,
     /// The calls without an answer, the oldest first.
     open: Vec<(u64, Instant)>,
@@ -72,42 +67,25 @@ impl Tellers {
             nodes: BTreeMap::new(),
             ended: BTreeMap::new(),
             url,
-            cluster_name: format!("test{}", rand::random::<u32>()),
-            folder: TempDir::new().unwrap(),
+            group: NodeGroup::default(),
         }
     }
 
     /// Starts a node that joins the running ones, and returns its number.
     pub(super) async fn start(&mut self) -> usize {
-        let (node, port) = (self.nodes.len() + self.ended.len() + 1, free_port());
-        let address = |port| format!("127.0.0.1:{port}");
-        let seeds = Vec::from_iter(self.nodes.values().map(|it| address(it.port)));
-        let test = std::env::current_exe().unwrap();
-        let mut child = Command::new(test.with_file_name("../examples/test_store_node"))
-            .env("TEST_TELLER", "1")
-            .env("NOEX_STORE", &self.url)
-            .env("NOEX_CLUSTER_NAME", &self.cluster_name)
-            .env("NOEX_NAME", format!("n{node}"))
-            .env("NOEX_PORT", port.to_string())
-            .env("NOEX_ADVERTISE", address(port))
-            .env("NOEX_SEEDS", seeds.join(","))
-            .env("NOEX_HEARTBEAT_INTERVAL", "500ms")
-            .env("RUST_LOG", "info")
-            .current_dir(&self.folder)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(File::create(self.folder.path().join(format!("n{node}.log"))).unwrap())
-            .spawn()
-            .expect("run `cargo build -p noex-store --examples` first");
-        let ((tx, reports), output) = (channel(), BufReader::new(child.stdout.take().unwrap()));
-        std::thread::spawn(move || {
-            let mut lines = output.lines().map_while(Result::ok);
-            lines.try_for_each(|line| tx.send(serde_json::from_str(&line).ok()?).ok())
-        });
+        let node = self.nodes.len() + self.ended.len() + 1;
+        let port = free_port();
+        let command = NodeCommand::new(example("test_store_node"), &format!("n{node}"))
+            .port(port)
+            .advertise(port)
+            .seed_ports(self.nodes.values().map(|teller| teller.port))
+            .store(&self.url)
+            .heartbeat_interval(Duration::from_millis(500))
+            .log("info")
+            .variable("TEST_TELLER", 1);
         let teller = Teller {
-            child,
+            process: self.group.spawn(command),
             port,
-            reports,
             is_ready: false,
             open: Vec::new(),
             calls: 0,
@@ -175,7 +153,7 @@ impl Tellers {
     }
 
     pub(super) fn signal(&self, node: usize, signal: Signal) {
-        kill_process(Pid::from_child(&self.nodes[&node].child), signal).unwrap();
+        self.nodes[&node].process.signal(signal);
     }
 
     /// The signal follows new orders at a random distance, so that it finds calls in any phase.
@@ -202,7 +180,7 @@ impl Tellers {
         let share = CALLS_PER_STEP / self.nodes.len().max(1);
         for (node, mut teller) in std::mem::take(&mut self.nodes) {
             if !self.collect(node, &mut teller) {
-                let status = teller.child.wait().unwrap();
+                let status = teller.process.wait();
                 assert!(!teller.is_ready, "n{node} has ended by itself: {status}");
                 self.ended.insert(node, status);
                 let open = teller.open.iter().map(|it| it.0);
@@ -224,15 +202,15 @@ impl Tellers {
 
     /// Records what a node has printed. Returns `false` if it has ended.
     fn collect(&mut self, node: usize, teller: &mut Teller) -> bool {
-        loop {
-            let (number, answer) = match teller.reports.try_recv() {
-                Err(error) => return error == TryRecvError::Empty,
-                Ok(Report::Ready) => {
+        let has_ended = teller.process.has_ended();
+        while let Some(line) = teller.process.output().next_line() {
+            let (number, answer) = match serde_json::from_str(&line).unwrap() {
+                Report::Ready => {
                     teller.is_ready = true;
                     continue;
                 }
-                Ok(Report::Answered { number, entry }) => (number, Ok(Outcome::Answered(entry))),
-                Ok(Report::Failed { number, error }) => (number, Err(error)),
+                Report::Answered { number, entry } => (number, Ok(Outcome::Answered(entry))),
+                Report::Failed { number, error } => (number, Err(error)),
             };
             let index = teller.open.iter().position(|it| it.0 == number).unwrap();
             let time = teller.open.remove(index).1.elapsed();
@@ -246,6 +224,7 @@ impl Tellers {
             self.answers += 1;
             self.slowest = self.slowest.max(time);
         }
+        !has_ended
     }
 
     fn next_transfer(&mut self) -> Option<Transfer> {
@@ -276,26 +255,9 @@ impl Tellers {
 
 impl Teller {
     fn order(&mut self, transfer: Transfer) {
-        let (line, mut input) = (json!(transfer), self.child.stdin.as_ref().unwrap());
         // If the node has ended, the next step notices it.
-        let _has_ended = input.write_all(format!("{line}\n").as_bytes());
+        let _has_ended = self.process.write(&format!("{}\n", json!(transfer)));
         self.open.push((transfer.number, Instant::now()));
         self.calls += 1;
-    }
-}
-
-impl Drop for Teller {
-    fn drop(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-    }
-}
-
-impl Drop for Tellers {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            self.folder.disable_cleanup(true);
-            eprintln!("the logs are in {}", self.folder.path().display());
-        }
     }
 }

@@ -1,16 +1,21 @@
 //! `Browser`: a headless Chromium, driven by the DevTools protocol through a pipe.
 
 use std::cell::RefCell;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::TIMEOUT;
+use crate::process::Process;
+use crate::program::run;
+
+/// How long to wait for a change of the page.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Chromium reads commands from file descriptor 3, and answers on 4.
 const COMMAND: &str = r#"exec chromium "$@" --headless --remote-debugging-pipe --disable-gpu \
@@ -20,7 +25,7 @@ const COMMAND: &str = r#"exec chromium "$@" --headless --remote-debugging-pipe -
 /// Functions for the scripts of the tests.
 const HELPERS: &str = "
     window.pick = (selector, text) =>
-        [...document.querySelectorAll(selector)].find((it) => it.textContent.includes(text));
+        [...document.querySelectorAll(selector)].find((node) => node.textContent.includes(text));
     window.until = async (condition, deadline) => {
         while (!(await condition())) {
             if (Date.now() > deadline) throw document.body.innerText;
@@ -29,35 +34,40 @@ const HELPERS: &str = "
     };";
 
 /// A browser with one tab. Dropping this kills it.
-pub(crate) struct Browser {
-    child: Child,
+#[derive(Debug)]
+pub struct Browser {
+    process: Process,
     messages: Receiver<Value>,
     session: Option<Value>,
     /// The entries of the console.
-    pub(crate) console: RefCell<Vec<String>>,
+    pub console: RefCell<Vec<String>>,
     _profile: TempDir,
 }
 
 impl Browser {
-    pub(crate) fn start() -> Self {
-        let version = Command::new("chromium").arg("--version").output();
-        version.expect("this test needs the program chromium");
+    /// Starts Chromium with an empty profile.
+    pub fn start() -> Self {
+        run(Command::new("chromium").arg("--version"));
         let profile = TempDir::new().unwrap();
-        let mut child = Command::new("sh")
-            .args(["-c", COMMAND, "sh"])
-            .arg(format!("--user-data-dir={}", profile.path().display()))
-            .args(geteuid().is_root().then_some("--no-sandbox"))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .process_group(0)
-            .spawn()
-            .unwrap();
-        let output = BufReader::new(child.stdout.take().unwrap()).split(0);
-        let mut output = output.map_while(|it| serde_json::from_slice(&it.ok()?).ok());
+        let mut command = Command::new("sh");
+        command.args(["-c", COMMAND, "sh"]).process_group(0);
+        command.arg(format!("--user-data-dir={}", profile.path().display()));
+        if geteuid().is_root() {
+            command.arg("--no-sandbox");
+        }
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut process = Process::spawn_with_own_stdout(&mut command);
+        let output = BufReader::new(process.take_stdout());
         let (tx, messages) = channel();
-        std::thread::spawn(move || output.all(|it| tx.send(it).is_ok()));
+        std::thread::spawn(move || {
+            for bytes in output.split(0) {
+                let message = serde_json::from_slice(&bytes.ok()?).ok()?;
+                tx.send(message).ok()?;
+            }
+            Some(())
+        });
         let mut browser = Self {
-            child,
+            process,
             messages,
             session: None,
             console: RefCell::default(),
@@ -76,24 +86,25 @@ impl Browser {
         browser
     }
 
-    pub(crate) fn open(&self, url: &str) {
+    /// Loads a page.
+    pub fn open(&self, url: &str) {
         self.send("Page.navigate", &json!({ "url": url }));
     }
 
     /// Waits until an element has this text.
-    pub(crate) fn sees(&self, selector: &str, text: &str) {
+    pub fn sees(&self, selector: &str, text: &str) {
         self.until(&format!("pick({selector:?}, {text:?})"));
     }
 
     /// Waits until an element has this text, and clicks it.
-    pub(crate) fn click(&self, selector: &str, text: &str) {
+    pub fn click(&self, selector: &str, text: &str) {
         self.until(&format!(
-            "[pick({selector:?}, {text:?})].some((it) => it && !it.click())"
+            "[pick({selector:?}, {text:?})].some((node) => node && !node.click())"
         ));
     }
 
     /// Presses a key, such as `j` or `Enter`.
-    pub(crate) fn press(&self, key: &str) {
+    pub fn press(&self, key: &str) {
         let (text, code) = match key {
             "Enter" => ("\r", 13),
             "Escape" => ("", 27),
@@ -104,19 +115,21 @@ impl Browser {
         self.send("Input.dispatchKeyEvent", &event);
     }
 
-    pub(crate) fn write(&self, text: &str) {
+    /// Types a text into the element that has the focus.
+    pub fn write(&self, text: &str) {
         self.send("Input.insertText", &json!({ "text": text }));
     }
 
     /// Waits until a JavaScript expression is true.
-    pub(crate) fn until(&self, condition: &str) {
+    pub fn until(&self, condition: &str) {
         self.run(&format!(
             "until(async () => {condition}, Date.now() + {})",
             TIMEOUT.as_millis()
         ));
     }
 
-    pub(crate) fn run(&self, script: &str) -> Value {
+    /// Evaluates a JavaScript expression, and returns its value.
+    pub fn run(&self, script: &str) -> Value {
         let parameters =
             json!({ "expression": script, "awaitPromise": true, "returnByValue": true });
         let mut answer = self.send("Runtime.evaluate", &parameters);
@@ -125,12 +138,13 @@ impl Browser {
         answer["result"]["value"].take()
     }
 
-    pub(crate) fn send(&self, method: &str, parameters: &Value) -> Value {
+    /// Calls a method of the DevTools protocol, and returns its result.
+    pub fn send(&self, method: &str, parameters: &Value) -> Value {
         let mut command = json!({ "id": 1, "method": method, "params": parameters });
         if let Some(session) = &self.session {
             command["sessionId"] = session.clone();
         }
-        write!(self.child.stdin.as_ref().unwrap(), "{command}\0").unwrap();
+        self.process.write(&format!("{command}\0")).unwrap();
         loop {
             let mut message = self.messages.recv_timeout(2 * TIMEOUT).expect(method);
             assert!(message["error"].is_null(), "{command}: {message}");
@@ -149,8 +163,8 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
+        let group = Pid::from_raw(self.process.pid().cast_signed()).unwrap();
         // This fails if the browser has crashed.
-        let _ended = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
-        drop(self.child.wait());
+        let _ended = kill_process_group(group, Signal::KILL);
     }
 }

@@ -1,0 +1,64 @@
+//! Starts what the tests of noex need outside of their own process, and waits for it.
+//!
+//! | to get | use |
+//! |---|---|
+//! | any program, and what it prints | [`Process`], [`Output`], [`example`], [`cli`] |
+//! | nodes | [`NodeCommand`], [`NodeGroup`], [`free_port`] |
+//! | a database | [`PostgresServer`]; with the feature `postgres-client`, a pair or PgBouncer |
+//! | faults of the network | [`Proxy`], [`TamperingProxy`]; as root, [`Namespace`], [`Network`] |
+//! | a web server and its client | [`start_nginx`], [`Browser`] |
+//! | a condition | [`eventually`]; outside of a runtime, [`block_until`], [`poll`] |
+//!
+//! Dropping a value ends its processes, and a test that fails shows what they have printed. No
+//! function returns an error: it panics, and so fails the test.
+//!
+//! The crate knows the environment variables of a node, but no other crate of the workspace. It
+//! only runs on Unix, and its namespaces only on Linux.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "separate processes run in real time"
+)]
+#![expect(
+    clippy::missing_panics_doc,
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "every failure is a failure of the test"
+)]
+#![expect(
+    clippy::exhaustive_enums,
+    clippy::exhaustive_structs,
+    reason = "the crate is not published"
+)]
+
+mod wait;
+mod machine;
+mod program;
+mod output;
+mod process;
+mod node_command;
+mod node_group;
+mod postgres;
+mod proxy;
+mod tampering_proxy;
+mod namespace;
+mod network;
+mod nginx;
+mod browser;
+
+pub use self::browser::Browser;
+pub use self::machine::{free_port, is_long_run, raise_open_files_limit};
+pub use self::namespace::Namespace;
+pub use self::network::{Change, Network, host_address};
+pub use self::nginx::start_nginx;
+pub use self::node_command::{NodeCommand, SECRET};
+pub use self::node_group::NodeGroup;
+pub use self::output::Output;
+#[cfg(feature = "postgres-client")]
+pub use self::postgres::{PgBouncer, PostgresPair, Replication, connect};
+pub use self::postgres::{PostgresServer, postgres_program, postgres_url};
+pub use self::process::Process;
+pub use self::program::{cli, example, run};
+pub use self::proxy::{Cut, Proxy};
+pub use self::tampering_proxy::{Fault, Side, TamperingProxy};
+pub use self::wait::{TIMEOUT, block_until, eventually, eventually_within, poll};

@@ -1,0 +1,46 @@
+//! What all tests of a process share: ports, the limit of open files, and the length of the run.
+
+use std::net::TcpStream;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use rustix::process::{Resource, getrlimit, setrlimit};
+
+/// The highest limit of open files that all versions of macOS accept.
+const OPEN_FILES: u64 = 10_240;
+
+/// Returns a port on which no process listens, and that no other test of this process gets.
+///
+/// It is below the ports that the system chooses for other sockets. Otherwise one of them could
+/// take it before the test does, or while a server restarts.
+pub fn free_port() -> u16 {
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    loop {
+        // Test processes that run at the same time begin at different ports.
+        let number = std::process::id() % 20_000 * 997 + NEXT.fetch_add(1, Ordering::Relaxed);
+        let port = 10_000 + (number % 20_000) as u16;
+        // A listener would stay open in a child that another thread is starting at the moment.
+        if !is_listening(port) {
+            return port;
+        }
+    }
+}
+
+/// Raises the limit of open files for this process and its children. The default of macOS, 256, is
+/// too low for several tests at the same time.
+pub fn raise_open_files_limit() {
+    let mut limit = getrlimit(Resource::Nofile);
+    let wanted = OPEN_FILES.min(limit.maximum.unwrap_or(u64::MAX));
+    if limit.current.is_some_and(|current| current < wanted) {
+        limit.current = Some(wanted);
+        setrlimit(Resource::Nofile, limit).expect("it is below the hard limit");
+    }
+}
+
+/// Whether `NOEX_LONG_TESTS` asks for the long form of the tests.
+pub fn is_long_run() -> bool {
+    std::env::var_os("NOEX_LONG_TESTS").is_some()
+}
+
+pub(crate) fn is_listening(port: u16) -> bool {
+    TcpStream::connect(("127.0.0.1", port)).is_ok()
+}

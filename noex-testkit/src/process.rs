@@ -1,0 +1,198 @@
+//! `Process`: a child process that does not outlive its test.
+
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::{Child, ChildStdout, Command, ExitStatus};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
+
+use crate::output::Output;
+use crate::wait::{block_until, eventually_within};
+
+/// The pause between two attempts to read a line. It is short, because tests measure when lines
+/// arrive.
+const READ_PAUSE: Duration = Duration::from_millis(2);
+
+/// A child process, and what it prints. Dropping this kills it.
+#[derive(Debug)]
+pub struct Process {
+    name: String,
+    child: Child,
+    /// Once this is known, the system may give the process ID to another process.
+    status: Option<ExitStatus>,
+    output: Output,
+    log: Output,
+}
+
+impl Process {
+    /// Starts a process, and records its standard output and its standard error.
+    pub fn spawn(command: &mut Command) -> Self {
+        let output = Output::new(format!("output of {}", name_of(command)));
+        command.stdout(output.writer());
+        Self::start(command, output)
+    }
+
+    /// Like [`spawn`](Self::spawn), but the standard output stays as `command` has set it.
+    pub fn spawn_with_own_stdout(command: &mut Command) -> Self {
+        Self::start(command, Output::new(String::new()))
+    }
+
+    /// Prints nothing unless the process is dropped by a panic, and then only the last lines. This
+    /// is for long logs, and for benchmarks.
+    #[must_use]
+    pub fn quiet(self) -> Self {
+        self.output.set_quiet();
+        self.log.set_quiet();
+        self
+    }
+
+    /// Returns the standard output, which the command must have set to a pipe.
+    pub fn take_stdout(&mut self) -> ChildStdout {
+        self.child.stdout.take().expect("it is piped")
+    }
+
+    /// Kills the process with SIGKILL, which also ends a suspended one, and waits for its end.
+    pub fn kill(&mut self) {
+        self.child.kill().expect("it is a child process");
+        self.wait();
+    }
+
+    /// Sends SIGTERM, and waits for the end of the process.
+    pub async fn terminate(&mut self, timeout: Duration) -> ExitStatus {
+        self.signal(Signal::TERM);
+        let what = format!("{} ends", self.name);
+        eventually_within(timeout, &what, async || self.has_ended()).await;
+        self.wait()
+    }
+
+    /// Closes the standard input, and blocks until the process has ended.
+    pub fn wait(&mut self) -> ExitStatus {
+        let status = self.child.wait().expect("it is a child process");
+        self.status = Some(status);
+        status
+    }
+
+    /// Blocks until the process has ended by itself, for at most `timeout`.
+    #[track_caller]
+    pub fn wait_within(&mut self, timeout: Duration) -> ExitStatus {
+        block_until(timeout, &format!("{} ends", self.name), || self.has_ended());
+        self.wait()
+    }
+
+    /// Returns the exit status, if the process has ended.
+    pub fn status(&mut self) -> Option<ExitStatus> {
+        self.status = self.child.try_wait().expect("it is a child process");
+        self.status
+    }
+
+    /// Returns the process ID.
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Returns what the process has written to its standard output.
+    pub fn output(&self) -> &Output {
+        &self.output
+    }
+
+    /// Returns what the process has written to its standard error.
+    pub fn log(&self) -> &Output {
+        &self.log
+    }
+
+    /// Blocks until there is a [next line](Output::next_line) of the standard output. Returns
+    /// `None` if the process ends or `timeout` passes first.
+    pub fn read_line(&self, timeout: Duration) -> Option<String> {
+        let deadline = Instant::now() + timeout;
+        loop {
+            let is_over = self.has_ended() || Instant::now() >= deadline;
+            let line = self.output.next_line();
+            if line.is_some() || is_over {
+                return line;
+            }
+            thread::sleep(READ_PAUSE);
+        }
+    }
+
+    /// Writes to the standard input, which the command must have set to a pipe.
+    ///
+    /// # Errors
+    /// If the process has ended.
+    pub fn write(&self, text: &str) -> io::Result<()> {
+        let mut input = self.child.stdin.as_ref().expect("it is piped and open");
+        input.write_all(text.as_bytes())
+    }
+
+    /// Sends a signal. After SIGSTOP, this waits until all threads of the process are stopped,
+    /// because they may run for a moment.
+    pub fn signal(&self, signal: Signal) {
+        assert_eq!(self.status, None, "{} has ended", self.name);
+        kill_process(Pid::from_child(&self.child), signal).expect("the process exists");
+        if signal == Signal::STOP {
+            self.is_in_state(WaitIdOptions::STOPPED | WaitIdOptions::EXITED);
+        }
+    }
+
+    /// Whether the process has ended.
+    pub fn has_ended(&self) -> bool {
+        self.status.is_some() || self.is_in_state(WaitIdOptions::EXITED | WaitIdOptions::NOHANG)
+    }
+
+    /// Returns the resident memory of the process, in KiB. Only for Linux.
+    pub fn memory(&self) -> u64 {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).unwrap();
+        let (_, rest) = status.split_once("VmRSS:").expect("the process runs");
+        rest.split_whitespace().next().unwrap().parse().unwrap()
+    }
+
+    fn start(command: &mut Command, output: Output) -> Self {
+        let name = name_of(command);
+        let log = Output::new(format!("log of {name}"));
+        let child = match command.stderr(log.writer()).spawn() {
+            Ok(child) => child,
+            Err(error) => panic!("this test needs {:?}: {error}", command.get_program()),
+        };
+        Self {
+            name,
+            child,
+            status: None,
+            output,
+            log,
+        }
+    }
+
+    /// Without `NOHANG`, this blocks until the process is in one of the states.
+    fn is_in_state(&self, states: WaitIdOptions) -> bool {
+        let pid = Pid::from_child(&self.child);
+        // `NOWAIT` leaves the exit status to `child`.
+        let state = retry_on_intr(|| waitid(WaitId::Pid(pid), states | WaitIdOptions::NOWAIT));
+        state.expect("it is a child process").is_some()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        if thread::panicking()
+            && let Some(status) = self.status()
+        {
+            eprintln!("== {} has ended with {status}", self.name);
+        }
+        self.kill();
+    }
+}
+
+/// Returns the name of the node that the command starts, or else that of its program.
+fn name_of(command: &Command) -> String {
+    for (variable, value) in command.get_envs() {
+        if variable == "NOEX_NAME"
+            && let Some(name) = value
+        {
+            return format!("node {}", name.display());
+        }
+    }
+    let program = Path::new(command.get_program());
+    program.file_name().unwrap().display().to_string()
+}

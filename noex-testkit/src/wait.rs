@@ -1,0 +1,51 @@
+//! Waiting for conditions that should hold soon, but cause no event.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// How long to wait for something that should happen soon.
+pub const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The pause between two checks of a condition.
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// Waits until `condition` returns `true`, for at most [`TIMEOUT`].
+pub async fn eventually(what: &str, condition: impl AsyncFnMut() -> bool) {
+    eventually_within(TIMEOUT, what, condition).await;
+}
+
+/// Waits until `condition` returns `true`, for at most `timeout`.
+pub async fn eventually_within(
+    timeout: Duration,
+    what: &str,
+    mut condition: impl AsyncFnMut() -> bool,
+) {
+    let wait = async {
+        while !condition().await {
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
+    let outcome = tokio::time::timeout(timeout, wait).await;
+    assert!(outcome.is_ok(), "timed out: {what}");
+}
+
+/// Blocks the thread until `condition` returns `true`, for at most `timeout`.
+#[track_caller]
+pub fn block_until(timeout: Duration, what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + timeout;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out: {what}");
+        thread::sleep(PAUSE);
+    }
+}
+
+/// Blocks the thread until `check` returns a value, for at most `timeout`.
+#[track_caller]
+pub fn poll<T>(timeout: Duration, mut check: impl FnMut() -> Option<T>) -> T {
+    let mut found = None;
+    block_until(timeout, "there is a value", || {
+        found = check();
+        found.is_some()
+    });
+    found.unwrap()
+}
