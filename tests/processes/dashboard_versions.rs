@@ -1,9 +1,8 @@
 //! Watching a deployment: the versions and formats of the nodes, and the map of an entity type.
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 
-use noex_testkit::{Browser, SECRET, eventually, free_port};
+use noex_testkit::{Browser, NodeCommand, SECRET, eventually, free_port};
 use serde_json::{Value, json};
 
 use crate::dashboard::{INTERVAL, get, shop, status};
@@ -54,37 +53,27 @@ async fn contract_c72_the_page_shows_versions_formats_and_the_entity_type_with_t
     assert_eq!(browser.console.take(), [""; 0]);
 }
 
-/// A node of release 0.1.1. Dropping this kills it.
-struct Old(Child);
-
-impl Drop for Old {
-    fn drop(&mut self) {
-        drop((self.0.kill(), self.0.wait()));
-    }
-}
-
 #[tokio::test]
 #[ignore = "needs `scripts/releases.sh node`, and `cargo build -p noex-cli`"]
 async fn contract_c72_a_node_of_the_latest_release_shows_its_version_and_reads_the_reports_of_a_new_one()
  {
-    let (new, port, folder) = (
-        shop("new", 1, None),
-        free_port(),
-        tempfile::tempdir().unwrap(),
-    );
+    let new = shop("new", 1, None);
+    let port = free_port();
+    let folder = tempfile::tempdir().unwrap();
     assert_eq!(new.request("/new/odd-texts").await, "Ok(())");
     let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/releases/18fe8c94/node");
-    let old = Command::new(program)
-        .env_clear()
-        .envs([("RELEASE_TASK", "serve"), ("RELEASE_RUN", "0")])
-        .envs([("NOEX_NAME", "old"), ("NOEX_SECRET", SECRET)])
-        .envs([("NOEX_LISTEN", "127.0.0.1"), ("NOEX_PORT", "0")])
-        .env("NOEX_SEEDS", new.node.id.to_string())
-        .env("NOEX_HTTP", port.to_string())
-        .env("NOEX_STORE", format!("file:{}/a", folder.path().display()))
-        .stdout(Stdio::null())
-        .spawn();
-    let _old = Old(old.expect("run `scripts/releases.sh node` first"));
+    assert!(program.exists(), "run `scripts/releases.sh node` first");
+    let _old = NodeCommand::new(program, "old")
+        .clear_variables()
+        .listen("127.0.0.1")
+        .secret(Some(SECRET))
+        .seed(&new.node.id)
+        .store(&format!("file:{}/a", folder.path().display()))
+        .variable("RELEASE_TASK", "serve")
+        .variable("RELEASE_RUN", 0)
+        .variable("NOEX_HTTP", port)
+        .spawn()
+        .quiet();
 
     // A node only has the lists of another one if both have decoded the request and the report.
     eventually("the new node has the report of the old one", async || {

@@ -1,17 +1,13 @@
 //! `Cluster`: nodes that run `tests/releases/node/load.rs`, and what they have printed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::process::{Child, Command};
 
-use noex_testkit::{PostgresServer, free_port};
-use rustix::process::{Pid, Signal, kill_process};
+use noex_testkit::{NodeCommand, NodeGroup, PostgresServer, Process, free_port};
 use serde::Deserialize;
-use tempfile::TempDir;
 
 use super::program::Program;
 use crate::cli::file_url;
-use crate::support::eventually;
+use crate::support::{TIMEOUT, eventually};
 
 pub(super) const TOKEN: &str = "5d1c8e3fa94b7720";
 
@@ -39,7 +35,7 @@ pub(super) struct Run {
     pub(super) program: Program,
     pub(super) port: u16,
     pub(super) http_port: u16,
-    process: Child,
+    process: Process,
 }
 
 pub(super) struct Cluster {
@@ -51,7 +47,7 @@ pub(super) struct Cluster {
     /// Random, so that these nodes don't join another test that reuses a port.
     secret: String,
     database: PostgresServer,
-    folder: TempDir,
+    group: NodeGroup,
 }
 
 impl Cluster {
@@ -62,7 +58,7 @@ impl Cluster {
             ports: [(); 3].map(|()| free_port()),
             secret: format!("{:032x}", rand::random::<u128>()),
             database: PostgresServer::new().await,
-            folder: TempDir::new().unwrap(),
+            group: NodeGroup::default(),
         };
         for (node, program) in programs.into_iter().enumerate() {
             cluster.start_node(node, program);
@@ -74,12 +70,7 @@ impl Cluster {
     /// Restarts a node with another program, as a deployment does.
     pub(super) async fn replace(&mut self, node: usize, program: &Program) {
         let process = &mut self.runs[self.running[node]].process;
-        kill_process(Pid::from_child(process), Signal::TERM).unwrap();
-        eventually("it has ended", async || {
-            process.try_wait().unwrap().is_some()
-        })
-        .await;
-        assert!(process.wait().unwrap().success());
+        assert!(process.terminate(TIMEOUT).await.success());
         self.start_node(node, program);
         self.served().await;
     }
@@ -92,36 +83,29 @@ impl Cluster {
         task: &str,
         seeds: &[u16],
     ) -> usize {
-        let store = file_url(&self.folder, &format!("{}.redb", self.runs.len()));
-        let mut command = program.command(task);
-        command.env("NOEX_NAME", name).env("NOEX_STORE", store);
-        if !seeds.is_empty() {
-            command.env("NOEX_SEEDS", seeds_of(seeds));
-        }
+        let store = file_url(self.group.folder(), &format!("{}.redb", self.runs.len()));
+        let command = program
+            .node(name, task)
+            .store(&store)
+            .seed_ports(seeds.iter().copied());
         self.start_run(program, command, free_port())
     }
 
     /// Returns the complete lines that a run has printed.
     pub(super) fn outcomes(&self, run: usize) -> Vec<Outcome> {
-        self.outcomes_after(run, &mut 0)
+        let lines = self.runs[run].process.output().lines();
+        lines.iter().map(|line| parse_outcome(run, line)).collect()
     }
 
     pub(super) fn log(&self, run: usize) -> String {
-        fs::read_to_string(self.folder.path().join(format!("{run}.log"))).unwrap()
+        self.runs[run].process.log().text()
     }
 
-    fn outcomes_after(&self, run: usize, offset: &mut usize) -> Vec<Outcome> {
-        let text = fs::read_to_string(self.folder.path().join(format!("{run}.out"))).unwrap();
-        let end = text.rfind('\n').map_or(0, |index| index + 1);
-        let lines = text[std::mem::replace(offset, end)..end].lines();
+    /// Returns the outcomes that a run has printed since the last call.
+    fn new_outcomes(&self, run: usize) -> Vec<Outcome> {
         let mut outcomes = Vec::new();
-        for line in lines {
-            let outcome: Outcome = serde_json::from_str(line).unwrap();
-            assert!(
-                outcome.error.is_none(),
-                "a call of run {run} failed: {line}"
-            );
-            outcomes.push(outcome);
+        while let Some(line) = self.runs[run].process.output().next_line() {
+            outcomes.push(parse_outcome(run, &line));
         }
         outcomes
     }
@@ -134,11 +118,10 @@ impl Cluster {
             if self.runs[run].program.has_auxiliary_rows {
                 expected += MESSAGE_SERVERS;
             }
-            let mut offset = 0;
             let mut seen = BTreeSet::new();
-            self.outcomes_after(run, &mut offset);
+            self.new_outcomes(run);
             eventually("all servers answer", async || {
-                for outcome in self.outcomes_after(run, &mut offset) {
+                for outcome in self.new_outcomes(run) {
                     if self.running.contains(&outcome.by.unwrap()) {
                         seen.insert((outcome.kind, outcome.item));
                     }
@@ -150,31 +133,26 @@ impl Cluster {
     }
 
     fn start_node(&mut self, node: usize, program: &Program) {
-        let mut command = program.command("serve");
-        command
-            .env("NOEX_NAME", format!("n{node}"))
-            .env("NOEX_SEEDS", seeds_of(&self.ports))
-            .env("NOEX_STORE", self.database.url());
+        let command = program
+            .node(&format!("n{node}"), "serve")
+            .store(&self.database.url())
+            .seed_ports(self.ports);
         self.running[node] = self.start_run(program, command, self.ports[node]);
     }
 
     /// Starts a process, and returns the number of its run.
-    fn start_run(&mut self, program: &Program, mut command: Command, port: u16) -> usize {
+    fn start_run(&mut self, program: &Program, command: NodeCommand, port: u16) -> usize {
         let run = self.runs.len();
         let http_port = free_port();
-        let file = |ending| File::create(self.folder.path().join(format!("{run}.{ending}")));
-        let process = command
-            .env("RELEASE_RUN", run.to_string())
-            .env("NOEX_LISTEN", "127.0.0.1")
-            .env("NOEX_PORT", port.to_string())
-            .env("NOEX_SECRET", &self.secret)
-            .env("NOEX_HTTP", http_port.to_string())
-            .env("NOEX_HTTP_TOKEN", TOKEN)
-            .env("NOEX_LOG", "json")
-            .stdout(file("out").unwrap())
-            .stderr(file("log").unwrap())
-            .spawn()
-            .unwrap();
+        let command = command
+            .listen("127.0.0.1")
+            .port(port)
+            .secret(Some(&self.secret))
+            .variable("RELEASE_RUN", run)
+            .variable("NOEX_HTTP", http_port)
+            .variable("NOEX_HTTP_TOKEN", TOKEN)
+            .variable("NOEX_LOG", "json");
+        let process = self.group.spawn(command);
         self.runs.push(Run {
             program: program.clone(),
             port,
@@ -185,23 +163,11 @@ impl Cluster {
     }
 }
 
-fn seeds_of(ports: &[u16]) -> String {
-    let seeds: Vec<_> = ports
-        .iter()
-        .map(|port| format!("127.0.0.1:{port}"))
-        .collect();
-    seeds.join(",")
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for run in &mut self.runs {
-            run.process.kill().unwrap();
-            run.process.wait().unwrap();
-        }
-        if std::thread::panicking() {
-            self.folder.disable_cleanup(true);
-            eprintln!("the logs are in {}", self.folder.path().display());
-        }
-    }
+fn parse_outcome(run: usize, line: &str) -> Outcome {
+    let outcome: Outcome = serde_json::from_str(line).unwrap();
+    assert!(
+        outcome.error.is_none(),
+        "a call of run {run} failed: {line}"
+    );
+    outcome
 }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{BufRead, BufReader, Write, read_to_string};
 use std::net::TcpStream;
-use std::process::Command;
 
+use noex_testkit::cli;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
@@ -122,15 +122,9 @@ async fn start_with_dashboard(program: &Program) -> Cluster {
 }
 
 fn check_flags(port: u16) {
-    let cli = std::env::current_exe().unwrap();
     let port = port.to_string();
-    let run = |arguments: &[&str]| {
-        let mut command = Command::new(cli.with_file_name("../noex"));
-        command.args(arguments).env("NOEX_HTTP_TOKEN", TOKEN);
-        let output = command.output().expect("run `cargo build -p noex-cli`");
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8(output.stdout).unwrap()
-    };
+    let run =
+        |arguments: &[&str]| noex_testkit::run(cli().args(arguments).env("NOEX_HTTP_TOKEN", TOKEN));
     assert!(run(&["status", &port]).contains("n2"));
     assert!(keys(&run(&["status", "--json", &port])).contains("problems"));
     assert!(run(&["-h"]).contains("top") && run(&["--help"]).contains("top"));

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use noex_testkit::{PostgresServer, run};
+use noex_testkit::{NodeCommand, PostgresServer, example, run};
 use tempfile::TempDir;
 
 fn repository() -> &'static Path {
@@ -92,13 +92,19 @@ pub(super) struct Program {
 
 impl Program {
     pub(super) fn current() -> Self {
-        let test = std::env::current_exe().unwrap();
         Self {
-            path: test.with_file_name("../examples/test_store_node"),
+            path: example("test_store_node"),
             has_auxiliary_rows: true,
         }
     }
 
+    pub(super) fn node(&self, name: &str, task: &str) -> NodeCommand {
+        NodeCommand::new(&self.path, name)
+            .clear_variables()
+            .variable("RELEASE_TASK", task)
+    }
+
+    /// Returns a command without any settings.
     pub(super) fn command(&self, task: &str) -> Command {
         let mut command = Command::new(&self.path);
         command.env_clear().env("RELEASE_TASK", task);

@@ -1,9 +1,8 @@
 //! Copies, compacts, prints and checks what each release has stored.
 
-use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use noex_testkit::PostgresServer;
+use noex_testkit::{PostgresServer, Process};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -12,6 +11,7 @@ use super::stored::check_whole;
 use crate::checking::check_store;
 use crate::cli::{assert_fails, backup, copy, file_url, noex};
 use crate::copy::{interrupt_copy_to_file, interrupt_copy_to_postgres, states, write};
+use crate::support::TIMEOUT;
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
@@ -98,14 +98,12 @@ async fn a_backup_refuses_the_file_of_a_running_node_of_the_first_release() {
     let file = file_url(&folder, "data");
     let mut command = release.program().command("write stay");
     command.env("NOEX_STORE", &file).env("NOEX_PORT", "0");
-    command.stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut node = command.spawn().unwrap();
-    let line = BufReader::new(node.stdout.take().unwrap()).lines().next();
+    let mut node = Process::spawn(&mut command);
+    let line = node.read_line(TIMEOUT);
     let outcome = backup(&file, &file_url(&folder, "saved")).await;
     let listed = noex(&["store", "list", &file]).await;
-    node.kill().unwrap();
-    node.wait().unwrap();
-    assert_eq!(line.unwrap().unwrap(), "written");
+    node.kill();
+    assert_eq!(line.unwrap(), "written");
     assert_fails(outcome, "does not share its file");
     assert_fails(listed, "does not share its file");
 }
