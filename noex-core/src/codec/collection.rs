@@ -29,12 +29,18 @@ impl Collection {
             || path.ends_with("::BinaryHeap")
     }
 
+    /// Returns `true` for a slice, whatever its elements are.
+    #[inline]
+    pub(crate) fn is_slice(self) -> bool {
+        self.type_name.starts_with("&[")
+    }
+
     /// Returns `true` if the order is known not to be random, as in slices, `Vec` and the B-trees.
     ///
     /// This is not the opposite of [`is_set`](Self::is_set): both are `true` for a `BTreeSet`, and
     /// both are `false` for an unknown type.
     #[inline]
     pub(crate) fn has_fixed_order(self) -> bool {
-        self.type_name.starts_with("&alloc::") || self.type_name.starts_with("&[")
+        self.type_name.starts_with("&alloc::") || self.is_slice()
     }
 }

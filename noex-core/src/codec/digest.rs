@@ -160,7 +160,8 @@ impl<'a> Serializer for Digest<'a> {
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Digested {
         // If a set is not recognized, equal sets count as different, which is the safe side.
-        let is_set = Collection::of::<I>().is_set();
+        let collection = Collection::of::<I>();
+        let is_set = collection.is_set() && !collection.is_slice();
         let mut parts = self.parts("serialize_seq");
         for item in items {
             if is_set {

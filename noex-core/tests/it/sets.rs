@@ -101,4 +101,9 @@ fn a_digest_ignores_the_order_of_sets_but_not_of_lists() {
     assert_ne!(tree([1, 2]), tree([1, 3]));
 
     assert_ne!(digest(&vec![1, 2], &state), digest(&vec![2, 1], &state));
+    let slice = |first: u8, second: u8| {
+        let sets: Box<[BTreeSet<u8>]> = [[first].into(), [second].into()].into();
+        digest(&sets, &state)
+    };
+    assert_ne!(slice(1, 2), slice(2, 1));
 }
