@@ -209,8 +209,8 @@ impl Store {
                 return Err(error);
             }
         };
-        node.extend(Arc::new(store.clone()));
         node.extend(Arc::new(HOLDER_CHECK));
+        node.extend(Arc::new(store.clone()));
         durable::install(node, store.clone());
         // The task ends when the store is closed.
         drop(task::spawn(node, store.clone().run(lease)));
