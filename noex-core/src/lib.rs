@@ -10,7 +10,7 @@
 //!
 //! This crate may know processes, signals, encodings, and which nodes are up. It does not know
 //! sockets, servers, or anything that is built on servers. It reaches other nodes through the
-//! [`Router`], and processes that are addressed by a key through a [`node::KeyedTable`].
+//! [`Router`], and processes that are addressed by a key through a [`node::EntityTable`].
 //!
 //! # Terms
 //!

@@ -34,7 +34,9 @@ const EXEMPT_TEXTS: &[&str] = &[
     "EventKind::StoreUnavailable",
     "ReplyNotStored",
     "TooManyEntities",
-    // Released methods of `LocalNode`.
+    // Released methods of `LocalNode`, and the types in their signatures.
+    "EntityCall",
+    "EntityTable",
     "fn entity_table",
     "fn take_back_entity_call",
     // The value of the field `kind` of a span.

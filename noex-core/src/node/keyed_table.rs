@@ -1,4 +1,4 @@
-//! `KeyedTable`: finds the keyed processes of one protocol.
+//! `EntityTable`: finds the keyed processes of one protocol.
 
 use std::any::Any;
 use std::iter::successors;
@@ -15,7 +15,7 @@ use crate::signal::{Encoded, Target};
 /// Tracks where the keyed processes of one protocol run. If a message is addressed to a
 /// [`Target::Keyed`] on this node, the node passes it to the table of that protocol. No method may
 /// block.
-pub trait KeyedTable: Any + Send + Sync {
+pub trait EntityTable: Any + Send + Sync {
     /// Sends a message from this node to the process, either now or as soon as its node is
     /// known.
     ///
@@ -33,7 +33,7 @@ pub trait KeyedTable: Any + Send + Sync {
 
     /// Takes back a call of this node that was queued for another node, but never sent. It is sent
     /// again before all messages that the table holds.
-    fn take_back(&self, node: &LocalNode, call: Box<KeyedCall>);
+    fn take_back(&self, node: &LocalNode, call: Box<EntityCall>);
 
     /// Called when the session with `peer` is lost, before any signal of the next one is delivered.
     #[doc(hidden)]
@@ -72,7 +72,7 @@ pub trait KeyedTable: Any + Send + Sync {
 /// connection breaks before the call is sent.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct KeyedCall {
+pub struct EntityCall {
     /// The receiver.
     pub to: Arc<KeyedId>,
     /// The call.
@@ -81,7 +81,7 @@ pub struct KeyedCall {
     pub since: Instant,
 }
 
-impl KeyedCall {
+impl EntityCall {
     /// Copies a call that is being queued. Returns `None` if `to` has no key.
     #[must_use]
     #[inline]
@@ -104,7 +104,7 @@ pub(super) struct KeyedTables(OnceLock<Box<Entry>>);
 
 struct Entry {
     protocol: u64,
-    table: Arc<dyn KeyedTable>,
+    table: Arc<dyn EntityTable>,
     next: KeyedTables,
 }
 
@@ -120,8 +120,8 @@ impl LocalNode {
     pub fn entity_table(
         &self,
         protocol: u64,
-        make: impl Fn() -> Arc<dyn KeyedTable>,
-    ) -> &dyn KeyedTable {
+        make: impl Fn() -> Arc<dyn EntityTable>,
+    ) -> &dyn EntityTable {
         let mut tables = &self.inner().keyed_tables;
         loop {
             let entry = tables.0.get_or_init(|| {
@@ -139,7 +139,7 @@ impl LocalNode {
     }
 
     /// Returns the tables of all entity types that this node hosts or has called.
-    pub fn entity_tables(&self) -> impl Iterator<Item = &dyn KeyedTable> {
+    pub fn entity_tables(&self) -> impl Iterator<Item = &dyn EntityTable> {
         let entries = self.inner().keyed_tables.entries();
         let entries = entries.filter(|entry| entry.protocol != KeyedId::UNLISTED_PROTOCOL);
         entries.map(|entry| &*entry.table)
@@ -147,7 +147,7 @@ impl LocalNode {
 
     /// Returns all tables, including that of [`KeyedId::UNLISTED_PROTOCOL`].
     #[doc(hidden)]
-    pub fn all_tables(&self) -> impl Iterator<Item = &dyn KeyedTable> {
+    pub fn all_tables(&self) -> impl Iterator<Item = &dyn EntityTable> {
         self.inner()
             .keyed_tables
             .entries()
@@ -157,7 +157,7 @@ impl LocalNode {
     /// Gives a call that was queued for the node `lost`, but never sent, back to its table.
     /// If its caller sent it again instead, later messages could overtake it. Several calls must be
     /// given back in reverse order. Returns `false` if the call was not taken.
-    pub fn take_back_entity_call(&self, lost: Creation, call: Box<KeyedCall>) -> bool {
+    pub fn take_back_entity_call(&self, lost: Creation, call: Box<EntityCall>) -> bool {
         let me = self.creation();
         let pending = &self.inner().pending;
         let mut entries = self.inner().keyed_tables.entries();
@@ -177,7 +177,7 @@ impl LocalNode {
     pub fn keyed_table_of<'a>(
         &self,
         target: &'a Target,
-    ) -> Option<(&dyn KeyedTable, &'a Arc<KeyedId>)> {
+    ) -> Option<(&dyn EntityTable, &'a Arc<KeyedId>)> {
         let Target::Keyed { node, id } = target else {
             return None;
         };

@@ -17,7 +17,7 @@ mod shutdown;
 mod timers;
 
 pub use deliver::Delivery;
-pub use keyed_table::{KeyedCall, KeyedTable};
+pub use keyed_table::{EntityCall, EntityTable};
 pub use local_node::{LocalNode, WeakNode};
 pub use names::NameError;
 pub use observe::Ended;

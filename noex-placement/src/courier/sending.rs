@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use noex_core::flow::Waiting;
 use noex_core::id::KeyedId;
-use noex_core::node::KeyedCall;
+use noex_core::node::EntityCall;
 use noex_core::{CallError, Creation, Encoded, LocalNode};
 use noex_gen_server::mail::Mail;
 use tokio::time::Instant;
@@ -90,7 +90,7 @@ impl Courier {
         self.visit_soon(node, item);
     }
 
-    pub(super) fn take_back(&self, node: &LocalNode, call: KeyedCall) {
+    pub(super) fn take_back(&self, node: &LocalNode, call: EntityCall) {
         let to = self.id(call.to.slot & !FORWARDED, call.to.key.clone());
         if to.slot >= SLOTS {
             return node.fail_calls(

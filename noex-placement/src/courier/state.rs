@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use noex_core::flow::Waiting;
 use noex_core::id::{EncodedKey, KeyedId};
-use noex_core::node::{KeyedCall, KeyedTable};
+use noex_core::node::{EntityCall, EntityTable};
 use noex_core::process::current_pid;
 use noex_core::trace::BaggageBudget;
 use noex_core::{CallError, Creation, Encoded, LocalNode, Pid};
@@ -261,7 +261,7 @@ impl<S: Seats> HoldMail for Courier<S> {
     }
 }
 
-impl<S: Seats> KeyedTable for Courier<S> {
+impl<S: Seats> EntityTable for Courier<S> {
     fn send(
         &self,
         node: &LocalNode,
@@ -275,7 +275,7 @@ impl<S: Seats> KeyedTable for Courier<S> {
         self.erased().receive(node, from, to, message);
     }
 
-    fn take_back(&self, node: &LocalNode, call: Box<KeyedCall>) {
+    fn take_back(&self, node: &LocalNode, call: Box<EntityCall>) {
         self.erased().take_back(node, *call);
     }
 

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use noex_core::flow::{Deferred, Order};
-use noex_core::node::KeyedCall;
+use noex_core::node::EntityCall;
 use noex_core::trace::BAGGAGE_QUEUED_MAX;
 use noex_core::{Encoded, ReplyAddress, Signal, Target, TraceContext};
 
@@ -89,7 +89,7 @@ impl Load {
 #[derive(Debug)]
 pub(crate) struct UnsentCall {
     pub(crate) address: ReplyAddress,
-    pub(crate) to_entity: Option<Box<KeyedCall>>,
+    pub(crate) to_entity: Option<Box<EntityCall>>,
 }
 
 /// An entry in the queue of a stream: either several small signals, or one large signal.
@@ -383,7 +383,7 @@ fn append(
     if let Signal::Message(message) = signal
         && let Some(address) = message.own_call()
     {
-        let to_entity = KeyedCall::copy(to, message, now);
+        let to_entity = EntityCall::copy(to, message, now);
         segment.calls.push(UnsentCall { address, to_entity });
     }
     Ok(())
