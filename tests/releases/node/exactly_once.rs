@@ -9,20 +9,21 @@ use noex::prelude::*;
 use super::load::{Answer, RUN, Tally, pause, report, value};
 use super::value::Value;
 
-/// The number of keys of each entity type.
-const ITEMS: u32 = 6;
+/// The number of senders. The recipient of a sender has the key of that sender plus this number.
+const SENDERS: u32 = 6;
 
-/// The pause between two looks at a receiver whose message has not arrived yet.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The pause before each look at a recipient.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// A sender or a recipient. They have one type, because each type makes a handover longer.
 #[derive(Serialize, Deserialize)]
-struct Sender {
+struct Party {
     key: u32,
     tally: Tally,
 }
 
-#[noex::server(entity, durable, protocol = "release-sender")]
-impl Sender {
+#[noex::server(entity, durable, protocol = "release-party")]
+impl Party {
     fn init(key: u32) -> Self {
         let tally = Tally::default();
         Self { key, tally }
@@ -30,25 +31,13 @@ impl Sender {
 
     #[call]
     fn add(&mut self, run: u32, value: Value, cx: &mut Context<Self>) -> Answer {
-        cx.deliver(Recipient::of(self.key)).add(run, value.clone());
+        let recipient = Self::of(self.key + SENDERS);
+        cx.deliver(recipient).take(run, value.clone());
         self.tally.add(run, value)
-    }
-}
-
-#[derive(Serialize, Deserialize)]
-struct Recipient {
-    tally: Tally,
-}
-
-#[noex::server(entity, durable, protocol = "release-recipient")]
-impl Recipient {
-    fn init(_key: u32) -> Self {
-        let tally = Tally::default();
-        Self { tally }
     }
 
     #[cast]
-    fn add(&mut self, run: u32, value: Value) {
+    fn take(&mut self, run: u32, value: Value) {
         self.tally.add(run, value);
     }
 
@@ -59,18 +48,17 @@ impl Recipient {
 }
 
 pub(crate) async fn host() -> Result<(), Box<dyn Error>> {
-    Sender::host(()).min_hosts(3).await?;
-    Recipient::host(()).min_hosts(3).await?;
+    Party::host(()).min_hosts(3).await?;
     Ok(())
 }
 
 /// Calls each sender until the node stops.
 pub(crate) async fn call() {
-    join_all((0..ITEMS).map(call_sender)).await;
+    join_all((0..SENDERS).map(call_sender)).await;
 }
 
 async fn call_sender(key: u32) {
-    let sender = Sender::of(key);
+    let sender = Party::of(key);
     let mut count = 0_u64;
     let mut previous = None;
     while pause().await {
@@ -87,10 +75,11 @@ async fn call_sender(key: u32) {
     }
 }
 
-/// Waits until a recipient has handled `count` messages of this run.
+/// Waits until the recipient of a sender has handled `count` messages of this run.
 async fn wait_for_message(key: u32, count: u64) -> Result<Answer, CallError> {
     loop {
-        let answer = Recipient::of(key).get().await?;
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let answer = Party::of(key + SENDERS).get().await?;
         if answer
             .counts
             .get(&RUN)
@@ -98,6 +87,5 @@ async fn wait_for_message(key: u32, count: u64) -> Result<Answer, CallError> {
         {
             return Ok(answer);
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
