@@ -16,7 +16,7 @@ pub const SECRET: &str = "a secret for tests only";
 
 /// A program that runs a node, and the settings of this node.
 ///
-/// The standard input of the process is a pipe, so that the program can end with the test's process.
+/// The standard input of the process is a pipe, so that the program can end with the test.
 #[derive(Debug)]
 #[must_use]
 pub struct NodeCommand {

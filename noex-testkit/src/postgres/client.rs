@@ -14,7 +14,7 @@ pub async fn connect(url: &str) -> Client {
 }
 
 impl PostgresServer {
-    /// Suspends all processes of the server until it is stopped. Its port still accepts connections.
+    /// Suspends all processes of the server. Its port still accepts connections.
     pub async fn freeze(&mut self) {
         let client = self.client().await;
         let postmaster = self.running();
