@@ -155,7 +155,11 @@ fn body(port: u16, request: &str) -> String {
 fn keys(text: &str) -> BTreeSet<String> {
     let object: BTreeMap<String, Value> = serde_json::from_str(text).unwrap_or_default();
     let mut paths = BTreeSet::new();
-    for (key, value) in object {
+    for (mut key, value) in object {
+        // A key can be the id of a node, whose port differs from cluster to cluster.
+        if let Some(name_size) = key.find('@') {
+            key.truncate(name_size);
+        }
         for inner in keys(&value.to_string()) {
             paths.insert(format!("{key}.{inner}"));
         }
