@@ -9,13 +9,14 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use noex_core::id::EncodedKey;
 
 use super::auxiliary::{
     Message, MessageId, NextAttempt, Receipt, Receiver, ReceiverSlot, RequestHash, View,
 };
 use super::interface::{Answer, Key};
+
+pub use noex_gen_server::durable::{LogPage, LogPosition};
 
 /// The limits of a page of messages or entries. A page ends with the row that reaches `PAGE_BYTES`.
 pub const PAGE_ROWS: usize = 256;
@@ -144,26 +145,6 @@ pub struct LogRead {
     pub from: LogPosition,
     /// The maximum number of entries. The limits of a page hold too.
     pub limit: usize,
-}
-
-/// The number next to which a page of a log begins. It is at most `i64::MAX`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LogPosition {
-    /// The page has higher numbers, the lowest one first.
-    After(u64),
-    /// The page has lower numbers, the highest one first.
-    Before(u64),
-}
-
-/// A page of a log, and the bounds of the log.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LogPage {
-    /// The number of the oldest entry that is not trimmed, or `next` if there is none.
-    pub first: u64,
-    /// The number of the next entry: at least 1, above all entries, and not below the trim.
-    pub next: u64,
-    /// The entries with their numbers. None is below `first`.
-    pub entries: Vec<(u64, Bytes)>,
 }
 
 /// Selects views of one kind.

@@ -2,15 +2,15 @@
 
 use std::fmt;
 use std::future::poll_fn;
-use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Poll, Waker, ready};
 
 use bytes::Bytes;
 use noex_core::effects;
-use noex_gen_server::durable::{BoxFuture, LogSource};
+use noex_gen_server::durable::{BoxFuture, LogFeed, LogSource};
 use noex_gen_server::{HasLog, Log, LogError};
 
+use super::Followers;
 use super::feed::Item;
 use crate::backend::auxiliary_tables::{LogPage, LogPosition, LogRead, PAGE_ROWS};
 use crate::backend::{BackendError, Key};
@@ -22,6 +22,12 @@ pub(super) const NUMBER_MAX: u64 = i64::MAX.unsigned_abs() - 1;
 /// The log of the server with this key.
 pub(crate) struct StoredLog {
     store: Store,
+    key: Key,
+}
+
+/// The followers of the log of the server with this key.
+struct StoredFeed {
+    followers: Arc<Followers>,
     key: Key,
 }
 
@@ -51,76 +57,37 @@ impl StoredLog {
     pub(crate) const fn new(store: Store, key: Key) -> Self {
         Self { store, key }
     }
-
-    /// Reads `count` entries, from `number` on in the direction of `position`.
-    async fn read(
-        &self,
-        position: fn(u64) -> LogPosition,
-        number: u64,
-        count: usize,
-    ) -> Result<Vec<(u64, Bytes)>, StoreError> {
-        let mut entries = Vec::new();
-        let mut last = number.min(NUMBER_MAX);
-        while entries.len() < count {
-            let from = position(last);
-            let read = LogRead {
-                key: self.key.clone(),
-                from,
-                limit: PAGE_ROWS.min(count - entries.len()),
-            };
-            let page = self.read_page(read).await?;
-            // A trim between two pages must not leave a gap in the result.
-            entries.retain(|(number, _)| *number >= page.first);
-            match page.entries.last() {
-                Some((number, _)) => last = *number,
-                None => break,
-            }
-            entries.extend(page.entries);
-            let is_at_end = match from {
-                LogPosition::After(_) => last + 1 >= page.next,
-                LogPosition::Before(_) => last <= page.first,
-            };
-            if is_at_end {
-                break;
-            }
-        }
-        Ok(entries)
-    }
-
-    async fn read_page(&self, read: LogRead) -> Result<LogPage, StoreError> {
-        // A handler sees the entries of earlier handlers.
-        poll_fn(|cx| effects::poll_earlier(cx)).await;
-        let page = self.store.entries(&[read]).await?.pop();
-        Ok(page.expect("each read has an answer"))
-    }
 }
 
 impl LogSource for StoredLog {
-    fn before(
-        &self,
-        number: u64,
-        count: usize,
-    ) -> BoxFuture<'_, Result<Vec<(u64, Bytes)>, StoreError>> {
-        Box::pin(self.read(LogPosition::Before, number, count))
-    }
-
-    fn after(
-        &self,
-        number: u64,
-        count: usize,
-    ) -> BoxFuture<'_, Result<Vec<(u64, Bytes)>, StoreError>> {
-        Box::pin(self.read(LogPosition::After, number, count))
-    }
-
-    fn numbers(&self) -> BoxFuture<'_, Result<Range<u64>, StoreError>> {
+    fn page(&self, from: LogPosition, limit: usize) -> BoxFuture<'_, Result<LogPage, StoreError>> {
+        let read = LogRead {
+            key: self.key.clone(),
+            from: match from {
+                LogPosition::After(number) => LogPosition::After(number.min(NUMBER_MAX)),
+                LogPosition::Before(number) => LogPosition::Before(number.min(NUMBER_MAX)),
+            },
+            limit: limit.min(PAGE_ROWS),
+        };
         Box::pin(async {
-            let page = self.read_page(LogRead::bounds(self.key.clone())).await?;
-            Ok(page.first..page.next)
+            // A handler sees the entries of earlier handlers.
+            poll_fn(|cx| effects::poll_earlier(cx)).await;
+            let page = self.store.entries(&[read]).await?.pop();
+            Ok(page.expect("each read has an answer"))
         })
     }
 
+    fn feed(&self) -> Arc<dyn LogFeed> {
+        Arc::new(StoredFeed {
+            followers: Arc::clone(&self.store.followers),
+            key: self.key.clone(),
+        })
+    }
+}
+
+impl LogFeed for StoredFeed {
     fn add_follower(&self, number: u64) -> u64 {
-        self.store.followers.add(&self.key, number.min(NUMBER_MAX))
+        self.followers.add(&self.key, number.min(NUMBER_MAX))
     }
 
     fn poll_follower(
@@ -128,7 +95,7 @@ impl LogSource for StoredLog {
         id: u64,
         waker: &Waker,
     ) -> Poll<Option<Result<(u64, Bytes), LogError>>> {
-        let item = ready!(self.store.followers.poll_next(&self.key, id, waker));
+        let item = ready!(self.followers.poll_next(&self.key, id, waker));
         Poll::Ready(item.map(|item| match item {
             Item::Entry(number, data) => Ok((number, data)),
             Item::Trimmed { first } => Err(LogError::Trimmed { first }),
@@ -136,11 +103,17 @@ impl LogSource for StoredLog {
     }
 
     fn remove_follower(&self, id: u64) {
-        self.store.followers.remove(&self.key, id);
+        self.followers.remove(&self.key, id);
     }
 }
 
 impl fmt::Display for StoredLog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {:?}", self.key.kind, self.key.key)
+    }
+}
+
+impl fmt::Display for StoredFeed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {:?}", self.key.kind, self.key.key)
     }

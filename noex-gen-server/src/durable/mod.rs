@@ -31,7 +31,7 @@ pub use durability::{BoxFuture, Durability, Opened, Registration, StartingServer
 pub use durability::{has_held_casts, install};
 pub use keeper::{Change, Keeper, Prompted};
 pub use location::{Destination, EntitySlot, Home, StateLocation, WakeUp};
-pub use log::{Follow, HasLog, Log, LogError, LogSource};
+pub use log::{Follow, HasLog, Log, LogError, LogFeed, LogPage, LogPosition, LogSource};
 pub use server_type::{
     ServerType, entry_check, format_of, has_casts, has_history, has_view, is_durable,
 };

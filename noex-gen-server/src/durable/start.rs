@@ -62,14 +62,15 @@ pub(crate) fn serve_named<S: GenServer>(
                 return Err(ExitReason::Normal);
             }
             (Registration::Barred(_), _) if server.cx.parent().is_some() => {
+                drop(args);
                 Ok(Box::pin(refuse_all(server)))
             }
             (Registration::Barred(reason), _) => {
-                drop(server);
+                drop((server, args));
                 Err(reason)
             }
             (Registration::Done, None) => {
-                drop(server);
+                drop((server, args));
                 Err(ExitReason::error(
                     "a durable server needs a name as the key of its state: add `.name(…)`",
                 ))

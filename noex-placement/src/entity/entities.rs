@@ -164,10 +164,11 @@ impl Common {
 
     /// Returns `true` if `holder` has no store, because the type is not durable in its program.
     fn has_no_store(&self, node: &LocalNode, store: &Store, holder: Creation) -> bool {
+        // Locked first, so that no thread takes the old answer for that to the second question.
+        let mut asked_again = self.asked_again.lock();
         if !store.is_silent(holder) {
             return false;
         }
-        let mut asked_again = self.asked_again.lock();
         if asked_again.contains(&holder) {
             return true;
         }

@@ -11,7 +11,7 @@ use futures_core::Stream;
 use noex_core::effects;
 
 use super::reader::decode;
-use super::{HasLog, LogError, LogSource};
+use super::{HasLog, LogError, LogFeed};
 use crate::durable::StoreError;
 
 /// A [`Stream`] of the entries of a log, with their numbers. Created by
@@ -64,11 +64,11 @@ enum Phase {
     /// A follower that is made in a handler. Until the handler's commit is stored, its number could
     /// look like one beyond the end of the log.
     Unregistered {
-        source: Arc<dyn LogSource>,
+        feed: Arc<dyn LogFeed>,
         after: u64,
     },
     Following {
-        source: Arc<dyn LogSource>,
+        feed: Arc<dyn LogFeed>,
         id: u64,
     },
     Invalid(StoreError),
@@ -76,17 +76,17 @@ enum Phase {
 }
 
 impl Phase {
-    fn following(source: Arc<dyn LogSource>, after: u64) -> Self {
-        let id = source.add_follower(after);
-        Self::Following { source, id }
+    fn following(feed: Arc<dyn LogFeed>, after: u64) -> Self {
+        let id = feed.add_follower(after);
+        Self::Following { feed, id }
     }
 }
 
 impl<S: HasLog> Follow<S> {
-    pub(super) fn new(source: Result<Arc<dyn LogSource>, StoreError>, after: u64) -> Self {
-        let phase = match source {
-            Ok(source) if effects::are_held() => Phase::Unregistered { source, after },
-            Ok(source) => Phase::following(source, after),
+    pub(super) fn new(feed: Result<Arc<dyn LogFeed>, StoreError>, after: u64) -> Self {
+        let phase = match feed {
+            Ok(feed) if effects::are_held() => Phase::Unregistered { feed, after },
+            Ok(feed) => Phase::following(feed, after),
             Err(error) => Phase::Invalid(error),
         };
         Self {
@@ -110,13 +110,13 @@ impl<S: HasLog> Stream for Follow<S> {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
             match &self.phase {
-                Phase::Unregistered { source, after } => {
+                Phase::Unregistered { feed, after } => {
                     ready!(effects::poll_earlier(cx));
-                    self.phase = Phase::following(Arc::clone(source), *after);
+                    self.phase = Phase::following(Arc::clone(feed), *after);
                 }
-                Phase::Following { source, id } => {
-                    return Poll::Ready(match ready!(source.poll_follower(*id, cx.waker())) {
-                        Some(Ok((number, data))) => Some(decode::<S>(&**source, number, &data)),
+                Phase::Following { feed, id } => {
+                    return Poll::Ready(match ready!(feed.poll_follower(*id, cx.waker())) {
+                        Some(Ok((number, data))) => Some(decode::<S>(&**feed, number, &data)),
                         Some(Err(error)) => Some(Err(error)),
                         None => None,
                     });
@@ -134,8 +134,8 @@ impl<S: HasLog> Stream for Follow<S> {
 
 impl<S> Drop for Follow<S> {
     fn drop(&mut self) {
-        if let Phase::Following { source, id } = &self.phase {
-            source.remove_follower(*id);
+        if let Phase::Following { feed, id } = &self.phase {
+            feed.remove_follower(*id);
         }
     }
 }
@@ -143,8 +143,8 @@ impl<S> Drop for Follow<S> {
 impl<S> fmt::Debug for Follow<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.phase {
-            Phase::Unregistered { source, .. } | Phase::Following { source, .. } => {
-                write!(f, "Follow({source})")
+            Phase::Unregistered { feed, .. } | Phase::Following { feed, .. } => {
+                write!(f, "Follow({feed})")
             }
             Phase::Invalid(_) | Phase::Ended => f.write_str("Follow(invalid key)"),
         }

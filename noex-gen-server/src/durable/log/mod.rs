@@ -9,4 +9,4 @@ mod follow;
 pub use follow::Follow;
 pub use has_log::HasLog;
 pub use reader::{Log, LogError};
-pub use source::LogSource;
+pub use source::{LogFeed, LogPage, LogPosition, LogSource};

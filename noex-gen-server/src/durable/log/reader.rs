@@ -6,11 +6,10 @@ use std::marker::PhantomData;
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use noex_core::codec::decode_state;
 use thiserror::Error;
 
-use super::{Follow, HasLog, LogSource};
+use super::{Follow, HasLog, LogPosition, LogSource};
 use crate::durable::StoreError;
 use crate::moving::cause_of;
 
@@ -84,8 +83,7 @@ impl<S: HasLog> Log<S> {
         number: u64,
         count: usize,
     ) -> Result<Vec<(u64, S::Entry)>, LogError> {
-        let source = self.source()?;
-        decode_all::<S>(source, source.before(number, count).await?)
+        self.read(LogPosition::Before, number, count).await
     }
 
     /// Returns the `count` entries after `number` with their numbers, the oldest one first. There
@@ -115,8 +113,7 @@ impl<S: HasLog> Log<S> {
     /// }
     /// ```
     pub async fn after(&self, number: u64, count: usize) -> Result<Vec<(u64, S::Entry)>, LogError> {
-        let source = self.source()?;
-        decode_all::<S>(source, source.after(number, count).await?)
+        self.read(LogPosition::After, number, count).await
     }
 
     /// Returns the numbers of the stored entries. The end of the range is the number of the next
@@ -125,13 +122,46 @@ impl<S: HasLog> Log<S> {
     /// # Errors
     /// [`LogError::Store`].
     pub async fn numbers(&self) -> Result<Range<u64>, LogError> {
-        Ok(self.source()?.numbers().await?)
+        let page = self.source()?.page(LogPosition::Before(1), 0).await?;
+        Ok(page.first..page.next)
     }
 
     /// Returns a stream of the entries after `number`: the stored ones, and then each new one. Pass
     /// 0 for all entries. See [`Follow`].
     pub fn follow(&self, number: u64) -> Follow<S> {
-        Follow::new(self.source.clone(), number)
+        Follow::new(self.source().map(LogSource::feed), number)
+    }
+
+    /// Reads `count` entries, from `number` on in the direction of `position`.
+    async fn read(
+        &self,
+        position: fn(u64) -> LogPosition,
+        number: u64,
+        count: usize,
+    ) -> Result<Vec<(u64, S::Entry)>, LogError> {
+        let source = self.source()?;
+        let mut entries = Vec::new();
+        let mut from = position(number);
+        while entries.len() < count {
+            let page = source.page(from, count - entries.len()).await?;
+            // A trim between two pages must not leave a gap in the result.
+            entries.retain(|(number, _)| *number >= page.first);
+            let Some(&(last, _)) = page.entries.last() else {
+                break;
+            };
+            for (number, data) in &page.entries {
+                entries.push(decode::<S>(source, *number, data)?);
+            }
+            let is_at_end = match from {
+                LogPosition::After(_) => last + 1 >= page.next,
+                LogPosition::Before(_) => last <= page.first,
+            };
+            if is_at_end {
+                break;
+            }
+            from = position(last);
+        }
+        Ok(entries)
     }
 
     fn source(&self) -> Result<&dyn LogSource, StoreError> {
@@ -157,18 +187,8 @@ impl<S> fmt::Debug for Log<S> {
     }
 }
 
-fn decode_all<S: HasLog>(
-    source: &dyn LogSource,
-    entries: Vec<(u64, Bytes)>,
-) -> Result<Vec<(u64, S::Entry)>, LogError> {
-    entries
-        .into_iter()
-        .map(|(number, data)| decode::<S>(source, number, &data))
-        .collect()
-}
-
 pub(super) fn decode<S: HasLog>(
-    source: &dyn LogSource,
+    log: &dyn fmt::Display,
     number: u64,
     data: &[u8],
 ) -> Result<(u64, S::Entry), LogError> {
@@ -177,7 +197,7 @@ pub(super) fn decode<S: HasLog>(
         Err(error) => {
             let name = type_name::<S::Entry>();
             let cause = cause_of(&error);
-            let message = format!("entry {number} of {source} is not a `{name}`: {cause}");
+            let message = format!("entry {number} of {log} is not a `{name}`: {cause}");
             Err(LogError::Undecodable { number, message })
         }
     }
