@@ -78,7 +78,8 @@ impl World {
     /// While TCP retransmits a packet, later packets wait. After that they are sent at once, so
     /// they arrive together, or are retransmitted together.
     pub(crate) fn send(&mut self, from: EndIndex, packet: Packet) {
-        let (to, now) = (from.other(), self.now);
+        let to = from.other();
+        let now = self.now;
         let connection = &mut self.connections[from.connection()];
         let source = connection.ends[from.end()].host;
         let target = &mut connection.ends[to.end()];
@@ -115,7 +116,8 @@ impl World {
         if target.held_since.is_none() {
             target.held_since = Some(sent_at);
             self.held.insert(to);
-            let (at, since) = (sent_at + self.paths.tcp_user_timeout, sent_at);
+            let at = sent_at + self.paths.tcp_user_timeout;
+            let since = sent_at;
             self.queue.push(at, Event::GiveUp { end: to, since });
         }
     }
@@ -134,10 +136,8 @@ impl World {
 
     fn retransmit(&mut self, end: EndIndex) {
         let connection = &mut self.connections[end.connection()];
-        let (source, host) = (
-            connection.ends[end.other().end()].host,
-            connection.ends[end.end()].host,
-        );
+        let source = connection.ends[end.other().end()].host;
+        let host = connection.ends[end.end()].host;
         if self.paths.is_blocked(source, host) || connection.ends[end.end()].held_since.is_none() {
             return;
         }
@@ -165,7 +165,8 @@ impl World {
 
     fn arrive(&mut self, end: EndIndex, packet: Packet) {
         let target = &self.connections[end.connection()].ends[end.end()];
-        let (host, instance) = (target.host, target.instance);
+        let host = target.host;
+        let instance = target.instance;
         let node = &self.nodes[host];
         if node.instance != instance || node.condition == Condition::Ended {
             // The receiving process has ended, so its host closes the connection. If the host has
@@ -196,7 +197,9 @@ impl World {
         if !std::mem::take(&mut target.is_open) {
             return;
         }
-        let (host, instance, session) = (target.host, target.instance, end.session());
+        let host = target.host;
+        let instance = target.instance;
+        let session = end.session();
         self.nodes[host].ends.remove(&end);
         if self.nodes[host].instance != instance {
             return;

@@ -164,7 +164,8 @@ impl World {
     fn attach(&mut self, from: usize, dial: DialId, session: SessionId) {
         let end = EndIndex::of_session(session);
         let target = &self.connections[end.connection()].ends[end.end()];
-        let (to, instance) = (target.host, target.instance);
+        let to = target.host;
+        let instance = target.instance;
         let node = &self.nodes[to];
         if node.instance != instance || node.condition == Condition::Ended {
             return self.fail_later(to, from, dial, DialFailure::Lost);
@@ -176,7 +177,8 @@ impl World {
         self.connections[end.connection()].ends[end.other().end()].is_open = true;
         self.nodes[to].ends.insert(end);
         self.nodes[from].ends.insert(end.other());
-        let (peer, incarnation) = (self.nodes[from].peer.clone(), self.nodes[from].incarnation);
+        let peer = self.nodes[from].peer.clone();
+        let incarnation = self.nodes[from].incarnation;
         let key = key_of(peer.creation);
         let via = Via::Accept;
         if let Some(delay) = self.delay(to, from, 1) {
@@ -209,8 +211,10 @@ impl World {
             return self.close(from, own);
         }
         let to = self.connections[end.connection()].ends[end.end()].host;
-        let (peer, incarnation) = (self.nodes[to].peer.clone(), self.nodes[to].incarnation);
-        let (key, via) = (key_of(peer.creation), Via::Dial(dial));
+        let peer = self.nodes[to].peer.clone();
+        let incarnation = self.nodes[to].incarnation;
+        let key = key_of(peer.creation);
+        let via = Via::Dial(dial);
         let session = own.session();
         self.input(
             from,

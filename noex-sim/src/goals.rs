@@ -69,7 +69,8 @@ pub fn percentile(figures: &[f64], share: f64) -> f64 {
 }
 
 pub(crate) fn idle(figures: &Figures) -> Measured {
-    let (messages, bytes) = (figures.at("messages", 1.0), figures.at("bytes", 1.0));
+    let messages = figures.at("messages", 1.0);
+    let bytes = figures.at("bytes", 1.0);
     Measured {
         text: format!("{messages:.2}/s, {:.2} KB/s", bytes / 1_000.0),
         is_met: messages <= 10.0 && bytes <= 2_000.0,
@@ -138,7 +139,8 @@ pub(crate) fn spread(figures: &Figures) -> Measured {
 }
 
 pub(crate) fn false_downs(figures: &Figures) -> Measured {
-    let (downs, hours) = (figures.sum("false"), figures.sum("node-hours"));
+    let downs = figures.sum("false");
+    let hours = figures.sum("node-hours");
     let over = if hours > 0.0 {
         format!(" in {hours:.0} node-hours")
     } else {
@@ -151,7 +153,8 @@ pub(crate) fn false_downs(figures: &Figures) -> Measured {
 }
 
 pub(crate) fn deaf(figures: &Figures) -> Measured {
-    let (downs, messages) = (figures.sum("false"), figures.at("messages", 1.0));
+    let downs = figures.sum("false");
+    let messages = figures.at("messages", 1.0);
     let most = figures.at("messages of one", 1.0);
     Measured {
         text: format!("{downs} downs, {messages:.1} messages/s, max {most:.1}/s"),
@@ -160,7 +163,8 @@ pub(crate) fn deaf(figures: &Figures) -> Measured {
 }
 
 pub(crate) fn split(figures: &Figures) -> Measured {
-    let (stable, healed) = (figures.at("stable", 1.0), figures.at("healed", 1.0));
+    let stable = figures.at("stable", 1.0);
+    let healed = figures.at("healed", 1.0);
     Measured {
         text: format!("stable {stable:.2} s, healed {healed:.2} s"),
         is_met: stable <= 6.0 && healed <= 2.0 && figures.sum("false") == 0.0,
@@ -176,7 +180,8 @@ pub(crate) fn observers(figures: &Figures) -> Measured {
 }
 
 pub(crate) fn restarts(figures: &Figures) -> Measured {
-    let (joined, downs) = (figures.at("one view", 1.0), figures.sum("false"));
+    let joined = figures.at("one view", 1.0);
+    let downs = figures.sum("false");
     Measured {
         text: format!("{downs} false, one view {joined:.2} s"),
         is_met: downs == 0.0 && joined <= 1.0,

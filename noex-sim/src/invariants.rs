@@ -157,7 +157,8 @@ impl Invariant for NeverEarly {
         let EventKind::Down(NodeDownReason::HeartbeatTimeout) = entry.kind else {
             return Ok(());
         };
-        let (to, about) = (truth.instance(entry.to), truth.instance(entry.about));
+        let to = truth.instance(entry.to);
+        let about = truth.instance(entry.about);
         let silent = |instance: &Instance| {
             let is_silent = instance.is_silent(entry.at, truth.silence_min);
             instance.silent_since.filter(|_| is_silent)

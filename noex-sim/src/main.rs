@@ -38,7 +38,9 @@ fn usage(what: &str) -> ExitCode {
 }
 
 fn parse(options: &[&str]) -> Result<Run, String> {
-    let (mut scenario, mut size, mut seed) = (None, 100, 1);
+    let mut scenario = None;
+    let mut size = 100;
+    let mut seed = 1;
     let mut length = None;
     for pair in options.chunks(2) {
         let &[name, value] = pair else {

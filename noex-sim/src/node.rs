@@ -76,13 +76,15 @@ impl Node {
     }
 
     pub(crate) fn considers_up(&self, instance: InstanceIndex) -> bool {
-        let (word, bit) = (instance.0 as usize / 64, instance.0 % 64);
+        let word = instance.0 as usize / 64;
+        let bit = instance.0 % 64;
         self.view.get(word).is_some_and(|word| word >> bit & 1 == 1)
     }
 
     /// Records whether an instance is up. Returns whether it was up before.
     pub(crate) fn set_up(&mut self, instance: InstanceIndex, is_up: bool) -> bool {
-        let (word, bit) = (instance.0 as usize / 64, instance.0 % 64);
+        let word = instance.0 as usize / 64;
+        let bit = instance.0 % 64;
         if self.view.len() <= word {
             self.view.resize(word + 1, 0);
         }

@@ -106,7 +106,8 @@ impl World {
             sessions: node.machine.session_count(),
             dials: node.machine.dial_count(),
         };
-        let (to, at) = (node.instance, self.now);
+        let to = node.instance;
+        let at = self.now;
         self.log_event(LogEntry {
             at,
             to,

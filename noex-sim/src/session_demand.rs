@@ -23,7 +23,8 @@ impl World {
 
     /// Makes `host` request a session with `other`, if it considers `other` up.
     pub fn request_session(&mut self, host: usize, other: usize) {
-        let (node, peer) = (&self.nodes[host], &self.nodes[other]);
+        let node = &self.nodes[host];
+        let peer = &self.nodes[other];
         if node.condition == Condition::Running && node.considers_up(peer.instance) {
             let peer = peer.peer.creation;
             self.record_event(host, peer, EventKind::Requested);
@@ -37,7 +38,8 @@ impl World {
         for session in self.unneeded_sessions(host) {
             let end = EndIndex::of_session(session);
             let other = &self.connections[end.connection()].ends[end.other().end()];
-            let (peer, theirs) = (other.host, end.other().session());
+            let peer = other.host;
+            let theirs = end.other().session();
             let is_there = other.is_open && self.nodes[peer].instance == other.instance;
             self.input(host, Input::CloseIdle { session });
             if is_there && self.rng.random() {

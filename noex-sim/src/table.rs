@@ -30,18 +30,22 @@ pub fn print(plan: Plan) -> bool {
     let (lines, runs) = lay_out(plan);
     let mut lines = lines.iter().peekable();
     let mut found: Vec<Option<Figures>> = vec![None; runs.len()];
-    let (mut is_good, next) = (true, AtomicUsize::new(0));
+    let mut is_good = true;
+    let next = AtomicUsize::new(0);
     println!("| what | N | goal | measured | |");
     println!("|---|---|---|---|---|");
     thread::scope(|scope| {
         let (done_tx, done_rx) = mpsc::sync_channel(runs.len());
         for _ in 0..thread::available_parallelism().map_or(1, NonZero::get) {
-            let (done_tx, next, runs) = (done_tx.clone(), &next, &runs);
+            let done_tx = done_tx.clone();
+            let next = &next;
+            let runs = &runs;
             scope.spawn(move || run_all(runs, next, &done_tx));
         }
         drop(done_tx);
         for (count, (index, figures)) in (1..).zip(done_rx) {
-            let (all, seconds) = (runs.len(), begin.elapsed().as_secs());
+            let all = runs.len();
+            let seconds = begin.elapsed().as_secs();
             eprintln!("{count} of {all} runs after {seconds} s: {}", runs[index]);
             found[index] = Some(figures);
             let is_ready = |line: &&Line| line.runs.iter().all(|run| found[*run].is_some());
@@ -75,7 +79,8 @@ fn run_all(runs: &[Run], next: &AtomicUsize, done_tx: &SyncSender<(usize, Figure
 
 /// Returns all lines of the table, and the runs that they need. Lines can share a run.
 fn lay_out(plan: Plan) -> (Vec<Line>, Vec<Run>) {
-    let (mut lines, mut runs) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut runs = Vec::new();
     for row in ROWS {
         for size in row.sizes(plan) {
             let sample = row.sample(plan, size);

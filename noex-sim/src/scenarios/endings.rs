@@ -89,7 +89,8 @@ fn end_one(world: &mut World, outcome: &mut Outcome, ending: &Ending) {
     world.run_for(pause);
     let hosts: Vec<usize> = world.live_hosts().collect();
     let host = hosts[world.rng().random_range(0..hosts.len())];
-    let (instance, since) = (world.instance_on(host), world.now);
+    let instance = world.instance_on(host);
+    let since = world.now;
     let before = world.traffic();
     (ending.end)(world, host);
     world.run_for(Duration::from_secs(8));

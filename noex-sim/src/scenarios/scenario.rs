@@ -414,7 +414,8 @@ fn observers(run: &Run) -> Outcome {
     let mut world = World::formed(run.rules(), run.size, run.seed);
     let host = world.rng().random_range(0..run.size);
     let observers = world.observers(host);
-    let (instance, since) = (world.instance_on(host), world.now);
+    let instance = world.instance_on(host);
+    let since = world.now;
     world.power_off(host);
     for observer in observers {
         world.power_off(observer);
