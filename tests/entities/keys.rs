@@ -191,7 +191,7 @@ fn bytes<K: Wire + Eq + Clone>(key: &K) -> Result<Vec<u8>, String> {
     }
 }
 
-/// Returns the bytes that release `afe9743` has given to a key.
+/// Returns the bytes that release 0.1.0 has given to a key.
 fn released(key: &impl Serialize) -> Vec<u8> {
     rmp_serde::to_vec(key).unwrap()
 }

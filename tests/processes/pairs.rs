@@ -556,7 +556,7 @@ async fn contract_c66_a_message_of_thousands_of_levels_fails_its_call_and_no_nod
     let deep = (0..5_000).fold(word, |inner, _| Filter::Not(Box::new(inner)));
     is_too_deep(Puppet::call(b, |reply| PuppetCall::Filter(deep, reply)).await);
 
-    // The same message, as a node of release afe9743 sends it.
+    // The same message, as a node of release 0.1.0 sends it.
     let (answer, reply, _guard) = ReplyFuture::<()>::new(&node, TIMEOUT, Waker::noop());
     let (_, replies) = codec::encode(&node, b.creation(), &reply).unwrap();
     let nots = b"\x81\xa3Not".repeat(5_000);

@@ -141,7 +141,8 @@ fn relative_links_lead_to_files_and_headings_that_exist() {
 fn variables(files: &Files) -> BTreeSet<String> {
     let sources = files.rust().filter(|(path, _)| {
         let is_crate = path.starts_with("noex-") && path.contains("/src/");
-        (is_crate || path.starts_with("src/")) && !path.contains("tests")
+        let is_for_tests = path.contains("tests") || path.starts_with("noex-testkit/");
+        (is_crate || path.starts_with("src/")) && !is_for_tests
     });
     sources
         .filter_map(|(_, text)| text.split("#[cfg(test)]\nmod tests {").next())

@@ -1,4 +1,4 @@
-//! Reads the states that release afe9743 has written in the compact form, although they don't come
+//! Reads the states that release 0.1.0 has written in the compact form, although they don't come
 //! back from it.
 //!
 //! The bytes don't say whether a buffered byte string was a `Vec<u8>` or a UUID, or whether four

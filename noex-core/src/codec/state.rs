@@ -36,7 +36,7 @@ pub fn check_state<T: Wire>(bytes: &[u8]) -> Result<(), CallError> {
 }
 
 /// Decodes a state. Unlike [`decode_value`](super::decode_value), this also reads the states that
-/// release afe9743 has written, but could not read.
+/// release 0.1.0 has written, but could not read.
 ///
 /// # Errors
 /// [`CallError::Codec`] with the path of the field that can't be decoded.

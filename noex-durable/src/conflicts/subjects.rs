@@ -65,7 +65,7 @@ impl Subjects {
         let (entries, name) = self.entries(subject);
         let entry = entries.entry(name).or_default();
         entry.states = Arc::clone(states);
-        entry.users = entry.users + 1;
+        entry.users += 1;
     }
 
     /// Undoes an [`add`](Self::add) with the same arguments.

@@ -29,7 +29,7 @@ impl Collected {
         self.history.next += 1;
         match entry {
             Ok(data) => self.add("an entry", data.len(), |rows| {
-                rows.entries.push((number, data))
+                rows.entries.push((number, data));
             }),
             Err(cause) => self.refuse(cause),
         }

@@ -71,7 +71,7 @@ fn each_transition_of_the_access_is_as_in_the_table() {
     use Access::{Delete, Read, Write};
     let inputs: [fn(&mut RecordState); 3] =
         [RecordState::set_read_only, RecordState::delete, |record| {
-            _ = record.end_handler()
+            record.end_handler();
         }];
     let table = [
         (Write, [Read, Delete, Write]),

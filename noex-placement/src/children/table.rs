@@ -127,7 +127,7 @@ impl Seats for Names {
                 Some(pid) if pid.creation() == holder => pid,
                 Some(_) | None => return Err(LATER),
             };
-            let name = str::from_utf8(&to.key.0).map_err(|_| LATER)?;
+            let name = str::from_utf8(&to.key.0).map_err(|_not_a_name| LATER)?;
             match store.check_holder(node, name, Some(pid)) {
                 Ok(()) => {}
                 Err(CallError::Draining) => return Err(LATER),
@@ -182,7 +182,7 @@ impl Seats for Names {
         node: &LocalNode,
         item: &Key,
     ) -> Result<(), CallError> {
-        let name = str::from_utf8(&item.key.0).map_err(|_| CallError::NoProcess)?;
+        let name = str::from_utf8(&item.key.0).map_err(|_not_a_name| CallError::NoProcess)?;
         let registry = self.registry.upgrade().ok_or(CallError::NoProcess)?;
         if registry.is_finished(name) {
             return Err(CallError::NoProcess);

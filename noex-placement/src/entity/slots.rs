@@ -215,7 +215,7 @@ impl Servers for Slots {
                 .map(|key: &Bytes| (EncodedKey::from(&**key), *node))
         });
         entities.locked(number, |slot, _| {
-            entities.open(slot, Input::Open, residents)
+            entities.open(slot, Input::Open, residents);
         });
     }
 

@@ -13,10 +13,10 @@ use tempfile::TempDir;
 
 use crate::cli::file_url;
 use crate::copy::write;
-use crate::stored_wallets::{Cents, Place, euros, on_each_store, state};
+use crate::stored_wallets::{Cents, NodePair, euros, on_each_store, state};
 
 on_each_store!(a_check_reports_formats_failures_and_dropped_fields);
-async fn a_check_reports_formats_failures_and_dropped_fields(place: Place) {
+async fn a_check_reports_formats_failures_and_dropped_fields(place: NodePair) {
     let garbage = Row {
         data: Some([0xc1][..].into()),
         ..euros(1_001, 0)
@@ -62,7 +62,7 @@ async fn a_check_reports_formats_failures_and_dropped_fields(place: Place) {
 
 #[tokio::test(start_paused = true)]
 async fn a_report_stays_small() {
-    let place = Place::simulated().await;
+    let place = NodePair::simulated().await;
     let long = "x".repeat(1_000);
     let failing = (0..1_010).map(|key| state("wallet", key, 1, json!({ "cents": long })));
     let field = |key| BTreeMap::from([("cents".to_owned(), 1), (format!("field_{key}"), 1)]);
@@ -91,7 +91,7 @@ impl Basket {
 
 #[tokio::test(start_paused = true)]
 async fn the_fields_in_a_large_map_hide_no_other_field() {
-    let place = Place::simulated().await;
+    let place = NodePair::simulated().await;
     let basket = |key, count| {
         let item = |it| (format!("k{it}"), json!({ "cents": 1, "note": 1 }));
         let items: BTreeMap<_, _> = (0..count).map(item).collect();
@@ -133,7 +133,7 @@ impl Flat {
 
 #[tokio::test(start_paused = true)]
 async fn a_key_that_decodes_fails_if_no_call_reaches_it_and_so_does_a_panic() {
-    let place = Place::simulated().await;
+    let place = NodePair::simulated().await;
     let rows = [
         state("flat", ("a",), 0, 1),
         state("flat", ("b", 1), 0, 1),

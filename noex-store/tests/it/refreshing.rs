@@ -13,7 +13,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::stored_wallets::{
-    Cents, CentsClient, Euros, EurosClient, Place, euros, on_each_store, state,
+    Cents, CentsClient, Euros, EurosClient, NodePair, euros, on_each_store, state,
 };
 use crate::support::TIMEOUT;
 
@@ -22,7 +22,7 @@ const fn counts(it: RefreshReport) -> [u64; 4] {
 }
 
 on_each_store!(a_refresh_rewrites_what_loads_and_keeps_versions_and_alarms);
-async fn a_refresh_rewrites_what_loads_and_keeps_versions_and_alarms(place: Place) {
+async fn a_refresh_rewrites_what_loads_and_keeps_versions_and_alarms(place: NodePair) {
     let (due, version) = (Some(1 << 50), 7);
     let left = [euros(1_000, -1), state("wallet", 1_001, 2, ())];
     let with_alarm = Row {
@@ -61,7 +61,7 @@ async fn a_refresh_rewrites_what_loads_and_keeps_versions_and_alarms(place: Plac
 
 #[tokio::test(start_paused = true)]
 async fn only_the_fields_that_are_named_are_dropped() {
-    let place = Place::simulated().await;
+    let place = NodePair::simulated().await;
     let both = json!({ "cents": 3, "nick": "c", "note": "d" });
     let rows = [
         state("wallet", 1, 0, json!({ "euros": 1, "nick": "a" })),
@@ -96,7 +96,7 @@ impl Tags {
 
 #[tokio::test(start_paused = true)]
 async fn a_set_is_not_rewritten_for_its_order() {
-    let place = Place::simulated().await;
+    let place = NodePair::simulated().await;
     place
         .put([state("tags", "a", 0, Vec::from_iter(0..50))])
         .await;
@@ -122,7 +122,7 @@ impl Page {
 
 #[tokio::test(start_paused = true)]
 async fn named_states_are_refreshed_unless_they_would_be_too_large() {
-    let place = Place::simulated().await;
+    let place = NodePair::simulated().await;
     let page = |(name, size): (usize, usize)| state("page", name.to_string(), 0, size);
     let sizes = [900_000, 900_000, 900_000, 1 << 20, 1];
     place.put(sizes.into_iter().enumerate().map(page)).await;
@@ -155,7 +155,7 @@ impl Blank {
 
 #[tokio::test(start_paused = true)]
 async fn a_state_that_only_fits_in_its_old_format_fails_the_check() {
-    let place = Place::simulated().await;
+    let place = NodePair::simulated().await;
     place.put([state("blank", "a", 0, 1 << 20)]).await;
     let report = place.store.check::<Blank>().await.unwrap();
     assert!(report.to_string().contains("1 MiB"), "{report}");
@@ -163,7 +163,7 @@ async fn a_state_that_only_fits_in_its_old_format_fails_the_check() {
 
 /// Adds to each wallet until `refresh` returns, and once more. Checks each answer, and the stored
 /// states. The servers are of the older program, so each of their writes undoes the refresh.
-async fn add_during(place: &Place, wallets: u32, refresh: impl Future<Output = ()>) {
+async fn add_during(place: &NodePair, wallets: u32, refresh: impl Future<Output = ()>) {
     place.on_host(Euros::host(())).await.unwrap();
     let add = async |key| Euros::of(key).add(1).timeout(TIMEOUT).await;
     let first = place.on_host(join_all((0..wallets).map(add))).await;
@@ -194,7 +194,7 @@ async fn add_during(place: &Place, wallets: u32, refresh: impl Future<Output = (
 }
 
 on_each_store!(a_refresh_under_load_fails_no_call_and_loses_no_change);
-async fn a_refresh_under_load_fails_no_call_and_loses_no_change(place: Place) {
+async fn a_refresh_under_load_fails_no_call_and_loses_no_change(place: NodePair) {
     let refresh = async {
         let mut rewritten = 0;
         while rewritten < 100 {
@@ -210,7 +210,7 @@ async fn a_refresh_under_load_fails_no_call_and_loses_no_change(place: Place) {
 async fn contract_c81_late_requests_of_a_refresh_undo_no_change() {
     for seed in 0..5 {
         println!("seed {seed}");
-        let place = Place::of_cluster(cluster_with_seed(2, seed).await).await;
+        let place = NodePair::of_cluster(cluster_with_seed(2, seed).await).await;
         let refresh = async {
             place.net.as_ref().unwrap().set_store_failure_rate(0.1);
             let (mut rewritten, mut errors) = (0, 0);
@@ -226,7 +226,7 @@ async fn contract_c81_late_requests_of_a_refresh_undo_no_change() {
 }
 
 on_each_store!(a_refresh_leaves_no_old_format_while_new_servers_start);
-async fn a_refresh_leaves_no_old_format_while_new_servers_start(place: Place) {
+async fn a_refresh_leaves_no_old_format_while_new_servers_start(place: NodePair) {
     place.put((0..300).map(|key| euros(key, 5))).await;
     place.on_host(Cents::host(())).await.unwrap();
     let add = async |key: u32| {

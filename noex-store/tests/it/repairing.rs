@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::stored_wallets::{
-    Cents, CentsClient, Euros, EurosClient, Place, euros, on_each_store, state,
+    Cents, CentsClient, Euros, EurosClient, NodePair, euros, on_each_store, state,
 };
 use crate::support::TIMEOUT;
 
@@ -21,7 +21,7 @@ fn forgive(old: &Euros) -> Cents {
     }
 }
 
-async fn repair(place: &Place, key: u32) -> Result<Repair, StoreError> {
+async fn repair(place: &NodePair, key: u32) -> Result<Repair, StoreError> {
     let repair = |old| Some(forgive(&old));
     place.store.repair::<Cents, Euros>(key, repair).await
 }
@@ -33,7 +33,7 @@ fn assert_is_refused(outcome: &Result<Repair, StoreError>, reason: &str) {
 }
 
 on_each_store!(a_broken_state_is_replaced_or_deleted);
-async fn a_broken_state_is_replaced_or_deleted(place: Place) {
+async fn a_broken_state_is_replaced_or_deleted(place: NodePair) {
     let with_alarm = |row| Row {
         due: Some(1 << 50),
         ..row
@@ -68,7 +68,7 @@ async fn a_broken_state_is_replaced_or_deleted(place: Place) {
 
 #[tokio::test(start_paused = true)]
 async fn a_repair_changes_no_state_that_loads_or_is_newer_and_writes_none_that_fails() {
-    let place = Place::simulated().await;
+    let place = NodePair::simulated().await;
     let rows = [
         euros(1, 1),
         state("wallet", 2, 2, Euros { euros: 1 }),
@@ -95,7 +95,7 @@ async fn a_repair_changes_no_state_that_loads_or_is_newer_and_writes_none_that_f
 
 #[tokio::test(start_paused = true)]
 async fn a_state_is_not_broken_if_only_the_copy_of_its_old_form_exceeds_the_limit() {
-    let place = Place::simulated().await;
+    let place = NodePair::simulated().await;
     let old = json!({ "euros": 1, "note": "x".repeat((1 << 20) - 20) });
     place.put([state("wallet", 1, 0, old)]).await;
     assert_eq!(repair(&place, 1).await, Ok(Repair::NotBroken));
@@ -126,7 +126,7 @@ async fn a_state_with_both_names_of_a_field_is_reported_and_can_be_repaired() {
     struct Old {
         max: u8,
     }
-    let place = Place::simulated().await;
+    let place = NodePair::simulated().await;
     let both = json!({ "max": 3, "limit": 10 });
     place.put([state("quota", 1, 0, both)]).await;
     let report = place.store.check::<Quota>().await.unwrap();
@@ -137,7 +137,7 @@ async fn a_state_with_both_names_of_a_field_is_reported_and_can_be_repaired() {
 }
 
 on_each_store!(a_server_of_another_program_does_not_undo_a_repair);
-async fn a_server_of_another_program_does_not_undo_a_repair(place: Place) {
+async fn a_server_of_another_program_does_not_undo_a_repair(place: NodePair) {
     place.put([euros(1, -7)]).await;
     place.on_host(Euros::host(())).await.unwrap();
     let add = async || place.on_host(Euros::of(1).add(1).timeout(TIMEOUT)).await;
@@ -148,7 +148,7 @@ async fn a_server_of_another_program_does_not_undo_a_repair(place: Place) {
 }
 
 /// Repairs each wallet three times at once, while calls try to start it.
-async fn race(place: &Place, before_race: impl FnOnce()) {
+async fn race(place: &NodePair, before_race: impl FnOnce()) {
     place.put((0..8).map(|key| euros(key, -7))).await;
     place.on_host(Cents::host(())).await.unwrap();
     let add = async |key| Cents::of(key).add(1).timeout(TIMEOUT).await;
@@ -188,7 +188,7 @@ async fn race(place: &Place, before_race: impl FnOnce()) {
 }
 
 on_each_store!(of_several_repairs_during_starts_one_takes_effect);
-async fn of_several_repairs_during_starts_one_takes_effect(place: Place) {
+async fn of_several_repairs_during_starts_one_takes_effect(place: NodePair) {
     race(&place, || {}).await;
 }
 
@@ -196,7 +196,7 @@ async fn of_several_repairs_during_starts_one_takes_effect(place: Place) {
 async fn contract_c81_a_late_or_repeated_repair_undoes_no_change() {
     for seed in 0..5 {
         println!("seed {seed}");
-        let place = Place::of_cluster(cluster_with_seed(2, seed).await).await;
+        let place = NodePair::of_cluster(cluster_with_seed(2, seed).await).await;
         let net = place.net.as_ref().unwrap();
         race(&place, || net.set_store_failure_rate(0.2)).await;
     }

@@ -1,4 +1,4 @@
-//! The versions of a wallet, and `Place`, which runs one test on each kind of store.
+//! The versions of a wallet, and `NodePair`, which runs one test on each kind of store.
 
 use noex::prelude::*;
 use noex::store::Store;
@@ -74,7 +74,7 @@ pub(crate) fn euros(key: u32, euros: i64) -> Row {
 }
 
 /// Two nodes with one store. With a file, they are the same node.
-pub(crate) struct Place {
+pub(crate) struct NodePair {
     pub(crate) host: Node,
     /// The store of the node that hosts nothing.
     pub(crate) store: Store,
@@ -82,7 +82,7 @@ pub(crate) struct Place {
     _kept: Box<dyn Send + Sync>,
 }
 
-impl Place {
+impl NodePair {
     pub(crate) async fn simulated() -> Self {
         Self::of_cluster(cluster(2).await).await
     }
@@ -152,22 +152,22 @@ impl Place {
 macro_rules! on_each_store {
     ($scenario:ident) => {
         mod $scenario {
-            use $crate::stored_wallets::Place;
+            use $crate::stored_wallets::NodePair;
 
             #[tokio::test(start_paused = true)]
             async fn simulated() {
-                Box::pin(super::$scenario(Place::simulated().await)).await;
+                Box::pin(super::$scenario(NodePair::simulated().await)).await;
             }
 
             #[tokio::test]
             async fn file() {
-                Box::pin(super::$scenario(Place::file().await)).await;
+                Box::pin(super::$scenario(NodePair::file().await)).await;
             }
 
             #[tokio::test]
             #[ignore = "needs PostgreSQL"]
             async fn postgres() {
-                Box::pin(super::$scenario(Place::postgres().await)).await;
+                Box::pin(super::$scenario(NodePair::postgres().await)).await;
             }
         }
     };

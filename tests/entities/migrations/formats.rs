@@ -183,7 +183,7 @@ fn a_failing_migration_to_an_older_format_is_logged_once() {
     assert_eq!(LINES.load(Ordering::Relaxed), 1);
 }
 
-/// This compiles with the release `afe9743`.
+/// This compiles with the release 0.1.0.
 #[test]
 fn an_older_format_that_does_not_decode_asks_for_a_migration_and_not_for_a_default() {
     #[derive(Debug, Serialize, Deserialize)]

@@ -53,7 +53,7 @@ pub(crate) const fn flattened<T>(value: T) -> Flattened<T> {
     Flattened { inner }
 }
 
-/// Also checks that release afe9743 does not misread the value. Returns whether it reads it.
+/// Also checks that release 0.1.0 does not misread the value. Returns whether it reads it.
 #[track_caller]
 fn assert_comes_back<T: Wire + PartialEq + Debug>(value: &T) -> bool {
     let bytes = encode_state(value).unwrap();
@@ -82,7 +82,7 @@ fn load_error<T: Wire + Debug>(stored: &impl Wire) -> String {
 fn contract_c66_bytes_in_a_tagged_enum_come_back() {
     let made = |value| Tagged::<Vec<u8>>::Made { value };
     for value in [vec![], vec![1, 200], vec![7; 16]].map(made) {
-        assert!(assert_comes_back(&value), "release afe9743 reads it too");
+        assert!(assert_comes_back(&value), "release 0.1.0 reads it too");
         assert_old_state_loads(&value);
     }
     let large = made(vec![200; 600_000]);
@@ -94,7 +94,7 @@ fn contract_c66_bytes_in_a_tagged_enum_come_back() {
 #[test]
 fn contract_c66_bytes_in_an_untagged_enum_do_not_become_text() {
     let binary = Untagged::Binary(b"hi".into());
-    assert!(assert_comes_back(&binary), "release afe9743 reads it too");
+    assert!(assert_comes_back(&binary), "release 0.1.0 reads it too");
     assert_old_state_loads(&binary);
     let raw = Either::<String, _>::Second(Bytes::from("hi"));
     assert_comes_back(&raw);

@@ -1,4 +1,4 @@
-//! Random values against the codec, with serde_json and release afe9743 as the measures.
+//! Random values against the codec, with serde_json and release 0.1.0 as the measures.
 //!
 //! `NOEX_TEST_SEEDS=17` repeats one value, and `NOEX_TEST_SEEDS=0..1000000` tries more.
 

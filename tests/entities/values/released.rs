@@ -1,4 +1,4 @@
-//! The codec of release afe9743.
+//! The codec of release 0.1.0.
 
 use rmp_serde::config::BytesMode;
 use serde::Serialize;

@@ -183,7 +183,7 @@ async fn baskets() -> (TestCluster, Store) {
     (net, store)
 }
 
-/// Stores the basket 1 as release afe9743 does.
+/// Stores the basket 1 as release 0.1.0 does.
 async fn store_as_released(store: &Store, state: &impl Serialize) {
     let row = Row {
         key: Key {

@@ -1,4 +1,4 @@
-//! The bytes of messages are those of release afe9743.
+//! The bytes of messages are those of release 0.1.0.
 
 use std::task::Waker;
 use std::time::Duration;

@@ -121,7 +121,8 @@ impl Channel {
     /// Replaces the limits for the use of keys.
     #[cfg(test)]
     pub(super) fn with_life(mut self, life: KeyLife) -> Self {
-        (self.sealer.life, self.opener.life) = (life, life);
+        self.sealer.life = life;
+        self.opener.life = life;
         self
     }
 }

@@ -139,7 +139,7 @@ mod tests {
         let read = |out: BytesMut| take_call_error(Body::shared(&out.freeze())).unwrap();
         assert_eq!(read(out), error);
 
-        // This is how release afe9743 passes on the error of another call.
+        // This is how release 0.1.0 passes on the error of another call.
         let mut out = BytesMut::new();
         put_msgpack(&mut out, &error);
         assert_eq!(read(out), CallError::Codec("unknown variant".into()));
