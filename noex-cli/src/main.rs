@@ -3,8 +3,8 @@
 //! `top` and `status` query the HTTP API of one node, as the dashboard does. They don't join the
 //! cluster, so they don't need the cluster secret. `store` opens the stores themselves.
 //!
-//! This crate may know the HTTP API of a node, and the commands of `noex-store`. It does not know
-//! the protocol between nodes, or the types of a user.
+//! This crate may know the HTTP API of a node, the commands of `noex-store`, and the rows and tools
+//! of `noex-durable`. It does not know the protocol between nodes, or the types of a user.
 
 mod arguments;
 mod text;

@@ -11,7 +11,7 @@
 //!   courier/    brings the messages to children and entities, also while they move
 //! ```
 //!
-//! This crate may know processes, servers, the client of the store, the items and groups of the
+//! This crate may know processes, servers, the `Store` of their node, the items and groups of the
 //! registry, and the parts of supervisors. It does not know sessions, membership or the backends of
 //! the store. `plan` knows nothing of the other modules. `host` reaches children and entities only
 //! through the trait `Servers`, `courier` only through `Seats`, and these two don't know each other.

@@ -13,8 +13,9 @@
 //!
 //! Pure state machines make the decisions, and the processes around them carry them out.
 //!
-//! This crate may know processes, servers, and the names of the registry. It does not know which
-//! nodes exist, and never chooses the node of a child: `noex-placement` does, with the [`parts`].
+//! This crate may know processes, servers, the names of the registry, and what is to blame for the
+//! end of a durable server. It does not know which nodes exist, and never chooses the node of a child:
+//! `noex-placement` does, with the [`parts`].
 
 mod machine_timer;
 mod intensity;
