@@ -31,7 +31,7 @@ pub struct RefreshReport {
     pub failed: u64,
     /// The number of states that another version of the program has changed at each attempt.
     pub busy: u64,
-    /// The number of states with a [bad view](crate::HasView). They have the view `null`, and are also
+    /// The number of states with a [bad view](noex_gen_server::HasView). They have the view `null`, and are also
     /// counted as rewritten or unchanged.
     pub bad_views: u64,
 }
@@ -39,7 +39,7 @@ pub struct RefreshReport {
 impl Store {
     /// Rewrites each stored state of `S` in the format that this program writes. Run it when all
     /// nodes have this program. Once [`check`](Self::check) counts no state of an old format, the
-    /// migration from that format can be removed. This also stores each [view](crate::HasView) that
+    /// migration from that format can be removed. This also stores each [view](noex_gen_server::HasView) that
     /// is missing or outdated.
     ///
     /// It works on any node, also while the servers run. It starts no server, fails no call, and

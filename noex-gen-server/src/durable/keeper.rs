@@ -34,7 +34,7 @@ pub trait Keeper: Send + Sync {
     /// Records that the server has taken a call or a cast out of its mailbox.
     fn took_request(&self);
 
-    /// Records that the server has taken a [wake-up](super::wake_up) out of its mailbox.
+    /// Records that the server has taken a wake-up out of its mailbox.
     fn took_wake_up(&self);
 
     /// Handles a value that the keeper has posted to its server. Returns `None` for any other value.
