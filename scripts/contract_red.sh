@@ -196,7 +196,9 @@ add_switches() {
                 (my $changed = $body) =~ s/\Q$old\E/$new/ or next;
                 $branches .= qq[if {
                     static IS_ON: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| {
-                        std::env::current_exe().unwrap().iter().any(|folder| folder == "$id")
+                        // A pod of the tests has no /proc, and so runs the original bodies.
+                        let program = std::env::current_exe().unwrap_or_default();
+                        program.iter().any(|folder| folder == "$id")
                     });
                     *IS_ON
                 } {\n$changed} else ];
@@ -291,7 +293,7 @@ build() (
         printf '%s\n' "$@" | cut -f3 | sort -u | sed 's/^/--test=/; s/^--test=lib$/--lib/'
     )
     cargo test "${cargo[@]}" --no-run "${selected[@]}" >"$log/artifacts" || exit 1
-    mapfile -t selected < <(examples_of "$@" | sort -u | sed 's/^/--example=/')
+    mapfile -t selected < <(programs_of "$@" | sort -u)
     if [[ ${#selected[@]} -gt 0 ]]; then
         cargo build "${cargo[@]}" "${selected[@]}" >/dev/null || exit 1
     fi
@@ -304,22 +306,22 @@ build() (
     done < <(sed -En "s#$artifact#\1\t\2\t\3\t\4#p" "$log/artifacts")
 )
 
-# Prints the examples that the first tests of these rows start. If one is missing here, its test
+# Prints the programs that the first tests of these rows start. If one is missing here, its test
 # fails without a change.
-examples_of() {
+programs_of() {
     local row package target
     for row in "$@"; do
         IFS=$'\t' read -r _ package target _ <<<"$row"
         case $package/$target in
-            noex/processes) printf '%s\n' test_node service ;;
-            noex/hosts) echo test_node ;;
-            noex-store/it) echo test_store_node ;;
+            noex/processes) printf '%s\n' --example=test_node --example=service ;;
+            noex/hosts) echo --example=test_node ;;
+            noex-store/it) printf '%s\n' --example=test_store_node --bin=noex ;;
         esac
     done
 }
 
 # Runs the row's test as cargo does, but from links in a folder with the given name. The test finds
-# the examples next to itself.
+# the programs that it starts next to itself.
 run() (
     local folder=$programs/$2 limit=$3 output=$4 package target test
     IFS=$'\t' read -r _ package target test _ <<<"$1"
@@ -327,6 +329,7 @@ run() (
     mkdir -p "$folder/deps"
     ln -L "$programs/$package.$target" "$folder/deps/$target"
     cp -al "$CARGO_TARGET_DIR/debug/examples" "$folder"
+    [[ ! -e $CARGO_TARGET_DIR/debug/noex ]] || ln "$CARGO_TARGET_DIR/debug/noex" "$folder"
     cd "$tree"
     [[ $package == noex ]] || cd "$package" || exit 1
     CARGO_MANIFEST_DIR=$PWD timeout --kill-after=10 "$limit" \
