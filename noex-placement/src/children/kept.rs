@@ -106,7 +106,7 @@ pub(super) fn report_dropped(node: &LocalNode, children: usize) {
 }
 
 /// Watches the holders of a child for as long as its parcel is here. Drops the parcel if the child
-/// ends for good.
+/// ends permanently.
 async fn drop_if_outdated(node: &LocalNode, child: Key) {
     let Some(registry) = Registry::of(node) else {
         return;

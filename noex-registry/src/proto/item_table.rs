@@ -79,7 +79,7 @@ pub(crate) struct HandedOver {
     pub history: ClaimHistory,
 }
 
-/// The changes of holders that a host is told of.
+/// The changes of holders that are reported to a host.
 #[derive(Debug)]
 pub(crate) enum Interest {
     /// Those of all items, each as an [`ItemEvent::Changed`].
