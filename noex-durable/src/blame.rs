@@ -1,7 +1,8 @@
 //! Pure: `Blame`, what has made a durable server fail.
 //!
 //! Other processes and nodes only get the exit reason of a server, so each cause has a text that
-//! never changes. Only this file writes these texts into exit reasons, and reads them.
+//! never changes. Only this file reads these texts. Those of an outage and of a lost lease are also
+//! the texts of errors, with which a server can end.
 
 use std::fmt;
 
