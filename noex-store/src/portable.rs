@@ -56,7 +56,7 @@ pub(crate) enum AuxiliaryRow {
     Receipt(Key, Receipt),
     /// A message or a timer. Ordered by lane and number; the slot does not count.
     Message(Receiver, Message),
-    /// The `first` of a log.
+    /// The `first` of a log, or the [remnant](Key::remnant) of a deleted one.
     Trim(Key, u64),
     /// Ordered by number.
     Entry(Key, u64, Bytes),

@@ -76,6 +76,10 @@ impl AuxiliaryData {
         }
         if let Some(first) = rows.first {
             self.trims.set(key.clone(), Some(first));
+            if state.data.is_none() {
+                let first = first.max(self.remnant(key));
+                self.trims.set(key.remnant(), Some(first));
+            }
         }
         if rows.view.is_some() || state.data.is_none() {
             self.views.set(key.clone(), rows.view.clone());
@@ -130,6 +134,14 @@ impl AuxiliaryData {
         let trimmed = self.trims.iter().flat_map(below);
         let trimmed = trimmed.map(|(key, _)| key.clone()).collect();
         self.entries.remove_all(trimmed);
+        // The other stores keep the trim of a deleted log for a day, for earlier releases.
+        let mut replaced = Vec::new();
+        for (key, first) in self.trims.iter() {
+            if *first <= self.remnant(key) {
+                replaced.push(key.clone());
+            }
+        }
+        self.trims.remove_all(replaced);
     }
 
     pub(super) fn receipts(&self, (key, id): &(Key, RequestHash)) -> Vec<Receipt> {
@@ -236,7 +248,7 @@ impl AuxiliaryData {
         let trim = self.trims.get(key).copied().unwrap_or(1);
         let next = match between(trim, u64::MAX).next_back() {
             Some((newest, _)) => newest + 1,
-            None => trim,
+            None => trim.max(self.remnant(key)),
         };
         let first = match between(trim, next).next() {
             Some((oldest, _)) => oldest,
@@ -263,6 +275,11 @@ impl AuxiliaryData {
         });
         let rows = selected.map(|(server, view)| (server.key.clone(), view.clone()));
         page_of(rows.take(list.limit), |(_, view)| view.json.len())
+    }
+
+    /// Returns the number at which a log has gone on after its last deletion, or 1.
+    fn remnant(&self, key: &Key) -> u64 {
+        self.trims.get(&key.remnant()).copied().unwrap_or(1)
     }
 
     /// Returns the messages and timers of a server, ordered by id.

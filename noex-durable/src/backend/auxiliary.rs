@@ -34,7 +34,8 @@ pub struct AuxiliaryRows {
     pub slot: ReceiverSlot,
     /// New entries of the log, with their numbers.
     pub entries: Vec<(u64, Bytes)>,
-    /// The number below which the log is trimmed. It is higher than the stored one.
+    /// The number below which the log is trimmed. It is higher than the stored one. If the commit
+    /// deletes the state, the store also raises the [remnant](Key::remnant) of the log to it.
     pub first: Option<u64>,
     /// The new view.
     pub view: Option<View>,

@@ -63,7 +63,8 @@ pub trait AuxiliaryTables: Send + Sync {
     /// do not add to the cost.
     fn backlog(&self, now: u64) -> Answer<'_, Vec<Backlog>>;
 
-    /// Reads pages of logs. Each page is consistent in itself.
+    /// Reads pages of logs. Each page is consistent in itself. A log without entries goes on at its
+    /// trim or at its [remnant](Key::remnant), whichever is higher.
     fn entries<'a>(&'a self, lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>>;
 
     /// Returns the digest of each key's view.

@@ -10,6 +10,7 @@ pub mod auxiliary;
 mod message_number;
 mod next_attempt;
 mod receiver_slot;
+mod remnant;
 pub mod auxiliary_tables;
 pub mod pages;
 

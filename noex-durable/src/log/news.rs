@@ -9,6 +9,7 @@ use noex_registry::Registry;
 use serde::{Deserialize, Serialize};
 
 use crate::backend::Key;
+use crate::backend::auxiliary::AuxiliaryRows;
 use crate::backend::auxiliary_tables::page_of;
 use crate::conflicts::StoreServer;
 use crate::leases::Lease;
@@ -21,7 +22,7 @@ pub(crate) struct News {
     key: Bytes,
     /// The first entries of the commit, within the limits of a page.
     entries: Vec<(u64, Bytes)>,
-    /// The number after the last entry of the commit.
+    /// The number after the last entry of the commit, or its trim if that is higher.
     next: u64,
 }
 
@@ -29,15 +30,15 @@ pub(crate) struct News {
 type Opened = (Key, Vec<(u64, Bytes)>, u64);
 
 impl News {
-    /// Sends `entries`, which are stored, to the members of `group`.
+    /// Tells the members of `group` what `commits`, which are stored, have done to the log.
     pub(crate) fn publish<'a>(
         lease: &Lease,
         key: &Key,
         group: &str,
-        entries: impl Iterator<Item = &'a (u64, Bytes)> + Clone,
+        commits: impl Iterator<Item = &'a AuxiliaryRows> + Clone,
     ) {
         let node = &lease.node;
-        let Some((last, _)) = entries.clone().last() else {
+        let Some(next) = commits.clone().filter_map(end_of).max() else {
             return;
         };
         let Some(registry) = Registry::of(node) else {
@@ -47,12 +48,13 @@ impl News {
         if members.is_empty() {
             return;
         }
+        let entries = commits.flat_map(|rows| &rows.entries);
         let news = Self {
             store: lease.backend().id(),
             kind: key.kind.to_string(),
             key: Bytes::copy_from_slice(&key.key.0),
             entries: page_of(entries.cloned(), |(_, data)| data.len()),
-            next: last + 1,
+            next,
         };
         for member in members {
             let _read_from_the_store_otherwise =
@@ -74,6 +76,12 @@ impl News {
             None
         }
     }
+}
+
+/// Returns a number that the log has reached with `rows`, if they change it.
+fn end_of(rows: &AuxiliaryRows) -> Option<u64> {
+    let after_entries = rows.entries.last().map(|(number, _)| number + 1);
+    after_entries.max(rows.first)
 }
 
 /// Returns the name of the group of a log. Two logs may share it, because a message has the key.

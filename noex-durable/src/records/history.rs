@@ -5,6 +5,7 @@ use noex_gen_server::versions::Storable;
 
 use super::collected::Collected;
 use crate::backend::auxiliary::View;
+use crate::log::first_after_deletion;
 
 /// Describes the log and the view as they are after the running handler.
 #[derive(Debug, Default)]
@@ -49,10 +50,22 @@ impl Collected {
         }
     }
 
+    /// Lets the next commit delete the log.
+    pub(super) fn delete_log(&mut self) {
+        if let Some(first) = first_after_deletion(self.history.next) {
+            self.history.next = first;
+            self.trim(first);
+        }
+    }
+
     /// Adds what goes with the commit of `state`, or with its deletion.
     pub(super) fn complete_history(&mut self, state: Option<&dyn Storable>, is_changed: bool) {
         let Some(state) = state else {
-            return self.trim(u64::MAX);
+            // A handler can commit again after its deletion.
+            if is_changed || self.history.first < self.history.next {
+                self.delete_log();
+            }
+            return;
         };
         if !is_changed && self.history.digest.is_some() {
             return;

@@ -69,8 +69,8 @@ async fn open_log(record: &Record, has_state: bool) -> Result<(), BackendError> 
         collected.history.next = page.next;
         collected.history.group = group;
         // A program that knows no log leaves it behind when it deletes a state.
-        if !has_state {
-            collected.trim(page.next);
+        if !has_state && page.first < page.next {
+            collected.delete_log();
         }
     });
     Ok(())

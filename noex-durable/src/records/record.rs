@@ -430,10 +430,8 @@ impl Writer for Record {
     fn stored(&self, version: u64) {
         let mut state = self.state.lock();
         if let Some(collected) = state.existing_collected() {
-            let entries = collected
-                .queued_until(version)
-                .flat_map(|rows| &rows.entries);
-            News::publish(self.lease(), self.key(), &collected.history.group, entries);
+            let commits = collected.queued_until(version);
+            News::publish(self.lease(), self.key(), &collected.history.group, commits);
         }
         state.handle_stored(version);
         let has_post = state.existing_post().is_some();

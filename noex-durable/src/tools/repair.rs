@@ -20,6 +20,7 @@ use crate::backend::auxiliary::AuxiliaryRows;
 use crate::backend::auxiliary_tables::LogRead;
 use crate::backend::pages::Rows;
 use crate::backend::{BackendError, Key, Replacement, Row, StateInfo};
+use crate::log::first_after_deletion;
 use crate::{Store, StoreError};
 
 /// The released log target, on which users filter.
@@ -202,10 +203,8 @@ impl Store {
     async fn rows_of_deletion(&self, key: &Key) -> Result<AuxiliaryRows, BackendError> {
         let log = self.entries(&[LogRead::bounds(key.clone())]).await?.pop();
         let mut rows = AuxiliaryRows::default();
-        if let Some(log) = log
-            && log.first < log.next
-        {
-            rows.first = Some(log.next);
+        if let Some(log) = log {
+            rows.first = first_after_deletion(log.next);
         }
         Ok(rows)
     }

@@ -232,6 +232,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                 }),
                 &column(reads, |read| matches!(read.from, LogPosition::After(_))),
                 &column(reads, |read| read.limit.min(PAGE_ROWS) as i64),
+                &column(reads, |read| read.key.remnant().key.0.to_vec()),
             ];
             let rows = self.look_up(IfDenied::Fail, reads.len(), &sql::ENTRIES, parameters);
             let empty = LogPage {

@@ -75,6 +75,9 @@ impl Portable for PostgresStore {
                             },
                         );
                     }
+                    AuxiliaryRow::Trim(key, first) if key.is_remnant() => {
+                        all.remnants.push(1, key, (key.key.clone(), *first));
+                    }
                     AuxiliaryRow::Trim(key, first) => all.trims.push(1, key, *first),
                     AuxiliaryRow::Entry(key, number, data) => {
                         all.entries.push(1, key, (*number, data));

@@ -200,11 +200,15 @@ pub(super) static BACKLOG: Statement<'_> = Statement {
 };
 
 /// Reads pages of logs, after or before the numbers `$3`, as `$4` says. Each row has the trim, and
-/// the lowest and the highest number above it. A page without entries has one row too.
+/// the lowest and the highest number above it. A page without entries has one row too. An empty
+/// log has the number of its remnant `$6` as its trim, if that is higher.
 pub(super) static ENTRIES: Statement<'_> = Statement {
     text: concat!(
-        "SELECT n - 1, trim, lowest, highest, found.number, data
-        FROM unnest($1, $2, $3, $4, $5) WITH ORDINALITY wanted (kind, key, edge, is_after, size, n),
+        "SELECT n - 1, greatest(trim, CASE WHEN highest IS NULL THEN (
+            SELECT first FROM {schema}.noex_trim WHERE (kind, key) = (wanted.kind, wanted.remnant)
+        ) END), lowest, highest, found.number, data
+        FROM unnest($1, $2, $3, $4, $5, $6) WITH ORDINALITY
+            wanted (kind, key, edge, is_after, size, remnant, n),
         LATERAL (
             SELECT coalesce((
                 SELECT first FROM {schema}.noex_trim WHERE (kind, key) = (wanted.kind, wanted.key)
@@ -240,6 +244,7 @@ pub(super) static ENTRIES: Statement<'_> = Statement {
         Type::INT8_ARRAY,
         Type::BOOL_ARRAY,
         Type::INT8_ARRAY,
+        Type::BYTEA_ARRAY,
     ],
 };
 
@@ -286,7 +291,8 @@ pub(super) static PURGE_RECEIPTS: Statement<'_> = Statement {
 /// Removes up to 5,000 trimmed entries, or 16 MiB of them. Returns whether more may be left.
 ///
 /// A trim with nothing below it goes too, unless it is all that has the next number of a state's
-/// log. Then it is looked at again a day after `$1`.
+/// log, or is a remnant that an earlier release has copied. The row of a deleted state counts for a
+/// day. A trim that stays is looked at again a day after `$1`.
 pub(super) static PURGE_ENTRIES: Statement<'_> = Statement {
     text: concat!(
         "WITH trims AS (
@@ -309,8 +315,9 @@ pub(super) static PURGE_ENTRIES: Statement<'_> = Statement {
                 WHERE (kind, key) = (trims.kind, trims.key) AND number >= first
                 ORDER BY number LIMIT 1
             ) IS NULL AND (
-                SELECT version FROM {schema}.noex_state WHERE (kind, key) = (trims.kind, trims.key)
-            ) IS NOT NULL is_needed
+                SELECT deleted IS NULL OR deleted > now() - interval '1 day'
+                FROM {schema}.noex_state WHERE (kind, key) = (trims.kind, trims.key)
+            ) IS TRUE OR length(key) = 17 AND substr(key, 1, 1) = decode('c0', 'hex') is_needed
             FROM trims LEFT JOIN LATERAL (
                 SELECT ctid entry FROM {schema}.noex_log
                 WHERE (kind, key) = (trims.kind, trims.key) AND number < first

@@ -3,6 +3,7 @@
 //! The statement only has the parts that its rows need. So it locks no other table, and a server
 //! that plans it for each request has less to do.
 
+use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, MessageId, Receipt, ReceiverSlot, View,
 };
@@ -65,6 +66,14 @@ const TRIMS: Part = "trims AS (
     ON CONFLICT (kind, key) DO UPDATE SET first = excluded.first, purge = 0
 )";
 
+/// The time of their purge never comes, so all releases keep them.
+const REMNANTS: Part = "remnants AS (
+    INSERT INTO {schema}.noex_trim AS stored (kind, key, first, purge)
+    SELECT kind, remnant, first, 9223372036854775807 FROM {rows}
+    ON CONFLICT (kind, key) DO UPDATE
+    SET first = greatest(stored.first, excluded.first), purge = excluded.purge
+)";
+
 const VIEWS: Part = "views AS (
     INSERT INTO {schema}.noex_view (kind, key, digest, view)
     SELECT kind, key, digest, view::jsonb FROM {rows}
@@ -101,6 +110,8 @@ pub(super) struct AuxiliaryWrites<'a> {
     deleted: Rows<'a, ()>,
     pub(super) entries: Rows<'a, (u64, &'a [u8])>,
     pub(super) trims: Rows<'a, u64>,
+    /// The key of each remnant, and its number.
+    pub(super) remnants: Rows<'a, (EncodedKey, u64)>,
     pub(super) views: Rows<'a, &'a View>,
 }
 
@@ -145,7 +156,7 @@ impl<'a> AuxiliaryWrites<'a> {
     /// Returns `true` if there is a row to store or to take. A deleted state does not count.
     pub(super) const fn has_rows(&self) -> bool {
         let messages = self.sent.len() + self.put.len() + self.taken.len();
-        let log = self.entries.len() + self.trims.len();
+        let log = self.entries.len() + self.trims.len() + self.remnants.len();
         self.receipts.len() + messages + log + self.views.len() > 0
     }
 
@@ -186,6 +197,12 @@ impl<'a> AuxiliaryWrites<'a> {
         draft.add(TRIMS, &self.trims, |rows| {
             vec![column("first", rows, u64::cast_signed)]
         });
+        draft.add(REMNANTS, &self.remnants, |rows| {
+            vec![
+                Column::new("remnant", rows.values().map(|(key, _)| key.0.to_vec())),
+                Column::new("first", rows.values().map(|(_, first)| first.cast_signed())),
+            ]
+        });
         draft.add(VIEWS, &self.views, |rows| {
             vec![
                 column("digest", rows, |view| view.digest.cast_signed()),
@@ -221,6 +238,9 @@ impl<'a> AuxiliaryWrites<'a> {
         }
         if let Some(first) = auxiliary.first {
             self.trims.push(n, key, first);
+            if state.data.is_none() {
+                self.remnants.push(n, key, (key.remnant().key, first));
+            }
         }
         if let Some(view) = &auxiliary.view {
             self.views.push(n, key, view);
@@ -344,6 +364,10 @@ impl Element for &str {
 }
 
 impl Element for &[u8] {
+    const ARRAY: Type = Type::BYTEA_ARRAY;
+}
+
+impl Element for Vec<u8> {
     const ARRAY: Type = Type::BYTEA_ARRAY;
 }
 

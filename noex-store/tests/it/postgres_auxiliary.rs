@@ -228,6 +228,7 @@ async fn contract_c68_auxiliary_rows_are_safe_from_concurrent_transactions() {
     two_copies_of_a_commit_store_its_rows_once(&server, &writer).await;
     a_lookup_waits_for_no_purge_and_no_write(&server, &writer).await;
     purges_leave_only_what_still_counts(&server, &writer).await;
+    a_deleted_log_leaves_only_its_remnant_after_a_day(&server, &writer).await;
     a_read_that_finds_rows_waits_for_the_standby(&server, &writer).await;
 }
 
@@ -295,6 +296,47 @@ async fn purges_leave_only_what_still_counts(server: &PostgresServer, writer: &W
     server.execute(forget).await;
     purge(12_000 + 86_400_000).await;
     assert_eq!(server.count("noex_trim").await, 0);
+}
+
+async fn a_deleted_log_leaves_only_its_remnant_after_a_day(
+    server: &PostgresServer,
+    writer: &Writer,
+) {
+    let tables = writer.store.auxiliary();
+    let purge = async || while tables.purge(1).await.unwrap() {};
+    let deleted = Row {
+        data: None,
+        ..row("erased", b"a", 1)
+    };
+    let rows = AuxiliaryRows {
+        entries: vec![(1, Bytes::new())],
+        first: Some(3),
+        ..AuxiliaryRows::default()
+    };
+    writer.write(deleted, rows).await.unwrap();
+    purge().await;
+    // Release 0.1.1 reads the trim, and purges no row with this time.
+    assert_eq!(server.count("noex_trim WHERE key = 'a'").await, 1);
+    let kept = "noex_trim WHERE purge = 9223372036854775807";
+    assert_eq!(server.count(kept).await, 1);
+
+    // The remnant is due too, as it is in a copy by that release.
+    let a_day_later = "
+        UPDATE noex_state SET deleted = deleted - interval '1 day'; UPDATE noex_trim SET purge = 0";
+    server.execute(a_day_later).await;
+    purge().await;
+    assert_eq!(server.count("noex_trim WHERE key = 'a'").await, 0);
+    let reads = [LogRead {
+        key: key("erased"),
+        from: LogPosition::After(0),
+        limit: 10,
+    }];
+    let page = tables
+        .entries(writer.lease, &reads)
+        .await
+        .unwrap()
+        .remove(0);
+    assert_eq!((page.first, page.next), (3, 3));
 }
 
 async fn a_read_that_finds_rows_waits_for_the_standby(server: &PostgresServer, writer: &Writer) {

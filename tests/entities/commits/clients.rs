@@ -249,7 +249,7 @@ fn saw(index: usize, item: &Result<(u64, Id), LogError>, world: &mut World) -> R
     let account = world.ledger.accounts.entry(key).or_default();
     let (last, name) = match *item {
         Ok((number, step))
-            if number == last + 1 && account.log.get(last as usize) == Some(&step) =>
+            if number == last + 1 && account.log.get(last as usize) == Some(&Some(step)) =>
         {
             (number, "entry followed")
         }

@@ -126,8 +126,7 @@ async fn compare_store() -> Result<(), String> {
         let entries = entries.unwrap();
         let expected = world(|world| {
             let account = world.ledger.accounts.entry(key).or_default();
-            let numbered = (1..).zip(account.log.iter().copied());
-            Vec::from_iter(numbered.skip(account.trimmed as usize).take(256))
+            Vec::from_iter(account.entries_after(account.trimmed).take(256))
         });
         same("entries", &entries, &expected)?;
     }

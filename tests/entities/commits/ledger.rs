@@ -105,10 +105,18 @@ pub(super) struct Stored {
     /// `None` if there is no state.
     pub(super) cents: Option<i64>,
     view: Option<i64>,
-    /// All entries that were ever stored. The first one has the number 1.
-    pub(super) log: Vec<Id>,
+    /// All entries that were ever stored. The first one has the number 1. `None` is a number that
+    /// a deletion has left out.
+    pub(super) log: Vec<Option<Id>>,
     /// How many of them are trimmed.
     pub(super) trimmed: u64,
+}
+
+impl Stored {
+    pub(super) fn entries_after(&self, number: u64) -> impl Iterator<Item = (u64, Id)> {
+        let numbered = (1..).zip(&self.log).skip(number as usize);
+        numbered.filter_map(|(number, step)| Some((number, (*step)?)))
+    }
 }
 
 impl Ledger {
@@ -127,7 +135,7 @@ impl Ledger {
             (facts.into_iter()).try_for_each(|fact| self.apply(key, id, fact))?;
         }
         let account = self.accounts.entry(key).or_default();
-        let appended = (1..).zip(account.log.iter().copied()).skip(known);
+        let appended = account.entries_after(known as u64);
         let (appended, entries) = (Vec::from_iter(appended), &commit.entries);
         ensure!(appended == *entries, "{entries:?} are not {appended:?}");
         let (last, cents) = commit.state.unzip();
@@ -212,7 +220,7 @@ impl Ledger {
             Fact::Set { name, timer } => drop(self.timers.insert((key, name), timer)),
             Fact::Cancelled { name } => drop(self.timers.remove(&(key, name))),
             Fact::Appended(number) => {
-                account.log.push(step);
+                account.log.push(Some(step));
                 let next = account.log.len() as u64;
                 ensure!(
                     number == next,
@@ -221,6 +229,7 @@ impl Ledger {
             }
             Fact::Trimmed(first) => account.trimmed = account.trimmed.max(first - 1),
             Fact::Closed(cents) => {
+                account.log.push(None);
                 (account.last, account.trimmed) = (0, account.log.len() as u64);
                 self.timers.retain(|(owner, _), _| *owner != key);
                 self.paid_out += cents;

@@ -114,6 +114,12 @@ impl Chat {
     }
 
     #[call]
+    async fn delete_and_commit(&self, cx: &mut Context<Self>) {
+        cx.delete_state();
+        cx.commit(self).await;
+    }
+
+    #[call]
     fn topic(&self) -> String {
         self.topic.clone()
     }

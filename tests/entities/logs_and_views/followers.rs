@@ -93,7 +93,8 @@ async fn contract_c69_a_follower_outside_of_the_log_is_told_where_it_goes_on() {
         }
         chat.delete().await.unwrap();
         chat.say("new".into()).await.unwrap();
-        assert_eq!(next(&mut at_end).await, Ok(line(6, "new")));
+        assert_eq!(next(&mut at_end).await, Err(LogError::Trimmed { first: 7 }));
+        assert_eq!(next(&mut at_end).await, Ok(line(7, "new")));
     })
     .await;
 }

@@ -99,10 +99,10 @@ async fn contract_c69_numbers_go_on_after_a_trim_and_after_a_deletion() {
         assert_eq!(chat.say("x".into()).await, Ok(6));
         chat.stop().await.unwrap();
         chat.delete().await.unwrap();
-        assert_eq!(log.numbers().await, Ok(7..7));
+        assert_eq!(log.numbers().await, Ok(8..8));
         assert_eq!(store.view::<Chat>(1).await, Ok(None));
-        assert_eq!(chat.say("new".into()).await, Ok(7));
-        assert_eq!(log.before(u64::MAX, 10).await, Ok(vec![line(7, "new")]));
+        assert_eq!(chat.say("new".into()).await, Ok(8));
+        assert_eq!(log.before(u64::MAX, 10).await, Ok(vec![line(8, "new")]));
     })
     .await;
 }
@@ -120,7 +120,7 @@ async fn a_new_life_does_not_show_the_entries_that_an_older_program_has_left() {
     net.run_on("a", Chat::of(1).say("new".into()))
         .await
         .unwrap();
-    assert_eq!(log.after(0, 10).await, Ok(vec![line(2, "new")]));
+    assert_eq!(log.after(0, 10).await, Ok(vec![line(3, "new")]));
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,5 +4,6 @@ mod chat;
 mod spy;
 mod logs;
 mod followers;
+mod deletions;
 mod views;
 mod tools;

@@ -80,6 +80,6 @@ async fn a_repair_writes_the_view_and_a_deletion_removes_view_log_and_timers() {
     assert_eq!(store.delete_broken::<Chat>(2).await, Ok(Repair::Deleted));
     assert_eq!(stored_topics(&store).await, ["tea"]);
     assert_eq!(store.log::<Chat>(1).numbers().await, Ok(1..2));
-    assert_eq!(store.log::<Chat>(2).numbers().await, Ok(2..2));
+    assert_eq!(store.log::<Chat>(2).numbers().await, Ok(3..3));
     assert_eq!(store.check::<Other>().await.unwrap().messages, 1);
 }

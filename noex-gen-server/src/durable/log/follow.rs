@@ -24,6 +24,7 @@ use crate::durable::StoreError;
 /// # Delivery
 /// Each entry once and in order, and only after it is stored, also if the server moves or crashes.
 /// A new entry arrives right after its commit, or within about a second if that message is lost.
+/// A deletion arrives as [`LogError::Trimmed`], also if the follower has seen all entries.
 ///
 /// # Errors
 /// The stream goes on after [`LogError::Trimmed`] and [`LogError::Undecodable`]. If the key can't be

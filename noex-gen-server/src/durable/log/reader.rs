@@ -17,7 +17,8 @@ use crate::moving::cause_of;
 /// [`Context::log`](crate::Context::log).
 ///
 /// It reads the store, so it works on any node, and starts no server. The first entry has the
-/// number 1, and each later one the next number. A key without a state has an empty log.
+/// number 1, and each later one the next number. A key without a state has an empty log. If a
+/// deleted key is used again, at any later time, its numbers go on after a gap of one.
 ///
 /// # Examples
 /// ```
@@ -44,8 +45,9 @@ pub struct Log<S> {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum LogError {
-    /// The log does not go on where the follower is: the next entries were trimmed or deleted, or
-    /// the follower has asked for those after a number that does not exist yet.
+    /// The log does not go on where the follower is: the next entries were trimmed, the state was
+    /// deleted, or the follower has asked for those after a number that does not exist yet. The log
+    /// has no entry below `first`.
     #[error("the log goes on at entry {first}")]
     Trimmed {
         /// The number of the entry that the follower gets next.
@@ -87,7 +89,8 @@ impl<S: HasLog> Log<S> {
     }
 
     /// Returns the `count` entries after `number` with their numbers, the oldest one first. There
-    /// are fewer only at the end of the log. Pass 0 for the first page. Trimmed entries are left out.
+    /// are fewer only at the end of the log. Pass 0 for the first page. Trimmed and deleted entries
+    /// are left out: then the first number is higher than `number + 1`.
     ///
     /// # Errors
     /// The same as [`before`](Self::before).

@@ -74,6 +74,9 @@ impl<'a> Editor<'a> {
         }
         if let Some(first) = rows.first {
             self.trim(key, first)?;
+            if state.data.is_none() {
+                self.raise_remnant(&key.remnant(), first)?;
+            }
         }
         if state.data.is_none() {
             self.remove(Section::Views.of(key))?;
@@ -127,6 +130,7 @@ impl<'a> Editor<'a> {
                 self.last_number = Some(self.last_number()?.max(message.id.number.to_stored()));
                 self.set_message(to, &message.id, Some(message))
             }
+            AuxiliaryRow::Trim(key, first) if key.is_remnant() => self.raise_remnant(key, *first),
             AuxiliaryRow::Trim(key, first) => self.trim(key, *first),
             AuxiliaryRow::Entry(key, number, data) => self.add_entry(key, *number, data),
             AuxiliaryRow::View(key, view) => {
@@ -197,6 +201,13 @@ impl<'a> Editor<'a> {
         Ok(())
     }
 
+    /// A remnant is not in `Trimmed`, so no release purges it.
+    fn raise_remnant(&mut self, remnant: &Key, first: u64) -> Result<(), Error> {
+        let first = first.max(self.rows.trim(remnant)?);
+        self.put(Section::Trims.of(remnant), Fields::default().number(first))?;
+        Ok(())
+    }
+
     fn purge_expired(&mut self, now: u64) -> Result<bool, Error> {
         let all = Section::Expiries.name();
         let expired = self.remove_some(&all, &all.clone().number(now).end(), STEP_ROWS)?;
@@ -241,7 +252,8 @@ impl<'a> Editor<'a> {
 
     /// Removes the `first` of a log if the entries give the next number, or no server needs that.
     fn release_trim(&mut self, key: &Key) -> Result<(), Error> {
-        if self.rows.get(Section::Trimmed.of(key))?.is_some() {
+        // A copy by an earlier release puts remnants into `Trimmed`.
+        if key.is_remnant() || self.rows.get(Section::Trimmed.of(key))?.is_some() {
             return Ok(());
         }
         let is_gone = !self.has_state(key)? && self.rows.deleted(key)?.is_none();

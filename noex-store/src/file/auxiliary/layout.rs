@@ -29,7 +29,7 @@ pub(super) enum Section {
     /// An index of the messages that have failed or are not ready. Server, lane, number → due, since,
     /// failures.
     Stuck = 5,
-    /// Server → first.
+    /// Server, or the [remnant](Key::remnant) of its log → first.
     Trims = 6,
     /// An index of the logs that may have trimmed entries. Server → none.
     Trimmed = 7,

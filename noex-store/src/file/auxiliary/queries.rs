@@ -171,7 +171,7 @@ impl AuxiliaryView {
                 let (newest, _) = entry?;
                 newest + 1
             }
-            None => trim,
+            None => trim.max(self.trim(&key.remnant())?),
         };
         let first = match between(trim, next)?.next() {
             Some(entry) => {

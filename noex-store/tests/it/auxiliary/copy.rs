@@ -119,6 +119,16 @@ async fn assert_is_copy(from: &str, to: &str) {
     .await;
 }
 
+/// A copy has no deleted states, so its first purge removes their trims.
+async fn assert_deleted_log_goes_on(url: &str) {
+    with(url, async |writer| {
+        writer.purge(1).await;
+        let log = writer.reader().log(&key(KIND, NAMES[2])).await;
+        assert_eq!(log, (3, 3, vec![]));
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn contract_c68_a_backup_and_a_continued_copy_have_all_auxiliary_rows() {
     let folder = TempDir::new().unwrap();
@@ -140,6 +150,7 @@ async fn contract_c68_a_backup_and_a_continued_copy_have_all_auxiliary_rows() {
     let again = file_url(&folder, "again");
     copy(&to, &again).await.unwrap();
     assert_is_copy(&to, &again).await;
+    assert_deleted_log_goes_on(&again).await;
 }
 
 #[tokio::test]
@@ -157,6 +168,8 @@ async fn contract_c68_auxiliary_rows_go_from_a_file_to_postgres_and_back() {
         assert_eq!(contents(stores[1]).await, contents(&first).await);
     }
     assert_is_copy(&first, &server.url()).await;
+    assert_deleted_log_goes_on(&server.url()).await;
+    assert_deleted_log_goes_on(&last).await;
     copy_with_interruption(&first, &schema("continued")).await;
     assert_eq!(contents(&schema("continued")).await, contents(&first).await);
 }

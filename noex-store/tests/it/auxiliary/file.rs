@@ -100,6 +100,7 @@ async fn contract_c69_the_rows_of_a_deleted_state_and_trimmed_entries_leave_the_
     assert!(!contains(&path, "secret") && contains(&path, "entry 1"));
 
     with(&url, async |writer| {
+        assert_eq!(writer.reader().log(&secret).await, (3, 3, vec![]));
         writer.commit(&kept, trim(2)).await;
         writer.purge(1).await;
     })
@@ -190,8 +191,8 @@ async fn handled_expired_and_trimmed_rows_leave_nothing_in_the_table() {
         assert_eq!(read(writer.store, &row("k", b"a", 0)).await, None);
     })
     .await;
-    // Only the highest number of a message is left.
-    assert_eq!(layout(&path), (2, Some(1)));
+    // Only the highest number of a message and the remnant of the log are left.
+    assert_eq!(layout(&path), (2, Some(2)));
 }
 
 #[tokio::test]

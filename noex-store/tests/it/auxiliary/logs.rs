@@ -4,13 +4,15 @@ use noex_durable::backend::auxiliary::AuxiliaryRows;
 use noex_durable::backend::auxiliary_tables::LogPosition::{After, Before};
 use noex_durable::backend::auxiliary_tables::{LogPage, LogRead, PAGE_BYTES, PAGE_ROWS};
 
-use super::writer::{Writer, entries, entry, key, trim};
+use super::writer::{FAR, Writer, entries, entry, key, trim};
 
 const HIGHEST: u64 = i64::MAX as u64;
 
 pub(super) async fn conform(writer: &Writer<'_>) {
     pages_go_in_both_directions_and_skip_what_is_trimmed(writer).await;
     the_numbers_go_on_after_everything_is_trimmed(writer).await;
+    the_numbers_of_a_deleted_log_outlast_each_purge(writer).await;
+    a_remnant_hides_no_entry_and_never_goes_down(writer).await;
     a_page_ends_at_its_limits(writer).await;
 }
 
@@ -90,6 +92,47 @@ async fn the_numbers_go_on_after_everything_is_trimmed(writer: &Writer<'_>) {
     assert_log((5, 6, vec![5])).await;
     // Only an entry that is really gone can be written again.
     writer.commit(&key, entries([4])).await;
+}
+
+async fn the_numbers_of_a_deleted_log_outlast_each_purge(writer: &Writer<'_>) {
+    let log = key("lives", b"a");
+    let mut first = 1;
+    for count in [3, 1, 0, 5] {
+        let numbers = first..first + count;
+        writer.commit(&log, entries(numbers.clone())).await;
+        let expected = (first, numbers.end, Vec::from_iter(numbers.clone()));
+        assert_eq!(writer.reader().log(&log).await, expected);
+        first = numbers.end + 1;
+        writer.delete(&log, trim(first)).await;
+        writer.purge(FAR).await;
+        assert_eq!(writer.reader().log(&log).await, (first, first, vec![]));
+    }
+    for other in [key("lives", b"b"), key("other lives", b"a")] {
+        assert_eq!(writer.reader().log(&other).await, (1, 1, vec![]));
+    }
+}
+
+/// Release 0.1.1 does not read remnants, so it can begin a log at 1 again.
+async fn a_remnant_hides_no_entry_and_never_goes_down(writer: &Writer<'_>) {
+    let log = key("begun again", b"a");
+    writer.delete(&log, trim(9)).await;
+    // PostgreSQL keeps the trim for a day, so this replaces it.
+    writer.commit(&log, trim(1)).await;
+    assert_eq!(writer.reader().log(&log).await, (9, 9, vec![]));
+    writer.commit(&log, entries(1..=2)).await;
+    assert_eq!(writer.reader().log(&log).await, (1, 3, vec![1, 2]));
+    writer.delete(&log, trim(4)).await;
+    writer.purge(FAR).await;
+    assert_eq!(writer.reader().log(&log).await, (9, 9, vec![]));
+}
+
+#[test]
+fn the_key_of_a_remnant_keeps_its_bytes() {
+    let server = key("chat", b"\xa3ada");
+    let remnant = server.remnant();
+    let bytes = b"\xc0\x1b\x8e\xab\xe2\xe0\xe9\x9c\xe1\x45\x6e\xf4\x34\xfb\xd3\x5c\x51";
+    assert_eq!(remnant, key("chat", bytes));
+    assert!(remnant.is_remnant() && !server.is_remnant());
 }
 
 async fn a_page_ends_at_its_limits(writer: &Writer<'_>) {
