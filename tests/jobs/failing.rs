@@ -179,16 +179,7 @@ async fn contract_c77_a_job_that_aborts_the_program_is_parked_and_no_other_one()
     let net = laboratory(0, &["b"]).await;
     let healthy = submit_all(&net, Thrice, vec![vec![slow_step("long", secs(5))]; 6]).await;
     submit_all(&net, Plain, vec![vec![step("first"), Act::Abort]; 2]).await;
-    let mut crashes = 0;
-    let began = Instant::now();
-    while began.elapsed() < secs(120) {
-        sleep(millis(20)).await;
-        if let Some(node) = world(|world| world.aborted.take()) {
-            crashes += 1;
-            net.kill(&node);
-            add_host(&net, &node).await;
-        }
-    }
+    let crashes = crash_at_each_abort(&net, secs(120)).await;
     assert!((5..=10).contains(&crashes), "{crashes}");
     let errors = parked(&net).await;
     assert!(
@@ -198,6 +189,61 @@ async fn contract_c77_a_job_that_aborts_the_program_is_parked_and_no_other_one()
     let mut results = final_results(&net).await;
     results.sort_by_key(|(id, _)| healthy.iter().position(|known| known == id));
     assert_eq!(results, Vec::from_iter(healthy.into_iter().map(done)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_neighbours_of_a_job_that_aborts_the_program_take_turns_in_groups() {
+    let net = laboratory(0, &["b"]).await;
+    let healthy = submit_all(&net, Thrice, vec![vec![slow_step("long", secs(5))]; 300]).await;
+    submit(&net, Plain, vec![Act::Abort]).await;
+    // One at a time, they would take 1,500 s.
+    assert_eq!(crash_at_each_abort(&net, secs(400)).await, 5);
+    assert_eq!(parked(&net).await.len(), 1);
+    assert_eq!(results(&net).await.len(), healthy.len());
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_crashes_make_no_job_wait_for_another() {
+    let net = laboratory(0, &["b"]).await;
+    let ids = submit_all(&net, Plain, vec![vec![slow_step("long", secs(8))]; 5]).await;
+    for attempt in 1..=3 {
+        while attempts(ids[0]).len() < attempt {
+            sleep(millis(20)).await;
+        }
+        sleep(secs(2)).await;
+        if attempt < 3 {
+            net.kill("b");
+            add_host(&net, "b").await;
+        }
+    }
+    sleep(secs(8)).await;
+    assert_eq!(results(&net).await.len(), ids.len());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_error_of_a_time_out_names_the_step() {
+    let net = laboratory(0, &["b"]).await;
+    submit(&net, Thrice, vec![step("ask"), slow_step("wait", secs(99))]).await;
+    let results = final_results(&net).await;
+    let Err(JobError::GaveUp(cause)) = &results[0].1 else {
+        panic!("{results:?}");
+    };
+    assert!(cause.contains("wait") && !cause.contains("ask"), "{cause}");
+}
+
+/// Restarts each node on which a job aborts during this `time`, and returns how often it did.
+async fn crash_at_each_abort(net: &TestCluster, time: Duration) -> u32 {
+    let mut crashes = 0;
+    let began = Instant::now();
+    while began.elapsed() < time {
+        sleep(millis(20)).await;
+        if let Some(node) = world(|world| world.aborted.take()) {
+            crashes += 1;
+            net.kill(&node);
+            add_host(net, &node).await;
+        }
+    }
+    crashes
 }
 
 #[tokio::test(start_paused = true)]

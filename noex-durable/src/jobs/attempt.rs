@@ -85,6 +85,8 @@ struct Steps {
     stored: BTreeMap<String, Bytes>,
     /// The names that this attempt has used.
     used: BTreeSet<String>,
+    /// The steps whose work has begun, and has not returned.
+    unfinished: BTreeSet<String>,
     /// What counts towards [`BYTES_MAX`].
     size: usize,
     /// Why no other step begins.
@@ -114,6 +116,7 @@ impl Attempt {
             size: job.data.size(),
             stored: job.data.steps.into_iter().collect(),
             used: BTreeSet::new(),
+            unfinished: BTreeSet::new(),
             barrier: None,
             fault: None,
         };
@@ -191,7 +194,10 @@ impl Attempt {
         let scope = self.scope(TraceContext::current(), Step::JobStep, &message);
         let id = StepId::of(self.id(), &name);
         let work = async { work(id).await.map_err(Into::<Failure>::into) };
-        let value = match within(scope.clone(), work).await {
+        self.0.steps.lock().unfinished.insert(name.clone());
+        let result = within(scope.clone(), work).await;
+        self.0.steps.lock().unfinished.remove(&name);
+        let value = match result {
             Ok(value) => value,
             Err(failure) => {
                 if let Some(scope) = scope {
@@ -230,9 +236,7 @@ impl Attempt {
             result = &mut *work => Some(result.unwrap_or_else(|panic| {
                 Err(ExitReason::Panic(panic).to_string().into())
             })),
-            () = self.stands_still(timeout) => {
-                Some(Err(format!("it has stored no step within {timeout:?}").into()))
-            }
+            () = self.stands_still(timeout) => Some(Err(self.timed_out(timeout))),
             () = is_overdue(&lease), if function.options.limit.is_some() => None,
         };
         drop(work);
@@ -304,6 +308,14 @@ impl Attempt {
         steps.barrier.get_or_insert_with(|| failure.clone());
         steps.fault.get_or_insert_with(|| failure.clone());
         failure
+    }
+
+    fn timed_out(&self, limit: Duration) -> Failure {
+        let failure = Failure::from(format!("it has stored no step within {limit:?}"));
+        match self.0.steps.lock().unfinished.first() {
+            Some(name) => failure.in_step(name),
+            None => failure,
+        }
     }
 
     /// Waits until no step was stored for the time `limit`.

@@ -11,11 +11,11 @@ use bytes::Bytes;
 use noex_gen_server::durable::{JobId, JobOptions};
 
 use super::changes::{Abandoned, Change, Effect};
-use super::row::{JobLane, JobRow, Setback, Stage};
+use super::row::{JobLane, JobRow, Setback, Stage, Turn};
 use super::starting::cancelled_by;
 use super::{Failure, JobError};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
-use crate::messages::{Company, has_reached_a_limit, stored_cause};
+use crate::messages::{has_reached_a_limit, stored_cause};
 
 /// How many attempts a queue runs if its function has no limit.
 const RUNNING_MAX: usize = 1_024;
@@ -200,7 +200,7 @@ impl Queue {
 
     /// Begins as many jobs of the page as there is room for. `admit` returns whether a job that may
     /// crash the program can run now.
-    pub(super) fn begin_jobs(&mut self, now: u64, mut admit: impl FnMut(JobId, Company) -> bool) {
+    pub(super) fn begin_jobs(&mut self, now: u64, mut admit: impl FnMut(JobId, Turn) -> bool) {
         while self.has_room()
             && !self.is_stopping
             && let Some(row) = self.page.pop_front()
@@ -211,7 +211,7 @@ impl Queue {
             } else if let Some(job) = self.decode(row) {
                 let effect = if let Some(cause) = job.obstacle(now) {
                     Effect::failed(job.parked(cause))
-                } else if job.company().is_some_and(|company| !admit(job.id, company)) {
+                } else if job.turn().is_some_and(|turn| !admit(job.id, turn)) {
                     Effect::put_back(job.postponed(now))
                 } else {
                     let job = job.begun(now);

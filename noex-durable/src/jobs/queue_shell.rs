@@ -17,9 +17,10 @@ use super::attempt::{Attempt, Event};
 use super::changes::Effect;
 use super::queue::Queue;
 use super::queue_rows::QueueRows;
+use super::row::Turn;
 use crate::Store;
 use crate::backend::BackendError;
-use crate::messages::Permit;
+use crate::messages::{Company, Permit};
 
 /// How long a queue that stops waits for its attempts. A process has 5 s to stop.
 const GRACE_TIME: Duration = Duration::from_secs(4);
@@ -47,8 +48,8 @@ struct Shell {
     queue: Queue,
     rows: QueueRows,
     tasks: BTreeMap<JobId, AttemptTask>,
-    /// The permits of the jobs that run alone.
-    permits: BTreeMap<JobId, Permit>,
+    /// The permits of the jobs that take turns.
+    permits: BTreeMap<JobId, Arc<Permit>>,
     /// The steps that wait for the next commit.
     storing: Vec<(JobId, oneshot::Sender<()>)>,
     events: mpsc::UnboundedReceiver<Event>,
@@ -191,8 +192,12 @@ impl Shell {
         let lease = self.rows.lease();
         // Otherwise another node may run the jobs of this queue.
         if lease.is_valid() {
-            self.queue.begin_jobs(self.rows.now(), |id, company| {
-                let permit = Permit::ask(lease, self.rows.key(), company);
+            self.queue.begin_jobs(self.rows.now(), |id, turn| {
+                let key = self.rows.key();
+                let permit = match turn {
+                    Turn::Group(group) => Permit::ask_for_group(lease, key, group),
+                    Turn::Alone => Permit::ask(lease, key, Company::None).map(Arc::new),
+                };
                 permit
                     .map(|permit| self.permits.insert(id, permit))
                     .is_some()

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::failure::{Failure, Next};
 use crate::backend::auxiliary::{Message, MessageId, MessageNumber, NextAttempt};
 use crate::backend::{Key, due_of};
-use crate::messages::{Company, FAILURES_MAX, backoff, lane_of_sender, stored_cause};
+use crate::messages::{FAILURES_MAX, backoff, lane_of_sender, stored_cause};
 
 /// The limit for the arguments and the steps together, and that for the result.
 pub(super) const BYTES_MAX: usize = 256 << 10;
@@ -20,11 +20,18 @@ pub(super) const BYTES_MAX: usize = 256 << 10;
 /// The receipts of calls with an id are kept for an hour more.
 const STANDSTILL_MAX: u64 = 23 * 60 * 60 * 1_000;
 
-/// After this many crashes without a new step, a job runs alone, and after the next number it is parked.
-const CRASHES_ALONE: u32 = 2;
+/// After these numbers of crashes without a new step, a job runs in a group, runs alone, and is parked.
+const CRASHES_IN_GROUP: u32 = 3;
+const CRASHES_ALONE: u32 = 4;
 const CRASHES_MAX: u32 = 5;
 
+/// Groups take turns, and then the jobs of the group that has crashed do. For a thousand jobs, this
+/// number makes both equally many.
+const GROUPS: u8 = 32;
+
 const CRASHED: &str = "its node has crashed, or has lost its lease";
+const CRASHED_AGAIN: &str = "its node has crashed again: it takes turns with the other jobs that \
+                             were running, to find one that aborts the program";
 const CRASHED_TOO_OFTEN: &str = "the program has crashed each time that it ran this job";
 const STOOD_STILL: &str = "it has stored no step for 23 hours; the ids of its steps may have expired, \
                            so a retry can repeat the effect of its next step";
@@ -78,6 +85,14 @@ pub(crate) struct JobData {
     /// When the job has begun, or has last stored a step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     advanced: Option<u64>,
+}
+
+/// How a job runs that may be what crashes the program.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Turn {
+    /// Beside the other jobs of this group.
+    Group(u8),
+    Alone,
 }
 
 /// What becomes of a job whose attempt has failed.
@@ -198,12 +213,12 @@ impl JobRow {
         }
     }
 
-    /// Returns what may run beside the job, if it may be what crashes the program.
-    pub(super) const fn company(&self) -> Option<Company> {
-        if self.data.crashes + 1 >= CRASHES_MAX {
-            Some(Company::None)
-        } else if self.data.crashes >= CRASHES_ALONE {
-            Some(Company::LessSuspect)
+    /// Returns the turn that the job must wait for, if any.
+    pub(super) fn turn(&self) -> Option<Turn> {
+        if self.data.crashes >= CRASHES_ALONE {
+            Some(Turn::Alone)
+        } else if self.data.crashes >= CRASHES_IN_GROUP {
+            Some(Turn::Group(self.jitter(u64::from(GROUPS - 1)) as u8))
         } else {
             None
         }
@@ -232,9 +247,9 @@ impl JobRow {
         self.again_at(NextAttempt::at(since))
     }
 
-    /// Returns the job that waits for its turn to run alone.
+    /// Returns the job that waits for its turn.
     pub(super) fn postponed(self, now: u64) -> Self {
-        let delay = 100 + self.jitter(900);
+        let delay = 250 + self.jitter(1_750);
         self.again_at(NextAttempt::at(now + delay))
     }
 
@@ -248,7 +263,11 @@ impl JobRow {
     /// it may be the fault of another job.
     pub(super) fn crashed(mut self) -> Self {
         self.data.crashes += 1;
-        self.error = Some(CRASHED.into());
+        let cause = match self.turn() {
+            Some(_) => CRASHED_AGAIN,
+            None => CRASHED,
+        };
+        self.error = Some(cause.into());
         if self.data.crashes >= CRASHES_MAX {
             self.parked(CRASHED_TOO_OFTEN)
         } else {

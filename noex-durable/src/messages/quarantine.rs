@@ -32,6 +32,8 @@ struct State {
     shared_until: Duration,
     /// The servers that were kept out. Each scan wakes them too.
     waiting: BTreeSet<Key>,
+    /// The last group that has got a permit.
+    group: Option<(u8, Weak<Permit>)>,
 }
 
 /// The right to run such a message.
@@ -74,6 +76,20 @@ impl Permit {
         state.until = until.or(state.until);
         let lease = Arc::downgrade(lease);
         Some(Self { lease, until })
+    }
+
+    /// Like [`ask`](Self::ask), but all that ask with the same `group` share one permit.
+    pub(crate) fn ask_for_group(lease: &Arc<Lease>, key: &Key, group: u8) -> Option<Arc<Self>> {
+        let last = lease.quarantine.0.lock().group.clone();
+        if let Some((last_group, permit)) = last
+            && last_group == group
+            && let Some(permit) = permit.upgrade()
+        {
+            return Some(permit);
+        }
+        let permit = Arc::new(Self::ask(lease, key, Company::LessSuspect)?);
+        lease.quarantine.0.lock().group = Some((group, Arc::downgrade(&permit)));
+        Some(permit)
     }
 }
 

@@ -1,10 +1,13 @@
-//! Runs release 0.1.0 on a file with auxiliary rows.
+//! Runs releases on stores with rows that they don't know.
 
+use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 
 use super::program::Release;
 use crate::auxiliary::{contents, write_all_sorts};
 use crate::cli::file_url;
+use crate::crashed_jobs::{printed, start};
+use crate::support::eventually;
 
 /// It does not read the version of the schema, so it can't refuse the file.
 #[tokio::test]
@@ -20,4 +23,24 @@ async fn the_first_release_keeps_the_auxiliary_rows_of_a_file() {
     let store = noex_store::open(&url).await.unwrap();
     store.close(0).await.unwrap();
     assert_eq!(contents(&url).await, before);
+}
+
+#[tokio::test]
+#[ignore = "needs `scripts/releases.sh node`"]
+async fn jobs_keep_their_steps_while_the_latest_release_uses_their_store() {
+    let folder = TempDir::new().unwrap();
+    let server = PostgresServer::new().await;
+    for url in [file_url(&folder, "data"), server.url()] {
+        let mut old = start(&url, "hang");
+        eventually("all jobs hang", async || printed(&old, "second").len() == 4).await;
+        old.kill();
+        let release = Release::latest().program();
+        release.run("write", &url).unwrap();
+        release.run("read", &url).unwrap();
+
+        let new = start(&url, "healthy");
+        eventually("all jobs end", async || !printed(&new, "done").is_empty()).await;
+        assert_eq!(printed(&new, "first").len(), 0);
+        assert_eq!(printed(&new, "second"), printed(&old, "second"));
+    }
 }
