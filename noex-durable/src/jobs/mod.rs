@@ -20,7 +20,6 @@ mod queue_rows;
 mod attempt;
 mod polling;
 mod reporting;
-mod ownerless;
 
 pub use address::{job_function_of, job_host_name, job_kind, job_queue_name};
 pub use attempt::{Attempt, StepId};
@@ -29,6 +28,6 @@ pub use function::JobFunction;
 pub use queue_shell::JobQueue;
 
 pub(crate) use address::{KIND_PREFIX, has_queue};
-pub(crate) use ownerless::drop_results;
+pub(crate) use reporting::{is_result, report_dropped_result};
 pub(crate) use row::{JobLane, JobRow, Stage};
 pub(crate) use starting::{add_job, cancel_job};

@@ -21,9 +21,8 @@ use super::history_start::{Found, open_history};
 use super::newer_format::pass_on;
 use super::{Record, names};
 use crate::backend::{Key, Row, due_of};
-use crate::jobs::drop_results;
 use crate::leases::OpenKey;
-use crate::messages::{PostShell, scan_for_names};
+use crate::messages::{PostShell, drop_late_rows, has_reached_a_limit, scan_for_names};
 use crate::receipts::answer_of;
 use crate::{Eviction, Store};
 
@@ -174,11 +173,14 @@ async fn read_first_page(
         return Ok(());
     }
     let mut page = post.read_first_page().await.map_err(ExitReason::error)?;
-    // An older release may have deleted the state, and left its timers.
-    if !has_state && (drop_results(record, &mut page) || page.iter().any(|row| row.id.is_timer())) {
-        page.retain(|row| !row.id.is_timer());
+    let was_full = !has_state && has_reached_a_limit(&page);
+    if !has_state && drop_late_rows(record, &mut page) {
         record.delete_again()?;
         poll_fn(|cx| record.effects.poll_released(cx)).await;
+        // The rest of the page no longer shows that the store has more rows.
+        if was_full {
+            post.wake();
+        }
     }
     post.take_first_page(page);
     if post.is_summoned() && !has_state {

@@ -103,7 +103,7 @@ impl<S: GenServer> Context<S> {
     /// the server after the handler. Its next start runs `init`.
     ///
     /// The durable messages that it has sent still arrive, and those that wait for it start an
-    /// entity again.
+    /// entity again, unless they have [`if_exists`](super::Delivery::if_exists).
     pub fn delete_state(&self) {
         let has_casts = has_casts::<S>();
         self.checked_keeper().change(Change::Delete { has_casts });

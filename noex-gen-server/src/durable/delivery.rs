@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use noex_core::{CallError, TraceContext};
 
 use super::location::key_of_name;
-use super::stored_cast::encode_cast;
+use super::stored_cast::{encode_cast, encode_if_exists};
 use super::stored_series::encode_series;
 use super::{Change, Destination, Every, Keeper, WakeUp, is_durable, store_time, wake_up};
 use crate::moving::cause_of;
@@ -21,7 +21,8 @@ impl<S: GenServer> Context<S> {
     ///
     /// `to` is an entity such as `Account::of(7)`, or a named server such as
     /// `Ledger::at(Global("ledger"))`. An entity is started by the message. A named server gets it
-    /// when it runs.
+    /// when it runs. With [`.if_exists()`](Delivery::if_exists) before the cast, the message does not
+    /// create an entity.
     ///
     /// # Delivery
     /// The message is stored if and only if the sender's state is, and it changes the receiver's
@@ -348,6 +349,7 @@ pub trait Durable: GenServer {
 pub struct Delivery<'a, S> {
     keeper: &'a dyn Keeper,
     target: Target,
+    if_exists: bool,
     server: PhantomData<fn(S)>,
 }
 
@@ -370,8 +372,20 @@ impl<'a, S: GenServer> Delivery<'a, S> {
         Self {
             keeper,
             target,
+            if_exists: false,
             server: PhantomData,
         }
+    }
+
+    /// Drops the message if the entity has no state when it is its turn, as in
+    /// `cx.deliver(Wallet::of(user)).if_exists().deposit(5)`. So a late message does not make a deleted
+    /// entity again. The sender is not told.
+    ///
+    /// This changes nothing for a timer, which goes with its state, or for a named server, which has a
+    /// state whenever it runs.
+    pub const fn if_exists(mut self) -> Self {
+        self.if_exists = matches!(self.target, Target::Server(_));
+        self
     }
 
     /// Adds the message or the timer to the commit of the running handler.
@@ -381,7 +395,10 @@ impl<'a, S: GenServer> Delivery<'a, S> {
             // Its trace would never end.
             Target::Series { .. } => None,
         };
-        let encoded = encode_cast::<S>(cast, trace.as_ref());
+        let mut encoded = encode_cast::<S>(cast, trace.as_ref());
+        if self.if_exists {
+            encoded = encoded.and_then(encode_if_exists);
+        }
         let invalid_timer = |cause| Change::Invalid(format!("a timer can't be stored: {cause}"));
         let invalid_message = |cause: String| {
             let kind = S::protocol();

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use noex_core::codec::{check_state, decode_state, decode_value, encode_state};
+use noex_core::codec::{check_state, decode_state, decode_value, encode_state, encode_value};
 use noex_core::effects::discarding;
 use noex_core::process::catch;
 use noex_core::{TraceContext, Wire};
@@ -27,6 +27,14 @@ struct StoredCast<C> {
 struct StoredTrace {
     trace: Option<String>,
     trace_rest: Option<String>,
+}
+
+/// A message that does not create its entity. It has no field `cast`, so a release without
+/// `if_exists` fails to decode it, and keeps it.
+#[derive(Serialize, Deserialize)]
+struct Conditional {
+    if_exists: bool,
+    stored: Bytes,
 }
 
 /// Checks that an `S` could handle the row with this `data`.
@@ -55,6 +63,18 @@ pub fn stored_cast_of(data: &[u8]) -> Cow<'_, [u8]> {
         return Cow::Owned(stored.into());
     }
     Cow::Borrowed(data)
+}
+
+/// Returns `true` if the row with this `data` must not create its entity.
+#[must_use]
+pub fn has_if_exists(data: &[u8]) -> bool {
+    !is_plain_cast(data) && decode_value(data).is_ok_and(|row: Conditional| row.if_exists)
+}
+
+/// Returns the data of a message with this `stored` cast that does not create its entity.
+pub(super) fn encode_if_exists(stored: Bytes) -> Result<Bytes, String> {
+    let if_exists = true;
+    encode_value(&Conditional { if_exists, stored }).map_err(|error| cause_of(&error))
 }
 
 /// Returns `true` if the first field of `data` is `cast`. This saves most rows a second decoding.
@@ -117,6 +137,20 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_message_with_if_exists_has_a_fixed_format_that_is_no_plain_cast() {
+        let plain = encode_stored(7_u8, None).unwrap();
+        let data = encode_if_exists(plain.clone()).unwrap();
+        assert_eq!(
+            data,
+            b"\x82\xa9if_exists\xc3\xa6stored\xc4\x07\x81\xa4cast\x07"[..]
+        );
+        assert!(has_if_exists(&data) && !has_if_exists(&plain));
+        assert_eq!(decode_stored::<u8>(&data), Ok((7, None)));
+        // This is how release 0.1.1 decodes a message.
+        assert!(decode_state::<StoredCast<u8>>(&data).is_err());
+    }
 
     #[test]
     fn the_trace_of_a_row_is_read_with_or_without_its_rest() {

@@ -17,6 +17,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
     let methods = server
         .handlers(Kind::Cast)
         .map(|handler| method(server, handler));
+    let if_exists = if_exists(server);
     let delivery = Ident::new("delivery", Span::mixed_site());
     quote! {
         #allow_attribute
@@ -26,6 +27,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
             pub struct __Casts<'__a>(__noex::store::Delivery<'__a, #ty>);
 
             impl __Casts<'_> {
+                #if_exists
                 #(#methods)*
             }
 
@@ -54,6 +56,20 @@ pub(crate) fn message_timeout(server: &Server) -> TokenStream {
     quote! {
         const MESSAGE_TIMEOUT: ::core::option::Option<::core::time::Duration> =
             ::core::option::Option::Some(#timeout);
+    }
+}
+
+/// Generates `if_exists` for an entity, unless one of its casts has that name.
+fn if_exists(server: &Server) -> TokenStream {
+    let mut casts = server.handlers(Kind::Cast);
+    if server.entity.is_none() || casts.any(|cast| cast.name == "if_exists") {
+        return TokenStream::new();
+    }
+    quote! {
+        /// Drops the message if the entity has no state, instead of creating it.
+        pub fn if_exists(self) -> Self {
+            Self(self.0.if_exists())
+        }
     }
 }
 

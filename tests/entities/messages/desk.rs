@@ -92,6 +92,25 @@ impl Desk {
         }
     }
 
+    /// Like `send`, but only the note 0 creates its receiver.
+    #[call]
+    fn offer(&self, to: u64, numbers: Vec<u64>, cx: &mut Context<Self>) {
+        for number in numbers {
+            match number {
+                0 => cx.deliver(Self::of(to)).note(Note(number)),
+                _ => cx.deliver(Self::of(to)).if_exists().note(Note(number)),
+            }
+        }
+    }
+
+    /// Deletes the state of `to` between two notes with `if_exists`.
+    #[call]
+    fn offer_and_evict(&self, to: u64, cx: &mut Context<Self>) {
+        self.offer(to, vec![1], cx);
+        cx.deliver(Self::of(to)).if_exists().clear();
+        self.offer(to, vec![2], cx);
+    }
+
     /// Sends a hundred notes in each commit. Returns how long each of them took.
     #[call]
     async fn flood(&mut self, to: u64, commits: u8, cx: &mut Context<Self>) -> Vec<Duration> {

@@ -2,6 +2,7 @@
 
 mod desk;
 mod delivering;
+mod if_exists;
 mod timers;
 mod failures;
 mod operating;
