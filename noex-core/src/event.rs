@@ -198,6 +198,8 @@ kinds! {
     StoreLocked = "store_locked",
     /// The store lacks commits that it has confirmed, so this node loads all its states again.
     StoreWentBack = "store_went_back",
+    /// A durable server has sent a plain cast to another one, which a crash can lose.
+    PlainCast = "plain_cast",
 }
 
 /// Something that has happened on a node.

@@ -13,6 +13,7 @@ use noex_core::effects::Effects;
 use noex_core::{CallError, ExitReason, LocalNode, NameError, Pid};
 use tokio::sync::watch;
 
+use super::plain_casts::PlainCasts;
 use super::{Keeper, ServerType, StateLocation};
 use crate::Name;
 use crate::versions::{EncodedState, Loaded, Storable};
@@ -105,6 +106,7 @@ pub(super) struct Installed {
     pub(super) durability: Box<dyn Durability>,
     /// Counts the held casts that have not been sent yet: each has a receiver of this channel.
     pub(super) held_casts: watch::Sender<()>,
+    pub(super) plain_casts: PlainCasts,
 }
 
 /// Lets `node` run durable servers.
@@ -112,6 +114,7 @@ pub fn install(node: &LocalNode, durability: impl Durability) {
     node.extend(Arc::new(Installed {
         durability: Box::new(durability),
         held_casts: watch::Sender::new(()),
+        plain_casts: PlainCasts::default(),
     }));
 }
 

@@ -27,9 +27,13 @@ pub(crate) fn hold_cast<S: GenServer>(
         Err(error) => return Err(CastError::of(message, error)),
     };
     let held = Instant::now();
-    let unsent = LocalNode::current()
-        .and_then(|node| node.extension::<Installed>())
-        .map(|installed| installed.held_casts.subscribe());
+    let mut unsent = None;
+    if let Some(node) = LocalNode::current()
+        && let Some(installed) = node.extension::<Installed>()
+    {
+        unsent = Some(installed.held_casts.subscribe());
+        installed.plain_casts.check::<S>(&node, &*to, &message);
+    }
     effects::hold_cast(Box::pin(carrying(async move {
         let _unsent = unsent;
         // Count the time-out of a plain cast from when it was held. Otherwise the waits of many

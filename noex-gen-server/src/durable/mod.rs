@@ -18,6 +18,7 @@ mod stand_in;
 mod turns;
 mod context;
 mod held_cast;
+mod plain_casts;
 mod delivery;
 mod every;
 mod job_id;

@@ -8,6 +8,7 @@ mod failures;
 mod operating;
 mod named;
 mod warnings;
+mod plain_casts;
 mod load;
 mod worker;
 mod isolation;
