@@ -122,8 +122,8 @@ pub use noex_core::codec::Bytes;
 pub use noex_core::mailbox::Info;
 pub use noex_core::{ExitReason, Pid, Wire, inspect};
 pub use noex_gen_server::{
-    Agent, CallError, CallFailure, CastError, Context, Flow, GenServer, ReplyTo, Retry, ServerRef,
-    StartError, blocking, state_machine, task,
+    Agent, CallError, CallFailure, CastError, Context, Flow, GenServer, HttpStatus, ReplyTo, Retry,
+    ServerRef, StartError, blocking, state_machine, task,
 };
 /// Makes an async function the entry point of a cluster node.
 ///

@@ -45,6 +45,7 @@ mod handover_retry;
 #[doc(hidden)]
 pub mod entity;
 mod error;
+mod http_status;
 mod exchange;
 mod inspect;
 #[doc(hidden)]
@@ -88,6 +89,7 @@ pub use durable::{
     Recipient, StoreError,
 };
 pub use error::{CastError, StartError};
+pub use http_status::HttpStatus;
 pub use inspect::Inspect;
 pub use noex_core::{CallError, ReplyTo, Retry, TimerRef};
 pub use protocols::{Accepted, Accepts, Protocol, ProtocolCall, ProtocolRef};

@@ -1,8 +1,9 @@
 //! What a failed call says: its message, server and node, its true cause, and whether to try again.
 
 use noex::prelude::*;
+use noex::store::{LogError, StoreError};
 use noex::testing::{TestCluster, cluster};
-use noex::{CallFailure, CastError, Retry, blocking};
+use noex::{CallFailure, CastError, HttpStatus, Retry, StartError, blocking};
 use tokio::time::sleep;
 
 use crate::support::{millis, secs};
@@ -294,4 +295,28 @@ async fn a_cast_that_waits_in_vain_for_a_name_is_refused_as_full() {
     let cast = Clerk::cast_wait(Global("clerk"), ClerkCast::Note).timeout(secs(1));
     let refused = net.run_on("a", cast).await;
     assert!(matches!(refused, Err(CastError::Full(_))), "{refused:?}");
+}
+
+#[test]
+fn contract_c78_each_error_has_an_http_status() {
+    let away = StoreError::Unavailable("away".into());
+    let errors: [(&dyn HttpStatus, u16); 13] = [
+        (&UNSENT, 503),
+        (&LOST, 504),
+        (&CallError::IdReused, 422),
+        (&CallError::TooLarge { size: 2, limit: 1 }, 413),
+        (&CallError::ReplyNotStored, 500),
+        // The first server has run, and the id is not the client's.
+        (&CallError::Forwarded(Box::new(UNSENT)), 504),
+        (&CallError::Forwarded(Box::new(CallError::IdReused)), 500),
+        (&CastError::Full(()), 503),
+        (&StartError::NoNode, 503),
+        (&away, 503),
+        (&StoreError::Codec("odd".into()), 500),
+        (&LogError::Trimmed { first: 5 }, 410),
+        (&LogError::Store(away.clone()), 503),
+    ];
+    for (error, status) in errors {
+        assert_eq!(error.http_status(), status, "{error}");
+    }
 }

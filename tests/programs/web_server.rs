@@ -8,8 +8,8 @@ use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{Router, get, post};
 use futures_util::{StreamExt, stream};
+use noex::HttpStatus;
 use noex::prelude::*;
-use noex::{CallFailure, Retry};
 use tokio::net::TcpListener;
 
 /// Counts the votes for one topic.
@@ -42,27 +42,21 @@ fn viewers(topic: &str) -> Group<String> {
     Group(format!("viewers/{topic}"))
 }
 
-/// Logs a failed call, and tells the client whether to try again.
-fn status(failure: &CallFailure) -> StatusCode {
-    tracing::warn!("{failure}");
-    match failure.retry() {
-        Retry::Safe => StatusCode::SERVICE_UNAVAILABLE,
-        Retry::IfIdempotent => StatusCode::GATEWAY_TIMEOUT,
-        Retry::Never => StatusCode::INTERNAL_SERVER_ERROR,
-    }
+/// Logs an error, and tells the client whether to try again.
+fn status(error: impl HttpStatus) -> StatusCode {
+    tracing::warn!("{error}");
+    StatusCode::from_u16(error.http_status()).expect("the status is valid")
 }
 
 async fn vote(Path(topic): Path<String>) -> Result<String, StatusCode> {
     let votes = Topic::of(topic).vote().detailed().await;
-    Ok(votes.map_err(|it| status(&it))?.to_string())
+    Ok(votes.map_err(status)?.to_string())
 }
 
 async fn live(Path(topic): Path<String>) -> Result<Response, StatusCode> {
-    let changes = viewers(&topic).subscribe::<u64>().await;
-    let changes = changes.or(Err(StatusCode::SERVICE_UNAVAILABLE))?;
+    let changes = viewers(&topic).subscribe::<u64>().await.map_err(status)?;
     let current = Topic::of(topic).votes().detailed().await;
-    let current = current.map_err(|it| status(&it))?;
-    let counts = stream::iter([current]).chain(changes);
+    let counts = stream::iter([current.map_err(status)?]).chain(changes);
     let events = counts.map(|votes| Event::default().json_data(votes));
     Ok(Sse::new(events.take_until(shutdown_signal())).into_response())
 }

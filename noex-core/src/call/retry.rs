@@ -40,16 +40,8 @@ impl CallError {
     /// ```
     /// use noex::{CallError, Retry};
     ///
-    /// fn http_status(error: &CallError) -> u16 {
-    ///     match error.retry() {
-    ///         Retry::Safe => 503,
-    ///         Retry::IfIdempotent => 504,
-    ///         Retry::Never => 500,
-    ///     }
-    /// }
-    ///
-    /// assert_eq!(http_status(&CallError::Full), 503);
-    /// assert_eq!(http_status(&CallError::Timeout), 504);
+    /// assert_eq!(CallError::Full.retry(), Retry::Safe);
+    /// assert_eq!(CallError::Timeout.retry(), Retry::IfIdempotent);
     /// ```
     #[must_use]
     pub fn retry(&self) -> Retry {

@@ -20,6 +20,11 @@ pub(super) fn hash_of_id(id: &(impl Serialize + ?Sized)) -> Result<RequestHash, 
     Ok(hash)
 }
 
+/// Returns `true` for the error of a call with an empty id.
+pub(crate) fn is_empty_id(error: &CallError) -> bool {
+    matches!(error, CallError::Codec(text) if **text == *EMPTY)
+}
+
 /// Returns `true` if `value` has no number, no `bool`, and no text other than white space.
 fn is_empty(value: &Value) -> bool {
     match value {

@@ -27,3 +27,4 @@ pub use repeats::OutsideCauses;
 pub(crate) use absent::{answer_absent, answer_first};
 pub(crate) use attempts::Attempts;
 pub(crate) use envelope::{Envelope, PROTOCOL};
+pub(crate) use given_id::is_empty_id;

@@ -39,6 +39,7 @@ async fn an_empty_id_fails_its_call_before_anything_runs() {
         let error = answer.unwrap_err();
         assert!(error.to_string().contains("the request id is empty"));
         assert_eq!(error.retry(), noex::Retry::Never);
+        assert_eq!(noex::HttpStatus::http_status(&error), 400);
     }
     assert_eq!(stored(&net, "a", 1).await, None);
 }

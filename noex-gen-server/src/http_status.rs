@@ -1,0 +1,101 @@
+//! Pure: `HttpStatus`, the status with which a web handler answers an error.
+
+use std::error::Error;
+
+use noex_core::{CallError, Retry};
+
+use crate::durable::{LogError, StoreError};
+use crate::wrapped::is_empty_id;
+use crate::{CallFailure, CastError, StartError};
+
+/// An error that a web handler can answer with a status, in any web framework.
+///
+/// | status | error | the client |
+/// |---|---|---|
+/// | 400 | the id of the call is empty | must send an `Idempotency-Key` |
+/// | 410 | [`LogError::Trimmed`] | must go on at a later entry |
+/// | 413 | [`CallError::TooLarge`] | must send less |
+/// | 422 | [`CallError::IdReused`] | must send another key, or the request that had this one |
+/// | 503 | [`Retry::Safe`], or no store answers | can repeat the request. A call has not run |
+/// | 504 | [`Retry::IfIdempotent`] | can repeat it with the same key. The call may have run |
+/// | 500 | any other | would get the same answer again |
+///
+/// 400 and 422 are those of the IETF draft on the header `Idempotency-Key`. Its 409, for a repeat of a
+/// request that still runs, is never needed: such a call waits for the reply of the first one.
+///
+/// # Examples
+/// ```
+/// use noex::store::LogError;
+/// use noex::{CallError, HttpStatus};
+///
+/// assert_eq!(CallError::Timeout.http_status(), 504);
+/// assert_eq!(LogError::Trimmed { first: 5 }.http_status(), 410);
+/// ```
+pub trait HttpStatus: Error {
+    /// Returns the status, from 400 to 599.
+    fn http_status(&self) -> u16;
+}
+
+impl<E: HttpStatus + ?Sized> HttpStatus for &E {
+    fn http_status(&self) -> u16 {
+        (**self).http_status()
+    }
+}
+
+impl HttpStatus for CallError {
+    fn http_status(&self) -> u16 {
+        match self.retry() {
+            Retry::Safe => 503,
+            Retry::IfIdempotent => 504,
+            Retry::Never if is_empty_id(self) => 400,
+            Retry::Never if matches!(self, Self::TooLarge { .. }) => 413,
+            Retry::Never if *self == Self::IdReused => 422,
+            Retry::Never => 500,
+        }
+    }
+}
+
+impl HttpStatus for CallFailure {
+    fn http_status(&self) -> u16 {
+        self.error().http_status()
+    }
+}
+
+impl<C> HttpStatus for CastError<C> {
+    fn http_status(&self) -> u16 {
+        self.cause().http_status()
+    }
+}
+
+impl HttpStatus for StartError {
+    fn http_status(&self) -> u16 {
+        match self {
+            Self::Node(error) => error.http_status(),
+            Self::NoNode => 503,
+            Self::Timeout => 504,
+            Self::Init(_) | Self::AlreadyStarted(_) | Self::InvalidName | Self::UnknownType(_) => {
+                500
+            }
+        }
+    }
+}
+
+impl HttpStatus for StoreError {
+    fn http_status(&self) -> u16 {
+        match self {
+            // A node that starts or stops has no store either.
+            Self::NoStore | Self::Unavailable(_) => 503,
+            Self::Invalid(_) | Self::Damaged(_) | Self::Codec(_) => 500,
+        }
+    }
+}
+
+impl HttpStatus for LogError {
+    fn http_status(&self) -> u16 {
+        match self {
+            Self::Trimmed { .. } => 410,
+            Self::Undecodable { .. } => 500,
+            Self::Store(error) => error.http_status(),
+        }
+    }
+}
