@@ -6,7 +6,7 @@ use axum::Router;
 use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::routing::{get_service, post};
-use noex::Retry;
+use noex::HttpStatus;
 use noex::prelude::*;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
@@ -61,11 +61,7 @@ async fn add(Path(number): Path<u32>) -> (StatusCode, String) {
 
 /// Status 503 means that the call has not run. After other errors, a retry may count twice.
 fn status(error: &CallError) -> StatusCode {
-    match error.retry() {
-        Retry::Safe => StatusCode::SERVICE_UNAVAILABLE,
-        Retry::IfIdempotent => StatusCode::GATEWAY_TIMEOUT,
-        Retry::Never => StatusCode::INTERNAL_SERVER_ERROR,
-    }
+    StatusCode::from_u16(error.http_status()).expect("the status is valid")
 }
 
 #[noex::main]

@@ -27,7 +27,6 @@
 mod model;
 mod session;
 
-use std::fmt::Display;
 use std::time::Duration;
 
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
@@ -37,7 +36,7 @@ use axum::response::{Html, IntoResponse};
 use axum::routing::{get, post};
 use axum::{BoxError, Json, Router};
 use futures_util::{StreamExt, stream};
-use noex::Retry;
+use noex::HttpStatus;
 use noex::prelude::*;
 use noex::store::{LogError, Store, StoreError};
 use tokio::net::TcpListener;
@@ -95,14 +94,13 @@ async fn open_store(node: &Node) -> Result<Store, StoreError> {
 
 /// With `once`, a crash of the session's node neither loses the prompt nor doubles it.
 async fn ask(Path(id): Path<u64>, Json(prompt): Json<String>) -> Result<(), Failure> {
-    let asked = Session::of(id).ask(prompt).once().await;
-    asked.map_err(|error| failure(&error))
+    Session::of(id).ask(prompt).once().await.map_err(failure)
 }
 
 async fn cancel(Path(id): Path<u64>) -> Result<(), Failure> {
     match Session::of(id).cancel().once().if_exists().await {
         Ok(_) => Ok(()),
-        Err(error) => Err(failure(&error)),
+        Err(error) => Err(failure(error)),
     }
 }
 
@@ -115,7 +113,9 @@ async fn events(
     headers: HeaderMap,
 ) -> Result<impl IntoResponse, Failure> {
     static STREAMS: Semaphore = Semaphore::const_new(STREAMS_MAX);
-    let permit = STREAMS.try_acquire().map_err(unavailable)?;
+    let Ok(permit) = STREAMS.try_acquire() else {
+        return Err((StatusCode::SERVICE_UNAVAILABLE, "too many streams".into()));
+    };
     let after = last_event_id(&headers).or(start.after).unwrap_or(0);
     let events = store.log::<Session>(id).follow(after).map(move |entry| {
         let _held_by_the_stream = &permit;
@@ -136,16 +136,7 @@ fn last_event_id(headers: &HeaderMap) -> Option<u64> {
     header.to_str().ok()?.parse().ok()
 }
 
-/// Status 503 means that the call has not run. After other errors, it may have run.
-fn failure(error: &CallError) -> Failure {
-    let status = match error.retry() {
-        Retry::Safe => StatusCode::SERVICE_UNAVAILABLE,
-        Retry::IfIdempotent => StatusCode::GATEWAY_TIMEOUT,
-        Retry::Never => StatusCode::INTERNAL_SERVER_ERROR,
-    };
+fn failure(error: impl HttpStatus) -> Failure {
+    let status = StatusCode::from_u16(error.http_status()).expect("the status is valid");
     (status, error.to_string())
-}
-
-fn unavailable(error: impl Display) -> Failure {
-    (StatusCode::SERVICE_UNAVAILABLE, error.to_string())
 }

@@ -1,6 +1,5 @@
 //! The HTTP routes. They work in the same way on every node, wherever a room runs.
 
-use std::fmt::Display;
 use std::time::Duration;
 
 use axum::extract::Path;
@@ -10,7 +9,7 @@ use axum::response::{Html, IntoResponse};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use futures_util::{StreamExt, stream};
-use noex::Retry;
+use noex::HttpStatus;
 use noex::prelude::*;
 use noex::registry::Subscription;
 use tokio::net::TcpListener;
@@ -54,16 +53,13 @@ fn routes() -> Router {
 }
 
 async fn view(Path(name): Path<Name>) -> Result<Json<View>, Failure> {
-    match Room::of(name).view().await {
-        Ok(view) => Ok(Json(view)),
-        Err(error) => Err(failure(&error)),
-    }
+    Room::of(name).view().await.map(Json).map_err(failure)
 }
 
 /// Places a bid. If the room is moving, the call waits until it runs on its next node.
 async fn bid(Path(name): Path<Name>, Json(bid): Json<Bid>) -> Result<(), Failure> {
     let reply = Room::of(name).bid(bid).await;
-    let refusal = match reply.map_err(|error| failure(&error))? {
+    let refusal = match reply.map_err(failure)? {
         Ok(_view) => return Ok(()),
         Err(Refusal::TooLow { highest }) => format!("Bid more than {highest}."),
         Err(Refusal::Sold { price }) => format!("Already sold for {price}."),
@@ -74,10 +70,12 @@ async fn bid(Path(name): Path<Name>, Json(bid): Json<Bid>) -> Result<(), Failure
 /// Returns the current view of a room and the later ones, as server-sent events.
 async fn live(Path(name): Path<Name>) -> Result<impl IntoResponse, Failure> {
     static VIEWERS: Semaphore = Semaphore::const_new(VIEWERS_MAX);
-    let permit = VIEWERS.try_acquire().map_err(unavailable)?;
-    let updates = viewers(&name).subscribe().await.map_err(unavailable)?;
+    let Ok(permit) = VIEWERS.try_acquire() else {
+        return Err((StatusCode::SERVICE_UNAVAILABLE, "too many viewers".into()));
+    };
+    let updates = viewers(&name).subscribe().await.map_err(failure)?;
     let room = Room::of(name);
-    let first = room.view().await.map_err(|error| failure(&error))?;
+    let first = room.view().await.map_err(failure)?;
     let viewer = Viewer {
         room,
         updates,
@@ -124,16 +122,7 @@ async fn ready() -> StatusCode {
     }
 }
 
-/// Status 503 means that the call has not run. After other errors, it may have run.
-fn failure(error: &CallError) -> Failure {
-    let status = match error.retry() {
-        Retry::Safe => StatusCode::SERVICE_UNAVAILABLE,
-        Retry::IfIdempotent => StatusCode::GATEWAY_TIMEOUT,
-        Retry::Never => StatusCode::INTERNAL_SERVER_ERROR,
-    };
+fn failure(error: impl HttpStatus) -> Failure {
+    let status = StatusCode::from_u16(error.http_status()).expect("the status is valid");
     (status, error.to_string())
-}
-
-fn unavailable(error: impl Display) -> Failure {
-    (StatusCode::SERVICE_UNAVAILABLE, error.to_string())
 }

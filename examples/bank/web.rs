@@ -1,14 +1,12 @@
 //! The HTTP routes. They work in the same way on every node, wherever an account runs.
 
-use std::fmt::Display;
-
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use noex::HttpStatus;
 use noex::prelude::*;
 use noex::store::Store;
-use noex::{CallFailure, Retry};
 
 use crate::account::{Account, AccountClient, Balance, Entry, TooPoor};
 
@@ -68,7 +66,8 @@ async fn transfer(
     let send = account.send(to, cents).id(key).if_exists();
     match send.detailed().await.map_err(failure)? {
         Some(Ok(balance)) => Ok(Json(balance)),
-        Some(Err(TooPoor)) => Err((StatusCode::CONFLICT, "too little money".into())),
+        // Not 409, which tells a client with an `Idempotency-Key` to repeat its request.
+        Some(Err(TooPoor)) => Err((StatusCode::PAYMENT_REQUIRED, "too little money".into())),
         None => Err(unknown(id)),
     }
 }
@@ -85,13 +84,13 @@ async fn history(
     find(id).await?;
     let before = page.before.unwrap_or(u64::MAX);
     let entries = store.log::<Account>(id).before(before, PAGE_SIZE).await;
-    entries.map(Json).map_err(unavailable)
+    entries.map(Json).map_err(failure)
 }
 
 /// Reads the views from the store, and starts no account.
 async fn accounts(State(store): State<Store>, Query(page): Query<Page>) -> Answer<Vec<Balance>> {
     let views = store.views::<Account>(page.after).await;
-    let views = views.map_err(unavailable)?;
+    let views = views.map_err(failure)?;
     Ok(Json(views.into_iter().map(|(_id, view)| view).collect()))
 }
 
@@ -102,34 +101,23 @@ async fn find(id: u64) -> Result<Balance, Failure> {
     balance.map_err(failure)?.ok_or_else(|| unknown(id))
 }
 
+/// The standard form of the key has quotes, which many clients leave out.
 fn idempotency_key(headers: &HeaderMap) -> Result<&str, Failure> {
-    if let Some(header) = headers.get("idempotency-key")
-        && let Ok(key) = header.to_str()
-        && !key.is_empty()
-    {
-        return Ok(key);
+    let header = headers.get("idempotency-key");
+    let key = header.and_then(|header| header.to_str().ok());
+    match key.unwrap_or_default().trim_matches('"') {
+        "" => Err((StatusCode::BAD_REQUEST, "no Idempotency-Key".into())),
+        key => Ok(key),
     }
-    Err((StatusCode::BAD_REQUEST, "no Idempotency-Key".into()))
 }
 
-/// Each call here has an id or only reads, so the client may also repeat one that may have run.
-fn failure(failure: CallFailure) -> Failure {
-    if *failure.error() == CallError::IdReused {
-        let text = "this Idempotency-Key was used for another request";
-        return (StatusCode::UNPROCESSABLE_ENTITY, text.into());
-    }
-    tracing::warn!("{failure}");
-    let status = match failure.retry() {
-        Retry::Safe | Retry::IfIdempotent => StatusCode::SERVICE_UNAVAILABLE,
-        Retry::Never => StatusCode::INTERNAL_SERVER_ERROR,
-    };
-    (status, CallError::from(failure).to_string())
+/// The text of the error is only for the log, because it can name a node.
+fn failure(error: impl HttpStatus) -> Failure {
+    tracing::warn!("{error}");
+    let status = StatusCode::from_u16(error.http_status()).expect("the status is valid");
+    (status, status.to_string())
 }
 
 fn unknown(id: u64) -> Failure {
     (StatusCode::NOT_FOUND, format!("no account {id}"))
-}
-
-fn unavailable(error: impl Display) -> Failure {
-    (StatusCode::SERVICE_UNAVAILABLE, error.to_string())
 }

@@ -13,7 +13,7 @@ pub(crate) async fn post(addr: SocketAddr, path: &str, key: &str, body: &Value) 
     let length = body.len();
     // With HTTP/1.0, the response ends with the connection.
     let request = format!(
-        "POST {path} HTTP/1.0\r\nidempotency-key: {key}\r\n\
+        "POST {path} HTTP/1.0\r\nidempotency-key: \"{key}\"\r\n\
          content-type: application/json\r\ncontent-length: {length}\r\n\r\n{body}"
     );
     let mut stream = TcpStream::connect(addr).await?;

@@ -35,6 +35,7 @@ use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use noex::HttpStatus;
 use noex::prelude::*;
 use noex::store::Store;
 use tokio::net::TcpListener;
@@ -43,7 +44,9 @@ use crate::order::{Basket, Order, OrderClient, Status};
 use crate::product::{Product, ProductClient};
 use crate::sales::{SHOP, Sales, SalesClient};
 
-type Answer<T> = Result<Json<T>, (StatusCode, String)>;
+const NO_ORDER: StatusCode = StatusCode::NOT_FOUND;
+
+type Answer<T> = Result<Json<T>, StatusCode>;
 
 #[noex::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -71,41 +74,33 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Answers when the order and its job are stored. The client can repeat the request.
+/// Answers when the order and its job are stored. The client can repeat the request. The number is
+/// its idempotency key, so another basket gets status 422.
 async fn place(Path(number): Path<u64>, Json(basket): Json<Basket>) -> Answer<Status> {
-    match answer(Order::of(number).place(basket).await)?.0 {
-        Some(status) => Ok(Json(status)),
-        None => Err((StatusCode::CONFLICT, "this order has another basket".into())),
-    }
+    let status = Order::of(number).place(basket).await.map_err(failure)?;
+    status.map(Json).ok_or(StatusCode::UNPROCESSABLE_ENTITY)
 }
 
 async fn status(Path(number): Path<u64>) -> Answer<Status> {
-    found(Order::of(number).status().if_exists().await)
+    let reply = Order::of(number).status().if_exists().await;
+    reply.map_err(failure)?.map(Json).ok_or(NO_ORDER)
 }
 
 /// The provider repeats this request until it gets status 200.
 async fn webhook(Path(number): Path<u64>, Json(is_paid): Json<bool>) -> Answer<()> {
-    found(Order::of(number).settle(is_paid).if_exists().await)
+    let reply = Order::of(number).settle(is_paid).if_exists().await;
+    reply.map_err(failure)?.map(Json).ok_or(NO_ORDER)
 }
 
 async fn stock(Path(name): Path<String>) -> Answer<u32> {
-    answer(Product::of(name).left().await)
+    Product::of(name).left().await.map(Json).map_err(failure)
 }
 
 async fn sales() -> Answer<u64> {
-    answer(Sales::of(SHOP).cents().await)
+    Sales::of(SHOP).cents().await.map(Json).map_err(failure)
 }
 
-fn answer<T>(reply: Result<T, CallError>) -> Answer<T> {
-    match reply {
-        Ok(value) => Ok(Json(value)),
-        Err(error) => Err((StatusCode::SERVICE_UNAVAILABLE, error.to_string())),
-    }
-}
-
-fn found<T>(reply: Result<Option<T>, CallError>) -> Answer<T> {
-    match answer(reply)?.0 {
-        Some(value) => Ok(Json(value)),
-        None => Err((StatusCode::NOT_FOUND, "no such order".into())),
-    }
+fn failure(error: impl HttpStatus) -> StatusCode {
+    tracing::warn!("{error}");
+    StatusCode::from_u16(error.http_status()).expect("the status is valid")
 }

@@ -67,28 +67,22 @@ impl Order {
     #[job(then = checked_out, timeout = Duration::from_secs(30), limit = 5)]
     async fn checkout(basket: Basket, job: Job<Self>) -> Result<Status, Failure> {
         let stock = Product::of(&basket.product);
-        let count = basket.count.get();
-        let reserve = |id| stock.reserve(count).id(&id);
+        let reserve = |id| stock.reserve(basket.count.get()).id(&id);
         if !job.step("reserve", reserve).await? {
             return Ok(Status::SoldOut);
         }
-        if job.step("charge", |id| charge(&job, id, &basket)).await? {
-            return Ok(Status::Pending);
-        }
-        let release = |id| stock.release(count).id(&id);
-        job.step("release", release).await?;
-        Ok(Status::Declined)
+        job.step("charge", |id| charge(&job, id, &basket)).await
     }
 
     /// Gets the result of `checkout`, once. There is no error, because nothing cancels this job,
     /// and it never gives up: after an hour of failures, it is parked for an operator.
     #[cast]
-    fn checked_out(&mut self, _id: JobId, result: Result<Status, JobError>) {
-        // The webhook may have been faster.
-        if self.status == Status::Placed
-            && let Ok(status) = result
-        {
-            self.status = status;
+    fn checked_out(&mut self, _id: JobId, end: Result<Status, JobError>, cx: &mut Context<Self>) {
+        match end {
+            Ok(Status::Declined) => self.settle(false, cx),
+            // The webhook may have been faster.
+            Ok(status) if self.status == Status::Placed => self.status = status,
+            Ok(_) | Err(_) => {}
         }
     }
 
@@ -107,7 +101,7 @@ impl Order {
         } else {
             self.status = Status::Declined;
             cx.deliver(Product::of(&basket.product))
-                .put_back(basket.count.get());
+                .release(basket.count.get());
         }
     }
 
@@ -129,13 +123,13 @@ impl Basket {
     }
 }
 
-/// Returns `false` if the card is declined. That is not an error, because a retry would not help.
-async fn charge(job: &Job<Order>, id: StepId, basket: &Basket) -> Result<bool, Failure> {
+/// A declined card is not an error, because a retry would not help.
+async fn charge(job: &Job<Order>, id: StepId, basket: &Basket) -> Result<Status, Failure> {
     let body =
         serde_json::json!({ "order": job.key(), "card": basket.card, "cents": basket.cents() });
     match http::post(job.shared(), "/charges", &id.to_string(), &body).await? {
-        202 => Ok(true),
-        402 => Ok(false),
+        202 => Ok(Status::Pending),
+        402 => Ok(Status::Declined),
         429 => Err(Failure::after(Duration::from_secs(5), "too many requests")),
         status => Err(format!("the provider answers with status {status}").into()),
     }

@@ -23,15 +23,9 @@ impl Product {
         true
     }
 
-    #[call]
+    #[cast]
     const fn release(&mut self, count: u32) {
         self.left += count;
-    }
-
-    /// The same as `release`, for a durable message.
-    #[cast]
-    const fn put_back(&mut self, count: u32) {
-        self.release(count);
     }
 
     #[call]

@@ -20,6 +20,7 @@ use axum::Router;
 use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::routing::{get, put};
+use noex::HttpStatus;
 use noex::prelude::*;
 use noex::store::Store;
 use tokio::net::TcpListener;
@@ -51,7 +52,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 async fn submit(Path((number, work)): Path<(u64, Work)>) -> (StatusCode, String) {
     match Task::of(number).submit(work).await {
         Ok(()) => (StatusCode::ACCEPTED, "submitted\n".into()),
-        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")),
+        Err(error) => (status_of(&error), format!("{error}\n")),
     }
 }
 
@@ -61,7 +62,11 @@ async fn result(Path(number): Path<u64>) -> (StatusCode, String) {
         Ok(Some(None)) => (StatusCode::ACCEPTED, "not finished yet".into()),
         Ok(Some(Some(Ok(output)))) => (StatusCode::OK, output),
         Ok(Some(Some(Err(error)))) => (StatusCode::UNPROCESSABLE_ENTITY, error.to_string()),
-        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+        Err(error) => (status_of(&error), error.to_string()),
     };
     (status, text + "\n")
+}
+
+fn status_of(error: &CallError) -> StatusCode {
+    StatusCode::from_u16(error.http_status()).expect("the status is valid")
 }

@@ -65,10 +65,12 @@ fn each_refusal_has_its_status_and_opens_no_account() {
     }
     for (path, key, body, status) in [
         ("1/deposits", "", json!({ "cents": 10 }), 400),
+        ("1/deposits", "\"\"", json!({ "cents": 10 }), 400),
         ("1/deposits", "a", json!({ "cents": 11 }), 422),
+        ("1/deposits", "\"a\"", json!({ "cents": 11 }), 422),
         ("1/deposits", "b", json!({ "cents": -1 }), 422),
         ("1/transfers", "a", json!({ "to": 1, "cents": 1 }), 422),
-        ("1/transfers", "c", json!({ "to": 1, "cents": 11 }), 409),
+        ("1/transfers", "c", json!({ "to": 1, "cents": 11 }), 402),
         ("1/transfers", "d", json!({ "to": 2, "cents": 1 }), 404),
         ("2/transfers", "e", json!({ "to": 1, "cents": 0 }), 404),
     ] {

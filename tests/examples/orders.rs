@@ -29,7 +29,7 @@ fn each_order_ends_as_its_card_and_the_stock_say() {
     let provider = lab.provider();
     for (number, count, card, status) in [
         (1, 2, "good", 200),
-        (1, 3, "good", 409),
+        (1, 3, "good", 422),
         (2, 5, "declined", 200),
         (3, 7, "bounced", 200),
         (4, 101, "good", 200),

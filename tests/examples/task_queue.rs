@@ -89,7 +89,7 @@ fn submit(node: &Example, task: &str) {
 /// Waits until a task has ended.
 fn result(node: &Example, number: u64) -> (u16, String) {
     poll(|| match node.ask(&format!("GET /tasks/{number}"), "") {
-        (202 | 503, _) => None,
+        (202 | 503 | 504, _) => None,
         answer => Some(answer),
     })
 }
