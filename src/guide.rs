@@ -43,6 +43,9 @@ mod exactly_once {}
 #[doc = include_str!("../docs/guide/jobs.md")]
 mod jobs {}
 
+#[doc = include_str!("../docs/guide/recipes.md")]
+mod recipes {}
+
 #[doc = include_str!("../docs/guide/durable-state-in-depth.md")]
 mod durable_state_in_depth {}
 

@@ -44,6 +44,7 @@ mod durable_partitions;
 mod crash_test;
 mod commits;
 mod key_claims;
+mod recipes;
 mod request_ids;
 mod alarms;
 mod messages;

@@ -71,6 +71,9 @@ fn snippets(page: &str) -> impl Iterator<Item = (&str, &str)> {
 fn every_snippet_of_the_guide_is_compiled_and_run() {
     let files = Files::read();
     let copies = [
+        "entities/recipes/approval",
+        "entities/recipes/erasure",
+        "entities/recipes/top_ten",
         "entities/testing",
         "programs/own_subscriber",
         "programs/visits",

@@ -29,7 +29,7 @@ impl Jar {
         match way {
             Way::Cast => jar.fill().unwrap(),
             Way::OtherCast => jar.shake().unwrap(),
-            Way::CastWait => Self::cast_wait(&jar, JarCast::Fill {}).await.unwrap(),
+            Way::CastWait => Self::cast_wait(&jar, JarCast::Fill).await.unwrap(),
             Way::Deliver => cx.deliver(jar).fill(),
             Way::Task => {
                 cx.spawn(async move { jar.fill().unwrap() });

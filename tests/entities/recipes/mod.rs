@@ -1,0 +1,5 @@
+//! The code of `docs/guide/recipes.md`.
+
+mod approval;
+mod erasure;
+mod top_ten;
