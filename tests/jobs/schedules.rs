@@ -77,7 +77,7 @@ impl Schedule {
         let mut act = |number: usize| match rng.random_range(0..6) {
             0 => Act::FailUntil(number.to_string(), 1),
             // It outlasts a lease.
-            1 if rng.random_bool(0.5) => slow_step(&number.to_string(), secs(6)),
+            1 if rng.random_bool(0.5) => slow_step(&number.to_string(), secs(12)),
             _ => slow_step(&number.to_string(), millis(rng.random_range(0..1_500))),
         };
         let scripts = Vec::from_iter((0..4).map(|_| (0..steps).map(&mut act).collect()));
@@ -108,7 +108,7 @@ impl Schedule {
         let host = HOSTS[self.rng.random_range(0..HOSTS.len())];
         let time = millis(self.rng.random_range(100..6_000));
         let excuse = || world(|world| world.excused.push(run_name(&net.node(host))));
-        let fault = self.rng.random_range(0..7);
+        let fault = self.rng.random_range(0..8);
         println!("fault {fault} of {host} for {time:?}");
         match fault {
             0 | 1 => {
@@ -137,6 +137,13 @@ impl Schedule {
                     net.split(&[host]);
                 }
                 sleep(time).await;
+                net.heal();
+            }
+            // The node can't hand over its queues, and does not learn that they are taken.
+            6 => {
+                net.cut_store(host);
+                net.split(&[host]);
+                sleep(secs(4) + time).await;
                 net.heal();
             }
             _ => {
