@@ -40,6 +40,9 @@ mod state_that_survives {}
 #[doc = include_str!("../docs/guide/exactly-once.md")]
 mod exactly_once {}
 
+#[doc = include_str!("../docs/guide/your-own-tables.md")]
+mod your_own_tables {}
+
 #[doc = include_str!("../docs/guide/jobs.md")]
 mod jobs {}
 

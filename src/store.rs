@@ -45,8 +45,8 @@
 
 pub use noex_durable::{
     Backlog, CheckReport, FailedState, JobInfo, MessageFilter, MessageSource, MessageStatus,
-    ParkedMessage, RefreshReport, Repair, ServerId, StateInfo, StateKey, Store, StoreStats,
-    WaitingMessage,
+    ParkedMessage, PreparedMessage, RefreshReport, Repair, ServerId, StateInfo, StateKey, Store,
+    StoreStats, WaitingMessage,
 };
 pub use noex_gen_server::{
     Alarm, Delivery, Due, Durable, Follow, HasLog, HasView, Log, LogError, Recipient, StoreError,

@@ -36,6 +36,7 @@ mod tools;
 pub use backend::StateInfo;
 pub use jobs::{Failure, JobError, StepId};
 pub use leases::StoreStats;
+pub use messages::PreparedMessage;
 pub use noex_gen_server::StoreError;
 pub use store::Store;
 pub use tools::{Backlog, CheckReport, FailedState, MessageSource, ParkedMessage};

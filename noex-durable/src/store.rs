@@ -20,6 +20,7 @@ use crate::backend::{Backend, BackendError, CLAIMS, Key, Scan, StateInfo, due_of
 use crate::conflicts::{Comparisons, HOLDER_CHECK, OwnHosts, Partition, roster};
 use crate::leases::{Claim, Connection, Lease, StoreStats};
 use crate::log::Followers;
+use crate::messages::{Outbox, write_outbox};
 use crate::records::{DueWork, WorkStatus};
 use crate::{Eviction, StoreError};
 
@@ -62,6 +63,7 @@ pub struct Store {
     pub(crate) hosts: Arc<OwnHosts>,
     pub(crate) partition: Arc<Partition>,
     pub(crate) followers: Arc<Followers>,
+    pub(crate) outbox: Arc<Outbox>,
     status: watch::Sender<Status>,
 }
 
@@ -195,6 +197,7 @@ impl Store {
                 hosts: Arc::default(),
                 partition: Arc::default(),
                 followers: Arc::new(Followers::new()),
+                outbox: Arc::new(Outbox::new()),
                 status: watch::Sender::new(Status::Leased(Arc::clone(&lease))),
             };
             store.answer_comparisons(node).await?;
@@ -487,6 +490,16 @@ impl Store {
         }
     }
 
+    /// Waits until this node has a lease. Returns `None` if the store is closed.
+    pub(crate) async fn next_lease(&self) -> Option<Arc<Lease>> {
+        let mut status = self.status.subscribe();
+        let is_reached = |status: &Status| matches!(status, Status::Leased(_) | Status::Closed);
+        match &*status.wait_for(is_reached).await.ok()? {
+            Status::Leased(lease) => Some(Arc::clone(lease)),
+            Status::Lost(_) | Status::CutOff | Status::Closed => None,
+        }
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         matches!(*self.status.borrow(), Status::Closed)
     }
@@ -540,6 +553,7 @@ impl Store {
             () = self.until(|status| matches!(status, Status::Closed)) => {}
             () = leases => {}
             never = Box::pin(self.followers.run(&self, &node)) => match never {},
+            () = Box::pin(write_outbox(&self)) => {}
         }
         // Close the file here. Otherwise, after `abort`, remaining handles of this store would keep
         // it locked, and the next node could not open it.
@@ -570,7 +584,7 @@ fn report_loss(lease: &Lease) {
     }
 }
 
-fn stopped() -> StoreError {
+pub(crate) fn stopped() -> StoreError {
     StoreError::Unavailable("this node has stopped".into())
 }
 

@@ -14,10 +14,10 @@ use crate::{CallFailure, CastError, StartError};
 /// |---|---|---|
 /// | 400 | the id of the call is empty | must send an `Idempotency-Key` |
 /// | 410 | [`LogError::Trimmed`] | must go on at a later entry |
-/// | 413 | [`CallError::TooLarge`] | must send less |
+/// | 413 | [`CallError::TooLarge`], [`StoreError::TooLarge`] | must send less |
 /// | 422 | [`CallError::IdReused`] | must send another key, or the request that had this one |
 /// | 503 | [`Retry::Safe`], or no store answers | can repeat the request. A call has not run |
-/// | 504 | [`Retry::IfIdempotent`] | can repeat it with the same key. The call may have run |
+/// | 504 | [`Retry::IfIdempotent`], [`StoreError::Unconfirmed`] | can repeat it with the same key. The call may have run |
 /// | 500 | any other | would get the same answer again |
 ///
 /// 400 and 422 are those of the IETF draft on the header `Idempotency-Key`. Its 409, for a repeat of a
@@ -85,6 +85,8 @@ impl HttpStatus for StoreError {
         match self {
             // A node that starts or stops has no store either.
             Self::NoStore | Self::Unavailable(_) => 503,
+            Self::TooLarge { .. } => 413,
+            Self::Unconfirmed(_) => 504,
             Self::Invalid(_) | Self::Damaged(_) | Self::Codec(_) => 500,
         }
     }

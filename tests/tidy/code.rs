@@ -54,7 +54,9 @@ fn pure_files_do_nothing_impure() {
 #[test]
 fn every_crate_takes_the_lints_of_the_workspace() {
     for (path, text) in &Files::read().0 {
-        let is_other_workspace = path.starts_with("fuzz/") || path.starts_with("peers/");
+        let is_other_workspace = ["fuzz/", "peers/", "tests/sqlx/"]
+            .iter()
+            .any(|folder| path.starts_with(folder));
         if path.ends_with("Cargo.toml") && !is_other_workspace {
             assert!(text.contains("[lints]\nworkspace = true"), "{path}");
         }

@@ -71,15 +71,16 @@ fn snippets(page: &str) -> impl Iterator<Item = (&str, &str)> {
 fn every_snippet_of_the_guide_is_compiled_and_run() {
     let files = Files::read();
     let copies = [
-        "entities/recipes/approval",
-        "entities/recipes/erasure",
-        "entities/recipes/top_ten",
-        "entities/testing",
-        "programs/own_subscriber",
-        "programs/visits",
-        "programs/web_server",
+        "noex-store/tests/it/node/sign_up.rs",
+        "tests/entities/recipes/approval.rs",
+        "tests/entities/recipes/erasure.rs",
+        "tests/entities/recipes/top_ten.rs",
+        "tests/entities/testing.rs",
+        "tests/programs/own_subscriber.rs",
+        "tests/programs/visits.rs",
+        "tests/programs/web_server.rs",
     ];
-    let copies = copies.map(|name| &files.0[&format!("tests/{name}.rs")]);
+    let copies = copies.map(|path| &files.0[path]);
     for (path, page) in files
         .pages()
         .filter(|(path, _)| path.starts_with("docs/guide/"))

@@ -24,6 +24,11 @@ pub const DISCARDED: &str = "a message was discarded while it was handled";
 /// The beginning of the kind of each queue of jobs.
 pub const JOB_KINDS: &str = crate::jobs::KIND_PREFIX;
 
+/// The lane of the messages that no server has sent. Their sender is `noex.sql "outside"`.
+///
+/// It has many writers, so a lower number can be committed after a higher one.
+pub const OUTSIDE_LANE: &[u8] = b"\x01noex.sql\xff\xa7outside";
+
 /// What a commit changes besides the state. All rows except `sent` belong to the state's key.
 ///
 /// If the commit deletes the state, the store also removes the key's timers and its view. `own` then

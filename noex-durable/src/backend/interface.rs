@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 use tokio::runtime::Handle;
 
-use super::auxiliary::AuxiliaryRows;
+use super::auxiliary::{AuxiliaryRows, Receiver};
 use super::auxiliary_tables::AuxiliaryTables;
 
 /// The `Key::kind` of the rows that store claims.
@@ -119,6 +119,21 @@ pub trait Backend: Debug + Send + Sync + 'static {
 
     /// Returns the tables of the rows that commits store together with states.
     fn auxiliary(&self) -> &dyn AuxiliaryTables;
+
+    /// Returns a statement with which another client stores a message with this `data` in the
+    /// [lane for that](super::auxiliary::OUTSIDE_LANE). It is `None` if the store has no SQL.
+    fn insert_of(&self, _to: &Receiver, _data: &[u8]) -> Option<Insert> {
+        None
+    }
+}
+
+/// An SQL statement that stores a message.
+#[derive(Debug)]
+pub struct Insert {
+    /// Its text, which is the same for all messages of a store.
+    pub sql: &'static str,
+    /// The value of `$1`.
+    pub parameter: Vec<u8>,
 }
 
 /// Why a request has failed.

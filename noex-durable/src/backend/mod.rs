@@ -16,8 +16,8 @@ pub mod message_page;
 pub mod pages;
 
 pub use interface::{
-    Answer, Backend, BackendError, Beat, Blocker, Commit, Key, NO_LEASE, Outcome, Replacement, Row,
-    Scan, StateInfo, StoredRow, due_of, is_state,
+    Answer, Backend, BackendError, Beat, Blocker, Commit, Insert, Key, NO_LEASE, Outcome,
+    Replacement, Row, Scan, StateInfo, StoredRow, due_of, is_state,
 };
 pub use noex_gen_server::StoreError;
 

@@ -29,6 +29,7 @@ const LOG: &str = "noex_gen_server::store::claim";
 
 /// The first bytes of the keys of other rows of the kind of claims. No name of an item starts with them,
 /// because they are not valid UTF-8.
+pub(crate) const OUTBOX: u8 = 0xfb;
 pub(crate) const KEY_CLAIM: u8 = 0xfc;
 pub(crate) const PROBE: u8 = 0xfe;
 pub(crate) const ROSTER: u8 = 0xff;

@@ -24,11 +24,16 @@ mod watchdog;
 mod aftermath;
 mod named_scan;
 mod patrol;
+mod outside;
+mod outbox;
+
+pub use outside::PreparedMessage;
 
 pub(crate) use aftermath::Aftermath;
 pub(crate) use failure::{Company, FAILURES_MAX, backoff, stored_cause};
 pub(crate) use lanes::{Lane, lane_of_sender};
 pub(crate) use named_scan::scan_for_names;
+pub(crate) use outbox::{Outbox, write_outbox};
 pub(crate) use page::has_reached_a_limit;
 pub(crate) use patrol::patrol;
 pub(crate) use post::Post;

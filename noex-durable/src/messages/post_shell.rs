@@ -152,18 +152,8 @@ impl PostShell<'_> {
     /// Adds a message to the commit of the running handler.
     pub(crate) fn send(self, to: Destination, cast: Bytes) {
         let Self(record) = self;
-        let key = Key {
-            kind: to.protocol.into(),
-            key: to.key,
-        };
-        let slot = match &to.wake_up {
-            WakeUp::Named(_) => ReceiverSlot::NAMED,
-            WakeUp::Entity(slot) => ReceiverSlot::entity(slot.number),
-        };
-        let receiver = Receiver {
-            key: key.clone(),
-            slot,
-        };
+        let receiver = receiver_of(&to);
+        let key = receiver.key.clone();
         let message = Message::new(lane_of_sender(record.key()), cast, record.now());
         self.send_row("a message", receiver, message, to.wake_up);
         // A server that pauses for itself would only delay its backlog.
@@ -347,6 +337,18 @@ impl PostShell<'_> {
         }
         record.lease().reads.messages.ask(read)
     }
+}
+
+pub(super) fn receiver_of(to: &Destination) -> Receiver {
+    let key = Key {
+        kind: to.protocol.into(),
+        key: to.key.clone(),
+    };
+    let slot = match &to.wake_up {
+        WakeUp::Named(_) => ReceiverSlot::NAMED,
+        WakeUp::Entity(slot) => ReceiverSlot::entity(slot.number),
+    };
+    Receiver { key, slot }
 }
 
 /// Returns the slot under which the messages of a server are stored.

@@ -7,7 +7,7 @@ use super::history::History;
 use crate::backend::auxiliary::{AuxiliaryRows, Load, Receipt};
 
 /// The maximum size of a message, an entry, a stored reply or a view.
-const ROW_BYTES_MAX: usize = 256 << 10;
+pub(crate) const ROW_BYTES_MAX: usize = 256 << 10;
 
 /// The limits of the messages, timers and entries in one commit of a handler.
 const HANDLER_MAX: Load = Load {

@@ -18,6 +18,7 @@ mod newer_format;
 pub use newer_format::NewerFormat;
 pub use progress::{DueWork, WorkStatus};
 
+pub(crate) use collected::ROW_BYTES_MAX;
 pub(crate) use opening::claim_and_read;
 pub(crate) use record::Record;
 pub(crate) use state::Remains;

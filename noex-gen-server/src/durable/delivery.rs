@@ -4,7 +4,9 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::time::{Duration, SystemTime};
 
+use bytes::Bytes;
 use noex_core::{CallError, TraceContext};
+use parking_lot::Mutex;
 
 use super::location::key_of_name;
 use super::stored_cast::{encode_cast, encode_if_exists};
@@ -80,8 +82,7 @@ impl<S: GenServer> Context<S> {
                 "the receiver of `deliver` needs #[noex::server(durable)]"
             );
         }
-        let target = Target::Server(to.destination());
-        R::Server::casts(Delivery::new(&**self.checked_keeper(), target))
+        self.casts::<R::Server>(Target::Server(to.destination()))
     }
 
     /// Counts the messages of this server that wait for `to`, up to 10,000. It asks the store, so it
@@ -179,8 +180,7 @@ impl<S: GenServer> Context<S> {
                 .unwrap_or_default(),
         };
         let name = name.as_ref().into();
-        let target = Target::Timer { name, due };
-        S::casts(Delivery::new(&**self.checked_keeper(), target))
+        self.casts::<S>(Target::Timer { name, due })
     }
 
     /// Sets the recurring timer `name` as a part of this handler's commit. The result has a method
@@ -231,8 +231,7 @@ impl<S: GenServer> Context<S> {
     {
         let name = name.as_ref().into();
         let now = u64::try_from(store_time(self.node()).as_millis()).unwrap_or(u64::MAX);
-        let target = Target::Series { name, every, now };
-        S::casts(Delivery::new(&**self.checked_keeper(), target))
+        self.casts::<S>(Target::Series { name, every, now })
     }
 
     /// Removes the [timer](Self::schedule) `name` as a part of this handler's commit. The timer is
@@ -260,6 +259,32 @@ impl<S: GenServer> Context<S> {
         self.checked_keeper()
             .change(Change::CancelTimer(name.as_ref()));
     }
+
+    fn casts<R: Durable>(&self, target: Target) -> R::Casts<'_> {
+        let sink = Sink::Commit(&**self.checked_keeper());
+        R::casts(Delivery::new(sink, target))
+    }
+}
+
+/// Returns the receiver and the data of a message that is not a part of a handler's commit.
+///
+/// # Errors
+/// The cause, if the message can't be stored.
+pub fn encode_message<R: Recipient>(
+    to: &R,
+    cast: impl FnOnce(<R::Server as Durable>::Casts<'_>),
+) -> Result<(Destination, Bytes), String> {
+    const {
+        assert!(
+            is_durable::<R::Server>(),
+            "the receiver of a durable message needs #[noex::server(durable)]"
+        );
+    }
+    let message = Mutex::new(Err("the closure has chosen no cast".into()));
+    let target = Target::Server(to.destination());
+    let delivery = Delivery::new(Sink::Caller(&message), target);
+    cast(R::Server::casts(delivery));
+    message.into_inner()
 }
 
 /// When a [timer](Context::schedule) is due.
@@ -347,10 +372,29 @@ pub trait Durable: GenServer {
 /// A durable message or a timer for an `S` that still lacks its cast. [`Durable`] has an example.
 #[must_use = "nothing is stored until a cast is chosen"]
 pub struct Delivery<'a, S> {
-    keeper: &'a dyn Keeper,
+    sink: Sink<'a>,
     target: Target,
     if_exists: bool,
     server: PhantomData<fn(S)>,
+}
+
+/// Where a [`Delivery`] puts its row.
+#[derive(Clone, Copy)]
+enum Sink<'a> {
+    Commit(&'a dyn Keeper),
+    /// The result of [`encode_message`].
+    Caller(&'a Mutex<Result<(Destination, Bytes), String>>),
+}
+
+impl Sink<'_> {
+    fn change(self, change: Change<'_>) {
+        match (self, change) {
+            (Self::Commit(keeper), change) => keeper.change(change),
+            (Self::Caller(result), Change::Message(to, data)) => *result.lock() = Ok((to, data)),
+            (Self::Caller(result), Change::Invalid(cause)) => *result.lock() = Err(cause),
+            (Self::Caller(_), _) => unreachable!("only a handler sets timers"),
+        }
+    }
 }
 
 enum Target {
@@ -368,9 +412,9 @@ enum Target {
 }
 
 impl<'a, S: GenServer> Delivery<'a, S> {
-    const fn new(keeper: &'a dyn Keeper, target: Target) -> Self {
+    const fn new(sink: Sink<'a>, target: Target) -> Self {
         Self {
-            keeper,
+            sink,
             target,
             if_exists: false,
             server: PhantomData,
@@ -405,12 +449,12 @@ impl<'a, S: GenServer> Delivery<'a, S> {
             Change::Invalid(format!("a message for {kind} can't be stored: {cause}"))
         };
         match self.target {
-            Target::Server(destination) => self.keeper.change(match (destination, encoded) {
+            Target::Server(destination) => self.sink.change(match (destination, encoded) {
                 (Ok(destination), Ok(cast)) => Change::Message(destination, cast),
                 (Ok(_), Err(cause)) => invalid_message(cause),
                 (Err(error), _) => invalid_message(cause_of(&error)),
             }),
-            Target::Timer { name, due } => self.keeper.change(match encoded {
+            Target::Timer { name, due } => self.sink.change(match encoded {
                 Ok(cast) => Change::Timer {
                     name: &name,
                     due,
@@ -420,7 +464,7 @@ impl<'a, S: GenServer> Delivery<'a, S> {
             }),
             Target::Series { name, every, now } => {
                 let data = encoded.and_then(|cast| encode_series(&every, cast));
-                self.keeper.change(match (every.first_run(now), data) {
+                self.sink.change(match (every.first_run(now), data) {
                     (Ok(due), Ok(data)) => Change::Series {
                         name: &name,
                         due: Duration::from_millis(due),

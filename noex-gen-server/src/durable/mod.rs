@@ -31,7 +31,7 @@ mod view;
 mod store_error;
 
 pub use context::Alarm;
-pub use delivery::{Delivery, Due, Durable, Recipient};
+pub use delivery::{Delivery, Due, Durable, Recipient, encode_message};
 pub use durability::{BoxFuture, Durability, Opened, Registration, StartingServer};
 pub use durability::{has_held_casts, install, store_time};
 pub use every::{Every, EveryError};

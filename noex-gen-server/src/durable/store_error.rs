@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-/// Why a store could not be opened or read.
+/// Why a store could not be opened or read, or has not taken a message.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum StoreError {
@@ -14,7 +14,7 @@ pub enum StoreError {
     NoStore,
     /// The address of the store is not valid, the store has the schema of a newer release of noex,
     /// another cluster runs the same servers with it, it lacks tables that this node may not create,
-    /// or the node already has a store.
+    /// the node already has a store, or `prepare` was called for a store without SQL.
     #[error("invalid store: {0}")]
     Invalid(String),
     /// The store can't be used at the moment.
@@ -23,7 +23,18 @@ pub enum StoreError {
     /// The file is damaged, or is not a store. It was not changed.
     #[error("store damaged: {0}")]
     Damaged(String),
-    /// A key can't be encoded, or a state can't be decoded.
+    /// A key or a message can't be encoded, or a state can't be decoded.
     #[error("{0}")]
     Codec(String),
+    /// A message is over the limit for its size. It was not stored.
+    #[error("a message of {size} bytes is over the limit of {limit}")]
+    TooLarge {
+        /// The size of the encoded message, in bytes.
+        size: usize,
+        /// The maximum size.
+        limit: usize,
+    },
+    /// A message may or may not be stored.
+    #[error("the store has not confirmed the message: {0}")]
+    Unconfirmed(String),
 }

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use noex_core::{EventKind, LocalNode, report};
+use noex_durable::Store;
 use noex_registry::Registry;
 use tokio::time::sleep;
 
@@ -28,8 +29,9 @@ pub(super) fn has_host(node: &LocalNode, common: &Common) -> bool {
     Registry::of(node).is_some_and(|registry| !registry.members(&group).is_empty())
 }
 
-/// Logs [`Common::unhosted`], unless a host appears or this node stops first. Resets it in any case.
-pub(super) async fn report_unless_hosted_soon(node: &LocalNode, common: &Common) {
+/// Logs [`Common::unhosted`], unless a host of `kind` appears or this node stops first. Resets it in any
+/// case.
+pub(super) async fn report_unless_hosted_soon(node: &LocalNode, common: &Common, kind: &str) {
     let deadline = now() + REPORT_DELAY;
     while now() < deadline {
         sleep(CHECK_INTERVAL).await;
@@ -40,9 +42,24 @@ pub(super) async fn report_unless_hosted_soon(node: &LocalNode, common: &Common)
     }
     let entity = common.name;
     let count = common.unhosted.swap(0, Ordering::Relaxed);
+    if are_handled_elsewhere(node, kind).await {
+        return;
+    }
     report!(
         target: LOG, warn, node, EventKind::EntityUnavailable, entity, count,
         "durable messages wait in the store: no node hosts their entity type; they are handled \
          when one does"
     );
+}
+
+/// Returns `true` if no message for `kind` has waited for long. Its hosts may only share the store with
+/// this node.
+async fn are_handled_elsewhere(node: &LocalNode, kind: &str) -> bool {
+    if let Ok(store) = Store::of(node)
+        && let Ok(backlogs) = store.backlog().await
+    {
+        let own = backlogs.iter().find(|backlog| backlog.kind == kind);
+        return own.is_none_or(|backlog| backlog.oldest < REPORT_DELAY / 2);
+    }
+    false
 }

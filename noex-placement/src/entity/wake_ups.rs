@@ -43,7 +43,7 @@ fn wake<E: Entity>(node: &LocalNode, slot: u16, key: &EncodedKey) {
         // The task ends by itself.
         drop(task::spawn(node, async move {
             let table = Table::<E>::of(&own).expect("it was found before");
-            unhosted::report_unless_hosted_soon(&own, &table.seats.common).await;
+            unhosted::report_unless_hosted_soon(&own, &table.seats.common, E::protocol()).await;
         }));
     }
 }

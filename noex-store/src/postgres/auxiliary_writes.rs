@@ -7,7 +7,7 @@ use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{
     AuxiliaryRows, DISCARDED, Message, MessageId, Receipt, ReceiverSlot, View,
 };
-use noex_durable::backend::{Key, Row};
+use noex_durable::backend::{Key, Row, is_state};
 use tokio_postgres::types::{ToSql, Type};
 
 use super::sql::Frame;
@@ -321,7 +321,7 @@ impl<'a> AuxiliaryWrites<'a> {
         if let Some(view) = &auxiliary.view {
             self.views.push(n, key, view);
         }
-        if state.data.is_none() {
+        if state.data.is_none() && is_state(&key.kind) {
             self.deleted.push(n, key, ());
         }
     }

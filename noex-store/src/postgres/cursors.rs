@@ -3,13 +3,16 @@
 //! While an old transaction is open, the indexes keep the messages that were handled, and a read from
 //! the start of a lane passes them all. A *cursor* is the number that was at the front of its lane at
 //! the last read. No lower one can appear: the commits of a lane's sender draw their numbers one after
-//! the other, and a message that fails or is parked keeps its row.
+//! the other, and a message that fails or is parked keeps its row. A lane with several writers gets no
+//! cursor.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use noex_durable::backend::auxiliary::{JOB_KINDS, Message, MessageNumber, NextAttempt, Receiver};
+use noex_durable::backend::auxiliary::{
+    JOB_KINDS, Message, MessageNumber, NextAttempt, OUTSIDE_LANE, Receiver,
+};
 
 /// After how many messages a lane is busy. Passing fewer costs about as much as a cursor.
 const BUSY_MESSAGES: usize = 256;
@@ -70,7 +73,8 @@ impl Cursors {
         // Only these are read from the front of their lane, and in its order.
         let at_once = page
             .iter()
-            .filter(|message| message.due == NextAttempt::AT_ONCE);
+            .filter(|message| message.due == NextAttempt::AT_ONCE)
+            .filter(|message| message.id.lane != OUTSIDE_LANE);
         let mut fronts = BTreeMap::new();
         for message in at_once {
             let number = message.id.number;

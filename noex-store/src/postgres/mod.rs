@@ -14,6 +14,7 @@ mod cursors;
 mod auxiliary_access;
 mod auxiliary_copy;
 mod auxiliary_sql;
+mod outside_insert;
 mod numbers;
 mod row_security;
 mod migrations;

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use noex_core::id::Creation;
 use noex_core::{report, task};
+use noex_durable::backend::auxiliary::Receiver;
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::{
-    Answer, Backend, BackendError, Beat, Blocker, Commit, Key, Replacement, Row, Scan, StateInfo,
-    StoreError, StoredRow,
+    Answer, Backend, BackendError, Beat, Blocker, Commit, Insert, Key, Replacement, Row, Scan,
+    StateInfo, StoreError, StoredRow,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -26,6 +27,7 @@ use super::dialer::{ATTEMPT_TIMEOUT, Dialer};
 use super::history::{History, Renewal};
 use super::history_check::{explain, keep_checking};
 use super::lease_thread::LeaseThread;
+use super::outside_insert::OutsideInsert;
 use super::reads::{self, column, number};
 use super::server_clock::ServerClock;
 use super::writes::Writer;
@@ -57,6 +59,7 @@ pub(crate) struct PostgresStore {
     writes: Arc<Channel>,
     reads: Arc<Channel>,
     pub(super) auxiliary: AuxiliaryClient<Channel>,
+    outside_insert: OutsideInsert,
     history: Arc<Mutex<History>>,
     maintenance: JoinHandle<()>,
     lease_thread: LeaseThread,
@@ -125,6 +128,7 @@ impl PostgresStore {
             leases: channel(Some(leases), Role::Leases, RENEWAL_TIMEOUT),
             auxiliary: AuxiliaryClient::new(access, Arc::clone(&reads), scans),
             reads,
+            outside_insert: OutsideInsert::new(&database.tables),
             history,
             maintenance: task::spawn_on(&Handle::current(), maintenance),
             writes,
@@ -290,6 +294,10 @@ impl Backend for PostgresStore {
 
     fn kinds(&self) -> Answer<'_, Vec<String>> {
         Box::pin(reads::kinds(&*self.reads))
+    }
+
+    fn insert_of(&self, to: &Receiver, data: &[u8]) -> Option<Insert> {
+        Some(self.outside_insert.of(to, data))
     }
 }
 

@@ -23,6 +23,7 @@ mod neighbours;
 mod cluster;
 mod transfers;
 mod orders;
+mod outside;
 mod handover;
 mod healthy;
 mod aborting;
@@ -51,6 +52,8 @@ mod counter;
 #[path = "node/courier.rs"]
 mod courier;
 mod host;
+#[path = "node/inbox.rs"]
+mod inbox;
 #[path = "node/ledger.rs"]
 mod ledger;
 mod nodes;

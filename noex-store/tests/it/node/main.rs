@@ -20,12 +20,14 @@ mod counter;
 mod counter_host;
 mod courier;
 mod crashing;
+mod inbox;
 mod ledger;
 mod printer;
 mod poisoned;
 mod protocol;
 mod purchase;
 mod shop;
+mod sign_up;
 mod teller;
 mod wallet;
 mod wallet_host;
@@ -43,6 +45,7 @@ fn main() -> std::process::ExitCode {
         None if std::env::var_os("TEST_POISONED").is_some() => poisoned::main(),
         None if std::env::var_os("TEST_CHECKOUT").is_some() => checkout::main(),
         None if std::env::var_os("TEST_WORKER").is_some() => worker::main(),
+        None if std::env::var_os("TEST_SIGN_UP").is_some() => sign_up::main(),
         None => program::main(),
     }
 }

@@ -10,3 +10,4 @@ mod refusal;
 mod interfaces;
 mod tools;
 mod auxiliary;
+mod outside;

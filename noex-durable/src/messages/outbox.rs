@@ -1,0 +1,123 @@
+//! `Outbox`: stores the messages of [`Store::deliver`].
+//!
+//! They are the auxiliary rows of a row without data, which belongs to the lease. So they share the
+//! transactions of servers, and the version of that row makes a repeated write store them once.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::backend::auxiliary::{AuxiliaryRows, Message, OUTSIDE_LANE, Receiver};
+use crate::backend::{Commit, Key, Row, due_of};
+use crate::leases::{Lease, OUTBOX, Writer};
+use crate::store::stopped;
+use crate::{Store, StoreError};
+
+/// The most messages in the queue, and in one commit.
+const MESSAGES_MAX: usize = 1_024;
+
+/// A commit ends with the message that reaches this size.
+const COMMIT_BYTES: usize = 1 << 20;
+
+type Outcome = Result<(), StoreError>;
+
+#[derive(Debug)]
+pub(crate) struct Outbox {
+    queue: mpsc::Sender<Queued>,
+    /// [`write_outbox`] takes it.
+    reader: Mutex<Option<mpsc::Receiver<Queued>>>,
+}
+
+struct Queued {
+    to: Receiver,
+    data: Bytes,
+    outcome: oneshot::Sender<Outcome>,
+}
+
+impl Outbox {
+    pub(crate) fn new() -> Self {
+        let (queue, reader) = mpsc::channel(MESSAGES_MAX);
+        let reader = Mutex::new(Some(reader));
+        Self { queue, reader }
+    }
+
+    /// Waits until the message is stored.
+    pub(super) async fn store(&self, to: Receiver, data: Bytes) -> Outcome {
+        let (outcome, rx) = oneshot::channel();
+        let queued = self.queue.send(Queued { to, data, outcome }).await;
+        queued.map_err(|_closed| stopped())?;
+        rx.await
+            .unwrap_or_else(|_closed| Err(unconfirmed("this node has stopped")))
+    }
+}
+
+/// Writes one commit after the other, until the store is closed.
+pub(crate) async fn write_outbox(store: &Store) {
+    let reader = store.outbox.reader.lock().take();
+    let mut queue = reader.expect("a store runs once");
+    let mut version = 0;
+    let mut failures = 0_u64;
+    while let Some(first) = queue.recv().await
+        && let Some(lease) = store.next_lease().await
+    {
+        let batch = take_batch(first, &mut queue);
+        if batch.is_empty() {
+            continue;
+        }
+        // After a failure, the stored version is not known. A new key can begin at any.
+        let name = [lease.number.to_be_bytes(), failures.to_be_bytes()];
+        let key = Key::claim(&[&[OUTBOX], name.as_flattened()].concat());
+        version += 1;
+        let outcome = write(&lease, Row::deleted(key, version), &batch).await;
+        failures += u64::from(outcome.is_err());
+        for message in batch {
+            let _caller_has_ended = message.outcome.send(outcome.clone());
+        }
+    }
+}
+
+/// Takes the messages for one commit, without those whose callers have given up.
+fn take_batch(first: Queued, queue: &mut mpsc::Receiver<Queued>) -> Vec<Queued> {
+    let mut bytes = first.data.len();
+    let mut batch = vec![first];
+    while batch.len() < MESSAGES_MAX
+        && bytes < COMMIT_BYTES
+        && let Ok(next) = queue.try_recv()
+    {
+        bytes += next.data.len();
+        batch.push(next);
+    }
+    batch.retain(|message| !message.outcome.is_closed());
+    batch
+}
+
+async fn write(lease: &Lease, row: Row, batch: &[Queued]) -> Outcome {
+    let now = due_of(lease.now());
+    let mut rows = AuxiliaryRows::default();
+    for Queued { to, data, .. } in batch {
+        let message = Message::new(Bytes::from_static(OUTSIDE_LANE), data.clone(), now);
+        rows.sent.push((to.clone(), message));
+    }
+    let auxiliary = Some(Arc::new(rows));
+    let (tx, mut rx) = mpsc::channel::<Outcome>(1);
+    lease.write(Commit { row, auxiliary }, Arc::new(tx))?;
+    let outcome = rx.recv().await;
+    outcome.unwrap_or_else(|| Err(unconfirmed("the lease of this node has ended")))
+}
+
+fn unconfirmed(cause: &str) -> StoreError {
+    StoreError::Unconfirmed(cause.into())
+}
+
+impl Writer for mpsc::Sender<Outcome> {
+    fn stored(&self, _version: u64) {
+        let _store_is_closed = self.try_send(Ok(()));
+    }
+
+    /// An earlier attempt whose answer was lost may still take effect.
+    fn refused(&self, reason: &str) {
+        let _store_is_closed = self.try_send(Err(unconfirmed(reason)));
+    }
+}
