@@ -35,13 +35,23 @@ struct Schedule {
 #[test]
 fn contract_c77_random_jobs_end_once_through_random_faults() {
     for seed in seeds(0..200) {
-        println!("seed {seed}");
-        let runtime = Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build();
-        runtime.unwrap().block_on(Box::pin(run(seed)));
+        run_seed(seed);
     }
+}
+
+/// In this schedule, a node takes over a queue just after the lease of another one has expired.
+#[test]
+fn attempts_under_a_limit_end_before_the_lease_of_their_node_does() {
+    run_seed(2_289);
+}
+
+fn run_seed(seed: u64) {
+    println!("seed {seed}");
+    let runtime = Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build();
+    runtime.unwrap().block_on(Box::pin(run(seed)));
 }
 
 async fn run(seed: u64) {

@@ -19,16 +19,13 @@ use parking_lot::Mutex;
 use serde::{Serialize, Serializer};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use super::queue::Outcome;
 use super::row::{BYTES_MAX, JobRow};
 use super::{Failure, JobFunction};
 use crate::leases::Lease;
 use crate::messages::Lane;
-
-/// How often an attempt under a limit checks that no other node can have taken its queue.
-const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 const OVER: &str = "this attempt of the job is over";
 
@@ -237,7 +234,7 @@ impl Attempt {
                 Err(ExitReason::Panic(panic).to_string().into())
             })),
             () = self.stands_still(timeout) => Some(Err(self.timed_out(timeout))),
-            () = is_overdue(&lease), if function.options.limit.is_some() => None,
+            () = lease.overdue(), if function.options.limit.is_some() => None,
         };
         drop(work);
         let outcome = self.end(result);
@@ -346,12 +343,6 @@ impl Attempt {
             queued: None,
         };
         Scope::handler(parent?, handler)
-    }
-}
-
-async fn is_overdue(lease: &Lease) {
-    while lease.is_valid() {
-        sleep(LEASE_CHECK_INTERVAL).await;
     }
 }
 

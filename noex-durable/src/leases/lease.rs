@@ -264,6 +264,20 @@ impl Lease {
         self.with(|state| state.valid_until.is_none_or(is_ahead)) == Some(true)
     }
 
+    /// Waits until another node can have removed the lease. No other node can if the store is not shared.
+    pub(crate) async fn overdue(&self) {
+        while let Some(valid_until) = self.with(|state| state.valid_until) {
+            let Some(end) = valid_until else {
+                return pending().await;
+            };
+            let left = end.saturating_duration_since(lease_clock(&self.node));
+            if left.is_zero() {
+                return;
+            }
+            sleep(left).await;
+        }
+    }
+
     pub(crate) fn is_removed(&self, other: u64) -> bool {
         self.with(|state| {
             state
