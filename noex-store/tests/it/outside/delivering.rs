@@ -86,7 +86,7 @@ async fn deliver_to_a_later_host(place: NodePair) {
     let too_large = put(store, "ann", &"x".repeat(256 << 10)).await;
     assert_eq!(too_large.unwrap_err().http_status(), 413);
     let too_long = store.deliver(Journal::at(Global("x".repeat(3_000))), |to| {
-        to.put("".into())
+        to.put("".into());
     });
     let no_cast = store.deliver(Inbox::of("ann"), |_to| ());
     for refused in [too_long.await, no_cast.await] {
