@@ -11,9 +11,9 @@ use noex_cluster::{BindError, Cluster, ClusterConfig};
 use noex_core::log::Escaped;
 use noex_core::process::EnterGuard;
 use noex_core::{EventKind, ExitReason, LocalNode, NodeId, report, task};
-#[cfg(feature = "cluster")]
-use noex_durable::ClusterName;
 use noex_durable::Store;
+#[cfg(feature = "cluster")]
+use noex_durable::{ClusterName, JoinScope, Joiner};
 use noex_gen_server::ServerRef;
 #[cfg(feature = "store")]
 use noex_gen_server::StoreError;
@@ -29,6 +29,10 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 #[cfg(not(feature = "cluster"))]
 use crate::no_cluster::Cluster;
 use crate::store_check::DurableType;
+
+/// The least time that a node with the seed `store` has to open its store, before it logs a warning.
+#[cfg(feature = "cluster")]
+const STORE_SEED_DELAY: Duration = Duration::from_secs(10);
 
 /// How long a stopping node has to move the children of its distributed supervisors to other nodes.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -179,8 +183,20 @@ impl Node {
         if bound.is_first() {
             registry.set_first();
         }
+        let scope = if bound.has_store_seed() {
+            Some(JoinScope::All)
+        } else if bound.is_first() {
+            Some(JoinScope::SameServers)
+        } else {
+            None
+        };
+        let join_timeout = bound.join_timeout();
         let cluster = bound.start_with_sync(&local, Arc::clone(&registry).initial_sync());
-        Ok(Self::new(local, registry, cluster))
+        let node = Self::new(local, registry, cluster);
+        if let Some(scope) = scope {
+            join_by_store(&node, scope, join_timeout);
+        }
+        Ok(node)
     }
 
     pub(crate) fn new(local: LocalNode, registry: Arc<Registry>, cluster: Cluster) -> Self {
@@ -263,6 +279,9 @@ impl Node {
     ///
     /// `url` is `file:data.redb`, or `postgres://user:password@host/database` with the feature
     /// `postgres`. The store is closed when the node [stops](Self::stop).
+    ///
+    /// If the node has the seed `store`, this also waits until it has joined the other nodes in the
+    /// store, for `join_timeout` at most.
     ///
     /// Needs the feature `store`.
     ///
@@ -407,6 +426,35 @@ pub(crate) fn start_servers(node: &LocalNode) -> Compiled<'_, Arc<Registry>> {
         spawner.expect("a new node has no other spawner");
         registry.expect("a new node has no other registry")
     })
+}
+
+/// Lets the store of `node`, once it is open, introduce the nodes in it to the cluster.
+#[cfg(feature = "cluster")]
+fn join_by_store(node: &Node, scope: JoinScope, join_timeout: Duration) {
+    let weak = Arc::downgrade(&node.0);
+    let joiner = Joiner::new(scope, join_timeout, move |id, creation| {
+        if let Some(node) = weak.upgrade() {
+            node.cluster.introduce(id, creation);
+        }
+    });
+    node.local().extend(Arc::new(joiner));
+    if scope != JoinScope::All {
+        return;
+    }
+    let weak = Arc::downgrade(&node.0);
+    drop(task::spawn(node.local(), async move {
+        sleep(join_timeout.max(STORE_SEED_DELAY)).await;
+        if let Some(node) = weak.upgrade()
+            && !Store::of(&node.local).is_ok_and(|store| store.backend().is_shared())
+        {
+            report!(
+                warn,
+                node.local,
+                EventKind::BadSetting,
+                "the seed `store` finds no nodes without PostgreSQL; set NOEX_STORE to its URL"
+            );
+        }
+    }));
 }
 
 #[cfg(feature = "observe")]

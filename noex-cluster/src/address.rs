@@ -6,14 +6,27 @@ use std::{fs, io};
 use noex_core::{NodeIdError, report};
 use thiserror::Error;
 
-use crate::config::ConfigError;
+use crate::config::{ConfigError, ValidConfig};
 use crate::seed_routes::{SeedRoutes, hears_ipv6, source_of};
 
 /// The file in which the operating system looks up host names before it asks a name server.
 const HOSTS: &str = "/etc/hosts";
 
+/// Binds the port of `config`, or a free one if that is in use and may change.
+pub(crate) fn listen(config: &ValidConfig) -> Result<TcpListener, BindError> {
+    match listen_at(&config.listen, config.port) {
+        Err(BindError::Listen { address, source })
+            if config.may_change_port && source.kind() == io::ErrorKind::AddrInUse =>
+        {
+            tracing::info!(address, "the default port is in use: taking a free one");
+            listen_at(&config.listen, 0)
+        }
+        outcome => outcome,
+    }
+}
+
 /// Binds the port. The listener is non-blocking, as tokio requires.
-pub(crate) fn listen(host: &str, port: u16) -> Result<TcpListener, BindError> {
+fn listen_at(host: &str, port: u16) -> Result<TcpListener, BindError> {
     let bind = || -> io::Result<TcpListener> {
         let listener = TcpListener::bind((host, port))?;
         listener.set_nonblocking(true)?;

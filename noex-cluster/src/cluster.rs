@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use noex_core::task::spawn_on;
-use noex_core::{CallError, LocalNode, NodeDownReason, NodeId, WeakNode, report};
+use noex_core::{CallError, Creation, LocalNode, NodeDownReason, NodeId, Peer, WeakNode, report};
 use parking_lot::RwLock;
 use tokio::runtime::Handle;
 
@@ -115,6 +115,20 @@ impl BoundCluster {
     #[must_use]
     pub fn is_first(&self) -> bool {
         self.config.seeds.is_empty() && self.config.discoveries.is_empty()
+    }
+
+    /// Whether `store` is among the seeds.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn has_store_seed(&self) -> bool {
+        self.config.has_store_seed
+    }
+
+    /// How long the node tries to join its cluster before it runs anyway.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn join_timeout(&self) -> Duration {
+        self.config.join_timeout
     }
 
     /// Joins `node` to the cluster.
@@ -246,7 +260,7 @@ impl Cluster {
     /// `peer` handles a node that sends too much.
     #[cfg(feature = "testing")]
     #[doc(hidden)]
-    pub fn grant_itself_credit(&self, peer: noex_core::Creation) {
+    pub fn grant_itself_credit(&self, peer: Creation) {
         if let Ok(queue) = self.0.view.router.queue_of(peer) {
             queue.resize_windows(usize::MAX);
         }
@@ -314,7 +328,7 @@ impl Cluster {
     }
 
     fn bind_for(config: ValidConfig, seeds: &SeedRoutes) -> Result<BoundCluster, BindError> {
-        let listener = address::listen(&config.listen, config.port)?;
+        let listener = address::listen(&config)?;
         let port = match listener.local_addr() {
             Ok(address) => address.port(),
             Err(_) => config.port,
@@ -515,6 +529,21 @@ impl Cluster {
         self.command(Command::Reconnect(node.clone()));
     }
 
+    /// Dials the run `creation` of the node `id` once, to join its cluster. `id` comes from a store,
+    /// and is ignored if it is not safe to dial.
+    #[doc(hidden)]
+    pub fn introduce(&self, id: &str, creation: Creation) {
+        let Some(network) = &self.0.network else {
+            return;
+        };
+        let has_secret = network.identity.keys().secure;
+        if let Some(id) = network.secret_rules.node_to_dial(id, has_secret)
+            && id != self.0.node_id
+        {
+            self.command(Command::Introduce(Peer::new(id, creation)));
+        }
+    }
+
     /// Ends the session with a member.
     ///
     /// Both nodes then treat each other as having left, until one of them
@@ -566,7 +595,7 @@ fn now() -> Instant {
 mod tests {
     use std::task::Poll;
 
-    use noex_core::{Creation, ExitReason, Pid, Router as _, Signal, Target};
+    use noex_core::{ExitReason, Pid, Router as _, Signal, Target};
 
     use super::*;
 

@@ -45,7 +45,7 @@ pub use tools::{RefreshReport, Repair, ServerId, StateKey};
 
 // These are for the other crates of noex.
 pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
-pub use conflicts::{ClusterName, States};
+pub use conflicts::{ClusterName, JoinScope, Joiner, States};
 pub use due_scan::{DueScan, DueServer, SCAN_INTERVAL, Sought};
 pub use jobs::{Attempt, JobFunction, JobQueue};
 pub use jobs::{job_function_of, job_host_name, job_kind, job_queue_name};

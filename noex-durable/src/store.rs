@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::backend::{Backend, BackendError, CLAIMS, Key, Scan, StateInfo, due_of};
-use crate::conflicts::{Comparisons, HOLDER_CHECK, OwnHosts, Partition, roster};
+use crate::conflicts::{Comparisons, HOLDER_CHECK, Joiner, OwnHosts, Partition, roster};
 use crate::leases::{Claim, Connection, Lease, StoreStats};
 use crate::log::Followers;
 use crate::messages::{Outbox, write_outbox};
@@ -220,6 +220,7 @@ impl Store {
         durable::install(node, store.clone());
         // The task ends when the store is closed.
         drop(task::spawn(node, store.clone().run(lease)));
+        Joiner::join_all(node, &store).await;
         Ok(store)
     }
 

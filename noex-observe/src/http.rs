@@ -86,13 +86,10 @@ async fn livez(state: extract::State<Arc<State>>) -> impl IntoResponse {
 }
 
 async fn readyz(state: extract::State<Arc<State>>) -> impl IntoResponse {
-    let status = state.cluster.status();
-    let code = if status == Status::Running {
-        StatusCode::OK
-    } else {
-        StatusCode::SERVICE_UNAVAILABLE
-    };
-    (code, format!("{status}\n"))
+    match state.reason_not_ready() {
+        None => (StatusCode::OK, format!("{}\n", Status::Running)),
+        Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
+    }
 }
 
 async fn metrics(state: extract::State<Arc<State>>) -> impl IntoResponse {

@@ -5,7 +5,7 @@ use std::any::type_name;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use noex_cluster::{NodeStatus, Status};
+use noex_cluster::NodeStatus;
 use noex_core::{EventKind, LocalNode};
 use noex_durable::{Backlog, Store, StoreStats, job_function_of};
 use noex_gen_server::call_stats::{self, DURATION_BOUNDS};
@@ -42,7 +42,7 @@ pub(crate) async fn render(state: &State) -> String {
 }
 
 fn node(out: &mut Exposition, state: &State) {
-    let State { node, cluster, .. } = state;
+    let node = &state.node;
     let id = node.id().to_string();
     let version = env!("CARGO_PKG_VERSION");
     out.metric(
@@ -50,8 +50,11 @@ fn node(out: &mut Exposition, state: &State) {
         "The id of this node, and the version of noex.",
     )
     .sample(&[("node", &id), ("version", version)], 1);
-    out.metric("noex_ready", "1 if the node is running and not stopping.")
-        .value(u8::from(cluster.status() == Status::Running));
+    out.metric(
+        "noex_ready",
+        "1 if the node is running, and neither stopping nor cut off.",
+    )
+    .value(u8::from(state.reason_not_ready().is_none()));
     out.metric("noex_uptime_seconds", "Time since the node started.")
         .value(node.uptime().as_secs());
     out.metric(

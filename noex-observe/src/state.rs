@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_cluster::{Cluster, SessionStats};
+use noex_cluster::{Cluster, SessionStats, Status};
 use noex_core::{LocalNode, NodeId};
-use noex_durable::Backlog;
+use noex_durable::{Backlog, Joiner, Store};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
@@ -75,6 +75,20 @@ impl State {
             round_trips: Mutex::default(),
             backlog: Mutex::default(),
             backlog_changed: Notify::new(),
+        }
+    }
+
+    /// Returns why the node should get no requests, or `None` if it is ready.
+    pub(crate) fn reason_not_ready(&self) -> Option<String> {
+        let status = self.cluster.status();
+        if status != Status::Running {
+            Some(status.to_string())
+        } else if Joiner::is_starting(&self.node) {
+            Some(Status::Starting.to_string())
+        } else if Store::of(&self.node).is_ok_and(|store| store.is_yielding()) {
+            Some("cut off".to_owned())
+        } else {
+            None
         }
     }
 

@@ -88,6 +88,13 @@ impl Registry {
         self.driver.lock().set_first();
     }
 
+    /// Returns `true` if the other `node` is up, and its names and groups have arrived.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn knows_entries_of(&self, node: Creation) -> bool {
+        self.driver.lock().machine().knows_entries_of(node)
+    }
+
     /// Waits until this node knows all names and groups of the cluster that it joins.
     ///
     /// Call this before the node is connected, and poll the future once the node has found its

@@ -35,6 +35,7 @@ pub struct ClusterConfig {
     pub(super) name: String,
     pub(super) listen: Option<String>,
     pub(super) port: u16,
+    pub(super) is_port_chosen: bool,
     pub(super) advertise: Option<String>,
     pub(super) seeds: Vec<String>,
     pub(super) discoveries: Vec<Arc<dyn DynDiscovery>>,
@@ -68,6 +69,7 @@ impl ClusterConfig {
             name: name.into(),
             listen: None,
             port: 4369,
+            is_port_chosen: false,
             advertise: None,
             seeds: Vec::new(),
             discoveries: Vec::new(),
@@ -114,9 +116,14 @@ impl ClusterConfig {
     }
 
     /// Sets the port to listen on. 0 chooses any free port. Default: 4369.
+    ///
+    /// If the default port is in use, the node takes a free one, unless other machines expect it at
+    /// 4369: it [advertises](Self::advertise) a port, or it listens beyond loopback and has
+    /// addresses as seeds, or a discovery.
     #[must_use]
     pub fn port(mut self, port: u16) -> Self {
         self.port = port;
+        self.is_port_chosen = true;
         self
     }
 
@@ -140,6 +147,10 @@ impl ClusterConfig {
     /// A host name stands for all its addresses, and is resolved again regularly. If the seed has a
     /// node name and the node at the address has another one, that node is used anyway, and a
     /// warning is logged. A node may be its own seed, so that all nodes can have the same list.
+    ///
+    /// The seed `store` stands for all nodes with the same cluster name and the same PostgreSQL
+    /// store. The node joins them when it opens its store. A node without seeds only joins those
+    /// that run one of its durable types, distributed children or durable names.
     #[must_use]
     pub fn seed(mut self, seed: impl Into<String>) -> Self {
         self.seeds.push(seed.into());

@@ -68,7 +68,11 @@ pub(super) static FIELDS: [Field; 24] = [
     field(
         "port",
         "must be a number from 0 to 65535",
-        |config, value| parsed(value, number).map(|port| config.port = port),
+        |config, value| {
+            config.port = parsed(value, number)?;
+            config.is_port_chosen = true;
+            Ok(())
+        },
     ),
     field("advertise", TEXT, |config, value| {
         text(value).map(|host| config.advertise = Some(host))

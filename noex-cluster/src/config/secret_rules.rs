@@ -1,6 +1,9 @@
 //! Pure: `SecretRules`, the rules for a node's secrets.
 
-use super::ConfigError;
+use noex_core::NodeId;
+
+use super::valid_config::is_loopback;
+use super::{ConfigError, Seed};
 use crate::secret::{Concern, Keyring, LinkKey, Secret, is_weak};
 
 /// The minimum size of a secret, in bytes, if other machines can reach the node.
@@ -22,6 +25,17 @@ pub(crate) struct SecretRules {
 }
 
 impl SecretRules {
+    /// Parses the id of a node from a store. Returns `None` if it is not a valid seed, or if this
+    /// node would trust another machine without a secret.
+    pub(crate) fn node_to_dial(&self, id: &str, has_secret: bool) -> Option<NodeId> {
+        let Seed { name, host, port } = id.parse().ok()?;
+        if has_secret || self.insecure || is_loopback(&host) {
+            NodeId::new(&name?, &host, port).ok()
+        } else {
+            None
+        }
+    }
+
     /// Checks the secrets, and derives the keys from them.
     ///
     /// A secret with blanks or quotes around it has two keys, because other nodes may have the

@@ -659,3 +659,47 @@ fn contract_c22_every_source_knows_the_presets() {
         }
     }
 }
+
+#[test]
+fn contract_c78_the_store_is_a_seed_alone_or_beside_addresses() {
+    for (text, addresses) in [("store", 0), ("STORE, a:1", 1), ("store store:1", 1)] {
+        let config = from_vars([("NOEX_SEEDS", text)]).unwrap();
+        let config = config.validate().unwrap();
+        assert!(config.has_store_seed, "{text}");
+        assert_eq!(config.seeds.len(), addresses, "{text}");
+    }
+    let host = ClusterConfig::new("a").seed("store:1");
+    assert!(!host.validate().unwrap().has_store_seed);
+}
+
+#[test]
+fn contract_c78_an_address_from_the_store_is_checked_and_needs_a_secret_off_loopback() {
+    let rules = |config: ClusterConfig| config.validate().unwrap().secret_rules;
+    let strict = rules(ClusterConfig::new("a"));
+    for wrong in ["", "store", "h:1", "a@h", "a@127.1:1", "a@h:0", "a\n@h:1"] {
+        assert_eq!(strict.node_to_dial(wrong, true), None, "{wrong}");
+    }
+    for near in ["b@127.0.0.1:1", "b@[::1]:1", "b@localhost:1"] {
+        assert_eq!(strict.node_to_dial(near, false).unwrap().to_string(), near);
+    }
+    let insecure = rules(ClusterConfig::new("a").insecure());
+    for far in ["b@192.0.2.1:1", "b@b.example:1"] {
+        assert_eq!(strict.node_to_dial(far, false), None);
+        assert!(strict.node_to_dial(far, true).is_some());
+        assert!(insecure.node_to_dial(far, false).is_some());
+    }
+}
+
+#[test]
+fn contract_c78_only_a_port_that_no_other_machine_expects_may_change() {
+    let may_change = |config: ClusterConfig| config.validate().unwrap().may_change_port;
+    let local = || ClusterConfig::new("a");
+    let public = || local().secret(Secret::generate());
+    assert!(may_change(local()));
+    assert!(may_change(local().seed("127.0.0.1:4369")));
+    assert!(may_change(public().seed("store").advertise("h")));
+    assert!(!may_change(local().port(4369)));
+    assert!(!may_change(from_vars([("NOEX_PORT", "4369")]).unwrap()));
+    assert!(!may_change(public().advertise("h:14369")));
+    assert!(!may_change(public().seed("h:4369")));
+}

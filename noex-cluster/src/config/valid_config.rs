@@ -15,6 +15,9 @@ use crate::secret::{Keyring, SecretFile};
 /// The maximum size of a cluster's name, in bytes. Node names have the same limit.
 const CLUSTER_NAME_SIZE_MAX: usize = 253;
 
+/// The seed that stands for the nodes in the store.
+const STORE_SEED: &str = "store";
+
 /// A validated configuration, the result of [`ClusterConfig::validate`].
 #[derive(Debug, Clone)]
 #[non_exhaustive]
@@ -25,10 +28,14 @@ pub struct ValidConfig {
     pub listen: String,
     /// The port to listen on. 0 chooses any free port.
     pub port: u16,
+    /// Whether the node takes a free port if `port` is in use.
+    pub(crate) may_change_port: bool,
     /// The address at which other nodes reach this one. `None` if it is determined at the start.
     pub advertise: Option<Advertise>,
     /// The addresses at which to look for the cluster.
     pub seeds: Vec<Seed>,
+    /// Whether `store` was among the seeds. It is not in `seeds`.
+    pub(crate) has_store_seed: bool,
     /// Other sources of addresses at which to look for the cluster.
     pub(crate) discoveries: Vec<Arc<dyn DynDiscovery>>,
     /// How often the seeds are resolved and the discoveries are queried.
@@ -99,17 +106,27 @@ impl ValidConfig {
         };
         let keys = keys_of(&config, &secret_rules)?;
         let advertise = check_advertise(config.advertise, &listen)?;
-        let seeds = config
-            .seeds
-            .into_iter()
-            .map(parse_seed)
-            .collect::<Result<_, _>>()?;
+        let mut seeds = Vec::new();
+        let mut has_store_seed = false;
+        for seed in config.seeds {
+            if seed.eq_ignore_ascii_case(STORE_SEED) {
+                has_store_seed = true;
+            } else {
+                seeds.push(parse_seed(seed)?);
+            }
+        }
+        let has_addresses = !seeds.is_empty() || !config.discoveries.is_empty();
+        let is_port_expected = config.is_port_chosen
+            || advertise.as_ref().is_some_and(|at| at.port.is_some())
+            || (has_addresses && !is_loopback(&listen));
         Ok(Self {
             name: config.name,
             listen,
             port: config.port,
+            may_change_port: !is_port_expected,
             advertise,
             seeds,
+            has_store_seed,
             discoveries: config.discoveries,
             discovery_interval: config.discovery_interval,
             keys,
@@ -228,7 +245,7 @@ fn parse_seed(seed: String) -> Result<Seed, ConfigError> {
 
 /// Whether only this machine can reach the host. Host names other than `localhost` don't count,
 /// because they can resolve to any address.
-fn is_loopback(host: &str) -> bool {
+pub(super) fn is_loopback(host: &str) -> bool {
     match host.parse::<IpAddr>() {
         Ok(addr) => addr.to_canonical().is_loopback(),
         Err(_not_an_address) => host == "localhost",

@@ -1,10 +1,10 @@
 //! `Commands`: the queue of commands from the user to the cluster's thread. Commands for the same
 //! node are merged, so there is at most one entry for each node, and no command is ever dropped.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use noex_core::NodeId;
+use noex_core::{NodeId, Peer};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -15,6 +15,8 @@ pub(crate) enum Command {
     Disconnect(NodeId),
     /// Open a session with this member at once.
     Reconnect(NodeId),
+    /// Dial this node once, unless it is a member.
+    Introduce(Peer),
     /// Leave the cluster.
     Leave,
 }
@@ -38,6 +40,7 @@ pub(crate) struct Commands {
 #[derive(Debug, Default)]
 struct Waiting {
     nodes: BTreeMap<NodeId, MergedCommand>,
+    introduced: BTreeSet<Peer>,
     leave: bool,
 }
 
@@ -109,12 +112,16 @@ impl Waiting {
                 };
                 self.nodes.insert(node, merged);
             }
+            Command::Introduce(peer) => drop(self.introduced.insert(peer)),
             Command::Leave => self.leave = true,
         }
     }
 
     /// Takes the next command. Commands for nodes come before `Leave`.
     fn take(&mut self) -> Option<Command> {
+        if let Some(peer) = self.introduced.pop_first() {
+            return Some(Command::Introduce(peer));
+        }
         let Some((node, merged)) = self.nodes.pop_first() else {
             return if std::mem::take(&mut self.leave) {
                 Some(Command::Leave)

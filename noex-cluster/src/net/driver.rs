@@ -187,6 +187,7 @@ impl Driver {
         match command {
             Command::Reconnect(node) => self.feed(Input::Reconnect { node }),
             Command::Disconnect(node) => self.feed(Input::Disconnect { node }),
+            Command::Introduce(peer) => self.feed(Input::Introduce { peer }),
             Command::Leave => {
                 self.is_staying = false;
                 self.leave_at = self.leave_at.or_else(|| Some(now() + SESSION_TIMEOUT));

@@ -11,11 +11,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::log::Escaped;
-use noex_core::{Creation, EventKind, LocalNode, Pid, report, task};
+use noex_core::{EventKind, LocalNode, Pid, report, task};
 use noex_gen_server::entity::protocol_id;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::joiner::Joiner;
 use super::roster;
 use super::roster::Entry;
 use super::side::{Leases, Side};
@@ -64,6 +65,12 @@ impl Store {
             partition.hosts.lock().remove(&pid);
         }));
     }
+
+    /// Returns `true` while this node leaves the items of a host to nodes that it can't reach.
+    #[must_use]
+    pub fn is_yielding(&self) -> bool {
+        !self.partition.yielding.borrow().is_empty()
+    }
 }
 
 impl Partition {
@@ -90,7 +97,7 @@ impl Partition {
     async fn compare_forever(&self, lease: &Lease, own: Entry) -> Result<Infallible, BackendError> {
         let mut rows = Rows {
             lease,
-            nodes: [(lease.number, own.member_of(&own))].into(),
+            nodes: [(lease.number, own.clone())].into(),
             own,
             written: None,
             version: 0,
@@ -101,24 +108,19 @@ impl Partition {
             let lost = rows
                 .compare(hosts.iter().map(|host| host.hash).collect())
                 .await?;
-            hosts.retain(|host| lost.contains(&host.hash));
-            self.set_yielding(lease, &hosts);
+            hosts.retain(|host| lost.contains_key(&host.hash));
+            self.set_yielding(lease, &hosts, &lost);
         }
     }
 
-    fn set_yielding(&self, lease: &Lease, hosts: &[Arc<Host>]) {
+    fn set_yielding(&self, lease: &Lease, hosts: &[Arc<Host>], lost: &Lost) {
         let names = |hosts: &[Arc<Host>]| {
             BTreeSet::from_iter(hosts.iter().map(|host| (Arc::clone(&host.name), host.hash)))
         };
         let before = names(&self.yielding.borrow());
         let now = names(hosts);
-        for (host, _) in now.difference(&before) {
-            report!(
-                target: LOG, warn, lease.node, EventKind::ClaimTaken, %host,
-                "network partition: ending the servers of this host, because a larger or older \
-                 side runs them; messages on this side wait; repair the network, or give each \
-                 cluster its own database or schema"
-            );
+        for (host, hash) in now.difference(&before) {
+            report_yielding(&lease.node, host, &lost[hash]);
         }
         for (host, _) in before.difference(&now) {
             tracing::info!(
@@ -132,6 +134,25 @@ impl Partition {
         if !hosts.is_empty() {
             end_trees(&lease.node, lease.fenced(|item| has_item(hosts, item)));
         }
+    }
+}
+
+fn report_yielding(node: &LocalNode, host: &str, winner: &Entry) {
+    if node.last_id_of(winner.creation).is_some() {
+        report!(
+            target: LOG, warn, node, EventKind::ClaimTaken, %host,
+            "network partition: ending the servers of this host, because a larger or older side \
+             runs them; messages on this side wait; repair the network, or give each cluster its \
+             own database or schema"
+        );
+    } else {
+        report!(
+            target: LOG, warn, node, EventKind::ClaimTaken, %host, own = %node.id(),
+            other = winner.node,
+            "a node that has never connected to this one runs the servers of this host: messages \
+             to them wait, and this node is not ready; compare the secrets and seeds of both, and \
+             check the network; or give each cluster its own database or schema"
+        );
     }
 }
 
@@ -158,27 +179,32 @@ fn end_trees(node: &LocalNode, mut pids: Vec<Pid>) {
     }
 }
 
+/// The hashes of the hosts on better sides, each with a node that has the host.
+type Lost = BTreeMap<u64, Entry>;
+
 /// The rows that a lease has read and written to compare the sides.
 struct Rows<'a> {
     lease: &'a Lease,
     own: Entry,
-    /// The node of each lease, and when the lease began. `None` for a node of another cluster.
-    nodes: BTreeMap<u64, Option<(Creation, Duration)>>,
+    /// The node of each lease.
+    nodes: BTreeMap<u64, Entry>,
     written: Option<Side>,
     version: u64,
 }
 
 impl Rows<'_> {
-    /// Returns the hashes of the hosts on better sides. `hosts` has those of this node.
-    async fn compare(&mut self, hosts: BTreeSet<u64>) -> Result<BTreeSet<u64>, BackendError> {
+    /// Returns the hosts on better sides. `hosts` has the hashes of those of this node.
+    async fn compare(&mut self, hosts: BTreeSet<u64>) -> Result<Lost, BackendError> {
         if !hosts.is_empty() {
             self.read_nodes().await?;
         }
         let mut nodes = BTreeSet::new();
         let mut leases = Leases::new();
         let mut down = Vec::new();
-        for (number, node) in &self.nodes {
-            let Some((node, since)) = *node else { continue };
+        for (number, entry) in &self.nodes {
+            let Some((node, since)) = entry.member_of(&self.own) else {
+                continue;
+            };
             leases.insert(node, since);
             if self.lease.node.node_of(node).is_some() {
                 nodes.insert(node);
@@ -186,7 +212,7 @@ impl Rows<'_> {
                 down.push(side_key(*number));
             }
         }
-        let mut lost = BTreeSet::new();
+        let mut lost = Lost::new();
         if hosts.is_empty() || down.is_empty() {
             self.write(None).await;
             return Ok(lost);
@@ -195,11 +221,15 @@ impl Rows<'_> {
         self.write(Some(&own)).await;
         for stored in self.lease.read_all(down).await? {
             if let Some(stored) = stored
-                && stored.lease.is_some()
+                && let Some(number) = stored.lease
+                && let Some(entry) = self.nodes.get(&number)
                 && let Some(other) = roster::value_of::<Side>(&stored)
-                && own.yields_to(&other, &leases)
+                && !own.hosts.is_disjoint(&other.hosts)
             {
-                lost.extend(other.hosts);
+                Joiner::add_rival(&self.lease.node, number);
+                if own.yields_to(&other, &leases) {
+                    lost.extend(other.hosts.iter().map(|host| (*host, entry.clone())));
+                }
             }
         }
         Ok(lost)
@@ -223,7 +253,7 @@ impl Rows<'_> {
         let stored = lease.read_all(keys).await?;
         for (number, stored) in new.into_iter().zip(stored) {
             if let Some(entry) = stored.as_ref().and_then(roster::value_of::<Entry>) {
-                self.nodes.insert(number, entry.member_of(&self.own));
+                self.nodes.insert(number, entry);
             }
         }
         Ok(())

@@ -4,7 +4,7 @@
 //! Two clusters can use one store, unless they run the same servers: then they would wait for each
 //! other's claims. Clusters with different names can never join, so the host or the server that
 //! comes second is refused. Clusters with the same name look like the sides of a partition, or like
-//! a node that has not joined yet, so they are only logged.
+//! a node that has not joined yet, so they are [joined](super::joiner), or only logged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
+use super::joiner::Joiner;
 use super::own_hosts::OwnHosts;
 use super::subjects::States;
 use crate::StoreError;
@@ -46,11 +47,11 @@ pub struct ClusterName(pub String);
 
 /// The row of a node. Its key is that of the lease. The key of a host's row continues with the name
 /// of the host, and its data is a list of [`States`].
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Entry {
-    cluster: String,
-    node: String,
-    creation: Creation,
+    pub(super) cluster: String,
+    pub(super) node: String,
+    pub(super) creation: Creation,
     /// When the lease began, by the wall clock of its node. Older releases don't write it.
     #[serde(default)]
     since: Duration,
@@ -170,8 +171,8 @@ pub(crate) async fn remove_host(lease: &Lease, name: &str) -> Result<(), Backend
     write(lease, host_key(lease.number, name), None).await
 }
 
-/// Adds this node and its `hosts` to the roster, removes the nodes without a lease, and then logs
-/// the nodes that use the store without being in this cluster.
+/// Adds this node and its `hosts` to the roster, removes the nodes without a lease, and then joins or
+/// logs the nodes that use the store without being in this cluster.
 pub(crate) async fn keep(lease: &Lease, hosts: &OwnHosts) -> Infallible {
     if let Some(own) = Entry::own(lease) {
         let names = hosts.names();
@@ -183,8 +184,15 @@ pub(crate) async fn keep(lease: &Lease, hosts: &OwnHosts) -> Infallible {
             };
             let _has_outcome = write(lease, host_key(lease.number, &name), encode(&*states)).await;
         }
-        let _left_to_the_next_node = remove_ended(lease).await;
-        let _lease_has_ended = watch(lease, &own).await;
+        let watching = async {
+            let _left_to_the_next_node = remove_ended(lease).await;
+            let _lease_has_ended = watch(lease, &own).await;
+        };
+        tokio::select! {
+            biased;
+            () = watching => {}
+            never = Box::pin(Joiner::keep(lease, &own, hosts)) => match never {},
+        }
     }
     pending().await
 }
@@ -228,7 +236,7 @@ async fn rival(
     }
 }
 
-async fn remove_ended(lease: &Lease) -> Result<(), BackendError> {
+pub(super) async fn remove_ended(lease: &Lease) -> Result<(), BackendError> {
     let rows = list(lease).await?;
     let nodes = nodes(lease, &rows).await?;
     for node in nodes {
@@ -262,6 +270,7 @@ async fn watch(lease: &Lease, own: &Entry) -> Result<Infallible, BackendError> {
                     report!(
                         target: LOG, error,
                         EventKind::StoreShared,
+                        own = own.node,
                         other = entry.node,
                         cluster = own.cluster,
                         "a node outside of this cluster uses the same store, and has the same \
@@ -289,7 +298,7 @@ async fn watch(lease: &Lease, own: &Entry) -> Result<Infallible, BackendError> {
 }
 
 /// Lists the rows of the roster, in the order of their keys.
-async fn list(lease: &Lease) -> Result<Vec<StateInfo>, BackendError> {
+pub(super) async fn list(lease: &Lease) -> Result<Vec<StateInfo>, BackendError> {
     let mut rows = Vec::new();
     loop {
         let before_all = || StateInfo {
@@ -312,7 +321,10 @@ async fn list(lease: &Lease) -> Result<Vec<StateInfo>, BackendError> {
 }
 
 /// Reads those of the `rows` that belong to a node, and not to a host.
-async fn nodes(lease: &Lease, rows: &[StateInfo]) -> Result<Vec<StoredRow>, BackendError> {
+pub(super) async fn nodes(
+    lease: &Lease,
+    rows: &[StateInfo],
+) -> Result<Vec<StoredRow>, BackendError> {
     let size = reserved_key(ROSTER, 0).key.0.len();
     let rows = rows.iter().filter(|row| row.key.0.len() == size);
     let keys: Vec<_> = rows.map(|row| Key::claim(&row.key.0)).collect();
@@ -341,7 +353,7 @@ pub(crate) const fn row(key: Key, version: u64, data: Option<Bytes>) -> Row {
     }
 }
 
-fn host_key(lease: u64, name: &str) -> Key {
+pub(super) fn host_key(lease: u64, name: &str) -> Key {
     key_below(lease, name.as_bytes())
 }
 

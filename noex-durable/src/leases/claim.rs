@@ -21,7 +21,7 @@ use super::key_claim;
 use super::key_claim::{KeyClaimant, TakenKey};
 use super::lease::{Lease, State, Writer};
 use crate::backend::{BackendError, CLAIMS, Key, Row, StoredRow};
-use crate::conflicts::{Relation, Renewals};
+use crate::conflicts::{Joiner, Relation, Renewals};
 use crate::{Eviction, StoreError};
 
 /// The released log target, on which users filter.
@@ -281,6 +281,7 @@ impl Claimant {
             let is_abandoned = stored.as_ref().is_some_and(is_abandoned);
             let name = Bytes::from(self.lease.node.id().to_string());
             if let Some((other, owner)) = stored.and_then(|stored| self.other_owner(stored)) {
+                Joiner::add_rival(&self.lease.node, other);
                 let is_renewed = renewals.is_renewed(other, &self.lease);
                 if is_renewed {
                     relation = Relation::to(other, &self.lease).await.ok()?;

@@ -4,26 +4,61 @@
 use std::future::ready;
 use std::sync::Arc;
 
-use noex_core::NameError;
+use noex_core::{LocalNode, NameError, Pid};
 use noex_gen_server::Name;
 use noex_gen_server::durable::{BoxFuture, Registration, StartingServer, StateLocation};
 
 use super::opening::key_of;
-use crate::conflicts::{Refusal, Subject};
+use crate::backend::Key;
+use crate::conflicts::{Joiner, Refusal, Subject};
 use crate::{Eviction, States, Store};
 
-/// Registers the names of a server, and tells the store about the cluster-wide ones.
+/// A server whose names are not registered yet.
+struct Unnamed {
+    node: LocalNode,
+    pid: Pid,
+    has_parent: bool,
+    key: Key,
+    item: Arc<str>,
+}
+
+/// Registers the names of a server. If a node outside of the cluster may run this server, it is
+/// joined first, so that its name counts as taken.
 pub(super) fn register(
     store: &Store,
     server: &dyn StartingServer,
     location: &StateLocation,
     names: Vec<Box<dyn Name>>,
 ) -> BoxFuture<'static, Registration> {
-    let node = server.node();
-    let pid = server.pid();
-    let kind = server.server_type().protocol;
+    let server = Unnamed {
+        node: server.node().clone(),
+        pid: server.pid(),
+        has_parent: server.has_parent(),
+        key: key_of(server.server_type().protocol, location),
+        item: Arc::clone(&location.item),
+    };
+    // A host has looked for the rivals of its children.
+    if location.host.is_some() || !Joiner::may_have_rivals(&server.node, store) {
+        return register_now(store, &server, names);
+    }
+    let store = store.clone();
+    Box::pin(async move {
+        let items = [Arc::clone(&server.item)];
+        store.join_rivals(&server.node, &items).await;
+        register_now(&store, &server, names).await
+    })
+}
+
+/// Registers the names of a server, and tells the store about the cluster-wide ones.
+fn register_now(
+    store: &Store,
+    server: &Unnamed,
+    names: Vec<Box<dyn Name>>,
+) -> BoxFuture<'static, Registration> {
+    let node = &server.node;
+    let pid = server.pid;
     let barred = || Box::pin(ready(Registration::Barred(Eviction::WrongStore.into())));
-    let refusal = store.refusal(&key_of(kind, location));
+    let refusal = store.refusal(&server.key);
     if refusal == Some(Refusal::Lost) {
         // The names are left to the node with the other store.
         return barred();
@@ -33,8 +68,8 @@ pub(super) fn register(
             && name.released(node, pid).is_some()
         {
             let states = States {
-                kind: kind.into(),
-                name: Some(Arc::clone(&location.item)),
+                kind: Arc::clone(&server.key.kind),
+                name: Some(Arc::clone(&server.item)),
             };
             store.add_name(node, pid, text, states);
         }
@@ -51,19 +86,19 @@ pub(super) fn register(
 /// If a process of another node has the name, compares the stores of the two nodes first.
 fn refused(
     store: &Store,
-    server: &dyn StartingServer,
+    server: &Unnamed,
     error: NameError,
     name: Box<dyn Name>,
 ) -> BoxFuture<'static, Registration> {
     let (NameError::Taken(holder), Some(text)) = (&error, name.as_key()) else {
         return Box::pin(ready(Registration::Refused(error, name)));
     };
-    if server.has_parent() {
+    if server.has_parent {
         store.keep_name(text);
     }
     let other = holder.creation();
     let subject = Subject::Name(text.into());
-    let node = server.node().clone();
+    let node = server.node.clone();
     let store = store.clone();
     Box::pin(async move {
         if other != node.creation() {

@@ -24,7 +24,8 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Gives the durable servers of a node their states.
 pub trait Durability: Send + Sync + 'static {
-    /// Registers the names of a server at once. The future only reports the outcome.
+    /// Registers the names of a server. That happens at once, unless the node may first have to
+    /// join another one that runs this server.
     fn register(
         &self,
         server: &dyn StartingServer,

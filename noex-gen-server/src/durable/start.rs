@@ -104,7 +104,7 @@ fn locate(names: &[Box<dyn Name>], host: Option<Pid>) -> Option<StateLocation> {
     })
 }
 
-/// Registers the names of a server at once.
+/// Registers the names of a server.
 fn register(
     server: &dyn StartingServer,
     location: Option<&StateLocation>,

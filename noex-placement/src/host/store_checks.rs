@@ -125,31 +125,36 @@ impl DistributedSupervisor {
     /// for another cluster in it. If the other nodes and the store answer in time, the wrong servers
     /// have ended before the program calls them. Otherwise the checks continue after the start.
     ///
-    /// Also tells the store which items it leaves to a better side of a network partition.
+    /// Also joins the nodes in the store that run the same items. Only then does it tell the store
+    /// which items it leaves to a better side of a network partition.
     pub(super) fn compare_at_start(
         &self,
         cx: &Context<Self>,
     ) -> impl Future<Output = Result<(), ExitReason>> + use<> {
         let name = Arc::clone(&self.name);
-        if let Some(store) = self.servers.store() {
-            let items = self.servers.items().into_iter().collect();
-            store.add_items(cx.node(), cx.pid(), Arc::clone(&name), items);
-        }
+        let node = cx.node().clone();
+        let pid = cx.pid();
+        let store = self.servers.store().cloned();
+        let items = self.servers.items();
         let checks = self.durable_store().map(|store| {
             let states = self.servers.states().into();
             let added = store.add_host(cx.node(), cx.pid(), Arc::clone(&name), states);
             let compare = |other| self.compare_stores(store, other, cx);
             let comparisons: Vec<_> = self.hosts.nodes().map(compare).collect();
-            (store.clone(), added, comparisons)
+            (added, comparisons)
         });
         async move {
-            let Some((store, added, comparisons)) = checks else {
+            let Some(store) = store else {
                 return Ok(());
             };
-            added.await;
-            for compared in comparisons {
-                compared.await.map_err(ExitReason::error)?;
+            if let Some((added, comparisons)) = checks {
+                added.await;
+                for compared in comparisons {
+                    compared.await.map_err(ExitReason::error)?;
+                }
             }
+            store.join_rivals(&node, &items).await;
+            store.add_items(&node, pid, Arc::clone(&name), items.into_iter().collect());
             store.check_host(&name).map_err(ExitReason::error)
         }
     }

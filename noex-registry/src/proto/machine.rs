@@ -266,6 +266,13 @@ impl Machine {
         owners.chain(self.watchers.pids())
     }
 
+    /// Returns `true` if `node` is up, and its entries have arrived.
+    pub(crate) fn knows_entries_of(&self, node: Creation) -> bool {
+        self.origins
+            .version(node)
+            .is_some_and(|version| version > 0)
+    }
+
     /// Returns the other nodes that are up.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = Creation> {
         self.origins.versions().map(|(node, _)| node)

@@ -40,18 +40,27 @@ impl Bank {
     /// Starts a node, and returns the outcome of starting its servers. `url` may be empty.
     pub(crate) async fn start(&mut self, name: &'static str, url: &str) -> String {
         let port = free_port();
-        let mut node = NodeCommand::new(example("test_store_node"), name)
-            .port(port)
-            .advertise(port)
-            .store(url)
-            .log("info")
-            .variable("TEST_BANK", self.role);
+        let mut node = self.command(name, url).port(port).advertise(port);
         if self.has_seeds {
             node = node.seed_ports(self.running.values().map(|node| node.port));
         }
+        let started = self.spawn(name, port, node);
+        self.answer(started).await
+    }
+
+    /// Returns the command for a node without seeds.
+    pub(crate) fn command(&self, name: &str, url: &str) -> NodeCommand {
+        NodeCommand::new(example("test_store_node"), name)
+            .store(url)
+            .log("info")
+            .variable("TEST_BANK", self.role)
+    }
+
+    /// Starts a node without waiting for it. Later nodes with seeds look for it at `port`.
+    pub(crate) fn spawn(&mut self, name: &'static str, port: u16, node: NodeCommand) -> Order {
         let process = self.group.spawn(node);
         self.running.insert(name, BankNode { process, port });
-        self.answer(Order(name, 0)).await
+        Order(name, 0)
     }
 
     /// Orders `node` to add `amount` to the account `key`, in a handler that is `busy` for seconds.

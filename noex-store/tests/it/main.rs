@@ -21,6 +21,7 @@ mod pooler;
 mod failover;
 mod neighbours;
 mod cluster;
+mod joining;
 mod transfers;
 mod orders;
 mod outside;

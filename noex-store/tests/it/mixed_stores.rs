@@ -1,6 +1,6 @@
 //! Tests a cluster with two stores, and a store with two clusters.
 
-use noex_testkit::PostgresServer;
+use noex_testkit::{PostgresServer, SECRET};
 
 use crate::bank::Bank;
 
@@ -107,8 +107,10 @@ async fn contract_c65_a_second_cluster_is_refused_until_the_first_has_ended() {
     assert_eq!(bank.start("c", &server.url()).await, "started Ok(())");
     assert_eq!(bank.add("c", 0).await, "100 on c");
 
-    // With the same name, the node could be on the other side of a partition.
-    assert_eq!(bank.start("d", &server.url()).await, "started Ok(())");
+    // With the same name, a node that can't join could be on the other side of a partition.
+    let node = bank.command("d", &server.url()).listen("127.0.0.1");
+    let started = bank.spawn("d", 0, node.secret(Some(SECRET)));
+    assert_eq!(bank.answer(started).await, "started Ok(())");
     bank.logs("c", "has the same cluster name").await;
     bank.logs("d", "has the same cluster name").await;
     // Each running node has a row, and another one for its host. The row of its side has a key of

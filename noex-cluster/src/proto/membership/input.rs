@@ -62,6 +62,8 @@ pub enum Input {
     CloseIdle { session: SessionId },
     /// The initial sync with the cluster has completed, so this node can change to `Running`.
     Synced,
+    /// This run of a node should be a member, although no seed may lead to it.
+    Introduce { peer: Peer },
     /// The user asks for a session with this member, without delay.
     Reconnect { node: NodeId },
     /// The user asks to end the session with this member, and to open no new one.

@@ -99,6 +99,7 @@ impl Machine {
             Input::Heard { session } => return tables.sessions.heard(session, now),
             Input::Resolved { seed, addresses } => self.dials.resolved(seed, &addresses, cx),
             Input::Wanted { peer } => self.dials.wanted(peer, tables, cx),
+            Input::Introduce { peer } => self.dials.introduce(peer, tables, cx),
             Input::Identified { dial, peer, key } => self.identified(dial, &peer, key),
             Input::DialFailed { dial, how } => self.dial_failed(dial, &how),
             Input::Asked { session, peer, key } => self.asked(session, &peer, key),
@@ -514,7 +515,9 @@ impl Machine {
             return;
         };
         match &target {
-            DialTarget::Probe(expected) if expected != peer => return,
+            DialTarget::Probe(expected) | DialTarget::Stranger(expected) if expected != peer => {
+                return;
+            }
             DialTarget::Probe(_) => return self.detector.pong(peer.creation, &mut self.cx),
             // A different node, or a new run of the same node, answers at the member's address, so
             // the member has probably ended.
@@ -523,7 +526,10 @@ impl Machine {
                 self.handle_evidence(member.map(|(slot, _)| Evidence::Refuses(slot)));
                 self.dials.retry(&target, None, &self.tables, &mut self.cx);
             }
-            DialTarget::Address(_) | DialTarget::Member(_) | DialTarget::Contact(_) => {}
+            DialTarget::Address(_)
+            | DialTarget::Member(_)
+            | DialTarget::Contact(_)
+            | DialTarget::Stranger(_) => {}
         }
         if matches!(target, DialTarget::Contact(_)) {
             self.detector.contact_answered(peer.creation);

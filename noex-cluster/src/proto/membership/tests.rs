@@ -495,3 +495,31 @@ fn a_refutation_that_arrived_during_a_short_pause_is_read_before_the_verdict() {
         assert_eq!(is_told_down(&mut machine), !is_refuted);
     }
 }
+
+#[test]
+fn contract_c78_an_introduction_opens_a_session_only_with_the_run_that_it_names() {
+    let (mut machine, now) = machine(2);
+    let restarted = next_life(7, 1).identity.peer.clone();
+    for (found, is_asked) in [(restarted, false), (peer(8), false), (peer(7), true)] {
+        machine.handle_input(Input::Introduce { peer: peer(7) }, now);
+        machine.handle_input(Input::Introduce { peer: peer(7) }, now);
+        let [(dial, to)] = <[_; 1]>::try_from(dials(&mut machine)).unwrap();
+        assert_eq!(to, Endpoint::Node(peer(7).id));
+        let identified = Input::Identified {
+            dial,
+            peer: found,
+            key: KEY,
+        };
+        machine.handle_input(identified, now);
+        let proceed = Output::Proceed { dial };
+        assert_eq!(outputs(&mut machine).contains(&proceed), is_asked);
+    }
+}
+
+#[test]
+fn an_introduction_does_not_undo_a_disconnect() {
+    let (mut machine, now) = machine(2);
+    machine.handle_input(Input::Disconnect { node: peer(1).id }, now);
+    machine.handle_input(Input::Introduce { peer: peer(1) }, now);
+    assert_eq!(dials(&mut machine), []);
+}

@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use noex_testkit::{NodeGroup, PostgresServer};
+
 use super::cluster::{Cluster, Outcome};
 use super::program::{Program, Release};
+use crate::support::eventually;
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
@@ -36,6 +39,34 @@ async fn contract_c80_an_upgrade_and_the_way_back_fail_no_call_and_lose_no_state
         }
     }
     println!("{} answers", outcomes.iter().map(Vec::len).sum::<usize>());
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL, and `scripts/releases.sh node`"]
+async fn contract_c78_a_node_of_the_latest_release_is_found_before_or_after_a_current_one() {
+    let old = Release::latest().program();
+    let new = Program::current();
+    for programs in [[&old, &new, &old], [&new, &old, &new]] {
+        let server = PostgresServer::new().await;
+        let mut group = NodeGroup::default();
+        let mut nodes = Vec::new();
+        for (run, program) in programs.into_iter().enumerate() {
+            let node = program.node(&format!("n{run}"), "serve");
+            let node = group.spawn(node.store(&server.url()).variable("RELEASE_RUN", run));
+            eventually("the node joins", async || {
+                node.log().lines_with(&["node up"]).len() == run
+            })
+            .await;
+            nodes.push(node);
+        }
+        for node in &nodes {
+            eventually("a durable entity answers", async || {
+                let lines = node.output().lines_with(&["\"durable\"", "\"counts\""]);
+                !lines.is_empty()
+            })
+            .await;
+        }
+    }
 }
 
 /// Checks that each server has counted each call and each message once, and still has the counts of the ended runs.

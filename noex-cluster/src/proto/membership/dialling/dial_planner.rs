@@ -178,6 +178,18 @@ impl DialPlanner {
         }
     }
 
+    /// Dials a node once, unless it is up, has left, or was disconnected.
+    pub(crate) fn introduce(&mut self, peer: Peer, tables: &Tables, cx: &mut Context) {
+        if let Some((_, member)) = tables.members.by_life(peer.creation)
+            && (member.state != MemberState::Down || member.reported != ReportedState::NotUp)
+        {
+            return;
+        }
+        if self.dials.len() < DIALS_MAX && !self.is_opening(&peer, tables) {
+            self.dials.begin(DialTarget::Stranger(peer), cx);
+        }
+    }
+
     /// Dials the members that a partition check wants to contact. Cancels the check's earlier dials
     /// that have not been answered.
     pub(crate) fn contact(&mut self, peers: Vec<Peer>, cx: &mut Context) {
@@ -241,6 +253,11 @@ impl DialPlanner {
         let target = self.dials.get(dial).map(|dial| dial.target.clone());
         match &target {
             None | Some(DialTarget::Probe(_)) => self.dials.cancel(dial, cx),
+            Some(DialTarget::Stranger(expected)) => {
+                if expected != peer {
+                    self.dials.cancel(dial, cx);
+                }
+            }
             &Some(DialTarget::Address(address)) => {
                 if let Some(expected) = self.discovery.answered(address, peer) {
                     let found = peer.id.clone();
@@ -300,7 +317,7 @@ impl DialPlanner {
     ) {
         self.dials.cancel(dial, cx);
         self.settle(target, cx.now);
-        if let DialTarget::Member(peer) = target {
+        if let DialTarget::Member(peer) | DialTarget::Stranger(peer) = target {
             self.redial(peer, None, tables, cx);
         }
     }
@@ -330,7 +347,10 @@ impl DialPlanner {
     ) {
         match target {
             DialTarget::Address(at) => self.discovery.failed(*at, cx.now, &mut cx.rng),
-            DialTarget::Member(peer) => self.redial(peer, how, tables, cx),
+            // A stranger may have become a member by gossip during the dial.
+            DialTarget::Member(peer) | DialTarget::Stranger(peer) => {
+                self.redial(peer, how, tables, cx)
+            }
             DialTarget::Contact(_) | DialTarget::Probe(_) => {}
         }
     }

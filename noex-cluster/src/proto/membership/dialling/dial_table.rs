@@ -21,6 +21,9 @@ pub(crate) enum DialTarget {
     Contact(Peer),
     /// A member that is dialled only to check whether it answers. No session is opened.
     Probe(Peer),
+    /// A run of a node that was introduced to this one. The dial opens a session only with this run,
+    /// because another program may listen at its address by now.
+    Stranger(Peer),
 }
 
 /// A dial in progress.
@@ -45,7 +48,9 @@ impl DialTarget {
     pub(super) const fn peer(&self) -> Option<&Peer> {
         match self {
             Self::Address(_) => None,
-            Self::Member(peer) | Self::Contact(peer) | Self::Probe(peer) => Some(peer),
+            Self::Member(peer) | Self::Contact(peer) | Self::Probe(peer) | Self::Stranger(peer) => {
+                Some(peer)
+            }
         }
     }
 }
@@ -65,9 +70,10 @@ impl DialTable {
         }
         let to = match &target {
             DialTarget::Address(address) => Endpoint::Address(*address),
-            DialTarget::Member(peer) | DialTarget::Contact(peer) | DialTarget::Probe(peer) => {
-                Endpoint::Node(peer.id.clone())
-            }
+            DialTarget::Member(peer)
+            | DialTarget::Contact(peer)
+            | DialTarget::Probe(peer)
+            | DialTarget::Stranger(peer) => Endpoint::Node(peer.id.clone()),
         };
         self.last += 1;
         let dial = DialId(self.last);
@@ -138,7 +144,9 @@ impl DialTable {
     /// Whether a dial to open a session with `peer` is in progress.
     pub(super) fn is_dialling(&self, peer: &Peer) -> bool {
         let is_to_peer = |dial: &Dial| match &dial.target {
-            DialTarget::Member(target) | DialTarget::Contact(target) => target == peer,
+            DialTarget::Member(target)
+            | DialTarget::Contact(target)
+            | DialTarget::Stranger(target) => target == peer,
             DialTarget::Address(_) | DialTarget::Probe(_) => dial.found.as_ref() == Some(peer),
         };
         self.dials.values().any(is_to_peer)
