@@ -64,7 +64,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has been starting or stopping for 2 minutes'
+          summary: '{{ $labels.instance }} has been starting, stopping or cut off for 2 minutes'
           runbook: docs/guide/troubleshooting.md#a-node-is-not-ready
 
       - alert: NoexClusterSplit
