@@ -125,6 +125,12 @@ impl Lab {
     }
 
     #[call]
+    fn cancel_and_delete(&self, id: JobId, cx: &mut Context<Self>) {
+        cx.cancel_job(id);
+        cx.delete_state();
+    }
+
+    #[call]
     fn submit_and_fail(&self, cx: &mut Context<Self>) {
         cx.job().plain(vec![step("effect")]);
         resume_unwind(Box::new("on purpose"));

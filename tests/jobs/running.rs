@@ -211,6 +211,17 @@ async fn a_job_outlives_its_owner_and_its_result_does_not_make_it_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_owner_that_cancels_its_job_and_deletes_itself_causes_no_warning() {
+    let net = laboratory(0, &["b"]).await;
+    let id = submit(&net, Abortable, vec![slow_step("wait", secs(20))]).await;
+    let lab = Lab::of(0);
+    net.run_on("a", lab.cancel_and_delete(id)).await.unwrap();
+    net.run_on("a", delivered()).await;
+    assert!(store_of(&net).read::<Lab>(0).await.unwrap().is_none());
+    assert_eq!(events(&net, "b", EventKind::JobResultDropped), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_stop_lets_short_attempts_end_and_interrupts_long_ones_without_a_warning() {
     for hosts in [&["b"][..], &["b", "c"]] {
         let net = laboratory(0, hosts).await;

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
 use noex_core::{ExitReason, Pid};
-use noex_gen_server::durable::{JobId, WakeUp};
+use noex_gen_server::durable::{JobId, WakeUp, encode_if_exists};
 use tokio::sync::{Notify, mpsc};
 
-use super::JobFunction;
 use super::address::QueueAddress;
 use super::changes::{Change, Effect, rows_of};
 use super::polling::poll_queues;
 use super::reporting::report_change;
 use super::row::{JobLane, Stage};
+use super::{JobError, JobFunction};
 use crate::Store;
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, ReceiverSlot};
 use crate::backend::auxiliary_tables::MessageList;
@@ -224,7 +224,11 @@ impl QueueRows {
         match &change.effect {
             Effect::Finish(job, cast) => Some(self.result(job.id, &job.owner, cast.clone()?)),
             Effect::Abandon(job, error) => {
-                let cast = (self.function.encode_error)(job.id, error.clone(), &job.stored)?;
+                let mut cast = (self.function.encode_error)(job.id, error.clone(), &job.stored)?;
+                // An owner that cancels its job and deletes itself has lost nothing to report.
+                if *error == JobError::Cancelled {
+                    cast = encode_if_exists(cast).expect("an id and an error are small");
+                }
                 Some(self.result(job.id, &job.owner, cast))
             }
             Effect::Forward(row) => {

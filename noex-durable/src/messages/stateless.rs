@@ -13,7 +13,7 @@ use crate::records::Record;
 pub(crate) fn drop_late_rows(record: &Record, page: &mut Vec<Message>) -> bool {
     let late = take_late_rows(page, record.now());
     for row in &late {
-        if is_result(row) {
+        if is_result(row) && !has_if_exists(&row.data) {
             report_dropped_result(record, row);
         }
         // Each deletion removes all timers, except one by an older release.

@@ -44,8 +44,8 @@ pub use server_type::{
     ServerType, entry_check, format_of, has_casts, has_history, has_view, is_durable,
 };
 pub use store_error::StoreError;
-pub use stored_cast::has_if_exists;
 pub use stored_cast::{check_cast, decode_stored, encode_stored, stored_cast_of, trace_of};
+pub use stored_cast::{encode_if_exists, has_if_exists};
 pub use stored_series::schedule_of;
 pub use view::{HasView, View};
 pub use wake_up::{WokenUp, is_wake_up, wake_up};

@@ -72,7 +72,10 @@ pub fn has_if_exists(data: &[u8]) -> bool {
 }
 
 /// Returns the data of a message with this `stored` cast that does not create its entity.
-pub(super) fn encode_if_exists(stored: Bytes) -> Result<Bytes, String> {
+///
+/// # Errors
+/// If the result is over the limits of the codec.
+pub fn encode_if_exists(stored: Bytes) -> Result<Bytes, String> {
     let if_exists = true;
     encode_value(&Conditional { if_exists, stored }).map_err(|error| cause_of(&error))
 }

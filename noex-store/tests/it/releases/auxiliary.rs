@@ -36,7 +36,7 @@ async fn jobs_keep_their_steps_while_the_latest_release_uses_their_store() {
         old.kill();
         let release = Release::latest().program();
         release.run("write", &url).unwrap();
-        release.run("read", &url).unwrap();
+        release.run("read-again", &url).unwrap();
 
         let new = start(&url, "healthy");
         eventually("all jobs end", async || !printed(&new, "done").is_empty()).await;
