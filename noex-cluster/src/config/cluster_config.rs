@@ -118,8 +118,8 @@ impl ClusterConfig {
     /// Sets the port to listen on. 0 chooses any free port. Default: 4369.
     ///
     /// If the default port is in use, the node takes a free one, unless other machines expect it at
-    /// 4369: it [advertises](Self::advertise) a port, or it listens beyond loopback and has
-    /// addresses as seeds, or a discovery.
+    /// 4369: it [advertises](Self::advertise) a port, or it listens beyond loopback and
+    /// `store` is not its only seed.
     #[must_use]
     pub fn port(mut self, port: u16) -> Self {
         self.port = port;

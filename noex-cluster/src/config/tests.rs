@@ -702,4 +702,5 @@ fn contract_c78_only_a_port_that_no_other_machine_expects_may_change() {
     assert!(!may_change(from_vars([("NOEX_PORT", "4369")]).unwrap()));
     assert!(!may_change(public().advertise("h:14369")));
     assert!(!may_change(public().seed("h:4369")));
+    assert!(!may_change(public()));
 }

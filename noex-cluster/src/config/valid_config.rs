@@ -116,9 +116,11 @@ impl ValidConfig {
             }
         }
         let has_addresses = !seeds.is_empty() || !config.discoveries.is_empty();
+        // A node without seeds can be the seed of others.
+        let is_found_by_store = has_store_seed && !has_addresses;
         let is_port_expected = config.is_port_chosen
             || advertise.as_ref().is_some_and(|at| at.port.is_some())
-            || (has_addresses && !is_loopback(&listen));
+            || !(is_found_by_store || is_loopback(&listen));
         Ok(Self {
             name: config.name,
             listen,

@@ -15,7 +15,7 @@ use noex_core::{Creation, EventKind, LocalNode, report};
 use noex_registry::Registry;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::own_hosts::OwnHosts;
 use super::roster::{self, Entry};
@@ -31,6 +31,9 @@ const LOG: &str = "noex_gen_server::store::roster";
 /// How often the roster is read and the rivals are dialled. This needs no request while the leases
 /// stay the same, and none of them belongs to a stranger.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often the roster is searched for members that were lost.
+const SEARCH_INTERVAL: Duration = Duration::from_mins(10);
 
 /// How often a start checks whether the rivals have joined.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
@@ -81,14 +84,19 @@ impl Joiner {
         }
     }
 
-    /// Returns `true` while `node` has the store as a seed, and has yet to join the nodes in it.
+    /// Returns `true` while `node` is new, and has yet to join its rivals, or to open the store that is
+    /// its seed.
     #[must_use]
     pub fn is_starting(node: &LocalNode) -> bool {
-        node.extension::<Self>().is_some_and(|joiner| {
-            joiner.scope == JoinScope::All
-                && !joiner.has_opened_store.load(Ordering::Relaxed)
-                && node.uptime() < joiner.join_timeout
-        })
+        let Some(joiner) = node.extension::<Self>() else {
+            return false;
+        };
+        if node.uptime() >= joiner.join_timeout {
+            return false;
+        }
+        let lacks_store =
+            joiner.scope == JoinScope::All && !joiner.has_opened_store.load(Ordering::Relaxed);
+        lacks_store || !joiner.has_joined_rivals(node)
     }
 
     /// Waits until `node` has joined the nodes in its new `store`, if it has the store as a seed.
@@ -125,8 +133,13 @@ impl Joiner {
         let Some(joiner) = lease.node.extension::<Self>() else {
             return pending().await;
         };
+        let mut searched = Instant::now();
         loop {
             let _repeated_in_the_next_round = joiner.run_round(lease, own, hosts).await;
+            if searched.elapsed() >= SEARCH_INTERVAL {
+                searched = Instant::now();
+                let _repeated_later = joiner.dial_lost_members(lease).await;
+            }
             let _elapsed = timeout(ROUND_INTERVAL, joiner.has_work.notified()).await;
         }
     }
@@ -169,20 +182,34 @@ impl Joiner {
         Ok(())
     }
 
+    /// Dials the former members that still have a lease. The membership protocol forgets them after
+    /// a day, and a partition can last longer.
+    async fn dial_lost_members(&self, lease: &Lease) -> Result<(), BackendError> {
+        let node = &lease.node;
+        for stored in roster::nodes(lease, &roster::list(lease).await?).await? {
+            if stored.lease.is_some()
+                && let Some(entry) = roster::value_of::<Entry>(&stored)
+                && node.node_of(entry.creation).is_none()
+                && node.last_id_of(entry.creation).is_some()
+            {
+                (self.dial)(&entry.node, entry.creation);
+            }
+        }
+        Ok(())
+    }
+
     /// Waits for a new reading of the roster, and then until its rivals have joined.
     async fn wait_for_rivals(&self, node: &LocalNode) {
-        let own_id = node.id().to_string();
         let request = self.requested.fetch_add(1, Ordering::AcqRel) + 1;
         self.has_work.notify_one();
-        loop {
-            if self.served.load(Ordering::Acquire) >= request {
-                let awaited = self.strangers.lock().awaited(&own_id);
-                if awaited.into_iter().all(|other| has_joined(node, other)) {
-                    return;
-                }
-            }
+        while self.served.load(Ordering::Acquire) < request || !self.has_joined_rivals(node) {
             sleep(CHECK_INTERVAL).await;
         }
+    }
+
+    fn has_joined_rivals(&self, node: &LocalNode) -> bool {
+        let awaited = self.strangers.lock().awaited(&node.id().to_string());
+        awaited.into_iter().all(|other| has_joined(node, other))
     }
 }
 

@@ -80,10 +80,15 @@ impl Permit {
 
     /// Like [`ask`](Self::ask), but all that ask with the same `group` share one permit.
     pub(crate) fn ask_for_group(lease: &Arc<Lease>, key: &Key, group: u8) -> Option<Arc<Self>> {
-        let last = lease.quarantine.0.lock().group.clone();
+        let (last, until) = {
+            let state = lease.quarantine.0.lock();
+            (state.group.clone(), state.until)
+        };
         if let Some((last_group, permit)) = last
             && last_group == group
             && let Some(permit) = permit.upgrade()
+            // Otherwise its time is over, and another permit has followed.
+            && permit.until == until
         {
             return Some(permit);
         }

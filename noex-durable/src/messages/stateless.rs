@@ -1,17 +1,35 @@
 //! Drops the rows that must not create an entity: messages with `if_exists`, results of jobs, and
 //! timers.
 
+use std::sync::Arc;
+
 use noex_gen_server::durable::has_if_exists;
 
-use super::PostShell;
-use crate::backend::auxiliary::Message;
+use super::{PostShell, has_reached_a_limit};
+use crate::backend::BackendError;
+use crate::backend::auxiliary::{Message, MessageId, MessageNumber};
+use crate::backend::auxiliary_tables::MessageList;
 use crate::jobs::{is_result, report_dropped_result};
 use crate::records::Record;
 
 /// Takes such rows out of the first `page` of an entity without a state. Returns `true` if there were
 /// some. The next commit must then delete the state again, which removes them.
-pub(crate) fn drop_late_rows(record: &Record, page: &mut Vec<Message>) -> bool {
-    let late = take_late_rows(page, record.now());
+///
+/// Messages that have arrived after one that creates the entity stay, because they will find a state.
+pub(crate) async fn drop_late_rows(
+    record: &Record,
+    page: &mut Vec<Message>,
+) -> Result<bool, BackendError> {
+    let first_creating = if has_reached_a_limit(page) && page.iter().any(needs_state) {
+        first_creating_in_store(record).await?
+    } else {
+        first_creating_of(page, record.now())
+    };
+    let is_late = |row: &mut Message| {
+        let finds_state = first_creating.is_some_and(|first| first < row.id.number);
+        row.id.is_timer() || (needs_state(row) && !finds_state)
+    };
+    let late = Vec::from_iter(page.extract_if(.., is_late));
     for row in &late {
         if is_result(row) && !has_if_exists(&row.data) {
             report_dropped_result(record, row);
@@ -21,20 +39,42 @@ pub(crate) fn drop_late_rows(record: &Record, page: &mut Vec<Message>) -> bool {
             PostShell(record).change_stored(row.id.clone(), None);
         }
     }
-    !late.is_empty()
+    Ok(!late.is_empty())
 }
 
-/// Messages that have arrived after one that creates the entity stay, because they will find a state.
-fn take_late_rows(page: &mut Vec<Message>, now: u64) -> Vec<Message> {
-    let creating = page
+/// Reads all rows of the entity, a page at a time.
+async fn first_creating_in_store(record: &Record) -> Result<Option<MessageNumber>, BackendError> {
+    let key = record.key();
+    let lease = record.lease();
+    let mut first = None;
+    let mut after = MessageId {
+        lane: vec![0].into(),
+        number: MessageNumber::TIMER,
+    };
+    loop {
+        let list = MessageList {
+            kind: Arc::clone(&key.kind),
+            is_parked_only: false,
+            after: Some((key.key.clone(), after)),
+        };
+        let listed = lease.until_known(|| lease.auxiliary().list_messages(&list));
+        let own = listed.await?.into_iter().filter(|(to, _)| to.key == *key);
+        let rows = Vec::from_iter(own.map(|(_, row)| row));
+        let Some(last) = rows.last() else {
+            return Ok(first);
+        };
+        after = last.id.clone();
+        let found = first_creating_of(&rows, record.now());
+        first = first.into_iter().chain(found).min();
+    }
+}
+
+/// Returns the lowest number of a message that creates the entity.
+fn first_creating_of(rows: &[Message], now: u64) -> Option<MessageNumber> {
+    let creating = rows
         .iter()
         .filter(|row| row.due.is_due_by(now) && !needs_state(row));
-    let first_creating = creating.map(|row| row.id.number).min();
-    let is_late = |row: &mut Message| {
-        let finds_state = first_creating.is_some_and(|first| first < row.id.number);
-        row.id.is_timer() || (needs_state(row) && !finds_state)
-    };
-    page.extract_if(.., is_late).collect()
+    creating.map(|row| row.id.number).min()
 }
 
 fn needs_state(row: &Message) -> bool {

@@ -174,7 +174,11 @@ async fn read_first_page(
     }
     let mut page = post.read_first_page().await.map_err(ExitReason::error)?;
     let was_full = !has_state && has_reached_a_limit(&page);
-    if !has_state && drop_late_rows(record, &mut page) {
+    if !has_state
+        && drop_late_rows(record, &mut page)
+            .await
+            .map_err(ExitReason::error)?
+    {
         record.delete_again()?;
         poll_fn(|cx| record.effects.poll_released(cx)).await;
         // The rest of the page no longer shows that the store has more rows.

@@ -179,6 +179,11 @@ impl Desk {
         cx.deliver(Tray::of("in")).put();
     }
 
+    #[call]
+    fn offer_to_tray(&self, cx: &mut Context<Self>) {
+        cx.deliver(Tray::of("in")).if_exists().put();
+    }
+
     #[cast]
     async fn note(&mut self, note: Note) {
         let (number, at, trace) = (note.0, Instant::now(), TraceParent::current());

@@ -1,11 +1,12 @@
 //! Messages that do not create their entity.
 
 use noex::prelude::*;
+use noex::store::Store;
 use noex::testing::{TestCluster, crash_at_each_commit, delivered};
 use noex_core::EventKind;
 use tokio::time::sleep;
 
-use super::desk::{Desk, DeskClient, INITS, PANICS, office, received, runs, send, stored};
+use super::desk::{Desk, DeskClient, INITS, PANICS, Tray, office, received, runs, send, stored};
 use crate::support::{events, millis};
 
 async fn offer(net: &TestCluster, to: u64, all: impl IntoIterator<Item = u64>) {
@@ -33,6 +34,22 @@ async fn contract_c78_messages_with_if_exists_are_handled_after_one_that_creates
     let net = office(&["b"]).await;
     offer(&net, 2, [1, 2, 0, 3, 4]).await;
     assert_eq!(received(&net, 2).await, [0, 3, 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_message_with_if_exists_is_dropped_if_the_creating_one_is_on_a_later_page() {
+    let net = office(&["b"]).await;
+    let store = Store::of(&net.node("a")).unwrap();
+    // The lane of this message sorts after those of the desks.
+    let first = store.deliver(Tray::of("in"), |to| to.put());
+    net.run_on("a", first).await.unwrap();
+    for key in 0..300 {
+        let desk = Desk::of(key);
+        net.run_on("a", desk.offer_to_tray()).await.unwrap();
+    }
+    net.run_on("b", Tray::host(())).await.unwrap();
+    net.run_on("a", delivered()).await;
+    assert_eq!(store.read::<Tray>("in").await.unwrap().unwrap().0, 301);
 }
 
 #[tokio::test(start_paused = true)]
