@@ -20,14 +20,36 @@
 //! curl localhost:3000/sales
 //! ```
 //!
-//! For a cluster, start the nodes as `examples/bank/README.md` does. There is no login: check the
-//! user in each route, and the signature of the webhook.
+//! Users need PostgreSQL; with a file, sign-up and erasure answer 501. For a cluster, start more
+//! nodes in the same way, each with an `HTTP_ADDR` of its own.
+//!
+//! ```sh
+//! NOEX_STORE=postgres://user@localhost/shop cargo run --example orders --features postgres
+//! ```
+//!
+//! Sign up, which answers with the user's id, or with 422 if the address is taken. A moment later,
+//! the user has a bonus and can order. Then erase the user.
+//!
+//! ```sh
+//! curl localhost:3000/users --json '{"email": "bob@example.com"}'
+//! curl localhost:3000/users/1
+//! curl -X PUT localhost:3000/orders/2 --json \
+//!     '{"product": "tea", "count": 1, "card": "good", "email": "bob@example.com", "user": 1}'
+//! curl -X DELETE localhost:3000/users/1
+//! ```
+//!
+//! That removes the row, the customer, and the card and address in each order with this `user`. A
+//! checkout or a mail that is under way keeps its copy until it ends, so discard parked jobs.
+//!
+//! There is no login: check the user in each route, and the signature of the webhook.
 
+mod customer;
 mod http;
 mod mail;
 mod order;
 mod product;
 mod sales;
+mod users;
 
 use std::env::var;
 
@@ -40,11 +62,13 @@ use noex::prelude::*;
 use noex::store::Store;
 use tokio::net::TcpListener;
 
+use crate::customer::{Account, Customer, CustomerClient};
 use crate::order::{Basket, Order, OrderClient, Status};
 use crate::product::{Product, ProductClient};
 use crate::sales::{SHOP, Sales, SalesClient};
 
 const NO_ORDER: StatusCode = StatusCode::NOT_FOUND;
+const NO_USER: StatusCode = StatusCode::NOT_FOUND;
 
 type Answer<T> = Result<Json<T>, StatusCode>;
 
@@ -59,12 +83,18 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Product::host(()).await?;
     Sales::host(()).await?;
     Order::host(provider.parse()?).await?;
+    Customer::host(()).await?;
+    if let Err((_, reason)) = users::create_table().await {
+        tracing::info!(reason, "running without the table of users");
+    }
 
     let routes = Router::new()
         .route("/orders/{number}", get(status).put(place))
         .route("/orders/{number}/payment", post(webhook))
         .route("/products/{name}", get(stock))
-        .route("/sales", get(sales));
+        .route("/sales", get(sales))
+        .route("/users", post(users::sign_up))
+        .route("/users/{user}", get(account).delete(users::erase));
     let addr = var("HTTP_ADDR").unwrap_or_else(|_| "127.0.0.1:3000".into());
     let listener = TcpListener::bind(addr).await?;
     tracing::info!(addr = %listener.local_addr()?, "serving requests");
@@ -77,6 +107,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// Answers when the order and its job are stored. The client can repeat the request. The number is
 /// its idempotency key, so another basket gets status 422.
 async fn place(Path(number): Path<u64>, Json(basket): Json<Basket>) -> Answer<Status> {
+    // The customer learns of the order first, so that an erasure can't miss it.
+    if let Some(user) = basket.user {
+        let reply = Customer::of(user).add_order(number).if_exists().await;
+        reply.map_err(failure)?.ok_or(NO_USER)?;
+    }
     let status = Order::of(number).place(basket).await.map_err(failure)?;
     status.map(Json).ok_or(StatusCode::UNPROCESSABLE_ENTITY)
 }
@@ -98,6 +133,11 @@ async fn stock(Path(name): Path<String>) -> Answer<u32> {
 
 async fn sales() -> Answer<u64> {
     Sales::of(SHOP).cents().await.map(Json).map_err(failure)
+}
+
+async fn account(Path(user): Path<i64>) -> Answer<Account> {
+    let reply = Customer::of(user).account().if_exists().await;
+    reply.map_err(failure)?.map(Json).ok_or(NO_USER)
 }
 
 fn failure(error: impl HttpStatus) -> StatusCode {

@@ -17,6 +17,8 @@ const CENTS_PER_ITEM: u64 = 450;
 pub(crate) struct Order {
     basket: Option<Basket>,
     status: Status,
+    #[serde(default)]
+    is_erased: bool,
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -26,6 +28,8 @@ pub(crate) struct Basket {
     /// A token from the provider. The arguments of a job are stored, so never the card's number.
     card: String,
     email: String,
+    /// A guest has none.
+    pub(crate) user: Option<i64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -45,12 +49,16 @@ impl Order {
         Self {
             basket: None,
             status: Status::Placed,
+            is_erased: false,
         }
     }
 
-    /// The basket and the job are stored in one commit. Returns `None` if there is another basket.
+    /// The basket and the job are stored in one commit. Returns `None` if the number is taken.
     #[call]
     fn place(&mut self, basket: Basket, cx: &mut Context<Self>) -> Option<Status> {
+        if self.is_erased {
+            return None;
+        }
         match &self.basket {
             Some(placed) if *placed != basket => return None,
             Some(_) => {}
@@ -97,7 +105,9 @@ impl Order {
         if is_paid {
             self.status = Status::Paid;
             cx.deliver(Sales::of(SHOP)).add(basket.cents());
-            cx.job().confirm(basket.email.clone());
+            if !self.is_erased {
+                cx.job().confirm(basket.email.clone());
+            }
         } else {
             self.status = Status::Declined;
             cx.deliver(Product::of(&basket.product))
@@ -109,6 +119,22 @@ impl Order {
     #[job(timeout = Duration::from_secs(30))]
     async fn confirm(email: String, job: Job<Self>) -> Result<(), Failure> {
         mail::send(job.id(), &email, &format!("Order {} is paid.", job.key())).await
+    }
+
+    /// Removes the user's data. The rest stays, so that a late `place` is refused, and a late
+    /// webhook still books the payment or releases the stock.
+    #[cast]
+    fn forget(&mut self, user: i64) {
+        if let Some(basket) = &mut self.basket {
+            // The user has tried a number that was taken.
+            if basket.user != Some(user) {
+                return;
+            }
+            basket.user = None;
+            basket.card.clear();
+            basket.email.clear();
+        }
+        self.is_erased = true;
     }
 
     #[call]

@@ -5,3 +5,4 @@ mod faults;
 mod shops;
 mod provider;
 mod audit;
+mod users;
