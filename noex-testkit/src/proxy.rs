@@ -1,15 +1,21 @@
-//! `Proxy`: a TCP proxy that simulates a network failure by stalling connections without closing
-//! them. It needs no root privileges.
+//! `Proxy`: a TCP proxy that simulates a distant server, or a network failure by stalling connections
+//! without closing them. It needs no root privileges.
 
 use std::path::PathBuf;
 use std::pin::pin;
+use std::time::Duration;
 use std::{fs, io};
 
-use tokio::io::copy_bidirectional;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, copy_bidirectional};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
+
+/// The limits of the delayed data of a connection: the number of reads, and the size of each.
+const CHUNKS_MAX: usize = 1_024;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// Selects the connections that the proxy stalls. Their data is delivered when the cut ends.
 #[derive(Debug, Clone, Copy)]
@@ -36,13 +42,18 @@ pub struct Proxy {
 impl Proxy {
     /// Starts a proxy for the port `server`, on the current runtime.
     pub async fn start(server: u16) -> Self {
+        Self::with_delay(server, Duration::ZERO).await
+    }
+
+    /// Like [`start`](Self::start), but each round trip takes longer by `delay`.
+    pub async fn with_delay(server: u16, delay: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let (cut, rx) = watch::channel(Cut::Nothing);
         let task = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {
-                connections.spawn(forward(client, server, rx.clone()));
+                connections.spawn(forward(client, server, delay, rx.clone()));
             }
         });
         Self { port, cut, task }
@@ -63,16 +74,26 @@ impl Drop for Proxy {
 async fn forward(
     mut client: TcpStream,
     server: u16,
+    delay: Duration,
     mut cut: watch::Receiver<Cut>,
 ) -> io::Result<()> {
     let opened = Instant::now();
     let client_port = client.peer_addr()?.port();
     let proxy_port = client.local_addr()?.port();
-    let mut copy = pin!(async {
+    let mut transfer = pin!(async {
         let mut server = TcpStream::connect(("127.0.0.1", server)).await?;
         server.set_nodelay(true)?;
         client.set_nodelay(true)?;
-        copy_bidirectional(&mut client, &mut server).await.map(drop)
+        if delay.is_zero() {
+            return copy_bidirectional(&mut client, &mut server).await.map(drop);
+        }
+        let (from_client, mut to_client) = client.split();
+        let (mut from_server, to_server) = server.split();
+        tokio::select! {
+            biased;
+            ended = copy(&mut from_server, &mut to_client) => ended.map(drop),
+            ended = copy_later(from_client, to_server, delay) => ended,
+        }
     });
     loop {
         let is_cut = match *cut.borrow_and_update() {
@@ -84,9 +105,37 @@ async fn forward(
         tokio::select! {
             biased;
             changed = cut.changed() => changed.map_err(io::Error::other)?,
-            ended = &mut copy, if !is_cut => return ended,
+            ended = &mut transfer, if !is_cut => return ended,
         }
     }
+}
+
+/// Writes each chunk `delay` after it was read, and reads on meanwhile.
+async fn copy_later(
+    mut from: ReadHalf<'_>,
+    mut to: WriteHalf<'_>,
+    delay: Duration,
+) -> io::Result<()> {
+    let (tx, mut rx) = mpsc::channel::<(Instant, Vec<u8>)>(CHUNKS_MAX);
+    let read = async move {
+        let mut buffer = vec![0; CHUNK_BYTES];
+        loop {
+            let size = from.read(&mut buffer).await?;
+            if size == 0 {
+                return Ok(());
+            }
+            let chunk = (Instant::now() + delay, buffer[..size].to_vec());
+            tx.send(chunk).await.map_err(io::Error::other)?;
+        }
+    };
+    let write = async {
+        while let Some((due, chunk)) = rx.recv().await {
+            sleep_until(due).await;
+            to.write_all(&chunk).await?;
+        }
+        io::Result::Ok(())
+    };
+    tokio::try_join!(biased; read, write).map(drop)
 }
 
 /// Whether the process has the socket that connects the port `from` to the port `to`.

@@ -11,6 +11,7 @@
 //! | `file`, `postgres` | one store |
 //! | `plain` | durable calls against hand-written writes |
 //! | `calls` | calls with an id, an entry or a view against plain ones |
+//! | `distant` | round trips to PostgreSQL, 20 ms away, also behind PgBouncer |
 //! | `transfers` | durable messages against an outbox and SQL, and their latency |
 //! | `backlog` | a message beside a long backlog of another sender, against a short one |
 //! | `timers` | a million waiting timers against ten |
@@ -33,6 +34,7 @@
 
 mod speed;
 mod calls;
+mod distant;
 mod transfers;
 mod backlog;
 mod timers;
@@ -71,9 +73,10 @@ use tokio::runtime::Runtime;
 use crate::scratch_store::ScratchStore;
 
 const STORES: [&str; 2] = ["file", "postgres"];
-const PARTS: [&str; 12] = [
+const PARTS: [&str; 13] = [
     "plain",
     "calls",
+    "distant",
     "transfers",
     "backlog",
     "timers",
@@ -146,6 +149,7 @@ async fn measure(store: &str, part: &str, steady_time: Duration, receivers: u64)
     match part {
         "plain" => speed::measure(scratch).await,
         "calls" => calls::measure(scratch).await,
+        "distant" => distant::measure(scratch).await,
         "transfers" => transfers::measure(scratch).await,
         "backlog" => backlog::measure(scratch).await,
         "timers" => timers::measure(scratch).await,
