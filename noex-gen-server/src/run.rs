@@ -221,10 +221,11 @@ impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
     #[inline(always)]
     fn poll_next(&mut self, waker: &mut task::Context<'_>) -> Poll<Option<Incoming<Request<S>>>> {
         task::ready!(self.poll_room(waker));
-        if const { is_durable::<S>() }
-            && let Some(call) = task::ready!(self.cx.keeper().poll_kept_call(waker))
-        {
-            return Poll::Ready(Some(Incoming::Encoded(call)));
+        if const { is_durable::<S>() } {
+            let queued_ids = || wrapped::queued_ids(self.cx.process(), Some(&self.inbox));
+            if let Some(call) = task::ready!(self.cx.keeper().poll_kept_call(&queued_ids, waker)) {
+                return Poll::Ready(Some(Incoming::Encoded(call)));
+            }
         }
         let mut next = None;
         task::ready!(self.inbox.poll_next(self.cx.process(), &mut next, waker));

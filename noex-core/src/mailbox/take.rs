@@ -176,6 +176,14 @@ impl<M> Mailbox<M> {
         taken.inspect(|item| self.release(item))
     }
 
+    /// Shows the first `count` items to `look`, which runs under the lock of the mailbox.
+    #[doc(hidden)]
+    pub fn peek(&self, count: usize, look: impl FnMut(&Incoming<M>)) {
+        let state = self.state.lock();
+        let items = state.first.iter().chain(state.rest.iter());
+        items.take(count).for_each(look);
+    }
+
     /// Takes all items out of the queue.
     pub(crate) fn take_all(&self) -> impl Iterator<Item = Incoming<M>> + use<M> {
         let mut state = self.state.lock();

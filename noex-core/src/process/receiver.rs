@@ -195,6 +195,12 @@ impl<M: Send + 'static> Inbox<M> {
         batch.chain(process.mailbox().take_all()).collect()
     }
 
+    /// Returns the items that are received before those in the mailbox.
+    #[doc(hidden)]
+    pub fn peek(&self) -> impl Iterator<Item = &Incoming<M>> {
+        self.batch.iter()
+    }
+
     // Always inline: most messages take only this path.
     #[inline(always)]
     fn poll_item(

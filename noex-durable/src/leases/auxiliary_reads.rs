@@ -111,6 +111,26 @@ impl<Q: Send + Sync, A: Send> Questions<Q, A> {
         async { rx.await.map_err(|_dropped| BackendError::LeaseLost) }
     }
 
+    /// Like [`ask`](Self::ask), for questions that should be in the same request.
+    pub(crate) fn ask_all(
+        &self,
+        questions: Vec<Q>,
+    ) -> impl Future<Output = Result<Vec<A>, BackendError>> + use<Q, A> {
+        let (askers, receivers): (Vec<_>, Vec<_>) =
+            questions.iter().map(|_| oneshot::channel()).unzip();
+        if let Some(waiting) = &mut *self.waiting.lock() {
+            waiting.extend(questions.into_iter().zip(askers));
+        }
+        self.has_some.notify_one();
+        async move {
+            let mut answers = Vec::new();
+            for rx in receivers {
+                answers.push(rx.await.map_err(|_dropped| BackendError::LeaseLost)?);
+            }
+            Ok(answers)
+        }
+    }
+
     async fn serve(
         &self,
         lease: &Lease,

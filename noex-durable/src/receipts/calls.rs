@@ -1,5 +1,8 @@
 //! `Calls`: how a durable server handles a call with an id.
 
+use std::collections::BTreeSet;
+use std::future::ready;
+use std::mem;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{self, Poll, ready};
@@ -10,8 +13,9 @@ use noex_core::{CallError, ExitReason};
 use noex_gen_server::durable::RequestId;
 use parking_lot::Mutex;
 
+use super::read_ahead::ReadAhead;
 use super::receipt::{Handling, answer_of};
-use crate::backend::auxiliary::Receipt;
+use crate::backend::auxiliary::{Receipt, RequestHash};
 use crate::backend::{BackendError, due_of};
 use crate::records::Record;
 
@@ -31,8 +35,9 @@ enum Stage {
     /// The server takes no other message until the store has answered.
     Waiting {
         call: Box<Inbound>,
-        is_alone: bool,
-        lookup: Lookup,
+        id: RequestId,
+        /// It begins at the first poll, which can see the mailbox.
+        lookup: Option<Lookup>,
     },
     /// The call is the server's next message.
     Found(Vec<Receipt>),
@@ -41,7 +46,7 @@ enum Stage {
     Alone,
 }
 
-type Lookup = Pin<Box<dyn Future<Output = Result<Vec<Receipt>, BackendError>> + Send>>;
+type Lookup = Pin<Box<dyn Future<Output = Result<ReadAhead, BackendError>> + Send>>;
 
 impl Calls {
     /// Returns the call if it must be executed now. Otherwise it is answered, or is kept until
@@ -52,11 +57,10 @@ impl Calls {
             Some(Stage::Waiting { .. } | Stage::Running(_) | Stage::Alone) | None => {
                 let receipts = unconfirmed_receipts(record, id);
                 if receipts.is_empty() && id.needs_lookup() {
-                    let question = (record.key().clone(), id.hash);
                     self.put(Stage::Waiting {
                         call: Box::new(call),
-                        is_alone: id.is_alone,
-                        lookup: Box::pin(record.lease().reads.receipts.ask(question)),
+                        id: *id,
+                        lookup: None,
                     });
                     return None;
                 }
@@ -81,12 +85,13 @@ impl Calls {
     pub(crate) fn poll_kept(
         &self,
         record: &Record,
+        queued_ids: &dyn Fn() -> Vec<RequestId>,
         cx: &mut task::Context<'_>,
     ) -> Poll<Option<Box<Inbound>>> {
         let Some(mut stage) = self.take() else {
             return Poll::Ready(None);
         };
-        let Poll::Ready(found) = stage.poll(record, cx) else {
+        let Poll::Ready(found) = stage.poll(record, queued_ids, cx) else {
             self.put(stage);
             return Poll::Pending;
         };
@@ -172,16 +177,57 @@ impl Stage {
     fn poll(
         &mut self,
         record: &Record,
+        queued_ids: &dyn Fn() -> Vec<RequestId>,
         cx: &mut task::Context<'_>,
     ) -> Poll<Result<Vec<Receipt>, BackendError>> {
-        if matches!(self, Self::Alone | Self::Waiting { is_alone: true, .. }) {
-            ready!(record.effects.poll_released(cx));
-        }
         match self {
-            Self::Waiting { lookup, .. } => lookup.as_mut().poll(cx),
-            Self::Found(_) | Self::Running(_) | Self::Alone => Poll::Ready(Ok(Vec::new())),
+            Self::Waiting { id, lookup, .. } => {
+                let lookup = lookup.get_or_insert_with(|| look_up(record, id.hash, queued_ids));
+                if id.is_alone {
+                    ready!(record.effects.poll_released(cx));
+                }
+                let mut read = ready!(lookup.as_mut().poll(cx))?;
+                let receipts = read.receipts(&id.hash).expect("a lookup has its own id");
+                read.handle_taken(&id.hash);
+                record.with_collected(|collected| collected.read_ahead = read);
+                return Poll::Ready(Ok(receipts));
+            }
+            Self::Alone => ready!(record.effects.poll_released(cx)),
+            Self::Found(_) | Self::Running(_) => {}
+        }
+        Poll::Ready(Ok(Vec::new()))
+    }
+}
+
+/// Takes what was read ahead, if that has `id`. Otherwise reads the receipts of `id` and of the queued
+/// calls. `id` must have no unconfirmed receipt, and no handler may run until the result is put back.
+pub(crate) fn look_up(
+    record: &Record,
+    id: RequestHash,
+    queued_ids: &dyn Fn() -> Vec<RequestId>,
+) -> Lookup {
+    let known = record.with_collected(|collected| mem::take(&mut collected.read_ahead));
+    if known.receipts(&id).is_some() {
+        return Box::pin(ready(Ok(known)));
+    }
+    // The read could miss such a receipt, which may be confirmed before its repeat is taken.
+    let unconfirmed: BTreeSet<RequestHash> = record.with_collected(|collected| {
+        let receipts = collected.queued().flat_map(|rows| &rows.receipts);
+        receipts.map(|receipt| receipt.id).collect()
+    });
+    let mut calls = vec![id];
+    for queued in queued_ids() {
+        if !unconfirmed.contains(&queued.hash) {
+            calls.push(queued.hash);
         }
     }
+    let distinct = BTreeSet::from_iter(&calls);
+    let questions = distinct.into_iter().map(|id| (record.key().clone(), *id));
+    let answers = record.lease().reads.receipts.ask_all(questions.collect());
+    Box::pin(async move {
+        let receipts = answers.await?.concat();
+        Ok(ReadAhead::new(calls, receipts))
+    })
 }
 
 /// Puts the receipt into the next commit. If the handler `is_quiet` and has replied, the receipt

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::history::History;
 use crate::backend::auxiliary::{AuxiliaryRows, Load, Receipt};
+use crate::receipts::ReadAhead;
 
 /// The maximum size of a message, an entry, a stored reply or a view.
 pub(crate) const ROW_BYTES_MAX: usize = 256 << 10;
@@ -37,6 +38,7 @@ pub(crate) struct Collected {
     queued: VecDeque<Queued>,
     queued_load: Load,
     pub(super) history: History,
+    pub(crate) read_ahead: ReadAhead,
 }
 
 /// The rows of a commit that is not confirmed yet.
@@ -84,6 +86,7 @@ impl Collected {
     /// Like [`add`](Self::add), for a receipt with a reply of `size` bytes. If it `is_incidental` and
     /// has a reply, it causes no commit.
     pub(crate) fn add_receipt(&mut self, receipt: Receipt, size: usize, is_incidental: bool) {
+        self.read_ahead.handle_receipt(&receipt.id);
         if is_incidental && receipt.reply.is_some() && size <= ROW_BYTES_MAX {
             self.incidental = Some(receipt);
         } else {

@@ -23,7 +23,7 @@ use super::{Record, names};
 use crate::backend::{Key, Row, due_of};
 use crate::leases::OpenKey;
 use crate::messages::{PostShell, drop_late_rows, has_reached_a_limit, scan_for_names};
-use crate::receipts::answer_of;
+use crate::receipts::{answer_of, look_up};
 use crate::{Eviction, Store};
 
 impl Durability for Store {
@@ -219,12 +219,10 @@ async fn answer_without_state(
             }
             Absent::Asked => Err(Absent::error()),
             Absent::Lookup { id, if_exists } => {
-                let lookup = record
-                    .lease()
-                    .reads
-                    .receipts
-                    .ask((record.key().clone(), id.hash));
-                let receipts = lookup.await.map_err(ExitReason::error)?;
+                let lookup = look_up(record, id.hash, &|| server.queued_ids());
+                let read = lookup.await.map_err(ExitReason::error)?;
+                let receipts = read.receipts(&id.hash).expect("a lookup has its own id");
+                record.with_collected(|collected| collected.read_ahead = read);
                 match answer_of(&id, &receipts, due_of(record.lease().now())) {
                     Some(answer) => answer,
                     None if if_exists => Err(Absent::error()),

@@ -306,8 +306,12 @@ impl Keeper for Record {
         self.effects.poll_room(cx)
     }
 
-    fn poll_kept_call(&self, cx: &mut Context<'_>) -> Poll<Option<Box<Inbound>>> {
-        self.calls.poll_kept(self, cx)
+    fn poll_kept_call(
+        &self,
+        queued_ids: &dyn Fn() -> Vec<RequestId>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Box<Inbound>>> {
+        self.calls.poll_kept(self, queued_ids, cx)
     }
 
     fn took_request(&self, is_cast: bool) {

@@ -17,7 +17,7 @@ use super::plain_casts::PlainCasts;
 use super::{Keeper, ServerType, StateLocation};
 use crate::Name;
 use crate::versions::{EncodedState, Loaded, Storable};
-use crate::wrapped::{Absent, Answer};
+use crate::wrapped::{Absent, Answer, RequestId};
 
 /// The future that a method of a trait object returns.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -94,6 +94,9 @@ pub trait StartingServer: Sync {
 
     /// Looks at the first message in its mailbox.
     fn first_message(&self, may_have_receipts: bool) -> Absent;
+
+    /// Returns the ids of the first calls in its mailbox that need a lookup.
+    fn queued_ids(&self) -> Vec<RequestId>;
 
     /// Answers the first message, which is a call.
     fn answer_first(&self, answer: Answer);

@@ -29,7 +29,12 @@ pub trait Keeper: Send + Sync {
     fn poll_room(&self, cx: &Context<'_>) -> Poll<()>;
 
     /// Waits while the keeper has a call that [`admit`](Self::admit) has kept, and returns it.
-    fn poll_kept_call(&self, cx: &mut Context<'_>) -> Poll<Option<Box<Inbound>>>;
+    /// `queued_ids` returns the ids of the calls after it that need a lookup.
+    fn poll_kept_call(
+        &self,
+        queued_ids: &dyn Fn() -> Vec<RequestId>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Box<Inbound>>>;
 
     /// Records that the server has taken a call or a cast out of its mailbox.
     fn took_request(&self, is_cast: bool);

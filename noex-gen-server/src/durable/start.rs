@@ -20,7 +20,7 @@ use crate::ending::{Cause, ExitHook, Phase};
 use crate::run::{ServerLoop, StartArgs, run_loop};
 use crate::starting::{NotStarted, watch};
 use crate::versions::{self, EncodedState, Loaded, Storable};
-use crate::wrapped::{self, Absent, Answer};
+use crate::wrapped::{self, Absent, Answer, RequestId};
 use crate::{Accepted, Context, Flow, GenServer, Name, Request, StartError};
 
 /// The text of the error with which held replies fail if the outcome of their commit is not known.
@@ -223,6 +223,10 @@ impl<S: GenServer> StartingServer for Context<S> {
 
     fn first_message(&self, may_have_receipts: bool) -> Absent {
         Absent::of(self.process(), may_have_receipts)
+    }
+
+    fn queued_ids(&self) -> Vec<RequestId> {
+        wrapped::queued_ids(self.process(), None)
     }
 
     fn answer_first(&self, answer: Answer) {

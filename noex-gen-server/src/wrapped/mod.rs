@@ -16,6 +16,7 @@ mod attempts;
 mod repeats;
 mod envelope;
 mod given_id;
+mod queued_ids;
 mod absent;
 
 pub use absent::{Absent, Answer};
@@ -28,3 +29,4 @@ pub(crate) use absent::{answer_absent, answer_first};
 pub(crate) use attempts::Attempts;
 pub(crate) use envelope::{Envelope, PROTOCOL};
 pub(crate) use given_id::is_empty_id;
+pub(crate) use queued_ids::queued_ids;

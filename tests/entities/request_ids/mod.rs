@@ -2,6 +2,7 @@
 
 mod till;
 mod receipts;
+mod bursts;
 mod faults;
 mod clocks;
 mod empty;
