@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use noex_core::testing::{Rest, Rng, WallClock};
 use noex_durable::backend::auxiliary::AuxiliaryRows;
-use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
+use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, LogPosition, LogRead};
 use noex_durable::backend::{
     Answer, Backend, BackendError, Beat, Commit, Key, NO_LEASE, Outcome, Replacement, Row, Scan,
-    StateInfo, StoredRow,
+    StartRead, StartRows, StateInfo, StoredRow,
 };
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -212,6 +212,26 @@ impl Database {
         Some(StoredRow { row, lease })
     }
 
+    fn read_start(&self, start: &StartRead) -> StartRows {
+        let mut rows = StartRows::default();
+        if start.has_log {
+            rows.log = Some(self.auxiliary.entries(&LogRead {
+                key: start.key.clone(),
+                from: LogPosition::After(0),
+                limit: 0,
+            }));
+        }
+        if start.has_view {
+            let view = self.auxiliary.views.get(&start.key);
+            rows.view_digest = view.map(|view| view.digest);
+        }
+        for id in &start.calls {
+            let call = (start.key.clone(), *id);
+            rows.receipts.extend(self.auxiliary.receipts(&call));
+        }
+        rows
+    }
+
     fn scan(&self, scan: &Scan) -> Vec<StateInfo> {
         let order = |state: &StateInfo| (scan.due_by.and(state.due), state.key.clone());
         let after = scan.after.as_ref().map(order);
@@ -360,6 +380,20 @@ impl Backend for Client {
     fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>> {
         let keys = keys.to_vec();
         self.request(move |database| Ok(keys.iter().map(|key| database.read(key)).collect()))
+    }
+
+    fn read_for_starts<'a>(
+        &'a self,
+        keys: &'a [Key],
+        starts: &'a [StartRead],
+    ) -> Answer<'a, (Vec<Option<StoredRow>>, Vec<StartRows>)> {
+        let keys = keys.to_vec();
+        let starts = starts.to_vec();
+        self.request(move |database| {
+            let rows = keys.iter().map(|key| database.read(key));
+            let started = starts.iter().map(|start| database.read_start(start));
+            Ok((rows.collect(), started.collect()))
+        })
     }
 
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {

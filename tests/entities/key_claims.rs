@@ -64,6 +64,25 @@ async fn contract_c67_a_server_keeps_its_key_after_the_claim_of_its_item_is_rele
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_node_does_not_take_back_a_released_claim_that_another_node_has() {
+    for seed in 0..10 {
+        let (net, mut purse, [a, b]) = purse(seed).await;
+        let (_, mut last_epoch) = purse.place().await.unwrap();
+        net.set_store_failure_rate(if seed < 3 { 0.0 } else { 0.1 });
+        for (coins, node, other) in [(2, "a", &b), (3, "b", &a), (4, "a", &b), (5, "b", &a)] {
+            purse.stop().await.unwrap();
+            sleep(secs(1)).await;
+            purse = start(&net, node).await;
+            assert!(claim_within(secs(2), other).await.is_none(), "seed {seed}");
+            assert_eq!(purse.add(1).await, Ok(coins), "seed {seed}");
+            let (_, epoch) = purse.place().await.unwrap();
+            assert!(epoch > last_epoch, "seed {seed}");
+            last_epoch = epoch;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_claim_of_a_key_ends_with_the_lease_and_leaves_no_row_with_data() {
     let (net, _old, [a, b]) = purse(1).await;
     a.release_claim("p");

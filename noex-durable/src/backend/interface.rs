@@ -23,6 +23,7 @@ use tokio::runtime::Handle;
 
 use super::auxiliary::{AuxiliaryRows, Receiver};
 use super::auxiliary_tables::AuxiliaryTables;
+use super::start_read::{StartRead, StartRows};
 
 /// The `Key::kind` of the rows that store claims.
 pub(crate) const CLAIMS: &str = "noex.claim";
@@ -110,6 +111,16 @@ pub trait Backend: Debug + Send + Sync + 'static {
     /// Returns the row of each key. A deleted state is returned either as `None` or as a row
     /// without data.
     fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>>;
+
+    /// Like `read`, and answers all `starts` for the same moment. If the store can't do that now, it
+    /// answers none of them.
+    fn read_for_starts<'a>(
+        &'a self,
+        keys: &'a [Key],
+        _starts: &'a [StartRead],
+    ) -> Answer<'a, (Vec<Option<StoredRow>>, Vec<StartRows>)> {
+        Box::pin(async move { Ok((self.read(keys).await?, Vec::new())) })
+    }
 
     /// Lists states that are not deleted.
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>>;

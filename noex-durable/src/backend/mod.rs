@@ -11,6 +11,7 @@ mod message_number;
 mod next_attempt;
 mod receiver_slot;
 mod remnant;
+mod start_read;
 pub mod auxiliary_tables;
 pub mod message_page;
 pub mod pages;
@@ -20,5 +21,6 @@ pub use interface::{
     Replacement, Row, Scan, StateInfo, StoredRow, due_of, is_state,
 };
 pub use noex_gen_server::StoreError;
+pub use start_read::{StartRead, StartRows};
 
 pub(crate) use interface::{CLAIMS, time_of};

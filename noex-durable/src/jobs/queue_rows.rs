@@ -63,12 +63,12 @@ impl QueueRows {
         let address = address_of(&function, number);
         let receiver = address.receiver();
         let item = address.item().into();
-        let (open, row) = claim_and_read(store, pid, &item, receiver.key.clone()).await?;
+        let (open, stored) = claim_and_read(store, pid, &item, receiver.key.clone(), None).await?;
         let (outcomes_tx, outcomes) = mpsc::channel(1);
         let rows = Self {
             function,
             receiver,
-            version: row.map_or(0, |row| row.version),
+            version: stored.row.map_or(0, |row| row.version),
             handle: Arc::new(Handle {
                 open,
                 woken,

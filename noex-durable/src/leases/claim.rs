@@ -20,7 +20,7 @@ use super::claim_wait::ClaimWait;
 use super::key_claim;
 use super::key_claim::{KeyClaimant, TakenKey};
 use super::lease::{Lease, State, Writer};
-use crate::backend::{BackendError, CLAIMS, Key, Row, StoredRow};
+use crate::backend::{BackendError, CLAIMS, Key, Row, StartRead, StartRows, StoredRow};
 use crate::conflicts::{Joiner, Relation, Renewals};
 use crate::{Eviction, StoreError};
 
@@ -37,6 +37,9 @@ pub(crate) const ROSTER: u8 = 0xff;
 /// The limits of the delay between two attempts to take a claim that another node has.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
 pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
+
+/// How many released claims a lease remembers.
+const RELEASED_MAX: usize = 32_768;
 
 /// Returns the delay before the next attempt to take a claim that is wanted `since` this time.
 pub(crate) fn retry_delay(since: Instant) -> Duration {
@@ -181,7 +184,8 @@ impl Fenced {
     pub(crate) async fn open(
         self,
         key: Key,
-    ) -> Result<Result<(OpenKey, Option<Row>), TakenKey>, BackendError> {
+        start: Option<StartRead>,
+    ) -> Result<Result<(OpenKey, StoredState), TakenKey>, BackendError> {
         let lease = Arc::clone(&self.claim.lease);
         lease.lock_key(&key, self.pid).await?;
         let mut open = OpenKey { fenced: self, key };
@@ -189,11 +193,18 @@ impl Fenced {
         let key = open.key.clone();
         let (Some(item), Some(wanted)) = (&claim.item, claim.wanted.take()) else {
             let row = lease.read(key).await?.map(|stored| stored.row);
-            return Ok(Ok((open, row)));
+            return Ok(Ok((
+                open,
+                StoredState {
+                    row,
+                    auxiliary: None,
+                },
+            )));
         };
         // The claim is read first: if it is free, the last write of its owner has an outcome.
         let keys = vec![key_claim::row_key(&key), key.clone()];
-        let mut rows = lease.read_all(keys).await?.into_iter();
+        let (rows, auxiliary) = lease.read_for_start(keys, start).await?;
+        let mut rows = rows.into_iter();
         let key_claim = rows.next().flatten();
         let stored = rows.next().flatten();
         if key_claim::is_taken(key_claim.as_ref(), &lease) {
@@ -208,7 +219,8 @@ impl Fenced {
             }
         });
         entered.ok_or(BackendError::LeaseLost)?;
-        Ok(Ok((open, stored.map(|stored| stored.row))))
+        let row = stored.map(|stored| stored.row);
+        Ok(Ok((open, StoredState { row, auxiliary })))
     }
 }
 
@@ -220,6 +232,14 @@ impl Drop for Fenced {
         }
         lease.node.unfence(self.pid);
     }
+}
+
+/// What was read for an open key.
+#[derive(Debug)]
+pub(crate) struct StoredState {
+    pub(crate) row: Option<Row>,
+    /// From the same moment as the row. Without them, the server reads each when it needs it.
+    pub(crate) auxiliary: Option<StartRows>,
 }
 
 /// The exclusive right of a server to use the state with this key. Until it is dropped, the node
@@ -272,12 +292,7 @@ impl Claimant {
         let mut renewals = Renewals::default();
         let mut relation = Relation::Unknown;
         while !self.remove_if_unwanted()? {
-            let stored = self.lease.read(self.key()).await.ok()?;
-            let last = match stored.clone() {
-                None => self.lease.read(Key::epoch_floor()).await.ok()?,
-                stored => stored,
-            };
-            let epoch = last.map_or(0, |stored| stored.row.version) + 1;
+            let (stored, epoch) = self.next_epoch().await?;
             let is_abandoned = stored.as_ref().is_some_and(is_abandoned);
             let name = Bytes::from(self.lease.node.id().to_string());
             if let Some((other, owner)) = stored.and_then(|stored| self.other_owner(stored)) {
@@ -299,12 +314,37 @@ impl Claimant {
                     self.lease.handle_crash_of_other();
                 }
                 self.publish(Ok(epoch)).await?;
-                self.write(epoch + 1, Bytes::new()).await?;
+                self.release(epoch + 1).await?;
                 since = Instant::now();
                 wait = ClaimWait::default();
             }
         }
         Some(())
+    }
+
+    /// Returns the row of the claim if it was read, and the version with which to take the claim.
+    async fn next_epoch(&self) -> Option<(Option<StoredRow>, u64)> {
+        // If another node has taken the claim since, the store refuses this version.
+        if let Some(version) = self.lease.with(|state| state.released.remove(&self.item))? {
+            return Some((None, version + 1));
+        }
+        let keys = vec![self.key(), Key::epoch_floor()];
+        let mut rows = self.lease.read_all(keys).await.ok()?.into_iter();
+        let stored = rows.next().flatten();
+        let floor = rows.next().flatten();
+        let last = stored.as_ref().or(floor.as_ref());
+        let epoch = last.map_or(0, |last| last.row.version) + 1;
+        Some((stored, epoch))
+    }
+
+    /// Releases the claim, and remembers its `version`, so that taking it again needs no read.
+    async fn release(&self, version: u64) -> Option<()> {
+        let is_stored = self.write(version, Bytes::new()).await?;
+        self.lease.with(|state| {
+            if is_stored && state.released.len() < RELEASED_MAX {
+                state.released.insert(Arc::clone(&self.item), version);
+            }
+        })
     }
 
     /// Gives `outcome` to the servers, until none of them wants the claim.

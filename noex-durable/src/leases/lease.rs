@@ -24,7 +24,9 @@ use super::lease_watch::{LeaseWatch, OWN_LEASE_TIME};
 use super::stall::Stall;
 use super::write_queue::WriteQueue;
 use crate::backend::auxiliary_tables::AuxiliaryTables;
-use crate::backend::{Backend, BackendError, Commit, Key, Row, StoredRow, due_of};
+use crate::backend::{
+    Backend, BackendError, Commit, Key, Row, StartRead, StartRows, StoredRow, due_of,
+};
 use crate::messages::{Quarantine, patrol};
 use crate::records::{DueWork, WorkStatus};
 
@@ -83,7 +85,11 @@ pub(crate) struct Waiter {
 }
 
 /// Keys to read, and the way to their reader.
-type Read = (Vec<Key>, oneshot::Sender<Vec<Option<StoredRow>>>);
+struct Read {
+    keys: Vec<Key>,
+    start: Option<StartRead>,
+    reader: oneshot::Sender<(Vec<Option<StoredRow>>, Option<StartRows>)>,
+}
 
 pub(crate) struct Lease {
     pub(crate) number: u64,
@@ -117,6 +123,8 @@ pub(crate) struct Lease {
 pub(crate) struct State {
     /// The claim on each item that a server needs.
     pub(crate) claims: BTreeMap<Arc<str>, ItemClaim>,
+    /// The versions with which this lease has released claims.
+    pub(crate) released: BTreeMap<Arc<str>, u64>,
     /// The processes that are bound to the claims of items.
     pub(crate) fenced: BTreeSet<(Pid, Arc<str>)>,
     locked: BTreeMap<Key, KeyUse>,
@@ -152,6 +160,7 @@ impl Lease {
         let number = connection.on_lease_runtime(node, begin).await;
         let state = State {
             claims: BTreeMap::new(),
+            released: BTreeMap::new(),
             fenced: BTreeSet::new(),
             locked: BTreeMap::new(),
             unsettled: BTreeSet::new(),
@@ -448,8 +457,24 @@ impl Lease {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
-        let (tx, rx) = oneshot::channel();
-        self.with(|state| state.reads.push_back((keys, tx)));
+        let (rows, _) = self.read_for_start(keys, None).await?;
+        Ok(rows)
+    }
+
+    /// Like [`read_all`](Self::read_all). Also answers `start`, if the store can do that for the same
+    /// moment.
+    pub(crate) async fn read_for_start(
+        &self,
+        keys: Vec<Key>,
+        start: Option<StartRead>,
+    ) -> Result<(Vec<Option<StoredRow>>, Option<StartRows>), BackendError> {
+        let (reader, rx) = oneshot::channel();
+        let read = Read {
+            keys,
+            start,
+            reader,
+        };
+        self.with(|state| state.reads.push_back(read));
         self.has_reads.notify_one();
         rx.await.map_err(|_dropped| BackendError::LeaseLost)
     }
@@ -570,26 +595,41 @@ impl Lease {
 
     async fn read_forever(&self) -> Option<Infallible> {
         loop {
-            let (keys, readers): (Vec<Vec<Key>>, Vec<_>) = self.with(|state| {
+            let reads: Vec<Read> = self.with(|state| {
                 let count = state.reads.len().min(READS_MAX);
-                state.reads.drain(..count).unzip()
+                state.reads.drain(..count).collect()
             })?;
-            if keys.is_empty() {
+            if reads.is_empty() {
                 self.has_reads.notified().await;
                 continue;
             }
-            let all = keys.concat();
-            let read = || self.read_batch(&all);
-            let rows = self.retry(|state| &mut state.read_stall, read).await.ok()?;
+            let keys = Vec::from_iter(reads.iter().flat_map(|read| &read.keys).cloned());
+            let starts = Vec::from_iter(reads.iter().filter_map(|read| read.start.clone()));
+            let batch = || self.read_batch(&keys, &starts);
+            let (rows, started) = self
+                .retry(|state| &mut state.read_stall, batch)
+                .await
+                .ok()?;
             let mut rows = rows.into_iter();
-            for (reader, keys) in readers.into_iter().zip(keys) {
-                let _reader_has_ended = reader.send(rows.by_ref().take(keys.len()).collect());
+            let mut started = started.into_iter();
+            for read in reads {
+                let own = rows.by_ref().take(read.keys.len()).collect();
+                let auxiliary = if read.start.is_some() {
+                    started.next()
+                } else {
+                    None
+                };
+                let _reader_has_ended = read.reader.send((own, auxiliary));
             }
         }
     }
 
-    async fn read_batch(&self, keys: &[Key]) -> Result<Vec<Option<StoredRow>>, BackendError> {
-        let all = self.connection.backend.read(keys).await;
+    async fn read_batch(
+        &self,
+        keys: &[Key],
+        starts: &[StartRead],
+    ) -> Result<(Vec<Option<StoredRow>>, Vec<StartRows>), BackendError> {
+        let all = self.backend().read_for_starts(keys, starts).await;
         if all.is_ok() || keys.len() == 1 {
             return all;
         }
@@ -599,7 +639,7 @@ impl Lease {
         for key in keys.chunks(1) {
             rows.extend(self.connection.backend.read(key).await?);
         }
-        Ok(rows)
+        Ok((rows, Vec::new()))
     }
 }
 

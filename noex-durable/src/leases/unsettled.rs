@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use super::claim::StoredState;
 use super::lease::Lease;
 use crate::backend::{BackendError, Commit, Key, Row};
 
@@ -15,16 +16,16 @@ impl Lease {
         self.with(|state| state.unsettled.insert(key.clone()));
     }
 
-    /// Takes the `row` that was read for an open key. Returns the row that a server can start with.
+    /// Takes what was read for an open key. Returns what a server can start with.
     pub(crate) async fn settle(
         &self,
         key: &Key,
-        row: Option<Row>,
-    ) -> Result<Option<Row>, BackendError> {
+        read: StoredState,
+    ) -> Result<StoredState, BackendError> {
         if self.with(|state| state.unsettled.contains(key)) != Some(true) {
-            return Ok(row);
+            return Ok(read);
         }
-        let mut row = row.unwrap_or_else(|| Row::deleted(key.clone(), 0));
+        let mut row = read.row.unwrap_or_else(|| Row::deleted(key.clone(), 0));
         row.version += 1;
         let auxiliary = Some(Arc::default());
         let is_stored = self.write_and_wait(Commit { row, auxiliary }).await;
@@ -33,7 +34,11 @@ impl Lease {
             return Err(BackendError::BadData(cause.into()));
         }
         self.with(|state| state.unsettled.remove(key));
-        // The delayed copy may have come first.
-        Ok(self.read(key.clone()).await?.map(|stored| stored.row))
+        // The delayed copy may have come first, with its auxiliary rows.
+        let row = self.read(key.clone()).await?.map(|stored| stored.row);
+        Ok(StoredState {
+            row,
+            auxiliary: None,
+        })
     }
 }

@@ -9,8 +9,8 @@ use tokio::time::sleep;
 use super::Record;
 use crate::Store;
 use crate::backend::auxiliary::View;
-use crate::backend::auxiliary_tables::LogRead;
-use crate::backend::{BackendError, Key, Replacement, Row};
+use crate::backend::auxiliary_tables::{LogPage, LogRead};
+use crate::backend::{BackendError, Key, Replacement, Row, StartRows};
 use crate::log::group_of;
 use crate::view::Replaced;
 
@@ -28,22 +28,25 @@ pub(super) enum Found {
 }
 
 /// Reads where the log of a server goes on, and brings its stored view up to date, if it has them.
+/// `known` was read together with the state.
 pub(super) async fn open_history(
     record: &Record,
     server: ServerType,
     found: Found,
+    known: Option<StartRows>,
 ) -> Result<(), ExitReason> {
     if !server.has_log && !server.has_view {
         return Ok(());
     }
     // Boxed, so that the start of other servers does not grow.
-    Box::pin(open_log_and_view(record, server, found)).await
+    Box::pin(open_log_and_view(record, server, found, known)).await
 }
 
 async fn open_log_and_view(
     record: &Record,
     server: ServerType,
     found: Found,
+    known: Option<StartRows>,
 ) -> Result<(), ExitReason> {
     let store = Store::of(record.node()).map_err(ExitReason::error)?;
     store.check_tables().await.map_err(ExitReason::error)?;
@@ -55,13 +58,14 @@ async fn open_log_and_view(
     let has_state = matches!(found, Found::State(..));
     let log = async {
         if server.has_log {
-            open_log(record, has_state).await?;
+            let bounds = known.as_ref().and_then(|known| known.log.clone());
+            open_log(record, has_state, bounds).await?;
         }
         Ok(())
     };
     let view = async {
         match found {
-            Found::State(row, Some(view)) => open_view(record, row, view).await,
+            Found::State(row, Some(view)) => open_view(record, row, view, known.as_ref()).await,
             Found::State(_, None) | Found::NoState => Ok(()),
         }
     };
@@ -69,9 +73,17 @@ async fn open_log_and_view(
     Ok(())
 }
 
-async fn open_log(record: &Record, has_state: bool) -> Result<(), BackendError> {
-    let read = LogRead::bounds(record.key().clone());
-    let page = record.lease().reads.entries.ask(read).await?;
+async fn open_log(
+    record: &Record,
+    has_state: bool,
+    bounds: Option<LogPage>,
+) -> Result<(), BackendError> {
+    let page = if let Some(page) = bounds {
+        page
+    } else {
+        let read = LogRead::bounds(record.key().clone());
+        record.lease().reads.entries.ask(read).await?
+    };
     let group = group_of(record.key());
     record.with_collected(|collected| {
         collected.history.first = page.first;
@@ -90,6 +102,7 @@ async fn open_view(
     record: &Record,
     row: Row,
     view: Result<View, String>,
+    known: Option<&StartRows>,
 ) -> Result<(), BackendError> {
     let reads = &record.lease().reads;
     let is_excused = view.is_err();
@@ -97,8 +110,12 @@ async fn open_view(
         report_bad_view(record.key(), &cause);
         View::null()
     });
+    let stored = match known {
+        Some(known) => known.view_digest,
+        None => reads.view_digests.ask(record.key().clone()).await?,
+    };
     let mut digest = Some(view.digest);
-    if reads.view_digests.ask(record.key().clone()).await? != digest {
+    if stored != digest {
         let replacement = Replacement::with_view(row.clone(), row, Some(view));
         let replaced = loop {
             match reads.new_views.ask(replacement.clone()).await? {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,10 +21,10 @@ use parking_lot::Mutex;
 use super::history_start::{Found, open_history};
 use super::newer_format::pass_on;
 use super::{Record, names};
-use crate::backend::{Key, Row, due_of};
-use crate::leases::OpenKey;
+use crate::backend::{Key, Row, StartRead, StartRows, due_of};
+use crate::leases::{OpenKey, StoredState};
 use crate::messages::{PostShell, drop_late_rows, has_reached_a_limit, scan_for_names};
-use crate::receipts::{answer_of, look_up};
+use crate::receipts::{ReadAhead, answer_of, look_up};
 use crate::{Eviction, Store};
 
 impl Durability for Store {
@@ -67,7 +68,17 @@ async fn open(
 ) -> Result<Opened, ExitReason> {
     let server_type = server.server_type();
     let key = key_of(server_type.protocol, &location);
-    let (open_key, row) = claim_and_read(store, server.pid(), &location.item, key).await?;
+    let calls = Vec::from_iter(server.queued_ids().iter().map(|id| id.hash));
+    let start = StartRead {
+        key: key.clone(),
+        has_log: server_type.has_log,
+        has_view: server_type.has_view,
+        calls: calls.iter().copied().collect(),
+    };
+    let start = if start.is_empty() { None } else { Some(start) };
+    let (open_key, stored) =
+        claim_and_read(store, server.pid(), &location.item, key, start).await?;
+    let StoredState { row, mut auxiliary } = stored;
     let version = row.as_ref().map_or(0, |row| row.version);
     let record = Record::new(
         open_key,
@@ -94,6 +105,10 @@ async fn open(
         return Err(ExitReason::error(reason));
     }
     server.attach(Arc::<Record>::clone(&record));
+    if let Some(auxiliary) = &mut auxiliary {
+        let read = ReadAhead::new(calls, mem::take(&mut auxiliary.receipts));
+        record.with_collected(|collected| collected.read_ahead = read);
+    }
     match location.home {
         Home::Entity(_) => read_first_page(&record, server, row.is_some()).await?,
         // A named server is not started by its messages, and so can't know whether it has some.
@@ -105,9 +120,9 @@ async fn open(
         Home::Named => {}
     }
     if let Some(row) = row {
-        return load(&record, server, row).await;
+        return load(&record, server, row, auxiliary).await;
     }
-    open_history(&record, server_type, Found::NoState).await?;
+    open_history(&record, server_type, Found::NoState, auxiliary).await?;
     if let Home::Entity(_) = location.home
         && answer_without_state(&record, server).await?
     {
@@ -116,16 +131,17 @@ async fn open(
     Ok(Opened::NoState)
 }
 
-/// Waits until the server `pid` is the only one with this `key`, and reads its row.
+/// Waits until the server `pid` is the only one with this `key`, and reads its row with `start`.
 pub(crate) async fn claim_and_read(
     store: &Store,
     pid: Pid,
     item: &Arc<str>,
     key: Key,
-) -> Result<(OpenKey, Option<Row>), ExitReason> {
-    let (open_key, row) = loop {
+    start: Option<StartRead>,
+) -> Result<(OpenKey, StoredState), ExitReason> {
+    let (open_key, read) = loop {
         let claim = store.claim(item).await.map_err(ExitReason::error)?;
-        let opened = claim.fence(pid).open(key.clone()).await;
+        let opened = claim.fence(pid).open(key.clone(), start.clone()).await;
         match opened.map_err(ExitReason::error)? {
             Ok(opened) => break opened,
             // The claim of the item is not kept meanwhile, so that the item can move on.
@@ -133,8 +149,8 @@ pub(crate) async fn claim_and_read(
         }
     };
     let lease = &open_key.fenced.claim.lease;
-    let row = lease.settle(&key, row).await.map_err(ExitReason::error)?;
-    Ok((open_key, row))
+    let stored = lease.settle(&key, read).await.map_err(ExitReason::error)?;
+    Ok((open_key, stored))
 }
 
 /// Decodes a `row` that has data.
@@ -142,6 +158,7 @@ async fn load(
     record: &Record,
     server: &dyn StartingServer,
     row: Row,
+    auxiliary: Option<StartRows>,
 ) -> Result<Opened, ExitReason> {
     let server_type = server.server_type();
     let stored = EncodedState {
@@ -157,7 +174,8 @@ async fn load(
     })?;
     record.loaded(&stored, &loaded, row.due);
     let state = Contained::new(loaded.state);
-    open_history(record, server_type, Found::State(row, state.stored_view())).await?;
+    let found = Found::State(row, state.stored_view());
+    open_history(record, server_type, found, auxiliary).await?;
     Ok(Opened::State(state.into_inner()))
 }
 

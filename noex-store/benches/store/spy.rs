@@ -13,7 +13,8 @@ use noex_durable::backend::auxiliary_tables::{
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
 use noex_durable::backend::{
-    Answer, Backend, Beat, Blocker, Commit, Key, Replacement, Scan, StateInfo, StoredRow,
+    Answer, Backend, Beat, Blocker, Commit, Key, Replacement, Scan, StartRead, StartRows,
+    StateInfo, StoredRow,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -103,6 +104,8 @@ impl Backend for Spy {
         close(lease: u64) -> ();
         replace(lease: u64, all: Arc<[Replacement]>) -> Vec<Key>;
         read(keys: &'a [Key]) -> Vec<Option<StoredRow>>;
+        read_for_starts(keys: &'a [Key], starts: &'a [StartRead])
+            -> (Vec<Option<StoredRow>>, Vec<StartRows>);
         scan(scan: &'a Scan) -> Vec<StateInfo>;
         kinds() -> Vec<String>;
         locked(lease: u64, commits: &'a [Commit]) -> BTreeSet<Key>;

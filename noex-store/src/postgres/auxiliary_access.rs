@@ -48,11 +48,16 @@ impl AuxiliaryAccess {
         }
     }
 
+    /// Returns `true` if the tables are known to be usable.
+    pub(super) fn is_granted(&self) -> bool {
+        self.is_granted.load(Relaxed)
+    }
+
     pub(super) async fn obstacle(
         &self,
         session: &impl Session,
     ) -> Result<Option<Obstacle>, BackendError> {
-        if self.is_granted.load(Relaxed) {
+        if self.is_granted() {
             return Ok(None);
         }
         let rows = session.run(&auxiliary_sql::ACCESS, &[&self.rights]).await?;

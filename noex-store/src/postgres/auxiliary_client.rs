@@ -28,6 +28,12 @@ use super::errors::lacks_character;
 use super::reads::{Session, column, kind_of, number, optional_number, unavailable};
 use super::sql::Statement;
 
+pub(super) const EMPTY_LOG: LogPage = LogPage {
+    first: 1,
+    next: 1,
+    entries: Vec::new(),
+};
+
 #[derive(Debug)]
 pub(super) struct AuxiliaryClient<S> {
     pub(super) access: AuxiliaryAccess,
@@ -309,19 +315,10 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                 &column(reads, |read| read.key.remnant().key.0.to_vec()),
             ];
             let rows = self.look_up(IfDenied::Fail, reads.len(), &sql::ENTRIES, parameters);
-            let empty = LogPage {
-                first: 1,
-                next: 1,
-                entries: Vec::new(),
-            };
-            let mut pages = vec![empty; reads.len()];
+            let mut pages = vec![EMPTY_LOG; reads.len()];
             for row in rows.await? {
                 let page = &mut pages[number(&row, 0) as usize];
-                page.next = match optional_number(&row, 3) {
-                    Some(highest) => highest + 1,
-                    None => number(&row, 1),
-                };
-                page.first = optional_number(&row, 2).unwrap_or(page.next);
+                set_bounds(page, &row);
                 if let Some(number) = optional_number(&row, 4) {
                     page.entries.push((number, bytes_of(&row, 5)));
                 }
@@ -373,6 +370,15 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
             Ok(has_more)
         })
     }
+}
+
+/// Reads the second to the fourth column.
+pub(super) fn set_bounds(page: &mut LogPage, row: &Row) {
+    page.next = match optional_number(row, 3) {
+        Some(highest) => highest + 1,
+        None => number(row, 1),
+    };
+    page.first = optional_number(row, 2).unwrap_or(page.next);
 }
 
 /// Reads the first four columns.

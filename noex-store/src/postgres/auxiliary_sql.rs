@@ -10,7 +10,7 @@
 use tokio_postgres::types::Type;
 
 use super::row_security::hides;
-use super::sql::{Frame, Statement};
+use super::sql::{Frame, Statement, wanted_states};
 
 /// The condition that no failed message precedes the message `m` in its lane.
 macro_rules! is_ready {
@@ -110,14 +110,23 @@ pub(super) static ACCESS: Statement<'_> = Statement {
     types: &[Type::TEXT_ARRAY],
 };
 
+/// The receipts of the call `wanted`.
+macro_rules! receipts {
+    () => {
+        "LATERAL (
+            SELECT * FROM {schema}.noex_receipt
+            WHERE (kind, key, id) = (wanted.kind, wanted.key, wanted.id) ORDER BY part LIMIT 2
+        ) found"
+    };
+}
+
 pub(super) static RECEIPTS: Statement<'_> = Statement {
-    text: "
-    SELECT part, digest, expires, reply, n - 1
-    FROM unnest($1, $2, $3) WITH ORDINALITY wanted (kind, key, id, n), LATERAL (
-        SELECT * FROM {schema}.noex_receipt
-        WHERE (kind, key, id) = (wanted.kind, wanted.key, wanted.id) ORDER BY part LIMIT 2
-    ) found
-    WHERE {guard}",
+    text: concat!(
+        "SELECT part, digest, expires, reply, n - 1
+        FROM unnest($1, $2, $3) WITH ORDINALITY wanted (kind, key, id, n), ",
+        receipts!(),
+        " WHERE {guard}"
+    ),
     types: &[Type::TEXT_ARRAY, Type::BYTEA_ARRAY, Type::BYTEA_ARRAY],
 };
 
@@ -351,18 +360,11 @@ pub(super) static BACKLOG: Statement<'_> = Statement {
     types: &[Type::INT8],
 };
 
-/// Reads pages of logs, after or before the numbers `$3`, as `$4` says. Each row has the trim, and
-/// the lowest and the highest number above it. A page without entries has one row too. An empty
-/// log has the number of its remnant `$6` as its trim, if that is higher.
-pub(super) static ENTRIES: Statement<'_> = Statement {
-    text: concat!(
-        "SELECT n - 1, greatest(trim, CASE WHEN highest IS NULL THEN (
-            SELECT first FROM {schema}.noex_trim
-            WHERE kind = wanted.kind AND key BETWEEN wanted.remnant AND wanted.remnant ORDER BY key
-        ) END), lowest, highest, found.number, data
-        FROM unnest($1, $2, $3, $4, $5, $6) WITH ORDINALITY
-            wanted (kind, key, edge, is_after, size, remnant, n),
-        LATERAL (
+/// The `trim` of the log `wanted`, and the `lowest` and the `highest` number above it. `start` is the
+/// trim, or the number of the remnant if that is higher and the log is empty.
+macro_rules! log_bounds {
+    () => {
+        "LATERAL (
             SELECT coalesce((
                 SELECT first FROM {schema}.noex_trim
                 WHERE kind = wanted.kind AND key BETWEEN wanted.key AND wanted.key ORDER BY key
@@ -377,7 +379,25 @@ pub(super) static ENTRIES: Statement<'_> = Statement {
                 WHERE (kind, key) = (wanted.kind, wanted.key) AND number >= trim
                 ORDER BY number DESC LIMIT 1
             ) highest OFFSET 0
-        ) bounds LEFT JOIN LATERAL ",
+        ) bounds, LATERAL (
+            SELECT greatest(trim, CASE WHEN highest IS NULL THEN (
+                SELECT first FROM {schema}.noex_trim
+                WHERE kind = wanted.kind AND key BETWEEN wanted.remnant AND wanted.remnant
+                ORDER BY key
+            ) END) AS start
+        ) begun"
+    };
+}
+
+/// Reads pages of logs, after or before the numbers `$3`, as `$4` says. `$6` are the keys of their
+/// remnants. Each row has the bounds of its log. A page without entries has one row too.
+pub(super) static ENTRIES: Statement<'_> = Statement {
+    text: concat!(
+        "SELECT n - 1, start, lowest, highest, found.number, data
+        FROM unnest($1, $2, $3, $4, $5, $6) WITH ORDINALITY
+            wanted (kind, key, edge, is_after, size, remnant, n), ",
+        log_bounds!(),
+        " LEFT JOIN LATERAL ",
         page!(
             "data",
             "(SELECT number, data FROM {schema}.noex_log
@@ -402,14 +422,62 @@ pub(super) static ENTRIES: Statement<'_> = Statement {
     ],
 };
 
+/// The digest of the view `wanted`.
+macro_rules! view_digest {
+    () => {
+        "LATERAL (
+            SELECT digest FROM {schema}.noex_view
+            WHERE kind = wanted.kind AND key BETWEEN wanted.key AND wanted.key ORDER BY key LIMIT 1
+        ) found"
+    };
+}
+
 pub(super) static VIEW_DIGESTS: Statement<'_> = Statement {
-    text: "
-    SELECT n - 1, digest FROM unnest($1, $2) WITH ORDINALITY wanted (kind, key, n), LATERAL (
-        SELECT digest FROM {schema}.noex_view
-        WHERE kind = wanted.kind AND key BETWEEN wanted.key AND wanted.key ORDER BY key LIMIT 1
-    ) found
-    WHERE {guard}",
+    text: concat!(
+        "SELECT n - 1, digest FROM unnest($1, $2) WITH ORDINALITY wanted (kind, key, n), ",
+        view_digest!(),
+        " WHERE {guard}"
+    ),
     types: &[Type::TEXT_ARRAY, Type::BYTEA_ARRAY],
+};
+
+/// Reads states, and the bounds of logs, the digests of views and the receipts of starting servers. The
+/// first column is the index of the question, and `source` names the table. Each part has the
+/// columns of the states.
+pub(super) static STARTS: Statement<'_> = Statement {
+    text: concat!(
+        "SELECT * FROM (
+        SELECT *, 'state' AS source FROM (",
+        wanted_states!(),
+        ") states
+        UNION ALL
+        SELECT n - 1, start, lowest, highest, NULL, NULL, 'log'
+        FROM unnest($4, $5, $6) WITH ORDINALITY wanted (kind, key, remnant, n), ",
+        log_bounds!(),
+        " WHERE remnant IS NOT NULL
+        UNION ALL
+        SELECT n - 1, digest, NULL, NULL, NULL, NULL, 'view'
+        FROM unnest($4, $5, $7) WITH ORDINALITY wanted (kind, key, has_view, n), ",
+        view_digest!(),
+        " WHERE has_view
+        UNION ALL
+        SELECT n - 1, part, digest, expires, reply, NULL, 'receipt'
+        FROM unnest($8, $9, $10) WITH ORDINALITY wanted (kind, key, id, n), ",
+        receipts!(),
+        ") all_rows WHERE {replicated}"
+    ),
+    types: &[
+        Type::TEXT_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::TEXT,
+        Type::TEXT_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::BOOL_ARRAY,
+        Type::TEXT_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::BYTEA_ARRAY,
+    ],
 };
 
 pub(super) static VIEWS: Statement<'_> = Statement {

@@ -3,6 +3,7 @@
 mod postgres_store;
 mod postgres_rows;
 mod reads;
+mod start_reads;
 mod writes;
 mod history;
 mod history_check;

@@ -10,7 +10,7 @@ use noex_durable::backend::auxiliary::Receiver;
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::{
     Answer, Backend, BackendError, Beat, Blocker, Commit, Insert, Key, Replacement, Row, Scan,
-    StateInfo, StoreError, StoredRow,
+    StartRead, StartRows, StateInfo, StoreError, StoredRow,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -31,7 +31,7 @@ use super::outside_insert::OutsideInsert;
 use super::reads::{self, column, number};
 use super::server_clock::ServerClock;
 use super::writes::Writer;
-use super::{hosts, locks, migrations, settings, sql};
+use super::{hosts, locks, migrations, settings, sql, start_reads};
 use crate::schema::NewerSchema;
 
 /// The time-out for opening the initial connections and creating the schema.
@@ -282,6 +282,18 @@ impl Backend for PostgresStore {
     fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>> {
         let place = self.history.lock().lease_place();
         Box::pin(async move { reads::read(&*self.reads, keys, place.as_deref()).await })
+    }
+
+    fn read_for_starts<'a>(
+        &'a self,
+        keys: &'a [Key],
+        starts: &'a [StartRead],
+    ) -> Answer<'a, (Vec<Option<StoredRow>>, Vec<StartRows>)> {
+        let place = self.history.lock().lease_place();
+        let access = &self.auxiliary.access;
+        Box::pin(async move {
+            start_reads::read(&self.reads, access, keys, starts, place.as_deref()).await
+        })
     }
 
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {

@@ -55,17 +55,22 @@ pub(super) async fn read(
     };
     for found in rows {
         let index = number(&found, 0) as usize;
-        let lease = optional_number(&found, 5);
-        let row = Row {
-            key: keys[index].clone(),
-            version: number(&found, 1),
-            format: number(&found, 2) as u32,
-            due: optional_number(&found, 3),
-            data: found.get::<_, Option<Vec<u8>>>(4).map(Bytes::from),
-        };
-        stored[index] = Some(StoredRow { row, lease });
+        stored[index] = Some(stored_row_of(&found, &keys[index]));
     }
     Ok(stored)
+}
+
+/// Reads the second to the sixth column.
+pub(super) fn stored_row_of(found: &tokio_postgres::Row, key: &Key) -> StoredRow {
+    let row = Row {
+        key: key.clone(),
+        version: number(found, 1),
+        format: number(found, 2) as u32,
+        due: optional_number(found, 3),
+        data: found.get::<_, Option<Vec<u8>>>(4).map(Bytes::from),
+    };
+    let lease = optional_number(found, 5);
+    StoredRow { row, lease }
 }
 
 pub(super) async fn scan(

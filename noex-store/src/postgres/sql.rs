@@ -334,10 +334,11 @@ pub(super) static REPLACE: Frame = Frame {
     ],
 };
 
-/// Reads the states with the given kinds and keys. `LIMIT 1` keeps the query planner from turning
-/// the lookups into a join that scans the whole index. `$3` is where the reader's lease may be.
-pub(super) static READ: Statement<'_> = Statement {
-    text: "
+/// Reads the states with the kinds `$1` and the keys `$2`. `LIMIT 1` keeps the query planner from
+/// turning the lookups into a join that scans the whole index. `$3` is where the reader's lease may be.
+macro_rules! wanted_states {
+    () => {
+        "
     SELECT number - 1, version, format, due, data, coalesce(
         (SELECT id FROM {schema}.noex_lease WHERE ctid = $3::tid AND id = lease),
         (SELECT id FROM {schema}.noex_lease WHERE id = lease)
@@ -346,8 +347,13 @@ pub(super) static READ: Statement<'_> = Statement {
     LATERAL (
         SELECT * FROM {schema}.noex_state
         WHERE kind = wanted.kind AND key BETWEEN wanted.key AND wanted.key ORDER BY key LIMIT 1
-    ) s
-    WHERE {replicated}",
+    ) s"
+    };
+}
+pub(super) use wanted_states;
+
+pub(super) static READ: Statement<'_> = Statement {
+    text: concat!(wanted_states!(), " WHERE {replicated}"),
     types: &[Type::TEXT_ARRAY, Type::BYTEA_ARRAY, Type::TEXT],
 };
 

@@ -7,3 +7,4 @@ mod followers;
 mod deletions;
 mod views;
 mod tools;
+mod round_trips;

@@ -1,9 +1,10 @@
-//! `Spy`: a store that counts requests, and has an index on its views.
+//! `Spy`: a store that counts requests, can be distant, and has an index on its views.
 
 use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::time::Duration;
 
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
@@ -17,8 +18,13 @@ use noex_durable::backend::auxiliary_tables::{
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
 use noex_durable::backend::{
-    Answer, Backend, BackendError, Beat, Commit, Key, Replacement, Scan, StateInfo, StoredRow,
+    Answer, Backend, BackendError, Beat, Commit, Key, Replacement, Scan, StartRead, StartRows,
+    StateInfo, StoredRow,
 };
+use tokio::time::sleep;
+
+/// How long each request to a distant store takes.
+pub(super) const ROUND_TRIP: Duration = Duration::from_millis(100);
 
 /// The index refuses a view that contains this.
 pub(super) const TAKEN: &str = "taken";
@@ -27,6 +33,7 @@ pub(super) const TAKEN: &str = "taken";
 #[derive(Debug)]
 pub(super) struct Spy {
     pub(super) lacks_tables: AtomicBool,
+    pub(super) is_distant: AtomicBool,
     log_reads: AtomicUsize,
     view_writes: AtomicUsize,
     store: Store,
@@ -38,6 +45,7 @@ impl Spy {
         let owner = cluster(1).await;
         Arc::new(Self {
             lacks_tables: false.into(),
+            is_distant: false.into(),
             log_reads: 0.into(),
             view_writes: 0.into(),
             store: owner.open_store("a").await.unwrap(),
@@ -60,6 +68,16 @@ impl Spy {
         self.view_writes.swap(0, Relaxed)
     }
 
+    fn delayed<'a, T: 'a>(&self, request: Answer<'a, T>) -> Answer<'a, T> {
+        if !self.is_distant.load(Relaxed) {
+            return request;
+        }
+        Box::pin(async {
+            sleep(ROUND_TRIP).await;
+            request.await
+        })
+    }
+
     fn index<'a>(
         &self,
         rows: impl Iterator<Item = &'a Arc<AuxiliaryRows>>,
@@ -78,7 +96,7 @@ impl Spy {
 macro_rules! pass_on {
     ($inner:expr; $($method:ident($($name:ident: $type:ty),*) -> $answer:ty;)*) => {$(
         fn $method<'a>(&'a self, $($name: $type),*) -> Answer<'a, $answer> {
-            $inner(self.store.backend()).$method($($name),*)
+            self.delayed($inner(self.store.backend()).$method($($name),*))
         }
     )*};
 }
@@ -89,6 +107,8 @@ impl Backend for Spy {
         renew(lease: u64, expired: &'a [Beat]) -> Vec<Beat>;
         close(lease: u64) -> ();
         read(keys: &'a [Key]) -> Vec<Option<StoredRow>>;
+        read_for_starts(keys: &'a [Key], starts: &'a [StartRead])
+            -> (Vec<Option<StoredRow>>, Vec<StartRows>);
         scan(scan: &'a Scan) -> Vec<StateInfo>;
         kinds() -> Vec<String>;
     }
@@ -104,14 +124,14 @@ impl Backend for Spy {
     fn write(&self, lease: u64, all: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         Box::pin(async move {
             self.index(all.iter().flat_map(|it| &it.auxiliary))?;
-            self.store.backend().write(lease, all).await
+            self.delayed(self.store.backend().write(lease, all)).await
         })
     }
 
     fn replace(&self, lease: u64, all: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
         Box::pin(async move {
             self.index(all.iter().flat_map(|it| &it.auxiliary))?;
-            self.store.backend().replace(lease, all).await
+            self.delayed(self.store.backend().replace(lease, all)).await
         })
     }
 
@@ -143,6 +163,6 @@ impl AuxiliaryTables for Spy {
 
     fn entries<'a>(&'a self, lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
         self.log_reads.fetch_add(1, Relaxed);
-        self.store.backend().auxiliary().entries(lease, reads)
+        self.delayed(self.store.backend().auxiliary().entries(lease, reads))
     }
 }

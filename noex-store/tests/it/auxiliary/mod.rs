@@ -6,6 +6,7 @@ mod receipts;
 mod messages;
 mod logs;
 mod views;
+mod starts;
 mod random;
 mod file;
 mod copy;

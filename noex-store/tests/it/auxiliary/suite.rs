@@ -3,7 +3,7 @@
 use noex_durable::backend::Backend;
 
 use super::writer::Writer;
-use super::{commits, logs, messages, receipts, views};
+use super::{commits, logs, messages, receipts, starts, views};
 
 pub(crate) async fn conforms(store: &dyn Backend) {
     assert_eq!(store.auxiliary().check().await, Ok(()));
@@ -12,5 +12,6 @@ pub(crate) async fn conforms(store: &dyn Backend) {
     Box::pin(messages::conform(&writer)).await;
     Box::pin(logs::conform(&writer)).await;
     Box::pin(views::conform(&writer)).await;
+    Box::pin(starts::conform(&writer)).await;
     Box::pin(commits::conform(&mut writer)).await;
 }

@@ -5,7 +5,7 @@ use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, NextAttempt, Receiver, ReceiverSlot,
 };
 use noex_durable::backend::auxiliary_tables::{LogPosition, LogRead, MessageScan, Verdict};
-use noex_durable::backend::{Commit, Key, Replacement, Row};
+use noex_durable::backend::{Commit, Key, Replacement, Row, StartRead};
 use noex_testkit::PostgresServer;
 use rustix::process::Signal;
 
@@ -255,6 +255,14 @@ impl Scene {
         tables.receipts(&[(key.clone(), [1; 16])]).await.unwrap();
         let digests = tables.view_digests(std::slice::from_ref(&key)).await;
         assert_eq!(digests.unwrap(), [Some(1)]);
+        let starts = [StartRead {
+            key: key.clone(),
+            has_log: true,
+            has_view: true,
+            calls: [[1; 16]].into(),
+        }];
+        let read = store.read_for_starts(std::slice::from_ref(&key), &starts);
+        assert_eq!(read.await.unwrap().1[0].view_digest, Some(1));
         let parked = [(key.clone(), message.id.clone())];
         assert_eq!(tables.settle(&parked, Verdict::Park).await, Ok(1));
         rows.own.insert(message.id.clone(), None);

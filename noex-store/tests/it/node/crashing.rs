@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::{
-    Answer, Backend, Beat, Commit, Key, Replacement, Scan, StateInfo, StoredRow,
+    Answer, Backend, Beat, Commit, Key, Replacement, Scan, StartRead, StartRows, StateInfo,
+    StoredRow,
 };
 use parking_lot::Mutex;
 use rustix::process::{Signal, getpid, kill_process};
@@ -59,8 +60,16 @@ impl Backend for Crashing {
     }
 
     fn read<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<StoredRow>>> {
+        self.0.read(keys)
+    }
+
+    fn read_for_starts<'a>(
+        &'a self,
+        keys: &'a [Key],
+        starts: &'a [StartRead],
+    ) -> Answer<'a, (Vec<Option<StoredRow>>, Vec<StartRows>)> {
         Box::pin(async {
-            let rows = self.0.read(keys).await?;
+            let rows = self.0.read_for_starts(keys, starts).await?;
             if keys.iter().any(|key| &*key.kind == "account") {
                 reach(Step::AfterLoad);
             }
