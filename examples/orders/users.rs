@@ -7,9 +7,9 @@ use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::response::Result;
 use noex::prelude::*;
-use noex::store::Store;
+use noex::store::{PreparedMessage, Store};
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, NoTls};
+use tokio_postgres::{Client, NoTls, Transaction};
 
 use crate::customer::Customer;
 use crate::{NO_USER, failure};
@@ -42,11 +42,7 @@ pub(crate) async fn sign_up(Json(form): Json<Form>) -> Result<(StatusCode, Json<
     let user: i64 = row.map_err(refusal)?.get("id");
     let store = Store::current().map_err(failure)?;
     let welcome = store.prepare(Customer::of(user), |to| to.welcome(BONUS_CENTS));
-    let welcome = welcome.map_err(failure)?;
-    let stored = tx.execute(welcome.sql(), &[&welcome.bytes()]).await;
-    stored.map_err(refusal)?;
-    tx.commit().await.map_err(refusal)?;
-    welcome.wake();
+    commit_with(tx, welcome.map_err(failure)?).await?;
     Ok((StatusCode::ACCEPTED, Json(user)))
 }
 
@@ -60,12 +56,16 @@ pub(crate) async fn erase(Path(user): Path<i64>) -> Result<StatusCode> {
     }
     let store = Store::current().map_err(failure)?;
     let erase = store.prepare(Customer::of(user), |to| to.if_exists().erase());
-    let erase = erase.map_err(failure)?;
-    let stored = tx.execute(erase.sql(), &[&erase.bytes()]).await;
+    commit_with(tx, erase.map_err(failure)?).await?;
+    Ok(StatusCode::ACCEPTED)
+}
+
+async fn commit_with(tx: Transaction<'_>, message: PreparedMessage) -> Result<(), Refusal> {
+    let stored = tx.execute(message.sql(), &[&message.bytes()]).await;
     stored.map_err(refusal)?;
     tx.commit().await.map_err(refusal)?;
-    erase.wake();
-    Ok(StatusCode::ACCEPTED)
+    message.wake();
+    Ok(())
 }
 
 /// Connects to the database of the store. Use a pool with TLS and time-outs instead.
