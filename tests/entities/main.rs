@@ -17,6 +17,7 @@ mod calls;
 mod call_errors;
 mod life;
 mod moving;
+mod many_nodes;
 mod network;
 mod versions;
 mod keys;

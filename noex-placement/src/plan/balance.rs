@@ -104,12 +104,13 @@ impl Placement {
             host.can_run(item) && !pinned.contains(*item) && !host.refused.contains(*item)
         };
         let count = items.iter().filter(is_running).count().min(spare);
-        let others = self.items.keys().filter(|item| !items.contains(item));
-        let movable = items
+        let others = self
+            .items
             .iter()
-            .chain(others)
-            .filter(is_running)
-            .filter(can_move);
+            .filter(|(id, item)| matches!(item.state, State::Running { .. }) && !items.contains(id))
+            .map(|(id, _)| id);
+        let requested = items.iter().filter(is_running);
+        let movable = requested.chain(others).filter(can_move);
         let (busy_items, idle_items): (Vec<_>, Vec<_>) =
             movable.partition(|item| busy.contains(*item));
         let chosen = idle_items.into_iter().chain(busy_items).take(count);

@@ -133,6 +133,7 @@ impl Machine {
     }
 
     fn ask(&mut self, to: Creation, round: u64) {
+        self.send_changes();
         let version = self.local.version();
         let round = Some(round);
         let message = Message::Confirm(Confirm { version, round });
@@ -144,8 +145,10 @@ impl Machine {
             self.origins.version(*node) >= Some(question.version)
                 && !self.table.has_disputed_claims(*node)
         };
-        let version = self.local.version();
-        for (to, Question { round, .. }) in self.asking.askers.extract_if(.., can_answer) {
+        let askers: Vec<_> = self.asking.askers.extract_if(.., can_answer).collect();
+        for (to, Question { round, .. }) in askers {
+            self.send_changes();
+            let version = self.local.version();
             let message = Message::Answer(Answer { round, version });
             self.outputs.push_back(Output::Send { to, message });
         }

@@ -71,6 +71,17 @@ impl Net {
     fn input(&mut self, at: u64, input: Input) {
         let machine = self.machines.get_mut(&at).unwrap();
         machine.handle_input(input, self.now);
+        self.send_outputs(at);
+    }
+
+    /// Lets a machine send the changes that it has collected.
+    fn end_collecting(&mut self, at: u64) {
+        self.machines.get_mut(&at).unwrap().send_changes();
+        self.send_outputs(at);
+    }
+
+    fn send_outputs(&mut self, at: u64) {
+        let machine = self.machines.get_mut(&at).unwrap();
         while let Some(output) = machine.poll_output() {
             let (to, message) = match output {
                 Output::Flood { to, message } => (to, message),
@@ -111,12 +122,15 @@ impl Net {
 
     /// Delivers messages on the open links until there are no more.
     fn deliver(&mut self, is_open: impl Fn(u64, u64) -> bool) {
-        while let Some(link) = self
-            .busy_links()
-            .into_iter()
-            .find(|&(from, to)| is_open(from, to))
-        {
-            self.deliver_one(link);
+        loop {
+            for at in self.machines.keys().copied().collect::<Vec<_>>() {
+                self.end_collecting(at);
+            }
+            let mut links = self.busy_links().into_iter();
+            match links.find(|&(from, to)| is_open(from, to)) {
+                Some(link) => self.deliver_one(link),
+                None => return,
+            }
         }
     }
 
@@ -175,9 +189,10 @@ fn contract_c67_one_claim_is_granted_in_any_order_of_messages_claims_and_handove
         for _ in 0..200 {
             net.now.wall = Duration::from_secs(below(2_000));
             let links = net.busy_links();
-            match below(8) {
+            match below(9) {
                 0 => net.ask(1 + below(4)),
                 1 | 2 => net.hand_over(1 + below(4), 1 + below(4)),
+                3 => net.end_collecting(1 + below(4)),
                 _ if links.is_empty() => {}
                 _ => net.deliver_one(links[usize::try_from(below(99)).unwrap() % links.len()]),
             }
@@ -237,6 +252,37 @@ fn a_round_is_repeated_if_a_member_goes_without_an_answer() {
     assert_eq!(net.events, [""; 0]);
     net.deliver(|_, _| true);
     assert_eq!(net.events, ["granted 1"]);
+}
+
+#[test]
+fn changes_of_slots_share_a_delta_and_a_request_to_confirm_it() {
+    let mut net = Net::new(3);
+    for (request, item) in (0..).zip([ITEM, "entity:room/1"]) {
+        let items = vec![Arc::<str>::from(item)];
+        let claim = Input::ClaimItems {
+            items: items.clone(),
+            host: host(1),
+        };
+        net.input(1, claim);
+        let announce = Input::AnnounceHandover {
+            items,
+            asked: [node(2)].into(),
+            request,
+        };
+        net.input(1, announce);
+    }
+    assert_eq!(net.busy_links(), []);
+    net.now.at += Duration::from_millis(2);
+    net.machines.get_mut(&1).unwrap().handle_timeout(net.now);
+    net.send_outputs(1);
+    let sent = net.links[&(1, 2)]
+        .iter()
+        .filter_map(|message| match message {
+            Message::SlotDelta(_, records) => Some(format!("{} records", records.len())),
+            Message::Confirm(_) => Some("confirm".to_owned()),
+            _ => None,
+        });
+    assert_eq!(sent.collect::<Vec<_>>(), ["2 records", "confirm"]);
 }
 
 #[test]

@@ -12,24 +12,39 @@ pub(crate) struct Confirmations(Vec<Confirmation>);
 #[derive(Debug)]
 struct Confirmation {
     request: u64,
-    /// The version of the entries that the other nodes have to know.
-    version: u64,
+    /// The version of the entries that the other nodes have to know. `None` until they are asked.
+    version: Option<u64>,
     missing: BTreeSet<Creation>,
 }
 
 impl Confirmations {
-    pub(super) fn add(&mut self, request: u64, missing: BTreeSet<Creation>, version: u64) {
+    /// Adds a request. The nodes are asked when the changes are sent.
+    pub(super) fn add(&mut self, request: u64, missing: BTreeSet<Creation>) {
         self.0.push(Confirmation {
             request,
-            version,
+            version: None,
             missing,
         });
+    }
+
+    /// Records that the nodes [to ask](Self::to_ask) were asked about this version.
+    pub(super) fn set_asked(&mut self, version: u64) {
+        for confirmation in &mut self.0 {
+            confirmation.version.get_or_insert(version);
+        }
+    }
+
+    /// Stops waiting for a node.
+    pub(super) fn forget(&mut self, node: Creation) {
+        for confirmation in &mut self.0 {
+            confirmation.missing.remove(&node);
+        }
     }
 
     /// Records that the node `of` knows this node's entries up to `version`.
     pub(super) fn confirm(&mut self, of: Creation, version: u64) {
         for confirmation in &mut self.0 {
-            if version >= confirmation.version {
+            if confirmation.version.is_some_and(|asked| version >= asked) {
                 confirmation.missing.remove(&of);
             }
         }
@@ -39,5 +54,12 @@ impl Confirmations {
     pub(super) fn take_complete(&mut self) -> impl Iterator<Item = u64> {
         let complete = self.0.extract_if(.., |pending| pending.missing.is_empty());
         complete.map(|confirmation| confirmation.request)
+    }
+
+    /// Returns the nodes of the requests that were not sent yet.
+    pub(super) fn to_ask(&self) -> BTreeSet<Creation> {
+        let unsent = self.0.iter().filter(|pending| pending.version.is_none());
+        let nodes = unsent.flat_map(|pending| &pending.missing);
+        nodes.copied().collect()
     }
 }

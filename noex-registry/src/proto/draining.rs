@@ -22,7 +22,7 @@ impl Machine {
         {
             self.give_up(&key);
         }
-        self.ask_to_confirm(asked, request);
+        self.confirmations.add(request, asked);
     }
 
     fn give_up(&mut self, key: &Key) {
@@ -46,26 +46,6 @@ impl Machine {
         }
     }
 
-    /// Sends the latest changes of this node's entries to its neighbours and to the nodes in
-    /// `asked`, and requests a confirmation from the nodes in `asked`.
-    pub(super) fn ask_to_confirm(&mut self, asked: BTreeSet<Creation>, request: u64) {
-        while let Some(delta) = self.local.poll_delta(self.budget) {
-            let neighbours = self.neighbours.except(None).into_iter();
-            let to: BTreeSet<_> = neighbours.chain(asked.iter().copied()).collect();
-            self.send_delta(to.into_iter().collect(), &delta);
-        }
-        let version = self.local.version();
-        for to in &asked {
-            // The changes sent above arrive before this request, because both take the same route.
-            self.outputs.push_back(Output::Send {
-                to: *to,
-                message: Message::Confirm(Confirm::new(version)),
-            });
-        }
-        self.confirmations.add(request, asked, version);
-        self.check_confirmations();
-    }
-
     /// Handles a confirmation that the node `of` knows this node's entries up to `version`. This
     /// version can be newer than the requested one, because the entries may have changed since the
     /// request.
@@ -76,7 +56,8 @@ impl Machine {
 
     /// Stops waiting for the node `of`, because it is down.
     pub(super) fn stop_waiting_for(&mut self, of: Creation) {
-        self.confirmed(of, u64::MAX);
+        self.confirmations.forget(of);
+        self.check_confirmations();
     }
 
     /// Sends a confirmation to `origin` if it has requested one, and this node now knows its
@@ -91,7 +72,7 @@ impl Machine {
         }
     }
 
-    fn check_confirmations(&mut self) {
+    pub(super) fn check_confirmations(&mut self) {
         for request in self.confirmations.take_complete() {
             self.outputs.push_back(Output::Confirmed { request });
         }

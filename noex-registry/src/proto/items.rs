@@ -144,7 +144,7 @@ impl Machine {
                 self.change_item_claim(name, |claim| claim.draining(true));
             }
         }
-        self.ask_to_confirm(asked, request);
+        self.confirmations.add(request, asked);
     }
 
     /// Releases an item that this node owns, together with all other names of the item's server.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use noex_core::{Creation, Pid};
 
 use super::entry::{Entry, Key};
+use super::item_name::SlotName;
 use super::message::{Change, Delta};
 use super::message_budget::MessageBudget;
 
@@ -18,6 +19,8 @@ pub(crate) struct LocalEntries {
     entries: BTreeMap<Pid, BTreeMap<Key, u64>>,
     /// The changes that have not been sent in a delta yet.
     changes: Vec<Change>,
+    /// Whether one of these changes is not that of a slot.
+    has_other_changes: bool,
 }
 
 impl LocalEntries {
@@ -27,6 +30,7 @@ impl LocalEntries {
             version: 0,
             entries: BTreeMap::new(),
             changes: Vec::new(),
+            has_other_changes: false,
         }
     }
 
@@ -39,7 +43,7 @@ impl LocalEntries {
     pub(crate) fn add(&mut self, entry: Entry) {
         let entries = self.entries.entry(entry.owner()).or_default();
         entries.insert(entry.key(), 1);
-        self.changes.push(Change::Held(entry));
+        self.record(Change::Held(entry));
     }
 
     /// Increments the count of an entry. Returns `false` if the process does not have the entry.
@@ -70,13 +74,14 @@ impl LocalEntries {
                 self.entries.remove(&pid);
             }
         }
-        self.changes.push(Change::Released(key.clone()));
+        self.record(Change::Released(key.clone()));
     }
 
     /// Returns the next delta to send, or `None` if nothing has changed. A delta contains as many
     /// of the unsent changes as fit in a message.
     pub(crate) fn poll_delta(&mut self, mut budget: MessageBudget) -> Option<Delta> {
         if self.changes.is_empty() {
+            self.has_other_changes = false;
             return None;
         }
         let changes = self.changes.iter();
@@ -97,6 +102,11 @@ impl LocalEntries {
         self.version
     }
 
+    /// Returns `true` if there are changes to send, and all of them are changes of slots.
+    pub(crate) const fn has_only_slot_changes(&self) -> bool {
+        !self.changes.is_empty() && !self.has_other_changes
+    }
+
     pub(crate) fn has_entries(&self, pid: Pid) -> bool {
         self.entries.contains_key(&pid)
     }
@@ -110,6 +120,13 @@ impl LocalEntries {
     /// Returns the processes that have entries.
     pub(crate) fn pids(&self) -> impl Iterator<Item = Pid> {
         self.entries.keys().copied()
+    }
+
+    fn record(&mut self, change: Change) {
+        if SlotName::parse(change.name()).is_none() {
+            self.has_other_changes = true;
+        }
+        self.changes.push(change);
     }
 
     fn count_mut(&mut self, pid: Pid, key: &Key) -> Option<&mut u64> {

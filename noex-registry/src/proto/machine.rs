@@ -60,6 +60,8 @@ pub(crate) struct Machine {
     pub(super) pauses: u64,
     /// The limits on the number and total size of the entries in one message.
     pub(super) budget: MessageBudget,
+    /// When the collected changes of slots are sent.
+    pub(super) send_at: Option<Instant>,
     compare_at: Instant,
     pub(super) outputs: VecDeque<Output>,
 }
@@ -83,6 +85,7 @@ impl Machine {
             initial_sync: None,
             pauses: 0,
             budget: MessageBudget::default(),
+            send_at: None,
             compare_at: now.at + COMPARE_INTERVAL,
             outputs: VecDeque::new(),
         }
@@ -105,7 +108,7 @@ impl Machine {
         self.name_handoff.set_deadlines(now.at);
         self.check_initial_sync();
         self.notify_hosts();
-        self.send_changes();
+        self.send_or_collect_changes(now.at);
         self.advance_asking(now.at);
     }
 
@@ -178,14 +181,10 @@ impl Machine {
         }
     }
 
-    /// Sends what has changed in the entries of this node.
-    pub(super) fn send_changes(&mut self) {
-        while let Some(delta) = self.local.poll_delta(self.budget) {
-            self.send_delta(self.neighbours.except(None), &delta);
-        }
-    }
-
     pub(crate) fn handle_timeout(&mut self, now: Now) {
+        if self.send_at.is_some_and(|at| at <= now.at) {
+            self.send_changes();
+        }
         for (origin, attempts) in self.origins.take_due(now.at) {
             self.retry_fetch(origin, attempts);
         }
@@ -214,6 +213,7 @@ impl Machine {
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let others = [
+            self.send_at,
             self.origins.deadline(),
             self.neighbours.deadline(),
             self.name_handoff.deadline(),

@@ -33,6 +33,7 @@ mod item_table;
 mod group_event;
 mod event;
 mod machine;
+mod sending;
 mod exchange;
 mod initial_sync;
 mod draining;

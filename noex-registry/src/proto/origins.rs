@@ -238,6 +238,10 @@ impl Origins {
         fetch.is_some_and(|fetch| fetch.has_source || (is_known && fetch.attempts == 0))
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.known.is_empty()
+    }
+
     /// Returns the known version of a node's entries, if the node is up.
     pub(crate) fn version(&self, origin: Creation) -> Option<u64> {
         self.known.get(&origin).map(|origin| origin.version)
