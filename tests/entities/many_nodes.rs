@@ -33,6 +33,6 @@ async fn each_slot_moves_once_to_nodes_that_join_and_has_no_floods_of_its_own() 
     sleep(secs(25)).await;
     let (moves, bytes) = work(&net, &NODES);
     assert_eq!(moves, 9 * 102);
-    // A flood alone takes 81 messages.
-    assert!(bytes / moves < 10, "{bytes} bytes");
+    // A flood has 81 messages of about 200 bytes, and a move changes three claims.
+    assert!(bytes / moves < 8_000, "{bytes} bytes");
 }
