@@ -67,6 +67,13 @@ impl Registry {
         self.claim(input, items)
     }
 
+    /// Asks all members for an answer. `host` gets [`ItemEvent::CaughtUp`](crate::ItemEvent) after
+    /// the events for all names and groups that they had when they answered.
+    #[doc(hidden)]
+    pub fn catch_up(&self, host: Pid) {
+        self.handle_now(Input::CatchUp { host });
+    }
+
     /// Takes over an item from a host of the node `from`. `history` is the history of the claim, as
     /// sent by that host. Returns `false` if the node `from` does not own the item any more.
     pub fn take_over_item(

@@ -1,11 +1,15 @@
 //! The work that the nodes of a larger cluster do to share the slots.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use futures_util::future::join_all;
 use noex::testing::{TestCluster, cluster};
-use noex_core::EventKind;
+use noex_core::{EventKind, LocalNode, Pid};
+use noex_registry::{ItemHolder, ItemObserver};
 use tokio::time::sleep;
 
-use crate::support::{events, host, secs};
+use crate::support::{events, host, millis, places, secs};
 
 const NODES: [&str; 10] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
 
@@ -22,6 +26,33 @@ fn work(net: &TestCluster, nodes: &[&str]) -> (u64, u64) {
             .sum::<u64>();
     }
     (moves, bytes)
+}
+
+/// Counts the changes of claims to slots that a node handles.
+#[derive(Debug, Default)]
+struct Changes(AtomicUsize);
+
+impl ItemObserver for Changes {
+    fn holder_changed(&self, _: &LocalNode, _: &str, _: Option<(ItemHolder, Pid)>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hosts_that_start_together_claim_each_slot_once_however_late_they_hear_of_each_other() {
+    let net = cluster(NODES.len()).await;
+    net.set_delay(millis(600)..=millis(900));
+    let changes = Arc::new(Changes::default());
+    let node = net.node("a");
+    let observer = Arc::clone(&changes);
+    node.registry().observe_items("entity:".into(), observer);
+    join_all(NODES.iter().map(|node| host(&net, node))).await;
+    sleep(secs(8)).await;
+    // The node's own slots change again when they are granted.
+    let changes = changes.0.load(Ordering::Relaxed);
+    assert!((1_024..1_300).contains(&changes), "{changes}");
+    net.set_delay(millis(1)..=millis(1));
+    assert_eq!(places(&net, "a", 20).await.len(), 20);
 }
 
 #[tokio::test(start_paused = true)]

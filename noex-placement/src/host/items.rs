@@ -78,6 +78,7 @@ impl DistributedSupervisor {
                 Input::Lost { item, winner }
             }
             ItemEvent::Granted { items } => return self.granted(items, cx),
+            ItemEvent::CaughtUp => Input::CaughtUp,
             _ => return,
         };
         self.handle(input, cx);

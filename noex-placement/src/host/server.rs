@@ -189,6 +189,7 @@ impl DistributedSupervisor {
         let mut claims = Vec::new();
         while let Some(output) = self.placement.poll_output() {
             match output {
+                Output::CatchUp => self.registry.catch_up(cx.pid()),
                 Output::Claim(item) => claims.push(item),
                 Output::TakeOver { item, offer } => self.take_over(item, offer, cx),
                 Output::Refuse { item, offer } => self.refuse(item, offer, cx),

@@ -40,6 +40,7 @@ impl Placement {
         let mut loads = self.loads();
         let share = self.items.len() / self.hosts.len();
         let room = share.saturating_sub(loads.of(self.me) + self.pulled.len());
+        let room = room.min(PULL_MAX.saturating_sub(self.pulled.len()));
         if room == 0 {
             return;
         }
@@ -49,7 +50,7 @@ impl Placement {
         let mut candidates: BTreeMap<Creation, BTreeSet<(u64, ItemId)>> = BTreeMap::new();
         for (id, item) in &self.items {
             if let Some(holder) = item.holder
-                && holder.node != self.me
+                && loads.of(holder.node) > share
                 && !holder.is_draining
                 && !self.pulled.contains_key(id)
             {
@@ -58,7 +59,7 @@ impl Placement {
             }
         }
         let mut requests: BTreeMap<Creation, Vec<ItemId>> = BTreeMap::new();
-        for _ in 0..room.min(PULL_MAX.saturating_sub(self.pulled.len())) {
+        for _ in 0..room {
             let fullest = candidates
                 .iter_mut()
                 .filter(|(node, items)| loads.of(**node) > share && !items.is_empty())

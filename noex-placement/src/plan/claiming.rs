@@ -29,7 +29,7 @@ const RELEASED_DELAY: Duration = Duration::from_millis(200);
 
 /// How long a new host waits before it claims items, so that hosts that start at the same time
 /// share the items.
-pub(super) const START_DELAY: Duration = Duration::from_millis(500);
+const START_DELAY: Duration = Duration::from_millis(500);
 
 /// The shorter delay that replaces [`START_DELAY`] if other hosts already own items. It only has
 /// to be long enough for those hosts to learn of the new host.
@@ -37,6 +37,22 @@ const JOIN_DELAY: Duration = Duration::from_millis(150);
 
 /// How long a host waits for the other hosts that `min_hosts` requires.
 const MIN_HOSTS_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Whether a new host knows the hosts that have started before it.
+///
+/// On busy nodes, that can take longer than any delay. Each host would then consider itself alone,
+/// and claim all items.
+///
+/// ```text
+/// New ── items are free ──► CatchingUp ── all members have answered ──► Current
+///  └───────────────────────── no item is free ─────────────────────────────┘
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum View {
+    New,
+    CatchingUp,
+    Current,
+}
 
 /// A host that may claim free items.
 struct Candidate<'a> {
@@ -127,6 +143,15 @@ impl Placement {
     /// last.
     pub(super) fn claim_free_items(&mut self, now: Instant) {
         self.claims_at = None;
+        match self.view {
+            View::New if self.free.is_empty() => self.view = View::Current,
+            View::New => {
+                self.view = View::CatchingUp;
+                return self.outputs.push_back(Output::CatchUp);
+            }
+            View::CatchingUp => return,
+            View::Current => {}
+        }
         let begin = self.waits_until();
         if now < begin {
             return self.look_for_free_items(begin);

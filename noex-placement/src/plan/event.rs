@@ -70,6 +70,8 @@ pub(crate) enum Input {
     },
     /// This host has lost its claim to an item. The process `winner` now has the item's name.
     Lost { item: ItemId, winner: Pid },
+    /// The answer to [`Output::CatchUp`].
+    CaughtUp,
     /// The result of [`Output::Claim`] or [`Output::TakeOver`].
     Claimed { item: ItemId, is_claimed: bool },
     /// The server of an item is working off its messages, so its next restart is not delayed more.
@@ -105,6 +107,8 @@ pub(crate) enum Input {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Output {
+    /// Ask all members, and report [`Input::CaughtUp`] after the hosts and holders on their nodes.
+    CatchUp,
     /// Claim a free item, and report the result with [`Input::Claimed`].
     Claim(ItemId),
     /// Claim an item that was offered to this host, and report the result with [`Input::Claimed`].

@@ -10,7 +10,7 @@ use noex_registry::ItemHolder;
 use noex_supervisor::parts::Schedule;
 
 use super::balance::{CRASH_DELAY, CRASHED_MAX, PULL_DELAY};
-use super::claiming::START_DELAY;
+use super::claiming::View;
 use super::event::{Input, ItemId, Output, Settings};
 use super::host_order::{Loads, Seed};
 use super::item::{Item, State};
@@ -31,6 +31,7 @@ pub(crate) struct Placement {
     pub(super) free: BTreeMap<ItemId, Instant>,
     /// The time of the next check for free items that this host can claim.
     pub(super) claims_at: Option<Instant>,
+    pub(super) view: View,
     /// When a free item last got a holder.
     pub(super) last_claimed: Instant,
     /// When each ended server is restarted, and when each refused item is offered again.
@@ -102,7 +103,8 @@ impl Placement {
             free: items.keys().map(|id| (Arc::clone(id), now)).collect(),
             items,
             hosts: [(me, host)].into(),
-            claims_at: Some(now + START_DELAY),
+            claims_at: Some(now),
+            view: View::New,
             last_claimed: now,
             schedule: Schedule::default(),
             started: now,
@@ -140,6 +142,10 @@ impl Placement {
                 was_lost,
             } => self.holder_changed(item, holder, was_lost, now),
             Input::Lost { item, winner } => self.lost(&item, winner, now),
+            Input::CaughtUp => {
+                self.view = View::Current;
+                self.hosts_changed(now);
+            }
             Input::Claimed { item, is_claimed } => self.claimed(item, is_claimed, now),
             Input::ServerEnded { item, is_restarted } => {
                 self.server_ended(&item, is_restarted, now);

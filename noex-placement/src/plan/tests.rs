@@ -60,6 +60,13 @@ fn history() -> ClaimHistory {
 
 impl Rig {
     fn new(hosts: u64, items: &[ItemId], settings: Settings) -> Self {
+        let mut rig = Self::just_started(hosts, items, settings);
+        assert_eq!(rig.next(), (0, "catch up".to_owned()));
+        assert_eq!(rig.put(Input::CaughtUp), "");
+        rig
+    }
+
+    fn just_started(hosts: u64, items: &[ItemId], settings: Settings) -> Self {
         let now = tokio::time::Instant::now().into_std();
         let placement = Placement::new(node(ME), seed(ME), items.iter().cloned(), settings, now);
         let mut rig = Self { placement, now };
@@ -186,6 +193,7 @@ impl Rig {
 
 fn text(output: Output) -> String {
     match output {
+        Output::CatchUp => "catch up".to_owned(),
         Output::Claim(item) => format!("claim {item}"),
         Output::TakeOver { item, .. } => format!("take over {item}"),
         Output::Refuse { item, .. } => format!("refuse {item}"),
@@ -218,6 +226,20 @@ fn the_first_host_claims_a_free_item_and_each_further_one_10_s_later() {
         let mut rig = Rig::new(3, std::slice::from_ref(item), SETTINGS);
         assert_eq!(rig.next(), (at, format!("claim {item}")));
     }
+}
+
+#[test]
+fn a_new_host_claims_nothing_until_it_has_caught_up_however_long_that_takes() {
+    let all = [items(1, 0, 2).remove(0), items(1, 1, 2).remove(0)];
+    let mut rig = Rig::just_started(1, &all, SETTINGS);
+    assert_eq!(rig.next(), (0, "catch up".to_owned()));
+    rig.now += Duration::from_mins(1);
+    rig.host_up(2);
+    rig.placement.handle_timeout(rig.now);
+    assert_eq!(rig.outputs(), "");
+    rig.now += Duration::from_mins(1);
+    rig.put(Input::CaughtUp);
+    assert_eq!(rig.next(), (0, format!("claim {}", all[0])));
 }
 
 #[test]

@@ -26,6 +26,8 @@ pub(crate) struct Asking {
     pub(super) round: Option<Round>,
     /// The tentative claims that wait for the next round.
     next: BTreeMap<Arc<str>, ClaimHistory>,
+    /// The hosts that wait for the next round, without a claim.
+    next_hosts: Vec<Pid>,
     rounds: u64,
     /// The last question of each node that waits for an answer.
     askers: BTreeMap<Creation, Question>,
@@ -43,6 +45,11 @@ impl Asking {
     /// Adds a new tentative claim of this node.
     pub(super) fn add(&mut self, name: Arc<str>, history: ClaimHistory) {
         self.next.insert(name, history);
+    }
+
+    /// Adds a host that is told when the next round is complete.
+    pub(super) fn add_host(&mut self, host: Pid) {
+        self.next_hosts.push(host);
     }
 
     /// Records the question of another node. It replaces earlier ones.
@@ -74,12 +81,14 @@ impl Machine {
             if let Some(round) = self.asking.round.take_if(is_complete) {
                 self.grant(round);
             }
-            if self.asking.round.is_some() || self.asking.next.is_empty() {
+            let is_needed = !self.asking.next.is_empty() || !self.asking.next_hosts.is_empty();
+            if self.asking.round.is_some() || !is_needed {
                 return;
             }
             self.asking.rounds += 1;
             let claims = std::mem::take(&mut self.asking.next);
-            self.asking.round = Some(Round::new(self.asking.rounds, claims));
+            let hosts = std::mem::take(&mut self.asking.next_hosts);
+            self.asking.round = Some(Round::new(self.asking.rounds, claims, hosts));
             for member in self.nodes().collect::<Vec<_>>() {
                 self.add_to_round(member, now);
             }
@@ -120,6 +129,7 @@ impl Machine {
             self.outputs.push_back(Output::RoundEnded);
             round.claims.append(&mut self.asking.next);
             self.asking.next = round.claims;
+            self.asking.next_hosts.append(&mut round.hosts);
         }
     }
 
@@ -175,6 +185,10 @@ impl Machine {
         self.send_changes();
         for (host, items) in granted {
             let event = ItemEvent::Granted { items };
+            self.outputs.push_back(Output::NotifyHost { host, event });
+        }
+        for host in round.hosts {
+            let event = ItemEvent::CaughtUp;
             self.outputs.push_back(Output::NotifyHost { host, event });
         }
     }

@@ -89,6 +89,7 @@ impl Net {
                 Output::NotifyHost { event, .. } => {
                     self.events.extend(match event {
                         ItemEvent::Granted { .. } => Some(format!("granted {at}")),
+                        ItemEvent::CaughtUp => Some(format!("caught up {at}")),
                         ItemEvent::Lost {
                             was_handed_over: false,
                             ..
@@ -252,6 +253,20 @@ fn a_round_is_repeated_if_a_member_goes_without_an_answer() {
     assert_eq!(net.events, [""; 0]);
     net.deliver(|_, _| true);
     assert_eq!(net.events, ["granted 1"]);
+}
+
+#[test]
+fn a_host_that_has_caught_up_knows_the_claims_that_a_member_was_collecting() {
+    let mut net = Net::new(3);
+    net.claim_without_asking(2);
+    net.input(1, Input::CatchUp { host: host(1) });
+    net.machines.remove(&3);
+    net.input(1, Input::NodeDown { node: node(3) });
+    while net.events.is_empty() {
+        net.deliver_one(net.busy_links()[0]);
+    }
+    assert_eq!(net.events, ["caught up 1"]);
+    assert_eq!(net.machines[&1].holder(ITEM), Some(host(2)));
 }
 
 #[test]

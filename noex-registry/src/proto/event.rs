@@ -50,6 +50,8 @@ pub(crate) enum Input {
     ClaimItems { items: Vec<Arc<str>>, host: Pid },
     /// Like `ClaimItems`, but the claims are tentative until all members have granted them.
     AskForItems { items: Vec<Arc<str>>, host: Pid },
+    /// A host of this node wants to be told when the entries of all members are known.
+    CatchUp { host: Pid },
     /// A child that stands by reserves its name, and asks all members about it.
     Reserve { name: Arc<str> },
     /// The child that has made this reservation no longer needs it.

@@ -70,6 +70,9 @@ pub enum ItemEvent {
         /// The items.
         items: Vec<Arc<str>>,
     },
+    /// The answer to [`Registry::catch_up`](crate::Registry::catch_up).
+    #[doc(hidden)]
+    CaughtUp,
 }
 
 /// A claim that the node `from` hands over to this node.

@@ -130,6 +130,7 @@ impl Machine {
                 }
             }
             Input::AskForItems { items, host } => self.ask_for_items(items, host, now),
+            Input::CatchUp { host } => self.asking.add_host(host),
             Input::Reserve { name } => self.reserve(name, now),
             Input::CancelReservation { name, history } => self.cancel_reservation(name, history),
             Input::Unreachable { node, round } => self.answered(node, round, 0),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use noex_core::Creation;
+use noex_core::{Creation, Pid};
 
 use super::claim::ClaimHistory;
 use super::origins::Origins;
@@ -18,6 +18,8 @@ const RETRY_MAX: Duration = Duration::from_secs(4);
 pub(crate) struct Round {
     pub(super) number: u64,
     pub(super) claims: BTreeMap<Arc<str>, ClaimHistory>,
+    /// The hosts that only wait for the entries of the members.
+    pub(super) hosts: Vec<Pid>,
     /// The members that the round still waits for. If one has answered, the value is the version of its
     /// entries that this node has to know.
     missing: BTreeMap<Creation, Option<u64>>,
@@ -26,10 +28,15 @@ pub(crate) struct Round {
 }
 
 impl Round {
-    pub(super) const fn new(number: u64, claims: BTreeMap<Arc<str>, ClaimHistory>) -> Self {
+    pub(super) const fn new(
+        number: u64,
+        claims: BTreeMap<Arc<str>, ClaimHistory>,
+        hosts: Vec<Pid>,
+    ) -> Self {
         Self {
             number,
             claims,
+            hosts,
             missing: BTreeMap::new(),
             retry_at: None,
             retry_delay: RETRY_MIN,
