@@ -116,15 +116,24 @@ async fn contract_c67_one_of_five_standbys_starts_when_the_node_of_a_singleton_s
 async fn contract_c67_hosts_that_start_on_slow_links_take_each_slot_once() {
     let net = cluster(3).await;
     net.set_delay(millis(1_500)..=secs(2));
-    // Each host claims all slots, because it does not know the others yet.
-    tokio::join!(host(&net, "a"), host(&net, "b"), host(&net, "c"));
     let nodes = ["a", "b", "c"];
+    for node in nodes {
+        net.node(node).local().keep_events();
+    }
+    tokio::join!(host(&net, "a"), host(&net, "b"), host(&net, "c"));
     sleep(secs(20)).await;
     net.set_delay(millis(1)..=millis(3));
-    // The others then get their shares.
     sleep(secs(20)).await;
-    let claims = nodes.map(|node| events(&net, node, EventKind::ChildrenClaimed));
-    assert_eq!(claims.iter().sum::<u64>(), 1, "{claims:?}");
+    let mut taken = 0;
+    for node in nodes {
+        for event in net.node(node).local().events() {
+            if event.kind == EventKind::ChildrenClaimed {
+                let (_, slots) = event.text.rsplit_once(" slots=").unwrap();
+                taken += slots.parse::<u32>().unwrap();
+            }
+        }
+    }
+    assert_eq!(taken, 1_024);
     assert_eq!(conflicts(&net, &nodes), 0);
     assert_eq!(places(&net, "a", 20).await.len(), 20);
 }
