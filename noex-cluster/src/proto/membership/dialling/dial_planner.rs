@@ -349,7 +349,7 @@ impl DialPlanner {
             DialTarget::Address(at) => self.discovery.failed(*at, cx.now, &mut cx.rng),
             // A stranger may have become a member by gossip during the dial.
             DialTarget::Member(peer) | DialTarget::Stranger(peer) => {
-                self.redial(peer, how, tables, cx)
+                self.redial(peer, how, tables, cx);
             }
             DialTarget::Contact(_) | DialTarget::Probe(_) => {}
         }
