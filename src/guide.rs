@@ -3,17 +3,35 @@
 //! This module only exists for doc tests. For `cargo doc`, `noex_macros::guide!` generates one of the
 //! same name, with all pages of the folder, and with links that work in HTML.
 
-#[doc = include_str!("../docs/guide/processes.md")]
-mod processes {}
+#[doc = include_str!("../docs/guide/first-server.md")]
+mod first_server {}
+
+#[doc = include_str!("../docs/guide/entities.md")]
+mod entities {}
+
+#[doc = include_str!("../docs/guide/state-that-survives.md")]
+mod state_that_survives {}
+
+#[doc = include_str!("../docs/guide/exactly-once.md")]
+mod exactly_once {}
+
+#[doc = include_str!("../docs/guide/jobs.md")]
+mod jobs {}
+
+#[doc = include_str!("../docs/guide/in-a-web-server.md")]
+mod in_a_web_server {}
+
+#[doc = include_str!("../docs/guide/cluster.md")]
+mod cluster {}
+
+#[doc = include_str!("../docs/guide/testing.md")]
+mod testing {}
+
+#[doc = include_str!("../docs/guide/in-production.md")]
+mod in_production {}
 
 #[doc = include_str!("../docs/guide/servers.md")]
 mod servers {}
-
-#[doc = include_str!("../docs/guide/new-version.md")]
-mod new_version {}
-
-#[doc = include_str!("../docs/guide/history-and-queries.md")]
-mod history_and_queries {}
 
 #[doc = include_str!("../docs/guide/names.md")]
 mod names {}
@@ -21,8 +39,26 @@ mod names {}
 #[doc = include_str!("../docs/guide/supervision.md")]
 mod supervision {}
 
-#[doc = include_str!("../docs/guide/in-a-web-server.md")]
-mod in_a_web_server {}
+#[doc = include_str!("../docs/guide/guarantees.md")]
+mod guarantees {}
+
+#[doc = include_str!("../docs/guide/exactly-once-in-depth.md")]
+mod exactly_once_in_depth {}
+
+#[doc = include_str!("../docs/guide/placement.md")]
+mod placement {}
+
+#[doc = include_str!("../docs/guide/history-and-queries.md")]
+mod history_and_queries {}
+
+#[doc = include_str!("../docs/guide/new-version.md")]
+mod new_version {}
+
+#[doc = include_str!("../docs/guide/recipes.md")]
+mod recipes {}
+
+#[doc = include_str!("../docs/guide/your-own-tables.md")]
+mod your_own_tables {}
 
 #[doc = include_str!("../docs/guide/forming-a-cluster.md")]
 mod forming_a_cluster {}
@@ -30,27 +66,23 @@ mod forming_a_cluster {}
 #[doc = include_str!("../docs/guide/forming-a-cluster.cs.md")]
 mod forming_a_cluster_cs {}
 
-#[doc = include_str!("../docs/guide/entities.md")]
-mod entities {}
+#[doc = include_str!("../docs/guide/shutdown.md")]
+mod shutdown {}
 
-#[cfg(feature = "store")]
-#[doc = include_str!("../docs/guide/state-that-survives.md")]
-mod state_that_survives {}
+#[doc = include_str!("../docs/guide/operating-a-file.md")]
+mod operating_a_file {}
 
-#[doc = include_str!("../docs/guide/exactly-once.md")]
-mod exactly_once {}
+#[doc = include_str!("../docs/guide/operating-postgresql.md")]
+mod operating_postgresql {}
 
-#[doc = include_str!("../docs/guide/your-own-tables.md")]
-mod your_own_tables {}
+#[doc = include_str!("../docs/guide/postgresql-addresses.md")]
+mod postgresql_addresses {}
 
-#[doc = include_str!("../docs/guide/jobs.md")]
-mod jobs {}
+#[doc = include_str!("../docs/guide/reading-a-store.md")]
+mod reading_a_store {}
 
-#[doc = include_str!("../docs/guide/recipes.md")]
-mod recipes {}
-
-#[doc = include_str!("../docs/guide/durable-state-in-depth.md")]
-mod durable_state_in_depth {}
+#[doc = include_str!("../docs/guide/dashboard.md")]
+mod dashboard {}
 
 #[doc = include_str!("../docs/guide/looking-inside.md")]
 mod looking_inside {}
@@ -58,26 +90,35 @@ mod looking_inside {}
 #[doc = include_str!("../docs/guide/traces.md")]
 mod traces {}
 
+#[doc = include_str!("../docs/guide/glossary.md")]
+mod glossary {}
+
+#[doc = include_str!("../docs/guide/troubleshooting.md")]
+mod troubleshooting {}
+
+#[doc = include_str!("../docs/guide/configuration.md")]
+mod configuration {}
+
 #[doc = include_str!("../docs/guide/coming-from-elixir.md")]
 mod coming_from_elixir {}
 
-#[doc = include_str!("../docs/guide/in-production.md")]
-mod in_production {}
+#[doc = include_str!("../docs/guide/coming-from-akka.md")]
+mod coming_from_akka {}
 
-#[doc = include_str!("../docs/guide/dashboard.md")]
-mod dashboard {}
+#[doc = include_str!("../docs/guide/coming-from-ractor.md")]
+mod coming_from_ractor {}
 
-#[doc = include_str!("../docs/guide/first-server.md")]
-mod first_server {}
+#[doc = include_str!("../docs/guide/coming-from-kameo.md")]
+mod coming_from_kameo {}
 
-#[doc = include_str!("../docs/guide/supervision-in-depth.md")]
-mod supervision_in_depth {}
+#[doc = include_str!("../docs/guide/coming-from-temporal.md")]
+mod coming_from_temporal {}
 
-#[doc = include_str!("../docs/guide/entities-in-depth.md")]
-mod entities_in_depth {}
+#[doc = include_str!("../docs/guide/upgrading-to-0-1-1.md")]
+mod upgrading_to_0_1_1 {}
 
-#[doc = include_str!("../docs/guide/cluster.md")]
-mod cluster {}
+#[doc = include_str!("../docs/guide/upgrading-to-0-1-2.md")]
+mod upgrading_to_0_1_2 {}
 
 /// Runs the program of `cluster.md` in three processes, and stops and kills them as the chapter
 /// does. The test starts copies of itself, which saves building another program.
