@@ -2,6 +2,8 @@
 //!
 //! This module only exists for doc tests. For `cargo doc`, `noex_macros::guide!` generates one of the
 //! same name, with all pages of the folder, and with links that work in HTML.
+//!
+//! The programs of the tutorial are only compiled here. `scripts/tutorial.sh` runs them.
 
 #[doc = include_str!("../docs/guide/first-server.md")]
 mod first_server {}
@@ -120,8 +122,37 @@ mod upgrading_to_0_1_1 {}
 #[doc = include_str!("../docs/guide/upgrading-to-0-1-2.md")]
 mod upgrading_to_0_1_2 {}
 
-/// Runs the program of `cluster.md` in three processes, and stops and kills them as the chapter
-/// does. The test starts copies of itself, which saves building another program.
+/// Sends the newsletter of `exactly-once-in-depth.md`, with a crash at each commit.
+///
+/// ```
+/// include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/newsletter.rs"));
+///
+/// #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// async fn main() {
+///     let host_all = async || {
+///         Newsletter::host(()).await.unwrap();
+///         Reader::host(()).await.unwrap();
+///     };
+///     noex::testing::crash_at_each_commit(host_all, async || {
+///         let news = Newsletter::of("news");
+///         for reader in 0..5 {
+///             news.subscribe(reader).once().await.unwrap();
+///         }
+///         news.publish("hello".into()).once().await.unwrap();
+///         noex::testing::delivered().await;
+///         let store = noex::store::Store::current().unwrap();
+///         for reader in 0..5 {
+///             let stored = store.read::<Reader>(reader).await.unwrap();
+///             assert_eq!(stored.unwrap().texts, ["hello"]);
+///         }
+///     })
+///     .await;
+/// }
+/// ```
+mod many_receivers {}
+
+/// Checks the column `movable` of the table in `cluster.md` with three processes, which it stops and
+/// kills. The test starts copies of itself, which saves building another program.
 ///
 /// ```
 /// use std::io::{BufRead, BufReader};

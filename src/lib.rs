@@ -1,11 +1,18 @@
-//! Actors with distribution built in.
+//! Durable actors for Rust.
 //!
-//! You write a [server](macro@server), start it under a [`Supervisor`], give it a name, and call
-//! it. The call is the same line of code when the server runs on another machine. Nodes discover
-//! each other, authenticate with a shared secret, encrypt their traffic, detect failed nodes within
-//! a time that you configure, and restart the servers of a lost node elsewhere.
+//! You write a [server](macro@server) for each order, account or room: a struct that handles one
+//! message at a time, so that its state needs no lock. noex keeps that state in a file or in
+//! PostgreSQL, and loses no change that it has answered, even through `kill -9`. Calls with an id,
+//! messages between servers and timers can take effect exactly once, and [jobs](job) retry outside
+//! work, such as a payment, until it is done.
 //!
-//! ```
+//! noex is a library on tokio. The copies of your program, its [nodes](Node), form a cluster without
+//! a broker or a coordinator. Calling a server is the same line of code on one machine and on many,
+//! and servers move to another machine when you deploy.
+//!
+//! # The smallest program
+//!
+//! ```no_run
 //! use noex::prelude::*;
 //!
 //! struct Counter(u64);
@@ -17,26 +24,63 @@
 //!     }
 //!
 //!     #[call]
-//!     fn get(&self) -> u64 {
-//!         self.0
-//!     }
-//!
-//!     #[cast]
-//!     fn add(&mut self, by: u64) {
+//!     fn add(&mut self, by: u64) -> u64 {
 //!         self.0 += by;
+//!         self.0
 //!     }
 //! }
 //!
-//! #[tokio::main]
+//! #[noex::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//!     // A node without a network. `#[noex::main]` starts one that is a member of a cluster.
-//!     let node = Node::start_local().await;
-//!
-//!     Counter::start(40).name(Global("counter")).await?;
-//!     Global("counter").add(2)?; // here, or on any node of the cluster
-//!     assert_eq!(Global("counter").get().await?, 42);
-//!     node.stop().await;
+//!     let counter = Counter::start(40).await?;
+//!     println!("{}", counter.add(2).await?);
 //!     Ok(())
+//! }
+//! ```
+//!
+//! # A durable entity with a job
+//!
+//! An [entity] is a server that you call by a key, and that starts on first use. This order keeps
+//! its state in a [store]. Its job uses the same idempotency key in each attempt, so a crash never
+//! charges the card twice.
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use noex::job::{Failure, Job, JobError, JobId, StepId};
+//! use noex::prelude::*;
+//!
+//! #[derive(Serialize, Deserialize)]
+//! struct Order {
+//!     is_paid: bool,
+//! }
+//!
+//! #[noex::server(entity, durable, protocol = "order")]
+//! impl Order {
+//!     fn init(_number: u64) -> Self {
+//!         Self { is_paid: false }
+//!     }
+//!
+//!     /// On any node: `Order::of(17).place(4_900).id(&request_id).await?`
+//!     #[call]
+//!     fn place(&mut self, cents: u64, cx: &mut Context<Self>) {
+//!         cx.job().pay(cents); // stored with the state, before the reply is sent
+//!     }
+//!
+//!     /// Is tried again until it succeeds, through errors, crashes and deployments.
+//!     #[job(then = paid, timeout = Duration::from_secs(30))]
+//!     async fn pay(cents: u64, job: Job<Self>) -> Result<bool, Failure> {
+//!         job.step("charge", |id| charge(id, cents)).await
+//!     }
+//!
+//!     #[cast]
+//!     fn paid(&mut self, _id: JobId, result: Result<bool, JobError>) {
+//!         self.is_paid = result == Ok(true);
+//!     }
+//! }
+//!
+//! async fn charge(idempotency_key: StepId, cents: u64) -> std::io::Result<bool> {
+//!     todo!("ask your payment provider")
 //! }
 //! ```
 //!
@@ -50,16 +94,24 @@
 //! | servers, calls, replies | [`server`](macro@server), [`ServerRef`], [`ReplyTo`] |
 //! | servers without the macro | [`GenServer`] |
 //! | order, loss and repeats of messages | [`guide::guarantees`] |
-//! | timers, links, monitors | [`Context`] |
+//! | plain timers, links, monitors | [`Context`] |
 //! | errors, and when a retry is safe | [`CallError`], [`StartError`], [`ExitReason`] |
 //! | names, groups | [`Global`], [`Group`] |
 //! | restarting failed servers | [`Supervisor`], [`DynamicSupervisor`], [`DistributedSupervisor`] |
 //! | a program as a tree of supervisors | [`main`](macro@main), [`run_application`] |
 //! | nodes and their cluster | [`Node`], [`ClusterConfig`], [`cluster`] |
 //! | a server for each key | [`entity`] |
-//! | durable state, alarms | [`store`] |
+//! | durable state | [`store`] |
+//! | calls that take effect once | [`Call::id`](gen_server::Call::id), [`Call::once`](gen_server::Call::once) |
+//! | durable messages | [`Context::deliver`] |
+//! | named and recurring timers | [`Context::schedule`], [`Context::repeat`] |
+//! | outside work, with retries and stored steps | [`job`] |
+//! | messages from a web handler or an SQL transaction | [`store::Store::deliver`], [`store::Store::prepare`] |
+//! | an entity's log, and views for queries | [`store::HasLog`], [`store::HasView`] |
+//! | changing a stored state or a message | [`guide::new_version`] |
+//! | errors as HTTP statuses | [`HttpStatus`] |
 //! | tests with crashes and partitions | [`testing`] |
-//! | logs, metrics, health checks, the dashboard | [`logging`], [`observe`] |
+//! | log output, traces, metrics, health checks, the dashboard | [`logging`], [`observe`] |
 //! | one interface for several server types | [`protocol`](macro@protocol) |
 //! | state machines, plain state | [`state_machine`], [`Agent`] |
 //! | tasks, supervised or not | [`task`], [`TaskSupervisor`] |

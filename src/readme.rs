@@ -1,2 +1,2 @@
-//! Includes README.md, so that its first snippet is compiled as a doc test.
+//! Includes README.md, so that its snippets are compiled and run as doc tests.
 #![doc = include_str!("../README.md")]

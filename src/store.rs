@@ -31,13 +31,13 @@
 //!
 //!     #[call]
 //!     fn add(&mut self, item: String, cx: &mut Context<Self>) -> usize {
-//!         cx.alarm_after(Duration::from_hours(24));
+//!         cx.schedule("expiry", Duration::from_hours(24)).expire();
 //!         self.items.push(item);
 //!         self.items.len()
 //!     }
 //!
-//!     #[info]
-//!     fn expire(&self, _alarm: Alarm, cx: &mut Context<Self>) {
+//!     #[cast]
+//!     fn expire(&self, cx: &mut Context<Self>) {
 //!         cx.delete_state();
 //!     }
 //! }

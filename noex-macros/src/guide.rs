@@ -14,6 +14,14 @@ const FOLDER: &str = "docs/guide";
 const INDEX: &str = "README.md";
 const FENCE: &str = "```";
 
+/// The modules of pages that no longer exist, each with the module that has its contents now.
+const MOVED: &[(&str, &str)] = &[
+    ("durable_state_in_depth", "placement"),
+    ("entities_in_depth", "placement"),
+    ("processes", "servers"),
+    ("supervision_in_depth", "supervision"),
+];
+
 /// Returns the module `guide`, with the index as its documentation, and a module for each other page.
 pub(crate) fn expand() -> io::Result<TokenStream> {
     let folder = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default()).join(FOLDER);
@@ -26,6 +34,11 @@ pub(crate) fn expand() -> io::Result<TokenStream> {
             let text = read(&file)?;
             pages.extend(quote! { #[doc = #text] pub mod #name {} });
         }
+    }
+    for (old, new) in MOVED {
+        let name = format_ident!("{old}");
+        let text = format!("This page is now a part of [`{new}`](crate::guide::{new}).");
+        pages.extend(quote! { #[doc = #text] pub mod #name {} });
     }
     let index = read(INDEX)?;
     Ok(quote! { #[doc = #index] pub mod guide { #pages } })

@@ -1,4 +1,4 @@
-//! Tests of a small program with `noex::testing`. `docs/guide/testing.md` explains the first ones.
+//! Tests of a small program with `noex::testing`.
 
 use std::time::Duration;
 

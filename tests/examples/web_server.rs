@@ -1,4 +1,4 @@
-//! The program of `docs/guide/in-a-web-server.md`.
+//! The program `tests/programs/web_server.rs`.
 
 use std::io::{BufRead, BufReader, read_to_string};
 use std::net::TcpStream;

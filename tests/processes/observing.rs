@@ -18,7 +18,7 @@ use crate::support::{NodeProcess, Plan, config};
 const TRACE_ID: &str = "0123456789abcdef0123456789abcdef";
 const TILL: &str = r#"server="test_node::observed::Till""#;
 
-const GUIDE: &str = include_str!("../../docs/guide/in-production.md");
+const METRICS: &str = include_str!("../../deploy/monitoring/README.md");
 const TROUBLESHOOTING: &str = include_str!("../../docs/guide/troubleshooting.md");
 const ALERTS: &str = include_str!("../../deploy/monitoring/alerts.yaml");
 const GRAFANA: &str = include_str!("../../deploy/monitoring/grafana.json");
@@ -259,7 +259,7 @@ async fn contract_c72_alerts_dashboard_and_guide_use_the_metrics_that_exist() {
         names.push("noex_resident_memory_bytes");
     }
     for name in &names {
-        assert!(GUIDE.contains(name), "the guide does not list {name}");
+        assert!(METRICS.contains(name), "the README does not list {name}");
     }
     let words = [ALERTS, GRAFANA].map(|it| it.split(|c: char| !c.is_alphabetic() && c != '_'));
     for word in words

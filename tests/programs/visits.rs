@@ -1,4 +1,4 @@
-// The program of `docs/guide/cluster.md`. `src/guide.rs` includes and runs it.
+// A movable entity that is called once a second. `src/guide.rs` includes and runs it.
 
 use std::time::Duration;
 

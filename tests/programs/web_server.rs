@@ -1,4 +1,4 @@
-//! The program of `docs/guide/in-a-web-server.md`, for `tests/examples/web_server.rs`.
+//! A web server with live updates and a delayed shutdown, for `tests/examples/web_server.rs`.
 
 use std::time::Duration;
 
@@ -91,7 +91,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// The guide's `main` is private.
+/// `main` is private.
 pub(crate) fn run() -> std::process::ExitCode {
     main()
 }

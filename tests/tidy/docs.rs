@@ -35,9 +35,11 @@ fn the_readme_has_every_example_and_the_commands_that_ci_runs() {
     }
 }
 
-/// Returns the items that a program of the guide imports from the root of the crate.
+/// Returns the items that a program of the guide imports from the crate. Those of `noex::job` don't
+/// count: in the prelude, names such as `Job` and `Failure` would clash with those of users.
 fn imports(program: &str) -> Vec<&str> {
     let imports = program.split("use noex::").skip(1);
+    let imports = imports.filter(|import| !import.starts_with("job::"));
     let imports = imports.filter_map(|import| Some(import.split_once(';')?.0));
     let items = imports.flat_map(|import| import.trim_matches(['{', '}']).split(','));
     items
@@ -66,7 +68,8 @@ fn snippets(page: &str) -> impl Iterator<Item = (&str, &str)> {
     blocks.filter_map(|rest| rest.split("```").next()?.split_once('\n'))
 }
 
-/// Tests, and programs that run until a signal, can't be doc tests. They are copies of tested code.
+/// A snippet that can't run as a doc test is a copy of tested code, or the program of a chapter of
+/// the tutorial, which `scripts/tutorial.sh` runs.
 #[test]
 fn every_snippet_of_the_guide_is_compiled_and_run() {
     let files = Files::read();
@@ -75,17 +78,20 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
         "tests/entities/recipes/approval.rs",
         "tests/entities/recipes/erasure.rs",
         "tests/entities/recipes/top_ten.rs",
-        "tests/entities/testing.rs",
+        "tests/programs/newsletter.rs",
         "tests/programs/own_subscriber.rs",
-        "tests/programs/visits.rs",
-        "tests/programs/web_server.rs",
     ];
     let copies = copies.map(|path| &files.0[path]);
+    let script = include_str!("../../scripts/tutorial.sh");
     for (path, page) in files
         .pages()
         .filter(|(path, _)| path.starts_with("docs/guide/"))
     {
         let is_included = files.0["src/guide.rs"].contains(&format!("(\"../{path}\")"));
+        let is_chapter = script.contains(&path.replace("docs/guide/", "\nbegin "));
+        if is_chapter && is_included && snippets(page).count() == 1 {
+            continue;
+        }
         for (attributes, code) in snippets(page) {
             let is_doc_test = is_included && attributes.is_empty();
             let is_copy = copies.iter().any(|text| text.contains(code));

@@ -1,0 +1,168 @@
+#!/usr/bin/env bash
+# Follows the tutorial as a new user does: builds the program of each chapter in a new project, with
+# the dependencies that the tutorial names, runs it, and compares its output with the chapter.
+#
+# usage: scripts/tutorial.sh
+#
+# It needs curl and the programs of PostgreSQL. CARGO_TARGET_DIR keeps the build for the next run.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+guide=$PWD/docs/guide
+
+work=$(mktemp -d)
+trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
+unset "${!NOEX_@}"
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR-$work/target} CARGO_PROFILE_DEV_DEBUG=false
+export HTTP_ADDR=127.0.0.1:0
+shop=$CARGO_TARGET_DIR/debug/shop
+cargo new --quiet --vcs none "$work/shop"
+cp Cargo.lock "$work/shop"
+package=$(grep -v '^\[dependencies\]' "$work/shop/Cargo.toml")
+repository=$PWD
+cd "$work/shop"
+
+fail() {
+    echo "tutorial: $chapter: $*" >&2
+    tail -n 30 ./*.out ./*.log >&2 || true
+    exit 1
+}
+
+# `block LANGUAGE` prints the last code block of the chapter in this language.
+block() {
+    awk -v start='```'"$1" '
+        $0 == "```" { inside = 0 }
+        inside { text = text $0 "\n" }
+        $0 == start { inside = 1; text = "" }
+        END { printf "%s", text }' "$guide/$chapter"
+}
+
+# `begin CHAPTER [FILE]` changes the project as the chapter says, and builds it.
+begin() {
+    chapter=$1
+    printf '%4ss  %s\n' "$SECONDS" "$chapter"
+    rm -f ./*.out ./*.log
+    local toml
+    toml=$(block toml | sed "s|\"../noex\"|\"$repository\"|")
+    case $toml in
+        '[dependencies]'*) printf '%s\n%s\n' "$package" "$toml" >Cargo.toml ;;
+        '[dev-dependencies]'*) printf '%s\n' "$toml" >>Cargo.toml ;;
+    esac
+    block rust,no_run >"${2-src/main.rs}"
+    cargo build --quiet 2>build.log || fail 'the program does not build'
+    [[ ! -s build.log ]] || fail 'the build has warnings'
+}
+
+prints_its_output() {
+    timeout 60 "$shop" >shop.out 2>shop.log || fail 'the program has failed'
+    diff <(block text) shop.out || fail 'the output differs'
+}
+
+eventually() {
+    local deadline=$((SECONDS + 60))
+    until "$@"; do
+        ((SECONDS < deadline)) || fail "timed out: $*"
+        sleep 0.1
+    done
+}
+
+has() { grep -qs -- "$2" "$1"; }
+answers() { [[ $(curl --silent "$addr$1") == "$2" ]]; }
+
+# Starts a web server, and sets `server` and `addr`.
+serve() {
+    "$shop" >shop.out 2>shop.log &
+    server=$!
+    eventually has shop.out '^listening on '
+    addr=$(sed 's/^listening on //' shop.out)
+}
+
+start_postgres() {
+    local programs as_user=()
+    programs=$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
+    mkdir "$work/postgres"
+    if ((EUID == 0)); then
+        chmod 711 "$work"
+        chown nobody "$work/postgres"
+        as_user=(setpriv --reuid nobody --regid "$(id -g nobody)" --clear-groups)
+    fi
+    as_user+=(env --chdir "$work/postgres" "PATH=$programs:$PATH")
+    "${as_user[@]}" initdb --pgdata data --username shop --auth trust --encoding UTF8 --no-sync \
+        >postgres.log 2>&1 || fail 'initdb has failed'
+    "${as_user[@]}" postgres -D data -h '' -k "$work/postgres" >>postgres.log 2>&1 &
+    eventually "${as_user[@]}" pg_isready --quiet --host "$work/postgres" --username shop
+}
+
+begin first-server.md
+prints_its_output
+
+begin entities.md
+prints_its_output
+
+begin state-that-survives.md
+NOEX_STORE=file:stock.redb "$shop" >shop.out 2>shop.log || fail 'the first run has failed'
+NOEX_STORE=file:stock.redb prints_its_output
+
+begin exactly-once.md
+NOEX_STORE=file:supplier.redb "$shop" >killed.out 2>killed.log &
+eventually has killed.out Some
+kill -9 $!
+wait $! 2>/dev/null || true
+NOEX_STORE=file:supplier.redb prints_its_output
+
+begin jobs.md
+NOEX_STORE=file:orders.redb prints_its_output
+
+begin in-a-web-server.md
+NOEX_STORE=file:web.redb serve
+curl --silent --no-buffer "$addr/stock/tea" >viewer.out &
+eventually has viewer.out 'data: 10'
+for _ in 1 2; do
+    curl --silent --fail -X PUT "$addr/orders/1" --json '{"product": "tea", "count": 2}' ||
+        fail 'the order is refused'
+done
+eventually answers /orders/1 "$(block text)"
+eventually has viewer.out 'data: 8'
+kill "$server"
+wait "$server" || fail 'the program has failed'
+! has viewer.out 'data: 6' || fail 'a repeated order reserves again'
+
+begin cluster.md
+start_postgres
+declare -A nodes
+for name in a b c; do
+    NOEX_NAME=$name NOEX_STORE="postgres:///postgres?user=shop&host=$work/postgres" \
+        "$shop" >$name.out 2>$name.log &
+    nodes[$name]=$!
+    eventually has $name.out 'in stock on'
+done
+# The node that has the product stops, and the next one that has it is killed.
+for signal in TERM KILL; do
+    host=$(sort -n ./?.out | tail -n 1 | sed 's/.* on \(.\)@.*/\1/')
+    kill -$signal "${nodes[$host]}"
+    wait "${nodes[$host]}" 2>/dev/null || [[ $signal == KILL ]] || fail "$host has failed"
+    unset "nodes[$host]"
+    others=$(printf %s "${!nodes[@]}")
+    for name in "${!nodes[@]}"; do
+        eventually has "$name.out" "on [$others]@"
+    done
+done
+[[ -z $(cut -d ' ' -f 1 ./?.out | sort | uniq --repeated) ]] || fail 'a change is lost'
+kill "${nodes[@]}"
+wait "${nodes[@]}" || fail 'the last node has failed'
+
+mkdir tests
+begin testing.md tests/shop.rs
+cargo test --quiet --test shop >test.log 2>&1 || fail 'a test fails'
+sed -i 's/\.id(&id)//' tests/shop.rs
+! cargo test --quiet --test shop >test.log 2>&1 || fail 'the test must find the mistake'
+[[ $(<test.log) == *"$(block text)"* ]] || failure=$(<test.log)
+
+begin in-production.md
+NOEX_STORE=file:web.redb serve
+eventually answers /readyz running
+eventually answers /stock/tea 8
+kill "$server"
+eventually answers /readyz stopping
+answers /stock/tea 8 || fail 'a node that stops must still answer'
+wait "$server" || fail 'the program has failed'
+echo "${failure-}"
