@@ -24,7 +24,10 @@ start() {
     mkfifo "$work/input"
     for node in $(seq "$1"); do
         touch "$work/$node.out"
-        NOEX_NAME=shop-$node NOEX_LISTEN=127.0.0.1 NOEX_PORT=$((port + 2 + node)) \
+        # A file serves one node, and an empty variable counts as unset.
+        local store=
+        ((node != 1)) || store=${STORE:-}
+        NOEX_STORE=$store NOEX_NAME=shop-$node NOEX_LISTEN=127.0.0.1 NOEX_PORT=$((port + 2 + node)) \
             NOEX_SEEDS=127.0.0.1:$((port + 3)) NOEX_SECRET=$token NOEX_JOIN_TIMEOUT=1s \
             NOEX_HTTP=$((port + node - 1)) NOEX_HTTP_TOKEN=$token TEST_CUSTOMERS=3000 \
             TEST_HOSTS=$1 TEST_PROGRAM=observed RUST_LOG=error \
@@ -73,8 +76,9 @@ screenshots() {
     orders=$(curl -sSf "$page/api/moment" | grep -oPm1 '"process":"<\K[^>]+')
     shoot overview 1440,900 light overview
     shoot process 1440,900 dark "tree?pid=$orders"
-    shoot placement 900,900 dark placement
-    shoot phone 500,900 light overview
+    # Only now, so that the map of the overview shows the carts.
+    cause 1 invoices
+    shoot store 1440,600 light store
 }
 
 # Prints the nanoseconds that the first node has run: the threads of its observer, and all.
@@ -110,7 +114,7 @@ demo)
     sleep infinity
     ;;
 screenshots)
-    start 3
+    STORE=file:$work/shop.redb start 3
     # The first moves of the slots are over after two minutes.
     sleep 90
     incident
