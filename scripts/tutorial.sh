@@ -131,14 +131,14 @@ start_postgres
 declare -A nodes
 for name in a b c; do
     NOEX_NAME=$name NOEX_STORE="postgres:///postgres?user=shop&host=$work/postgres" \
-        "$shop" >$name.out 2>$name.log &
+        "$shop" >"$name.out" 2>"$name.log" &
     nodes[$name]=$!
-    eventually has $name.out 'in stock on'
+    eventually has "$name.out" 'in stock on'
 done
 # The node that has the product stops, and the next one that has it is killed.
 for signal in TERM KILL; do
     host=$(sort -n ./?.out | tail -n 1 | sed 's/.* on \(.\)@.*/\1/')
-    kill -$signal "${nodes[$host]}"
+    kill -s "$signal" "${nodes[$host]}"
     wait "${nodes[$host]}" 2>/dev/null || [[ $signal == KILL ]] || fail "$host has failed"
     unset "nodes[$host]"
     others=$(printf %s "${!nodes[@]}")
@@ -155,7 +155,7 @@ begin testing.md tests/shop.rs
 cargo test --quiet --test shop >test.log 2>&1 || fail 'a test fails'
 sed -i 's/\.id(&id)//' tests/shop.rs
 ! cargo test --quiet --test shop >test.log 2>&1 || fail 'the test must find the mistake'
-[[ $(<test.log) == *"$(block text)"* ]] || failure=$(<test.log)
+[[ $(<test.log) == *"$(block text)"* ]] || fail 'the output differs'
 
 begin in-production.md
 NOEX_STORE=file:web.redb serve
@@ -165,4 +165,3 @@ kill "$server"
 eventually answers /readyz stopping
 answers /stock/tea 8 || fail 'a node that stops must still answer'
 wait "$server" || fail 'the program has failed'
-echo "${failure-}"
