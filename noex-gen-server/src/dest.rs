@@ -16,6 +16,25 @@ use crate::{GenServer, Request, ServerRef};
 
 /// An address for calls and casts to an `S`: a [`ServerRef`], a [`Pid`], a local name, a local name
 /// on another node, or a name of a registry.
+///
+/// # Examples
+/// A type for numbered names. To start a server with such a name, also implement
+/// [`Name`](crate::Name).
+/// ```
+/// use noex::gen_server::{Address, Dest};
+/// use noex::prelude::*;
+/// use noex::process::LocalNode;
+///
+/// struct Shard(u32);
+///
+/// impl<S: GenServer> Dest<S> for Shard {
+///     fn resolve(&self) -> Result<Address<S>, CallError> {
+///         let node = LocalNode::current().ok_or(CallError::NoNode)?;
+///         let pid = node.whereis(&format!("shard-{}", self.0));
+///         Address::of_pid(node, pid.ok_or(CallError::NoProcess)?)
+///     }
+/// }
+/// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not address a server of type `{S}`",
     note = "use `&ServerRef<{S}>`, a `Pid`, a name such as \"counter\", or `Global(\"counter\")`"
