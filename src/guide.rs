@@ -151,8 +151,8 @@ mod upgrading_to_0_1_2 {}
 /// ```
 mod many_receivers {}
 
-/// Checks the column `movable` of the table in `cluster.md` with three processes, which it stops and
-/// kills. The test starts copies of itself, which saves building another program.
+/// Runs the program of `forming-a-cluster.cs.md` in three processes, and stops and kills them.
+/// The test starts copies of itself, which saves building another program.
 ///
 /// ```
 /// use std::io::{BufRead, BufReader};

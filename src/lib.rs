@@ -6,9 +6,9 @@
 //! messages between servers and timers can take effect exactly once, and [jobs](job) retry outside
 //! work, such as a payment, until it is done.
 //!
-//! noex is a library on tokio. The copies of your program, its [nodes](Node), form a cluster without
-//! a broker or a coordinator. Calling a server is the same line of code on one machine and on many,
-//! and servers move to another machine when you deploy.
+//! noex is a library on tokio. The copies of your program, its [nodes](Node), form a cluster
+//! without a broker or a coordinator. Calling a server is the same line of code on one machine and
+//! on many, and servers move to another machine when you deploy.
 //!
 //! # The smallest program
 //!

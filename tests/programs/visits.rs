@@ -1,4 +1,4 @@
-// A movable entity that is called once a second. `src/guide.rs` includes and runs it.
+// The program of `docs/guide/forming-a-cluster.cs.md`. `src/guide.rs` includes and runs it.
 
 use std::time::Duration;
 

@@ -80,6 +80,7 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
         "tests/entities/recipes/top_ten.rs",
         "tests/programs/newsletter.rs",
         "tests/programs/own_subscriber.rs",
+        "tests/programs/visits.rs",
     ];
     let copies = copies.map(|path| &files.0[path]);
     let script = include_str!("../../scripts/tutorial.sh");

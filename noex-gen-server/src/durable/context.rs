@@ -75,9 +75,9 @@ impl<S: GenServer> Context<S> {
     /// exactly once. If the handler fails, or its node crashes before that write, the handler runs
     /// again from the start, including any part before a [`commit`](Self::commit).
     ///
-    /// An alarm that keeps failing is tried again after 1 s, then less and less often, down to every
-    /// 5 minutes. If many alarms are due, they run in the order of their times, and use at most half
-    /// of the host's `limit`. `Store::alarms` lists the alarms that are set.
+    /// An alarm that keeps failing is tried again after 1 s, then less and less often, down to
+    /// every 5 minutes. If many alarms are due, they run in the order of their times, and use at
+    /// most half of the host's `limit`. `Store::alarms` lists the alarms that are set.
     ///
     /// In new code, prefer a named timer: [`schedule`](Self::schedule).
     pub fn alarm_at(&self, time: SystemTime) {
