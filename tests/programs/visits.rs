@@ -1,4 +1,4 @@
-// The program of `docs/guide/cluster.md`. `src/guide.rs` includes and runs it.
+// The program of `docs/guide/forming-a-cluster.cs.md`. `src/guide.rs` includes and runs it.
 
 use std::time::Duration;
 
