@@ -45,6 +45,12 @@ fn attempts_under_a_limit_end_before_the_lease_of_their_node_does() {
     run_seed(2_289);
 }
 
+/// In this schedule, a node is frozen just before a step, which another node then finishes.
+#[test]
+fn a_node_that_was_frozen_begins_no_step_until_its_lease_is_renewed() {
+    run_seed(6_010);
+}
+
 fn run_seed(seed: u64) {
     println!("seed {seed}");
     let runtime = Builder::new_current_thread()

@@ -19,13 +19,16 @@ use parking_lot::Mutex;
 use serde::{Serialize, Serializer};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::queue::Outcome;
 use super::row::{BYTES_MAX, JobRow};
 use super::{Failure, JobFunction};
 use crate::leases::Lease;
 use crate::messages::Lane;
+
+/// How often an attempt checks whether an overdue lease is renewed.
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 const OVER: &str = "this attempt of the job is over";
 
@@ -64,7 +67,7 @@ pub struct Attempt(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    node: LocalNode,
+    lease: Arc<Lease>,
     owner_kind: &'static str,
     function: &'static str,
     id: JobId,
@@ -104,7 +107,7 @@ struct Storing<'a>(&'a watch::Sender<Clock>);
 
 impl Attempt {
     pub(super) fn new(
-        node: LocalNode,
+        lease: Arc<Lease>,
         function: &JobFunction,
         job: JobRow,
         queue: mpsc::UnboundedSender<Event>,
@@ -122,7 +125,7 @@ impl Attempt {
             storing: 0,
         };
         Self(Arc::new(Shared {
-            node,
+            lease,
             owner_kind: (function.owner)(),
             function: function.options.name,
             id: job.id,
@@ -138,7 +141,7 @@ impl Attempt {
     /// Returns the node on which the attempt runs.
     #[must_use]
     pub fn node(&self) -> &LocalNode {
-        &self.0.node
+        &self.0.lease.node
     }
 
     /// Returns the id of the job.
@@ -176,6 +179,7 @@ impl Attempt {
         T: Wire,
         X: Into<Failure>,
     {
+        self.until_lease_is_valid().await?;
         let stored = self.begin_step(&name);
         if stored.is_err() {
             // Otherwise a loop that tries steps until one succeeds would block its thread.
@@ -220,11 +224,13 @@ impl Attempt {
     pub(super) async fn run(
         self,
         function: JobFunction,
-        lease: Arc<Lease>,
         interrupted: oneshot::Receiver<Infallible>,
     ) {
         let scope = self.scope(trace_of(self.arguments()), Step::Job, self.0.function);
-        let work = within(scope.clone(), (function.run)(self.clone()));
+        let work = within(scope.clone(), async {
+            self.until_lease_is_valid().await?;
+            (function.run)(self.clone()).await
+        });
         let mut work = Contained::new(Box::pin(catch_future(work)));
         let timeout = function.options.timeout;
         let result = tokio::select! {
@@ -234,7 +240,7 @@ impl Attempt {
                 Err(ExitReason::Panic(panic).to_string().into())
             })),
             () = self.stands_still(timeout) => Some(Err(self.timed_out(timeout))),
-            () = lease.overdue(), if function.options.limit.is_some() => None,
+            () = self.0.lease.overdue(), if function.options.limit.is_some() => None,
         };
         drop(work);
         let outcome = self.end(result);
@@ -257,6 +263,22 @@ impl Attempt {
             (None, Some(Ok(cast))) => Outcome::Done(cast),
             (None, None) => Outcome::Interrupted,
         }
+    }
+
+    /// After a pause of this node, another one may have done the next step already.
+    async fn until_lease_is_valid(&self) -> Result<(), Failure> {
+        let lease = &self.0.lease;
+        if lease.is_valid() {
+            return Ok(());
+        }
+        let _storing = Storing::begin(&self.0.clock);
+        while !lease.is_valid() {
+            if lease.has_ended() {
+                return Err(self.fail(OVER.into()));
+            }
+            sleep(RENEWAL_CHECK_INTERVAL).await;
+        }
+        Ok(())
     }
 
     /// Returns the value of the step, if an earlier attempt has stored it.

@@ -260,12 +260,9 @@ impl Shell {
                 };
                 self.tasks.insert(job.id, task);
                 let events = self.events_tx.clone();
-                let attempt = Attempt::new(node.clone(), &self.function, job, events);
+                let attempt = Attempt::new(lease, &self.function, job, events);
                 // It ends when `interrupt` is dropped, at the latest.
-                drop(task::spawn(
-                    &node,
-                    attempt.run(self.function, lease, interrupted),
-                ));
+                drop(task::spawn(&node, attempt.run(self.function, interrupted)));
             }
         }
         // A job that has ended is a suspect until that is stored.
