@@ -47,6 +47,12 @@ STORE is written as in NOEX_STORE: file:data.redb, or postgres://user@host/datab
 Nodes can use a database meanwhile. While a node has a file open, use its dashboard instead.
 
 Exits with 0, with 1 if no message was changed, and with 2 if the store can't be changed.";
+const PATCHES: &str = "\
+STORE is written as in NOEX_STORE, with the owner of the tables as its user. Nodes can use it meanwhile.
+While patches are on, earlier releases of noex refuse the store. `off` stores each state whole again.
+After an interruption, run the same command again.
+
+Exits with 0, and with 2 if the store can't be changed.";
 
 pub(crate) enum Task {
     /// Prints the help or the version.
@@ -98,6 +104,10 @@ pub(crate) enum Task {
     Backup {
         from: String,
         to: String,
+    },
+    Patches {
+        store: String,
+        are_on: bool,
     },
 }
 
@@ -180,6 +190,10 @@ fn task(matches: &ArgMatches) -> Result<Task, String> {
                         change: Box::new(change(required("KIND"), verdict, given)?),
                     }
                 }
+                "patches" => Task::Patches {
+                    store: required("STORE"),
+                    are_on: required("SWITCH") == "on",
+                },
                 "copy" => Task::Copy {
                     from: required("FROM"),
                     to: required("TO"),
@@ -302,6 +316,15 @@ fn store_command() -> Command {
             "Does not ask before it removes what filters or --waiting select",
         ),
     ]);
+    let patches = Command::new("patches")
+        .about("Lets PostgreSQL store only the changed bytes of large states")
+        .args([
+            Arg::new("STORE").required(true).help("The store to change"),
+            Arg::new("SWITCH")
+                .required(true)
+                .value_parser(["on", "off"]),
+        ])
+        .after_help(PATCHES);
     let show = "Prints stored states; with a key, also the view, the log and the messages";
     Command::new("store")
         .about("Reads, copies or backs up a store, and parks, retries or discards its messages")
@@ -332,5 +355,6 @@ fn store_command() -> Command {
             discard,
             transfer("copy", "Copies a store whose nodes are stopped"),
             transfer("backup", "Copies a file to a new file while its node runs"),
+            patches,
         ])
 }

@@ -69,6 +69,7 @@ fn run() -> Result<ExitCode, Box<dyn Error>> {
         Task::Backup { from, to } => {
             store::run(async |report| noex_store::backup(&from, &to, report).await)?;
         }
+        Task::Patches { store, are_on } => store::set_patches(&store, are_on)?,
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -1,4 +1,4 @@
-//! `noex store copy` and `noex store backup`: run the copy, and print its progress.
+//! `noex store copy`, `backup` and `patches`: run the command, and print its progress.
 
 use std::cell::Cell;
 use std::error::Error;
@@ -33,5 +33,13 @@ pub(crate) fn run(
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let count = runtime.block_on(Box::pin(copy(&report)))?;
     writeln!(stdout(), "done: both stores have the same {count} states")?;
+    Ok(())
+}
+
+pub(crate) fn set_patches(url: &str, are_on: bool) -> Result<(), Box<dyn Error>> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(Box::pin(noex_store::set_patches(url, are_on)))?;
+    let switch = if are_on { "on" } else { "off" };
+    writeln!(stdout(), "done: patches are {switch}")?;
     Ok(())
 }

@@ -2,7 +2,7 @@
 //!
 //! This crate is a part of `noex`. Programs depend on `noex`, not on this crate.
 //!
-//! `copy` and `backup` are commands of `noex store`. Its other commands, and the check before a
+//! `copy`, `backup` and `set_patches` are commands of `noex store`. Its other commands, and the check before a
 //! deployment, use `open_to_read`.
 //!
 //! A backend only executes requests. The logic for batches, retries, leases and claims is in
@@ -20,4 +20,4 @@ mod postgres;
 mod copy;
 
 pub use copy::{CopyError, Progress, Step, backup, copy};
-pub use open::{open, open_to_read};
+pub use open::{open, open_to_read, set_patches};

@@ -54,6 +54,19 @@ pub async fn open_to_read(url: &str) -> Result<Box<dyn Rows>, StoreError> {
     Ok(rows)
 }
 
+/// Turns patches for large states on or off, in a database whose nodes may run. When they are off,
+/// each state is stored whole again, and earlier releases can use the store.
+///
+/// # Errors
+/// The same as [`open`]. The call can be repeated after an error.
+pub async fn set_patches(url: &str, are_on: bool) -> Result<(), StoreError> {
+    if file_of(url).is_some() {
+        return Err(StoreError::Invalid("only PostgreSQL has patches".into()));
+    }
+    let (_written, cleaned) = database_of(url)?;
+    postgres::set_patches(&cleaned, are_on).await
+}
+
 fn not_shared() -> StoreError {
     let reason = "the node does not share its file: it is still starting, is of an earlier release, \
                   or does not run on Linux; try again, or stop it first";
@@ -124,6 +137,7 @@ mod postgres {
     use noex_core::report;
 
     use super::{Arc, Backend, IfMissing, Portable, Rows, StoreError};
+    pub(super) use crate::postgres::set_patches;
     use crate::postgres::{PostgresRows, PostgresStore, check_exists};
 
     pub(super) async fn open(
@@ -204,6 +218,10 @@ mod postgres {
         _written: &str,
         _cleaned: &str,
     ) -> Ready<Result<Box<dyn Rows>, StoreError>> {
+        ready(Err(missing_feature()))
+    }
+
+    pub(super) fn set_patches(_url: &str, _are_on: bool) -> Ready<Result<(), StoreError>> {
         ready(Err(missing_feature()))
     }
 

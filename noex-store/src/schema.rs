@@ -25,11 +25,15 @@ impl Schema {
         revision: 3,
     };
 
+    /// The version of a database that may have patches.
+    #[cfg(feature = "postgres")]
+    pub(crate) const PATCHED_VERSION: u32 = 3;
+
     /// Accepts a higher revision, so that a node of this release can restart during an upgrade to
     /// the next one, and after that upgrade is undone.
     #[cfg(feature = "postgres")]
     pub(crate) const fn check(self) -> Result<Self, NewerSchema> {
-        self.check_up_to(Self::CURRENT.version)
+        self.check_up_to(Self::PATCHED_VERSION)
     }
 
     /// Like `check`, for a backend that knows the versions up to `known`.

@@ -451,17 +451,17 @@ pub(super) static STARTS: Statement<'_> = Statement {
         wanted_states!(),
         ") states
         UNION ALL
-        SELECT n - 1, start, lowest, highest, NULL, NULL, 'log'
+        SELECT n - 1, start, lowest, highest, NULL, NULL, NULL, 'log'
         FROM unnest($4, $5, $6) WITH ORDINALITY wanted (kind, key, remnant, n), ",
         log_bounds!(),
         " WHERE remnant IS NOT NULL
         UNION ALL
-        SELECT n - 1, digest, NULL, NULL, NULL, NULL, 'view'
+        SELECT n - 1, digest, NULL, NULL, NULL, NULL, NULL, 'view'
         FROM unnest($4, $5, $7) WITH ORDINALITY wanted (kind, key, has_view, n), ",
         view_digest!(),
         " WHERE has_view
         UNION ALL
-        SELECT n - 1, part, digest, expires, reply, NULL, 'receipt'
+        SELECT n - 1, part, digest, expires, reply, NULL, NULL, 'receipt'
         FROM unnest($8, $9, $10) WITH ORDINALITY wanted (kind, key, id, n), ",
         receipts!(),
         ") all_rows WHERE {replicated}"

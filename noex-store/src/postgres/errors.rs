@@ -8,7 +8,7 @@ use noex_durable::backend::BackendError;
 use tokio_postgres::Error;
 use tokio_postgres::error::{DbError, Severity, SqlState};
 
-use super::sql::Statement;
+use super::sql::{PATCH_CONFLICT, Statement};
 use super::{row_security, settings};
 
 /// The classes of errors that the content of a row causes: an invalid value, and a violated
@@ -45,6 +45,9 @@ pub(super) fn classify(error: &Error, statement: &Statement<'_>) -> BackendError
     }
     if !is_bad_data(cause, statement) {
         return unavailable(error);
+    }
+    if cause.message().contains(PATCH_CONFLICT) {
+        return BackendError::BadData(PATCH_CONFLICT.into());
     }
     // The code of this error is also that of an invalid escape in JSON.
     if cause.routine() == Some("report_untranslatable_char") {

@@ -253,6 +253,15 @@ async fn run(connection: &Connection, namespace: &str, from: Schema) -> Result<(
     Ok(())
 }
 
+/// Returns a script that runs `statements` like a migration that locks `noex_state`.
+pub(super) fn altering(namespace: &str, statements: &str) -> String {
+    format!(
+        "{ONE_AT_A_TIME} SET LOCAL search_path = {namespace}; {VACUUM_TIMEOUT} \
+         LOCK noex_store, noex_lease, noex_state IN SHARE UPDATE EXCLUSIVE MODE; \
+         {LOCK_TIMEOUT} {statements}"
+    )
+}
+
 /// Returns a statement that inserts a row without a format number or an alarm. A script can't have
 /// parameters.
 fn insert(row: &Row) -> String {

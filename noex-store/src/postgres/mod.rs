@@ -5,6 +5,10 @@ mod postgres_rows;
 mod reads;
 mod start_reads;
 mod writes;
+mod patch;
+mod bases;
+mod patches;
+mod patch_switch;
 mod history;
 mod history_check;
 mod locks;
@@ -42,5 +46,6 @@ mod verifier;
 mod certificate;
 
 pub(crate) use existing::check_exists;
+pub(crate) use patch_switch::set_patches;
 pub(crate) use postgres_rows::PostgresRows;
 pub(crate) use postgres_store::PostgresStore;

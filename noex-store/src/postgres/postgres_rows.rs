@@ -21,14 +21,15 @@ const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub(crate) struct PostgresRows {
-    session: Arc<ReadSession>,
-    auxiliary: AuxiliaryClient<ReadSession>,
+    session: Arc<ToolSession>,
+    auxiliary: AuxiliaryClient<ToolSession>,
 }
 
+/// The connection of a tool.
 #[derive(Debug)]
-struct ReadSession {
-    connection: Connection,
-    tables: Tables,
+pub(super) struct ToolSession {
+    pub(super) connection: Connection,
+    pub(super) tables: Tables,
 }
 
 impl PostgresRows {
@@ -52,7 +53,7 @@ impl PostgresRows {
         let (tables, schema) = store.ok_or_else(|| no_store(&address))?;
         let schema = schema.check();
         schema.map_err(|newer| StoreError::Invalid(format!("{address:?}: {newer}")))?;
-        let session = Arc::new(ReadSession { connection, tables });
+        let session = Arc::new(ToolSession { connection, tables });
         let auxiliary = AuxiliaryClient::new(
             AuxiliaryAccess::new(READER),
             Arc::clone(&session),
@@ -66,7 +67,7 @@ impl PostgresRows {
     }
 }
 
-impl Session for ReadSession {
+impl Session for ToolSession {
     async fn run(
         &self,
         statement: &Statement<'_>,

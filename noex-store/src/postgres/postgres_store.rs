@@ -28,6 +28,7 @@ use super::history::{History, Renewal};
 use super::history_check::{explain, keep_checking};
 use super::lease_thread::LeaseThread;
 use super::outside_insert::OutsideInsert;
+use super::patches::Patches;
 use super::reads::{self, column, number};
 use super::server_clock::ServerClock;
 use super::writes::Writer;
@@ -61,6 +62,7 @@ pub(crate) struct PostgresStore {
     pub(super) auxiliary: AuxiliaryClient<Channel>,
     outside_insert: OutsideInsert,
     history: Arc<Mutex<History>>,
+    patches: Patches,
     maintenance: JoinHandle<()>,
     lease_thread: LeaseThread,
     clock: Mutex<ServerClock>,
@@ -130,6 +132,7 @@ impl PostgresStore {
             reads,
             outside_insert: OutsideInsert::new(&database.tables),
             history,
+            patches: Patches::default(),
             maintenance: task::spawn_on(&Handle::current(), maintenance),
             writes,
             lease_thread,
@@ -142,6 +145,7 @@ impl PostgresStore {
             channel: &self.writes,
             access: &self.auxiliary.access,
             history: &self.history,
+            patches: &self.patches,
             lease,
             waits_for_locks: true,
         }

@@ -8,6 +8,7 @@ use noex_durable::backend::{BackendError, Key, Row, Scan, StateInfo, StoredRow};
 use super::channel::Channel;
 use super::connection::Parameters;
 use super::errors::lacks_character;
+use super::patch;
 use super::sql::{self, Statement};
 
 /// Runs statements.
@@ -60,14 +61,14 @@ pub(super) async fn read(
     Ok(stored)
 }
 
-/// Reads the second to the sixth column.
+/// Reads the second to the seventh column.
 pub(super) fn stored_row_of(found: &tokio_postgres::Row, key: &Key) -> StoredRow {
     let row = Row {
         key: key.clone(),
         version: number(found, 1),
         format: number(found, 2) as u32,
         due: optional_number(found, 3),
-        data: found.get::<_, Option<Vec<u8>>>(4).map(Bytes::from),
+        data: state_of(found.get(4), found.get(6)),
     };
     let lease = optional_number(found, 5);
     StoredRow { row, lease }
@@ -108,6 +109,14 @@ pub(super) async fn kinds(session: &impl Session) -> Result<Vec<String>, Backend
     let rows = session.run(&sql::KINDS, &[]).await;
     let rows = rows.map_err(|error| unavailable(&error))?;
     Ok(column(&rows, |row| row.get(0)))
+}
+
+/// A patch that does not fit its base is returned as it is. It can't be decoded, so only its own
+/// server fails.
+fn state_of(data: Option<&[u8]>, base: Option<&[u8]>) -> Option<Bytes> {
+    let data = data?;
+    let patched = base.and_then(|base| patch::apply(data, base));
+    Some(patched.unwrap_or_else(|| data.to_vec()).into())
 }
 
 /// PostgreSQL rejects text that contains a NUL byte. Such a kind is sent as `NULL`, so that the query

@@ -115,10 +115,11 @@ pub(super) static CONFIRM: Statement<'_> = Statement {
     types: &[],
 };
 
-/// Creates lease `$1`, and returns it like [`RENEW`].
+/// Creates lease `$1`, and returns it like [`RENEW`]. Its `beat` tells it from the leases of releases
+/// that can't read patches, which begin at 0.
 pub(super) static BEGIN_LEASE: Statement<'_> = Statement {
     text: "
-    INSERT INTO {schema}.noex_lease SELECT $1, 0 WHERE {guard}
+    INSERT INTO {schema}.noex_lease SELECT $1, 1000000000000 WHERE {guard}
     RETURNING id, beat, (extract(epoch FROM clock_timestamp()) * 1e6)::bigint, ctid::text",
     types: &[Type::INT8],
 };
@@ -241,31 +242,30 @@ pub(super) static WRITE: Statement<'_> = Statement {
     ],
 };
 
-/// Like [`WRITE`], for a batch with auxiliary rows. `$13` says which commits have none.
-///
-/// The snapshot of the statement may lack a copy of the batch that is committing right now. So only
-/// `ON CONFLICT`, which sees the latest version, decides which commits are written or repeated.
-/// `gate` locks all states, in the order of their keys, before any auxiliary row is touched.
-pub(super) static COMMIT: Frame = Frame {
-    head: concat!(
-        own!(),
-        ", batch AS NOT MATERIALIZED (
+/// A [`COMMIT`] that also writes the `$column` of states, from the `$parameter`.
+macro_rules! commit {
+    ($column:literal, $parameter:literal, $set:literal, $check:literal, [$($type:expr)?]) => {
+        Frame {
+            head: concat!(
+                own!(),
+                ", batch AS NOT MATERIALIZED (
         SELECT * FROM unnest($7, $8, $9, $13) WITH ORDINALITY batch (kind, key, version, is_plain, n)
     ), written AS (
         INSERT INTO {schema}.noex_state AS stored
-            (kind, key, version, format, due, data, lease, deleted)
+            (kind, key, version, format, due, data", $column, ", lease, deleted)
         SELECT new.*, own.id, CASE WHEN data IS NULL THEN now() END
-        FROM own, unnest($7, $8, $9, $10, $11, $12) new (kind, key, version, format, due, data)
+        FROM own, unnest($7, $8, $9, $10, $11, $12", $parameter, ")
+            new (kind, key, version, format, due, data)
         ON CONFLICT (kind, key) DO UPDATE
         SET version = excluded.version, format = excluded.format, due = excluded.due,
-            data = excluded.data, lease = excluded.lease, deleted = excluded.deleted
+            data = excluded.data, lease = excluded.lease, deleted = excluded.deleted", $set, "
         WHERE stored.version = excluded.version - 1
             OR stored.lease = excluded.lease AND stored.version <= excluded.version
                 AND (stored.kind, stored.key) IN (SELECT kind, key FROM batch WHERE is_plain)
-        RETURNING kind, key
+        RETURNING kind, key", $check, "
     ), rest AS (
-        SELECT * FROM batch
-        WHERE (SELECT count(*) FROM written) < cardinality($7) AND (kind, key) NOT IN (TABLE written)
+        SELECT * FROM batch WHERE (SELECT count(*) FROM written) < cardinality($7)
+            AND (kind, key) NOT IN (SELECT kind, key FROM written)
     ), repeated AS (
         INSERT INTO {schema}.noex_state AS stored (kind, key, version, format, lease)
         SELECT kind, key, version, 0, own.id FROM own, rest
@@ -275,42 +275,71 @@ pub(super) static COMMIT: Frame = Frame {
     ), gate AS (
         SELECT ARRAY(SELECT n FROM rest) skipped FROM own
     )"
-    ),
-    tail: "
+            ),
+            tail: "
     SELECT ARRAY(SELECT n - 1 FROM rest WHERE (kind, key) NOT IN (TABLE repeated)) FROM own",
-    types: fenced![
-        Type::TEXT_ARRAY,
-        Type::BYTEA_ARRAY,
-        Type::INT8_ARRAY,
-        Type::INT8_ARRAY,
-        Type::INT8_ARRAY,
-        Type::BYTEA_ARRAY,
-        Type::BOOL_ARRAY,
-    ],
-};
+            types: fenced![
+                Type::TEXT_ARRAY,
+                Type::BYTEA_ARRAY,
+                Type::INT8_ARRAY,
+                Type::INT8_ARRAY,
+                Type::INT8_ARRAY,
+                Type::BYTEA_ARRAY,
+                Type::BOOL_ARRAY,
+                $($type)?
+            ],
+        }
+    };
+}
 
-/// Replaces the states that are still as they were read, behind a fence. Returns the same as
-/// [`WRITE`]. It waits for no state, so it can't deadlock with the batch of another node.
-pub(super) static REPLACE: Frame = Frame {
-    head: concat!(
-        own!(),
-        ", locked AS (
+/// Like [`WRITE`], for a batch with auxiliary rows. `$13` says which commits have none.
+///
+/// The snapshot of the statement may lack a copy of the batch that is committing right now. So only
+/// `ON CONFLICT`, which sees the latest version, decides which commits are written or repeated.
+/// `gate` locks all states, in the order of their keys, before any auxiliary row is touched.
+pub(super) static COMMIT: Frame = commit!("", "", "", "", []);
+
+/// The error of a write whose patch lacks its base or finds patches turned off. It is also the name
+/// of the constraint that refuses a whole state beside a base.
+pub(super) const PATCH_CONFLICT: &str = "noex_patch";
+
+/// Like [`COMMIT`], for a store that has the column `base`. `$14` has `NULL` for a whole state. For
+/// a [patch](super::patch), it has the new base, or no bytes if the row must have the base already.
+pub(super) static COMMIT_WITH_BASES: Frame = commit!(
+    ", base",
+    ", $14",
+    ", base = CASE
+        WHEN excluded.base = '' AND stored.base IS NOT NULL
+            AND substr(stored.data, 17, 8) = substr(excluded.data, 17, 8)
+        THEN stored.base ELSE excluded.base END",
+    ", (CASE WHEN base IS NULL OR base <> '' AND (SELECT patches FROM {schema}.noex_store)
+        THEN 'true' ELSE 'noex_patch' END)::boolean",
+    [Type::BYTEA_ARRAY]
+);
+
+/// A [`REPLACE`] that also does `$set`.
+macro_rules! replace {
+    ($set:literal) => {
+        Frame {
+            head: concat!(
+                own!(),
+                ", locked AS (
         SELECT batch.*, place
-        FROM own,
-            unnest($7::text[], $8::bytea[], $9::bigint[], $10::bigint[], $11::bytea[],
-                $12::bigint[], $13::bigint[], $14::bigint[], $15::bytea[]) WITH ORDINALITY
-            batch (kind, key, old_version, old_format, old_data, version, format, due, data, number),
+        FROM own, unnest($7, $8, $9, $10, $11, $12, $13, $14, $15, $16) WITH ORDINALITY
+            batch (kind, key, old_version, old_format, old_data, version, format, due, data,
+                old_head, number),
             LATERAL (
                 SELECT ctid place FROM {schema}.noex_state s
                 WHERE s.kind = batch.kind AND s.key BETWEEN batch.key AND batch.key
-                    AND (s.version, s.format, s.data) = (old_version, old_format, old_data)
+                    AND (s.version, s.format) = (old_version, old_format)
+                    AND (s.data = old_data OR substr(s.data, 1, 16) = old_head)
                 ORDER BY s.key LIMIT 1 FOR UPDATE SKIP LOCKED
             ) found
     ), replaced AS (
         UPDATE {schema}.noex_state stored
         SET version = locked.version, format = locked.format, due = locked.due, data = locked.data,
             lease = CASE WHEN locked.version = old_version THEN stored.lease ELSE 0 END,
-            deleted = CASE WHEN locked.data IS NULL THEN now() END
+            deleted = CASE WHEN locked.data IS NULL THEN now() END", $set, "
         FROM locked WHERE stored.ctid = place
         RETURNING number
     ), gate AS (
@@ -319,35 +348,72 @@ pub(super) static REPLACE: Frame = Frame {
             WHERE number NOT IN (SELECT number FROM replaced)
         ) skipped FROM own
     )"
-    ),
-    tail: " SELECT ARRAY(SELECT unnest(skipped) - 1) FROM gate",
-    types: fenced![
-        Type::TEXT_ARRAY,
-        Type::BYTEA_ARRAY,
-        Type::INT8_ARRAY,
-        Type::INT8_ARRAY,
-        Type::BYTEA_ARRAY,
-        Type::INT8_ARRAY,
-        Type::INT8_ARRAY,
-        Type::INT8_ARRAY,
-        Type::BYTEA_ARRAY,
-    ],
-};
+            ),
+            tail: " SELECT ARRAY(SELECT unnest(skipped) - 1) FROM gate",
+            types: fenced![
+                Type::TEXT_ARRAY,
+                Type::BYTEA_ARRAY,
+                Type::INT8_ARRAY,
+                Type::INT8_ARRAY,
+                Type::BYTEA_ARRAY,
+                Type::INT8_ARRAY,
+                Type::INT8_ARRAY,
+                Type::INT8_ARRAY,
+                Type::BYTEA_ARRAY,
+                Type::BYTEA_ARRAY,
+            ],
+        }
+    };
+}
+
+/// Replaces the states that are still as they were read, behind a fence. Returns the same as
+/// [`WRITE`]. It waits for no state, so it can't deadlock with the batch of another node. `$16` has
+/// the beginning of a patch for each old state.
+pub(super) static REPLACE: Frame = replace!("");
+
+/// Like [`REPLACE`], for a store that has the column `base`.
+pub(super) static REPLACE_WITH_BASES: Frame = replace!(", base = NULL");
+
+/// The base of the row `s`. If the table lacks this column, the name refers to that of `absent`.
+macro_rules! base {
+    () => {
+        "(SELECT (SELECT base FROM (SELECT s.*) stored) FROM (SELECT NULL::bytea base) absent)"
+    };
+}
+pub(super) use base;
+
+/// The beginning of a statement that lists states. A patch has the size of its state.
+macro_rules! list_states {
+    () => {
+        concat!(
+            "
+    SELECT key, version, format, due, CASE WHEN ",
+            base!(),
+            " IS NULL THEN octet_length(data)
+        ELSE ('x' || encode(substr(data, 5, 4), 'hex'))::bit(32)::bigint END
+    FROM {schema}.noex_state s"
+        )
+    };
+}
 
 /// Reads the states with the kinds `$1` and the keys `$2`. `LIMIT 1` keeps the query planner from
 /// turning the lookups into a join that scans the whole index. `$3` is where the reader's lease may be.
 macro_rules! wanted_states {
     () => {
-        "
+        concat!(
+            "
     SELECT number - 1, version, format, due, data, coalesce(
         (SELECT id FROM {schema}.noex_lease WHERE ctid = $3::tid AND id = lease),
         (SELECT id FROM {schema}.noex_lease WHERE id = lease)
-    )
+    ), ",
+            $crate::postgres::sql::base!(),
+            " base
     FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY wanted (kind, key, number),
     LATERAL (
         SELECT * FROM {schema}.noex_state
         WHERE kind = wanted.kind AND key BETWEEN wanted.key AND wanted.key ORDER BY key LIMIT 1
     ) s"
+        )
     };
 }
 pub(super) use wanted_states;
@@ -358,17 +424,21 @@ pub(super) static READ: Statement<'_> = Statement {
 };
 
 pub(super) static STATES: Statement<'_> = Statement {
-    text: "
-    SELECT key, version, format, due, octet_length(data)::bigint FROM {schema}.noex_state
-    WHERE kind = $1 AND key >= $2 AND data IS NOT NULL AND {replicated} ORDER BY key LIMIT $3",
+    text: concat!(
+        list_states!(),
+        "
+    WHERE kind = $1 AND key >= $2 AND data IS NOT NULL AND {replicated} ORDER BY key LIMIT $3"
+    ),
     types: &[Type::TEXT, Type::BYTEA, Type::INT8],
 };
 
 pub(super) static ALARMS: Statement<'_> = Statement {
-    text: "
-    SELECT key, version, format, due, octet_length(data)::bigint FROM {schema}.noex_state
+    text: concat!(
+        list_states!(),
+        "
     WHERE kind = $1 AND (due, key) >= ($4, $2) AND due <= $5 AND data IS NOT NULL AND {replicated}
-    ORDER BY due, key LIMIT $3",
+    ORDER BY due, key LIMIT $3"
+    ),
     types: &[Type::TEXT, Type::BYTEA, Type::INT8, Type::INT8, Type::INT8],
 };
 

@@ -10,6 +10,8 @@ use super::channel::Channel;
 use super::connection::Parameters;
 use super::history::{Fence, History};
 use super::history_check::explain;
+use super::patch::head_of;
+use super::patches::{Patched, Patches, large_state};
 use super::reads::{Session, column};
 use super::sql::{self, Frame, Statement};
 
@@ -21,6 +23,7 @@ pub(super) struct Writer<'a> {
     pub(super) channel: &'a Channel,
     pub(super) access: &'a AuxiliaryAccess,
     pub(super) history: &'a Mutex<History>,
+    pub(super) patches: &'a Patches,
     pub(super) lease: u64,
     /// Whether a statement that meets a lock is repeated.
     pub(super) waits_for_locks: bool,
@@ -43,26 +46,16 @@ impl Session for Writer<'_> {
 impl Writer<'_> {
     pub(super) async fn write(self, all: &[Commit]) -> Result<Vec<Key>, BackendError> {
         let fence = self.history.lock().fence(self.lease)?;
-        let columns: Parameters<'_> = &[
-            &column(all, |commit| &*commit.row.key.kind),
-            &column(all, |commit| &*commit.row.key.key.0),
-            &column(all, |commit| commit.row.version.cast_signed()),
-            &column(all, |commit| i64::from(commit.row.format)),
-            &column(all, |commit| commit.row.due.map(u64::cast_signed)),
-            &column(all, |commit| commit.row.data.as_deref()),
-        ];
-        let parameters = [&fence.parameters(), columns].concat();
-        let outcome = if all.iter().all(|commit| commit.auxiliary.is_none()) {
-            refused(&Session::run(&self, &sql::WRITE, &parameters).await?)
+        let rows = column(all, |commit| &commit.row);
+        let mut outcome = if self.patches.are_on(&self, &rows).await? {
+            self.commit_patches(&fence, all).await
         } else {
-            let is_plain = column(all, |commit| commit.auxiliary.is_none());
-            let parameters = [&parameters[..], &[&is_plain]].concat();
-            let rows = AuxiliaryWrites::of(
-                all.iter()
-                    .map(|commit| (&commit.row, commit.auxiliary.as_deref())),
-            );
-            self.run(&sql::COMMIT, &parameters, rows).await
+            self.commit(&fence, all, None).await
         };
+        if self.has_met_patch_conflict(&outcome) {
+            let whole = column(all, |_| None);
+            outcome = self.commit(&fence, all, Some(&whole)).await;
+        }
         let refused = self.explained(&fence, outcome).await?;
         let refused = column(&refused, |index| all[*index as usize].row.key.clone());
         let mut written = all
@@ -79,6 +72,7 @@ impl Writer<'_> {
 
     pub(super) async fn replace(self, all: &[Replacement]) -> Result<Vec<Key>, BackendError> {
         let fence = self.history.lock().fence(self.lease)?;
+        let old = column(all, |replacement| &replacement.old);
         let columns: Parameters<'_> = &[
             &column(all, |replacement| &*replacement.old.key.kind),
             &column(all, |replacement| &*replacement.old.key.key.0),
@@ -89,13 +83,25 @@ impl Writer<'_> {
             &column(all, |replacement| i64::from(replacement.new.format)),
             &column(all, |replacement| replacement.new.due.map(u64::cast_signed)),
             &column(all, |replacement| replacement.new.data.as_deref()),
+            &column(&old, |row| large_state(row).map(head_of)),
         ];
-        let rows = AuxiliaryWrites::of(
-            all.iter()
-                .map(|replacement| (&replacement.new, replacement.auxiliary.as_deref())),
-        );
+        let rows = || {
+            AuxiliaryWrites::of(
+                all.iter()
+                    .map(|replacement| (&replacement.new, replacement.auxiliary.as_deref())),
+            )
+        };
         let parameters = [&fence.parameters(), columns].concat();
-        let outcome = self.run(&sql::REPLACE, &parameters, rows).await;
+        let frame = if self.patches.are_on(&self, &old).await? {
+            &sql::REPLACE_WITH_BASES
+        } else {
+            &sql::REPLACE
+        };
+        let mut outcome = self.run(frame, &parameters, rows()).await;
+        if self.has_met_patch_conflict(&outcome) {
+            let frame = &sql::REPLACE_WITH_BASES;
+            outcome = self.run(frame, &parameters, rows()).await;
+        }
         let refused = self.explained(&fence, outcome).await?;
         Ok(column(&refused, |index| {
             all[*index as usize].old.key.clone()
@@ -132,6 +138,74 @@ impl Writer<'_> {
             }
         }
         Err(BackendError::BadData(DISCARDED.into()))
+    }
+
+    /// Like [`commit`](Self::commit), with patches for all large states.
+    async fn commit_patches(self, fence: &Fence, all: &[Commit]) -> Result<Vec<i64>, BackendError> {
+        let mut patched = column(all, |commit| self.patches.prepare(&commit.row));
+        let refused = self.commit(fence, all, Some(&patched)).await?;
+        for index in &refused {
+            patched[*index as usize] = None;
+        }
+        for (commit, patched) in all.iter().zip(patched) {
+            if let Some(patched) = patched {
+                self.patches.handle_write(&commit.row, patched);
+            }
+        }
+        Ok(refused)
+    }
+
+    /// Writes commits, and returns the indexes of the refused ones. With `patched`, which has an entry
+    /// for each commit, the store must have the column `base`.
+    async fn commit(
+        self,
+        fence: &Fence,
+        all: &[Commit],
+        patched: Option<&[Option<Patched<'_>>]>,
+    ) -> Result<Vec<i64>, BackendError> {
+        let mut data = column(all, |commit| commit.row.data.as_deref());
+        let mut bases = Vec::new();
+        for (data, patched) in data.iter_mut().zip(patched.unwrap_or_default()) {
+            if let Some(patched) = patched {
+                *data = Some(&patched.patch[..]);
+            }
+            bases.push(patched.as_ref().map(|patched| patched.new_base));
+        }
+        let columns: Parameters<'_> = &[
+            &column(all, |commit| &*commit.row.key.kind),
+            &column(all, |commit| &*commit.row.key.key.0),
+            &column(all, |commit| commit.row.version.cast_signed()),
+            &column(all, |commit| i64::from(commit.row.format)),
+            &column(all, |commit| commit.row.due.map(u64::cast_signed)),
+            &data,
+        ];
+        let parameters = [&fence.parameters(), columns].concat();
+        if patched.is_none() && all.iter().all(|commit| commit.auxiliary.is_none()) {
+            return refused(&Session::run(&self, &sql::WRITE, &parameters).await?);
+        }
+        let is_plain = column(all, |commit| commit.auxiliary.is_none());
+        let mut parameters = [&parameters[..], &[&is_plain]].concat();
+        let mut frame = &sql::COMMIT;
+        if patched.is_some() {
+            frame = &sql::COMMIT_WITH_BASES;
+            parameters.push(&bases);
+        }
+        let rows = AuxiliaryWrites::of(
+            all.iter()
+                .map(|commit| (&commit.row, commit.auxiliary.as_deref())),
+        );
+        self.run(frame, &parameters, rows).await
+    }
+
+    /// Returns `true` if a write must be repeated with whole states, and remove their bases.
+    fn has_met_patch_conflict(self, outcome: &Result<Vec<i64>, BackendError>) -> bool {
+        match outcome {
+            Ok(_) | Err(BackendError::Locked | BackendError::LeaseLost) => false,
+            Err(BackendError::Unavailable(cause) | BackendError::BadData(cause)) => {
+                self.patches.handle_failure();
+                cause == sql::PATCH_CONFLICT
+            }
+        }
     }
 
     async fn explained(

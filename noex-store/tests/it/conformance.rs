@@ -124,7 +124,8 @@ async fn a_removed_lease_writes_nothing(store: &dyn Backend) {
 
     let next = store.begin_lease().await.unwrap();
     assert!(store.is_shared() || next > lease);
-    store.renew(next, &[Beat { lease, beat: 0 }]).await.unwrap();
+    let beats = store.renew(next, &[]).await.unwrap();
+    store.renew(next, &beats).await.unwrap();
     assert_eq!(writer().await, None);
     let late = [row("lease", b"a", 2), row("lease", b"b", 1)];
     assert_eq!(
@@ -276,8 +277,12 @@ async fn scans_are_ordered_and_paged(store: &dyn Backend) {
 
 async fn only_a_lease_that_stands_still_is_removed(store: &dyn Backend) {
     let (own, other) = tokio::try_join!(store.begin_lease(), store.begin_lease()).unwrap();
-    let beat = |lease, beat| Beat { lease, beat };
-    store.renew(other, &[]).await.unwrap();
+    let beats = store.renew(other, &[]).await.unwrap();
+    let first = beats.iter().find(|it| it.lease == own).unwrap().beat;
+    let beat = |lease, renewals| Beat {
+        lease,
+        beat: first + renewals,
+    };
     let beats = store
         .renew(own, &[beat(other, 0), beat(own, 0)])
         .await

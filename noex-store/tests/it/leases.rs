@@ -98,7 +98,7 @@ async fn contract_c65_a_node_that_can_not_write_gives_its_items_up_only_if_anoth
     let waiting = bank.order("b", [1, 1, 0]);
     bank.logs("b", "store_unavailable").await;
     // Let the outage last longer than a node needs to give up: twelve renewals of both nodes.
-    let beats = "noex_lease, generate_series(1, beat)";
+    let beats = "noex_lease, generate_series(1, beat % 1000000)";
     let before = server.count(beats).await;
     eventually("the outage has lasted", async || {
         sleep(Duration::from_millis(500)).await;

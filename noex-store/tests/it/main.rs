@@ -14,6 +14,7 @@ mod auxiliary;
 mod file;
 mod postgres;
 mod postgres_auxiliary;
+mod patches;
 mod address;
 mod urls;
 mod settings;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
 use noex::prelude::*;
-use noex_durable::backend::{Beat, Row};
+use noex_durable::backend::Row;
 use noex_testkit::{Cut, PostgresServer, Proxy, postgres_url};
 use rustix::process::Signal;
 use tokio::time::Instant;
@@ -92,7 +92,7 @@ async fn commits_are_synchronous_whatever_the_default_is(server: &PostgresServer
 async fn a_lease_is_renewed_but_not_removed_during_its_write(server: &PostgresServer) {
     let store = noex_store::open(&server.url()).await.unwrap();
     let lease = write_all(&*store, [row("slow", b"a", 1)]).await;
-    let (other, expired) = (store.begin_lease().await.unwrap(), Beat { lease, beat: 1 });
+    let other = store.begin_lease().await.unwrap();
     let blocker = server.client().await;
     // A write does not wait for a lock, so a trigger keeps it running.
     let slow = "
@@ -111,7 +111,8 @@ async fn a_lease_is_renewed_but_not_removed_during_its_write(server: &PostgresSe
                 > 0
         })
         .await;
-        store.renew(lease, &[]).await.unwrap();
+        let beats = store.renew(lease, &[]).await.unwrap();
+        let expired = *beats.iter().find(|beat| beat.lease == lease).unwrap();
         assert!(
             store
                 .renew(other, &[expired])
@@ -120,8 +121,9 @@ async fn a_lease_is_renewed_but_not_removed_during_its_write(server: &PostgresSe
                 .contains(&expired)
         );
         drop(blocker);
+        expired
     };
-    let (written, ()) = tokio::join!(
+    let (written, expired) = tokio::join!(
         store.write(lease, [row("slow", b"a", 2)].map(Into::into).into()),
         meanwhile
     );

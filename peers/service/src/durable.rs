@@ -1,4 +1,5 @@
-//! A durable entity for each key, with the defaults of noex. Its reply waits for the commit.
+//! A durable entity for each key, with the defaults of noex unless the variant is `patches`.
+//! Its reply waits for the commit.
 
 use axum::Router;
 use axum::extract::{Path, State};
@@ -15,6 +16,10 @@ pub(crate) async fn routes() -> Router {
     let node = Node::current().expect("`noex::main` starts it");
     let store = node.open_store(&option("--database")).await;
     let store = store.expect("the store opens");
+    if option("--variant") == "patches" {
+        let turned_on = noex_store::set_patches(&option("--database"), true).await;
+        turned_on.expect("this user owns the tables");
+    }
     Counter::host(padding()).await.expect("the host starts");
     let sum = get(sum).with_state(store);
     Router::new().route(ADD, post(add)).route(SUM, sum)

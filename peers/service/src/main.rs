@@ -3,8 +3,8 @@
 //! `POST /counter/{key}/add` adds 1, and returns the new count. `GET /sum/{keys}` returns the sum
 //! of the counts of the keys below `keys`.
 //!
-//! Takes `--variant`, `--port` and `--state-size`. The variants `postgres` and `sql` also take
-//! `--database URL`, and `file` takes `--database file:PATH`.
+//! Takes `--variant`, `--port` and `--state-size`. The variants `postgres`, `patches` and `sql` also
+//! take `--database URL`, and `file` takes `--database file:PATH`.
 
 mod durable;
 mod entity;
@@ -31,7 +31,7 @@ fn main() -> ExitCode {
         "task" => without_node(async { task::routes() }),
         "sql" => without_node(sql::routes()),
         "entity" => with_entities(),
-        "postgres" | "file" => with_durable_entities(),
+        "postgres" | "patches" | "file" => with_durable_entities(),
         variant => panic!("unknown variant: {variant}"),
     }
 }

@@ -11,3 +11,4 @@ mod interfaces;
 mod tools;
 mod auxiliary;
 mod outside;
+mod patches;

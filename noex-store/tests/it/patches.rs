@@ -1,0 +1,313 @@
+//! Tests that PostgreSQL stores only the changes of large states, and that no reader notices.
+
+use std::collections::HashMap;
+use std::hash::RandomState;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use noex_core::codec::{decode_value, encode_value};
+use noex_durable::backend::auxiliary::AuxiliaryRows;
+use noex_durable::backend::{Commit, Replacement, Row, Scan, StartRead};
+use noex_testkit::{PgBouncer, PostgresServer};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use serde::{Deserialize, Serialize};
+use tempfile::TempDir;
+
+use self::bases::Bases;
+use self::patch::{Base, apply, is_large};
+use crate::cli::{assert_fails, copy, file_url, noex};
+use crate::conformance::{conforms, read, row};
+use crate::postgres_auxiliary::{Writer, all_rows, view};
+use crate::support::eventually;
+
+#[path = "../../src/postgres/bases.rs"]
+mod bases;
+#[path = "../../src/postgres/patch.rs"]
+mod patch;
+
+const PATCHED: &str = "noex_state WHERE base IS NOT NULL";
+
+pub(crate) async fn turn(url: &str, switch: &str) -> Result<String, String> {
+    noex(&["store", "patches", url, switch]).await
+}
+
+#[test]
+fn a_patch_leads_to_its_state_or_is_refused() {
+    let seed = rand::random();
+    println!("seed {seed}");
+    let mut rng = StdRng::seed_from_u64(seed);
+    let mut patches = 0;
+    for _ in 0..100 {
+        // With few values, many blocks are equal.
+        let highest = [0, 1, 255][rng.random_range(0..3)];
+        let size = rng.random_range(3_000..9_000);
+        let old = Vec::from_iter((0..size).map(|_| rng.random_range(0..=highest)));
+        let (base, unchanged) = Base::new(&old, RandomState::new());
+        assert_eq!(apply(&unchanged, &old).as_ref(), Some(&old));
+        let mut state = old.clone();
+        for _ in 0..6 {
+            let anywhere = rng.random_range(0..state.len());
+            let start = [0, anywhere, anywhere, state.len()][rng.random_range(0..4)];
+            let end = state.len().min(start + rng.random_range(0..100));
+            let new = Vec::from_iter((0..rng.random_range(0..40)).map(|_| rng.random::<u8>()));
+            state.splice(start..end, new);
+            let Some(mut patch) = base.patch(&state) else {
+                break;
+            };
+            patches += 1;
+            assert_eq!(apply(&patch, &old).as_ref(), Some(&state));
+            let other_base = Vec::from_iter(old.iter().map(|byte| !byte));
+            assert_eq!(apply(&patch, &other_base), None);
+            let damaged = rng.random_range(0..patch.len());
+            patch[damaged] = rng.random();
+            assert!(apply(&patch, &old).is_none_or(|found| found == state));
+        }
+    }
+    assert!(patches > 300, "{patches}");
+}
+
+#[test]
+fn a_node_forgets_the_bases_that_it_has_not_used_for_longest() {
+    let state = vec![0; 1 << 20];
+    assert!(is_large(&state));
+    let base = Arc::new(Base::new(&state, RandomState::new()).0);
+    let row = |key: usize, version| row("cart", &key.to_be_bytes(), version);
+    let mut bases = Bases::default();
+    let too_many = (64 << 20) / base.size();
+    for key in 0..too_many {
+        bases.handle_write(&row(key, 1), Arc::clone(&base));
+        bases.handle_write(&row(1, 1), Arc::clone(&base));
+    }
+    assert!(bases.before(&row(0, 2)).is_none());
+    assert!(bases.before(&row(1, 2)).is_some());
+    assert!(bases.before(&row(1, 3)).is_none());
+}
+
+#[derive(Serialize, Deserialize)]
+struct Cart {
+    count: u64,
+    items: Vec<String>,
+    prices: HashMap<String, u64>,
+}
+
+impl Cart {
+    fn new() -> Self {
+        let name = |number| format!("article number {number}");
+        Self {
+            count: 127,
+            items: (0..500).map(name).collect(),
+            prices: (0..500).map(name).zip(0..).collect(),
+        }
+    }
+
+    fn row(&self, kind: &str, version: u64) -> Row {
+        Row {
+            data: Some(encode_value(self).unwrap()),
+            ..row(kind, b"\x01", version)
+        }
+    }
+
+    /// Changes the state, and returns its row.
+    fn next(&mut self, kind: &str, version: u64) -> Row {
+        self.count += 1;
+        self.row(kind, version)
+    }
+}
+
+/// Writes a row, and checks what a reader gets.
+async fn store(writer: &Writer, row: &Row) {
+    let commits: Arc<[Commit]> = [row.clone().into()].into();
+    let refused = writer.store.write(writer.lease, commits).await;
+    assert_eq!(refused, Ok(vec![]));
+    assert_is_stored(writer, row).await;
+}
+
+async fn assert_is_stored(writer: &Writer, row: &Row) {
+    assert!(read(&*writer.store, row).await.as_ref() == Some(row));
+    let keys = [row.key.clone()];
+    let starts = [StartRead {
+        key: row.key.clone(),
+        has_log: true,
+        has_view: true,
+        calls: [].into(),
+    }];
+    let (mut stored, _) = writer.store.read_for_starts(&keys, &starts).await.unwrap();
+    assert!(stored.remove(0).unwrap().row == *row);
+    let scan = Scan {
+        kind: Arc::clone(&row.key.kind),
+        due_by: None,
+        after: None,
+        limit: 1,
+    };
+    let listed = writer.store.scan(&scan).await.unwrap();
+    assert_eq!(listed.first(), row.data.as_ref().and(Some(&row.info())));
+}
+
+/// Returns a number that changes whenever the server writes a large value.
+fn last_large_value(server: &PostgresServer) -> String {
+    let table = "SELECT reltoastrelid::regclass FROM pg_class WHERE relname = 'noex_state'";
+    server.psql(&format!("SELECT max(chunk_id) FROM {}", server.psql(table)))
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL and PgBouncer"]
+async fn only_the_changes_of_a_large_state_are_written() {
+    let server = PostgresServer::new().await;
+    let pooler = PgBouncer::start(&server, 1).await;
+    assert_fails(turn(&server.url(), "on").await, "there is no store");
+    let first = noex_store::open(&server.url()).await.unwrap();
+    turn(&pooler.url(), "on").await.unwrap();
+    conforms(&*first).await;
+
+    for (kind, url) in [("direct", server.url()), ("pooled", pooler.url())] {
+        let writer = Writer::open(&url).await;
+        let mut cart = Cart::new();
+        store(&writer, &cart.row(kind, 1)).await;
+        let changes: [fn(&mut Cart); 6] = [
+            |cart| cart.count += 1,
+            |cart| cart.items.insert(250, "in the middle".into()),
+            |cart| drop(cart.items.remove(100)),
+            |cart| cart.prices.extend([("new".into(), 1)]),
+            |cart| cart.prices.extend([("article number 7".into(), 70_000)]),
+            |cart| cart.prices.retain(|_, price| *price != 300),
+        ];
+        let before = last_large_value(&server);
+        for (version, change) in (2..).zip(changes) {
+            change(&mut cart);
+            store(&writer, &cart.row(kind, version)).await;
+        }
+        let last = cart.next(kind, 8);
+        writer.write(last.clone(), all_rows(kind)).await.unwrap();
+        assert_eq!(last_large_value(&server), before);
+
+        // This is what a node does after a lost answer.
+        writer.write(last.clone(), all_rows(kind)).await.unwrap();
+        assert_is_stored(&writer, &last).await;
+        let shown = noex(&["store", "show", &url, kind, "1"]).await.unwrap();
+        assert!(shown.contains("in the middle"), "{shown}");
+
+        // A map that was loaded has another order, and so becomes the new base.
+        let mut cart: Cart = decode_value(&last.data.unwrap()).unwrap();
+        store(&writer, &cart.row(kind, 9)).await;
+        let after = last_large_value(&server);
+        store(&writer, &cart.next(kind, 10)).await;
+        assert!(after != before && after == last_large_value(&server));
+    }
+    turn(&pooler.url(), "off").await.unwrap();
+    assert_eq!(server.count(PATCHED).await, 0);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn no_other_write_is_combined_with_a_patch_or_a_base() {
+    let server = PostgresServer::new().await;
+    let url = server.url();
+    // Its statements are prepared before the table has the column.
+    let unaware = Writer::open(&url).await;
+    store(&unaware, &Cart::new().row("cart", 1)).await;
+    turn(&url, "on").await.unwrap();
+    let writer = Writer::open(&url).await;
+    let mut cart = Cart::new();
+
+    let mut version = 1;
+    let mut write_twice = async || {
+        for _ in 0..2 {
+            version += 1;
+            let row = cart.next("cart", version);
+            writer.write(row.clone(), view("{}")).await.unwrap();
+            assert_is_stored(&unaware, &row).await;
+        }
+        // A node takes the loss of its last row for a restore.
+        store(&writer, &row("last", b"", version)).await;
+        assert_eq!(server.count(PATCHED).await, 1);
+        cart.row("cart", version)
+    };
+    for sql in [
+        "DELETE FROM noex_state",
+        "UPDATE noex_state SET data = 'other', base = NULL",
+        "UPDATE noex_state SET data = overlay(data placing 'the base' from 17), base = 'another'",
+    ] {
+        write_twice().await;
+        server.execute(&format!("{sql} WHERE kind = 'cart'")).await;
+    }
+    for tool in [&unaware, &Writer::open(&url).await] {
+        let old = write_twice().await;
+        let new = Cart::new().row("cart", old.version);
+        let replace = async |old: &Row| {
+            let replacement = Replacement {
+                old: old.clone(),
+                new: new.clone(),
+                auxiliary: None,
+            };
+            let missed = tool.store.replace(tool.lease, [replacement].into()).await;
+            missed.unwrap().is_empty()
+        };
+        assert!(!replace(&new).await);
+        assert!(replace(&old).await);
+        assert_is_stored(&writer, &new).await;
+    }
+    let last = write_twice().await;
+
+    let client = server.client().await;
+    let half = client.batch_execute("UPDATE noex_state SET data = 'other'");
+    assert!(half.await.is_err());
+    let damage = "UPDATE noex_state SET base = set_byte(base, 9000, 255)";
+    server.execute(damage).await;
+    let damaged = read(&*writer.store, &last).await.unwrap();
+    assert!(decode_value::<serde::de::IgnoredAny>(&damaged.data.unwrap()).is_err());
+    assert_fails(turn(&url, "off").await, "locked or damaged");
+
+    let deletion = Row::deleted(last.key, last.version + 1);
+    store(&Writer::open(&url).await, &deletion).await;
+    assert_eq!(server.count(PATCHED).await, 0);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn patches_are_turned_on_and_off_and_copied_while_nothing_is_lost() {
+    let server = PostgresServer::new().await;
+    let url = server.url();
+    let writer = Writer::open(&url).await;
+    turn(&url, "on").await.unwrap();
+    let idle = Vec::from_iter((0..1_100_u16).map(|key| Row {
+        data: Some(Bytes::from(key.to_be_bytes().repeat(1_500))),
+        ..row("idle", &key.to_be_bytes(), 1)
+    }));
+    let commits = idle.iter().cloned().map(Commit::from).collect();
+    writer.store.write(writer.lease, commits).await.unwrap();
+    writer.store.close(writer.lease).await.unwrap();
+    let folder = TempDir::new().unwrap();
+    let file = file_url(&folder, "copy.redb");
+    copy(&url, &file).await.unwrap();
+    assert_is_stored(&Writer::open(&file).await, &idle[0]).await;
+    assert_fails(turn(&file, "on").await, "only PostgreSQL");
+
+    let writer = Writer::open(&url).await;
+    let write_forever = async {
+        let mut cart = Cart::new();
+        for version in 1.. {
+            let row = cart.next("busy", version);
+            let written = writer.write(row.clone(), AuxiliaryRows::default()).await;
+            written.unwrap();
+            assert_is_stored(&writer, &row).await;
+        }
+    };
+    let switch = async {
+        let is_patched = async || server.count(PATCHED).await == 1_101;
+        eventually("the busy state has a patch", is_patched).await;
+        turn(&url, "off").await.unwrap();
+        assert_eq!(server.count(PATCHED).await, 0);
+        assert_eq!(server.count("noex_store WHERE version = 1").await, 1);
+        turn(&url, "on").await.unwrap();
+        let is_patched = async || server.count(PATCHED).await == 1;
+        eventually("the node writes patches again", is_patched).await;
+    };
+    tokio::select! {
+        () = write_forever => unreachable!(),
+        () = Box::pin(switch) => {}
+    }
+    for row in idle.iter().step_by(99) {
+        assert!(read(&*writer.store, row).await.as_ref() == Some(row));
+    }
+}
