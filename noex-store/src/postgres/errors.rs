@@ -5,6 +5,7 @@
 use std::error::Error as _;
 
 use noex_durable::backend::BackendError;
+use noex_durable::backend::auxiliary::DISCARDED;
 use tokio_postgres::Error;
 use tokio_postgres::error::{DbError, Severity, SqlState};
 
@@ -46,8 +47,11 @@ pub(super) fn classify(error: &Error, statement: &Statement<'_>) -> BackendError
     if !is_bad_data(cause, statement) {
         return unavailable(error);
     }
-    if cause.message().contains(PATCH_CONFLICT) {
-        return BackendError::BadData(PATCH_CONFLICT.into());
+    // A statement of noex raises these with a failed cast, whose text would be cut off below.
+    for own in [PATCH_CONFLICT, DISCARDED] {
+        if cause.message().contains(own) {
+            return BackendError::BadData(own.into());
+        }
     }
     // The code of this error is also that of an invalid escape in JSON.
     if cause.routine() == Some("report_untranslatable_char") {
