@@ -47,9 +47,16 @@ pub(super) fn classify(error: &Error, statement: &Statement<'_>) -> BackendError
     if !is_bad_data(cause, statement) {
         return unavailable(error);
     }
-    // A statement of noex raises these with a failed cast, whose text would be cut off below.
+    if cause.constraint() == Some(PATCH_CONFLICT) {
+        return BackendError::BadData(PATCH_CONFLICT.into());
+    }
+    // A statement raises these with a failed cast to `boolean`. The failed cast of a user's index can
+    // quote the same text from a view.
     for own in [PATCH_CONFLICT, DISCARDED] {
-        if cause.message().contains(own) {
+        if cause.routine() == Some("boolin")
+            && statement.text.contains(own)
+            && cause.message().contains(own)
+        {
             return BackendError::BadData(own.into());
         }
     }

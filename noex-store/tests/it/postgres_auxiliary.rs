@@ -208,6 +208,8 @@ async fn contract_c69_a_view_that_an_index_rejects_is_bad_data_with_the_cause() 
                 view(r#"{"cents": "many"}"#),
                 "for type bigint (SQLSTATE 22P02)",
             ),
+            // An error of noex itself has this text.
+            (view(r#"{"cents": "noex_patch"}"#), "for type bigint"),
             (view(r#"{"text": "\u0000"}"#), "Unicode"),
             (view(r#"{"code": "P0001"}"#), "not this one"),
             (view(r#"{"code": "42704"}"#), "not this one"),
