@@ -22,6 +22,10 @@ use crate::published::Published;
 use crate::server::{NAME, RegistryServer};
 use crate::skew_log::SkewLog;
 
+/// Nodes that start together can register the same name at once. That does no harm if the loser is
+/// younger than this, and has handled no message.
+const NEW_HOLDER_TIME: Duration = Duration::from_secs(1);
+
 /// Performs the outputs of the replica, which decides what this node does with names and groups.
 /// The registry keeps the driver under a lock, so that outputs are performed in the order in which
 /// the replica returned them. No output blocks.
@@ -272,10 +276,20 @@ fn check_reachable(node: &LocalNode, other: Creation, round: u64) -> AbortHandle
 
 fn evict(node: &LocalNode, name: &str, pid: Pid, winner: Pid) {
     let winner_node = node.node_of(winner.creation());
-    report!(
-        warn, node, EventKind::NameConflict, name, %pid, %winner, winner_node?,
-        "global name conflict: stopping the local holder"
-    );
+    let is_new = node
+        .process_info(pid)
+        .is_some_and(|info| info.mailbox.handled == 0 && info.uptime < NEW_HOLDER_TIME);
+    if is_new {
+        report!(
+            info, node, EventKind::NameConflict, name, %pid, %winner, winner_node?,
+            "global name conflict: stopping the local holder, which has only just started"
+        );
+    } else {
+        report!(
+            warn, node, EventKind::NameConflict, name, %pid, %winner, winner_node?,
+            "global name conflict: stopping the local holder"
+        );
+    }
     end_loser(node, pid, winner);
 }
 

@@ -141,7 +141,8 @@ async fn assert_is_stored(writer: &Writer, row: &Row) {
         limit: 1,
     };
     let listed = writer.store.scan(&scan).await.unwrap();
-    assert_eq!(listed.first(), row.data.as_ref().and(Some(&row.info())));
+    let info = row.info();
+    assert_eq!(listed.first(), row.data.as_ref().and(Some(&info)));
 }
 
 /// Returns a number that changes whenever the server writes a large value.

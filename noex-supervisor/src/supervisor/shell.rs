@@ -251,6 +251,10 @@ impl Shell {
                     );
                     Input::StartIgnored
                 }
+                // The registry has logged the conflict, and the child does not count as failed.
+                Err(FailedStart::Other(error @ StartError::Init(ExitReason::NameConflict(_)))) => {
+                    Input::StartFailed(error)
+                }
                 Err(FailedStart::Other(error)) => {
                     log_failed_start(&node, supervisor, &child, &error, next);
                     Input::StartFailed(error)
@@ -287,6 +291,10 @@ fn log_exit(
         tracing::debug!(
             %supervisor, child, %pid, reason = %Escaped(&reason), "child ended: {next}"
         );
+    } else if matches!(reason, ExitReason::NameConflict(_)) && next == AfterExit::StandsBy {
+        // The registry warns of the conflict.
+        let reason = reason.to_string();
+        tracing::info!(%supervisor, child, %pid, reason, "child ended: {next}");
     } else {
         // Log the reason as a string, so that the line breaks in a multi-line panic message are
         // escaped.
