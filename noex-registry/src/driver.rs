@@ -23,7 +23,7 @@ use crate::server::{NAME, RegistryServer};
 use crate::skew_log::SkewLog;
 
 /// Nodes that start together can register the same name at once. That does no harm if the loser is
-/// younger than this, and has handled no message.
+/// younger than this, has handled no message, and has a parent that learns of its end.
 const NEW_HOLDER_TIME: Duration = Duration::from_secs(1);
 
 /// Performs the outputs of the replica, which decides what this node does with names and groups.
@@ -276,9 +276,9 @@ fn check_reachable(node: &LocalNode, other: Creation, round: u64) -> AbortHandle
 
 fn evict(node: &LocalNode, name: &str, pid: Pid, winner: Pid) {
     let winner_node = node.node_of(winner.creation());
-    let is_new = node
-        .process_info(pid)
-        .is_some_and(|info| info.mailbox.handled == 0 && info.uptime < NEW_HOLDER_TIME);
+    let is_new = node.process_info(pid).is_some_and(|info| {
+        info.started_linked && info.mailbox.handled == 0 && info.uptime < NEW_HOLDER_TIME
+    });
     if is_new {
         report!(
             info, node, EventKind::NameConflict, name, %pid, %winner, winner_node?,
