@@ -15,7 +15,7 @@ async fn a_node_with_a_slow_clock_that_starts_apart_loses_its_younger_name_and_w
     let older = older.await.unwrap().pid();
     // The difference between the ages, which must be more than the delay of a message.
     tokio::time::sleep(std::time::Duration::from_secs(2)).await;
-    let plan = Plan::new("slow").arguments(&["ledger"]);
+    let plan = Plan::new("slow").arguments(&["ledger"]).log("info");
     let slow = plan.shift_clock("-1h").start();
     let both = config("bridge").seed(own.id().to_string());
     let _bridge = Node::start(both.seed(slow.id.to_string())).await.unwrap();

@@ -68,7 +68,10 @@ async fn contract_c51_simultaneous_claims_to_a_name_leave_one_owner_on_all_nodes
 async fn the_log_of_a_name_conflict_has_the_name_and_the_winner() {
     // Two clusters of one node each have a holder of the same name. Then a third node joins both.
     let older = Plan::new("older").arguments(&["wanted"]).start();
-    let younger = Plan::new("younger").arguments(&["wanted"]).start();
+    let younger = Plan::new("younger")
+        .arguments(&["wanted"])
+        .log("info")
+        .start();
     let _bridge = Plan::new("bridge")
         .seed(&older.id)
         .seed(&younger.id)
