@@ -23,8 +23,8 @@ build_tools() {
 
 # Prints what to install for a peer. Fails if it has everything.
 advice_to_install() {
-    if [ "$1" = erlang-peer ] && ! has_erlang; then
-        echo "install Erlang/OTP 25 or later (Debian: erlang-base)"
+    if [[ $1 = erlang-peer* ]] && ! has_erlang; then
+        echo "install Erlang/OTP 25 or later, and openssl (Debian: erlang-ssl openssl)"
     elif [[ $1 = service:* || $1 = restate-peer ]] && ! hash wrk curl ss 2>/dev/null; then
         echo "install wrk, curl and ss (Debian: wrk curl iproute2)"
     elif [[ $1 = service:postgres || $1 = service:sql ]] && ! postgres_programs >/dev/null; then
@@ -60,7 +60,9 @@ build_rust() {
 
 has_erlang() {
     local release
-    release=$(erl -noinput -eval 'io:put_chars(erlang:system_info(otp_release)), halt().' 2>&1) &&
+    hash openssl 2>/dev/null &&
+        erl -noinput -eval 'halt(case code:which(ssl) of non_existing -> 1; _ -> 0 end).' 2>/dev/null &&
+        release=$(erl -noinput -eval 'io:put_chars(erlang:system_info(otp_release)), halt().') &&
         [ "$release" -ge 25 ]
 }
 
@@ -68,4 +70,15 @@ build_erlang() {
     mkdir -p "$bins/ebin"
     erlc -o "$bins/ebin" erlang-peer/*.erl
     cp erlang-peer/main.escript "$bins/erlang-peer-remote"
+    create_certificates "$bins/tls"
+}
+
+# Takes a folder. Both nodes of Erlang use the same certificate.
+create_certificates() {
+    local create=(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 1)
+    mkdir -p "$1"
+    "${create[@]}" -subj /CN=authority -keyout "$1/ca.key" -out "$1/ca.pem"
+    "${create[@]}" -subj /CN=node -keyout "$1/node.key" -out "$1/node.pem" \
+        -CA "$1/ca.pem" -CAkey "$1/ca.key" -addext basicConstraints=CA:FALSE \
+        -addext subjectAltName=DNS:127.0.0.1,IP:127.0.0.1
 }

@@ -1,18 +1,21 @@
 #!/usr/bin/env escript
 %% Erlang/OTP between two nodes with two schedulers each, over its default transport, which has no
-%% encryption. Takes `--only` and `--scale`, and prints the same lines as the Rust harness.
+%% encryption. With `--variant tls`, it uses `inet_tls` with its default ciphers, and each node checks
+%% the certificate of the other. Takes `--only` and `--scale`, and prints the same lines as the Rust
+%% harness.
 %%
 %% This script controls both nodes through their stdin, so they end when it ends. They need no epmd.
 
 main(Arguments) ->
     Figure = option("--only", Arguments, undefined),
     Scale = number(option("--scale", Arguments, "1")),
-    Flags = tuning(Figure) ++ flags(),
+    {Name, Transport} = transport(option("--variant", Arguments, undefined)),
+    Flags = Transport ++ tuning(Figure) ++ flags(),
     Server = start_node(server, Flags),
     Client = start_node(client, ["-dist_listen", "false" | Flags]),
     {ok, Counter} = peer:call(Server, counter, start, []),
     Results = peer:call(Client, workloads, measure, [Figure, Counter, Scale], infinity),
-    [io:format("erlang\tS2\t~s~s\t~.3f\t~s~n", [Figure, Suffix, float(Value), Unit])
+    [io:format("~s\tS2\t~s~s\t~.3f\t~s~n", [Name, Figure, Suffix, float(Value), Unit])
      || {Suffix, Value, Unit} <- Results].
 
 start_node(Name, Flags) ->
@@ -20,13 +23,26 @@ start_node(Name, Flags) ->
                                      connection => standard_io, args => Flags}),
     Peer.
 
+transport("tls") ->
+    Options = [{certfile, beside_script("tls/node.pem")}, {keyfile, beside_script("tls/node.key")},
+               {cacertfile, beside_script("tls/ca.pem")}, {verify, verify_peer}],
+    Both = [{server, [{fail_if_no_peer_cert, true} | Options]}, {client, Options}],
+    File = beside_script("tls/options.conf"),
+    ok = file:write_file(File, unicode:characters_to_binary(io_lib:format("~tp.~n", [Both]))),
+    {"erlang:tls", ["-proto_dist", "inet_tls", "-ssl_dist_optfile", File]};
+transport(_) ->
+    {"erlang", []}.
+
+beside_script(Name) ->
+    filename:absname(filename:join(filename:dirname(escript:script_name()), Name)).
+
 %% A larger send buffer (KiB) makes small casts faster, but delays calls during large casts.
 tuning("R3." ++ _) -> ["+zdbbl", "32768"];
 tuning(_) -> [].
 
 flags() ->
     ["+S", "2:2",
-     "-pa", filename:join(filename:dirname(escript:script_name()), "ebin"),
+     "-pa", beside_script("ebin"),
      "-setcookie", integer_to_list(rand:uniform(1 bsl 128), 36),
      "-start_epmd", "false",
      "-erl_epmd_port", integer_to_list(free_port()),
