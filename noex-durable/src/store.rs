@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::backend::{Backend, BackendError, CLAIMS, Key, Scan, StateInfo, due_of};
 use crate::conflicts::{Comparisons, HOLDER_CHECK, Joiner, OwnHosts, Partition, roster};
-use crate::leases::{Claim, Connection, Lease, StoreStats};
+use crate::leases::{Claim, Connection, Lease, StoreStats, Until};
 use crate::log::Followers;
 use crate::messages::{Outbox, write_outbox};
 use crate::records::{DueWork, WorkStatus};
@@ -324,11 +324,19 @@ impl Store {
     /// Waits until this node has the claim on `item`, which is a slot of entities or the name of
     /// a server. Also waits while a better side of a network partition runs the item.
     pub async fn claim(&self, item: &Arc<str>) -> Result<Claim, StoreError> {
+        self.claim_until(item, Until::Stored).await
+    }
+
+    pub(crate) async fn claim_until(
+        &self,
+        item: &Arc<str>,
+        until: Until,
+    ) -> Result<Claim, StoreError> {
         loop {
             tokio::select! {
                 biased;
                 () = self.partition.yields(item) => {}
-                claim = self.claim_anywhere(item) => return claim,
+                claim = self.claim_anywhere(item, until) => return claim,
             }
             tokio::select! {
                 biased;
@@ -440,12 +448,12 @@ impl Store {
     }
 
     /// Like [`claim`](Self::claim), on any side of a partition.
-    async fn claim_anywhere(&self, item: &Arc<str>) -> Result<Claim, StoreError> {
+    async fn claim_anywhere(&self, item: &Arc<str>, until: Until) -> Result<Claim, StoreError> {
         let mut changes = self.status.subscribe();
         loop {
             let status = changes.borrow_and_update().clone();
             let claim = match status {
-                Status::Leased(lease) => Claim::acquire(lease, item).await,
+                Status::Leased(lease) => Claim::acquire(lease, item, until).await,
                 Status::Lost(_) | Status::CutOff => None,
                 Status::Closed => return Err(stopped()),
             };

@@ -57,12 +57,32 @@ pub(crate) fn reserved_key(prefix: u8, lease: u64) -> Key {
 /// The epoch of a claim that this node has, or the error if another cluster has the claim.
 type ClaimOutcome = Result<u64, StoreError>;
 
+/// How far the node has come with a claim: `Waiting ⇄ Writing ─► Known ─► Waiting`. An error is known
+/// without a write.
+#[derive(Debug, Clone)]
+pub(crate) enum Progress {
+    Waiting,
+    /// The claim was seen free, and is being written with this epoch. If the store accepts that, no
+    /// other node has had the claim since. So a state that is read from now on is then up to date.
+    Writing(u64),
+    Known(ClaimOutcome),
+}
+
+/// When a [`Claim`] is returned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Until {
+    Stored,
+    /// This saves a round trip. The claim may only be used for [`Fenced::open`], which waits for the
+    /// outcome of the write.
+    Writing,
+}
+
 /// The node keeps the claim of an item for as long as one of these exists.
-pub(crate) type Wanted = watch::Receiver<Option<ClaimOutcome>>;
+pub(crate) type Wanted = watch::Receiver<Progress>;
 
 /// What a lease knows about the claim of an item that its servers need.
 pub(crate) struct ItemClaim {
-    outcome: watch::Sender<Option<ClaimOutcome>>,
+    outcome: watch::Sender<Progress>,
     /// The durable servers that run under this claim, by their keys.
     servers: BTreeMap<Key, Wanted>,
     /// Whether a server that is still loading claims its own key when it has loaded.
@@ -85,6 +105,7 @@ impl Claim {
     pub(crate) async fn acquire(
         lease: Arc<Lease>,
         item: &Arc<str>,
+        until: Until,
     ) -> Option<Result<Self, StoreError>> {
         if !lease.is_shared() {
             // A file store has only one lease, which covers all items, so no claim row is needed.
@@ -98,7 +119,7 @@ impl Claim {
         }
         let mut wanted = lease.with(|state| {
             let claim = state.claims.entry(Arc::clone(item)).or_insert_with(|| {
-                let epoch = watch::Sender::new(None);
+                let epoch = watch::Sender::new(Progress::Waiting);
                 let claimant = Claimant {
                     lease: Arc::clone(&lease),
                     item: Arc::clone(item),
@@ -114,7 +135,14 @@ impl Claim {
             claim.is_releasing = false;
             claim.outcome.subscribe()
         })?;
-        let epoch = wanted.wait_for(Option::is_some).await.ok()?.clone()?;
+        let epoch = loop {
+            match &*wanted.borrow_and_update() {
+                Progress::Known(outcome) => break outcome.clone(),
+                Progress::Writing(epoch) if until == Until::Writing => break Ok(*epoch),
+                Progress::Waiting | Progress::Writing(_) => {}
+            }
+            wanted.changed().await.ok()?;
+        };
         Some(epoch.map(|epoch| Self {
             lease,
             epoch,
@@ -179,19 +207,18 @@ pub(crate) struct Fenced {
 }
 
 impl Fenced {
-    /// Waits until the previous server of `key` on this node is gone, and reads the state. Fails
-    /// with a [`TakenKey`] if another node has claimed the key.
+    /// Waits until the previous server of `key` on this node is gone, and reads the state.
     pub(crate) async fn open(
         self,
         key: Key,
         start: Option<StartRead>,
-    ) -> Result<Result<(OpenKey, StoredState), TakenKey>, BackendError> {
+    ) -> Result<Result<(OpenKey, StoredState), Taken>, BackendError> {
         let lease = Arc::clone(&self.claim.lease);
         lease.lock_key(&key, self.pid).await?;
         let mut open = OpenKey { fenced: self, key };
         let claim = &mut open.fenced.claim;
         let key = open.key.clone();
-        let (Some(item), Some(wanted)) = (&claim.item, claim.wanted.take()) else {
+        let (Some(item), Some(mut wanted)) = (&claim.item, claim.wanted.take()) else {
             let row = lease.read(key).await?.map(|stored| stored.row);
             return Ok(Ok((
                 open,
@@ -204,11 +231,14 @@ impl Fenced {
         // The claim is read first: if it is free, the last write of its owner has an outcome.
         let keys = vec![key_claim::row_key(&key), key.clone()];
         let (rows, auxiliary) = lease.read_for_start(keys, start).await?;
+        if !is_stored(&mut wanted, claim.epoch).await? {
+            return Ok(Err(Taken::Item));
+        }
         let mut rows = rows.into_iter();
         let key_claim = rows.next().flatten();
         let stored = rows.next().flatten();
         if key_claim::is_taken(key_claim.as_ref(), &lease) {
-            return Ok(Err(TakenKey { lease, key }));
+            return Ok(Err(Taken::Key(TakenKey { lease, key })));
         }
         let entered = lease.with(|state| {
             let claim = state.claims.get_mut(item).expect("the claim is wanted");
@@ -231,6 +261,26 @@ impl Drop for Fenced {
             lease.with(|state| state.fenced.remove(&(self.pid, item)));
         }
         lease.node.unfence(self.pid);
+    }
+}
+
+/// What another node has claimed, so that a key can't be opened.
+#[derive(Debug)]
+pub(crate) enum Taken {
+    Item,
+    Key(TakenKey),
+}
+
+/// Waits for the outcome of the write with which the node takes a claim.
+async fn is_stored(wanted: &mut Wanted, epoch: u64) -> Result<bool, BackendError> {
+    loop {
+        match *wanted.borrow_and_update() {
+            Progress::Writing(written) if written == epoch => {}
+            Progress::Known(Ok(stored)) => return Ok(stored == epoch),
+            Progress::Waiting | Progress::Writing(_) | Progress::Known(Err(_)) => return Ok(false),
+        }
+        let changed = wanted.changed().await;
+        changed.map_err(|_closed| BackendError::LeaseLost)?;
     }
 }
 
@@ -282,7 +332,7 @@ fn claim_key(lease: &Arc<Lease>, state: &mut State, key: &Key, item: Wanted) {
 struct Claimant {
     lease: Arc<Lease>,
     item: Arc<str>,
-    epoch: watch::Sender<Option<ClaimOutcome>>,
+    epoch: watch::Sender<Progress>,
 }
 
 impl Claimant {
@@ -309,7 +359,7 @@ impl Claimant {
                     self.report_taken(&owner, &relation);
                 }
                 sleep(retry_delay(since)).await;
-            } else if self.write(epoch, name).await? {
+            } else if self.take(epoch, name).await? {
                 if is_abandoned {
                     self.lease.handle_crash_of_other();
                 }
@@ -337,6 +387,16 @@ impl Claimant {
         Some((stored, epoch))
     }
 
+    /// Returns `false` if another node has written this version first.
+    async fn take(&self, epoch: u64, name: Bytes) -> Option<bool> {
+        self.epoch.send_replace(Progress::Writing(epoch));
+        let is_stored = self.write(epoch, name).await?;
+        if !is_stored {
+            self.epoch.send_replace(Progress::Waiting);
+        }
+        Some(is_stored)
+    }
+
     /// Releases the claim, and remembers its `version`, so that taking it again needs no read.
     async fn release(&self, version: u64) -> Option<()> {
         let is_stored = self.write(version, Bytes::new()).await?;
@@ -349,7 +409,7 @@ impl Claimant {
 
     /// Gives `outcome` to the servers, until none of them wants the claim.
     async fn publish(&self, outcome: ClaimOutcome) -> Option<()> {
-        self.epoch.send_replace(Some(outcome));
+        self.epoch.send_replace(Progress::Known(outcome));
         while !self.withdraw_if_unwanted()? {
             self.epoch.closed().await;
         }
@@ -388,8 +448,13 @@ impl Claimant {
     }
 
     fn withdraw_if_unwanted(&self) -> Option<bool> {
-        self.lease
-            .with(|_| self.epoch.is_closed() && self.epoch.send_replace(None).is_some())
+        self.lease.with(|_| {
+            let is_unwanted = self.epoch.is_closed();
+            if is_unwanted {
+                self.epoch.send_replace(Progress::Waiting);
+            }
+            is_unwanted
+        })
     }
 
     fn key(&self) -> Key {

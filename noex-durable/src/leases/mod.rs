@@ -19,6 +19,6 @@ pub use auxiliary_reads::LEAD_TIME;
 pub use claim::Claim;
 pub use connection::StoreStats;
 
-pub(crate) use claim::{OUTBOX, OpenKey, ROSTER, StoredState, reserved_key};
+pub(crate) use claim::{OUTBOX, OpenKey, ROSTER, StoredState, Taken, Until, reserved_key};
 pub(crate) use connection::Connection;
 pub(crate) use lease::{Lease, Writer};

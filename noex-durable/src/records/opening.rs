@@ -22,7 +22,7 @@ use super::history_start::{Found, open_history};
 use super::newer_format::pass_on;
 use super::{Record, names};
 use crate::backend::{Key, Row, StartRead, StartRows, due_of};
-use crate::leases::{OpenKey, StoredState};
+use crate::leases::{OpenKey, StoredState, Taken, Until};
 use crate::messages::{PostShell, drop_late_rows, has_reached_a_limit, scan_for_names};
 use crate::receipts::{ReadAhead, answer_of, look_up};
 use crate::{Eviction, Store};
@@ -140,12 +140,14 @@ pub(crate) async fn claim_and_read(
     start: Option<StartRead>,
 ) -> Result<(OpenKey, StoredState), ExitReason> {
     let (open_key, read) = loop {
-        let claim = store.claim(item).await.map_err(ExitReason::error)?;
+        let claim = store.claim_until(item, Until::Writing).await;
+        let claim = claim.map_err(ExitReason::error)?;
         let opened = claim.fence(pid).open(key.clone(), start.clone()).await;
         match opened.map_err(ExitReason::error)? {
             Ok(opened) => break opened,
             // The claim of the item is not kept meanwhile, so that the item can move on.
-            Err(taken) => taken.released().await,
+            Err(Taken::Key(taken)) => taken.released().await,
+            Err(Taken::Item) => {}
         }
     };
     let lease = &open_key.fenced.claim.lease;

@@ -31,14 +31,14 @@ async fn counted<T>(work: impl IntoFuture<Output = T>) -> (T, u128) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sleeping_entity_needs_its_claim_one_read_and_its_commit() {
+async fn a_sleeping_entity_is_read_while_its_claim_is_written() {
     with_distant_store(async |store, chat| {
         let say = |id: u64| chat.say("hello".into()).id(&id);
         // The claim of a new slot is read and written.
-        assert_eq!(counted(say(1)).await, (Ok(1), 4));
+        assert_eq!(counted(say(1)).await, (Ok(1), 3));
         chat.stop().await.unwrap();
         // A claim that this node has released is only written.
-        assert_eq!(counted(say(2)).await, (Ok(2), 3));
+        assert_eq!(counted(say(2)).await, (Ok(2), 2));
 
         let claim = async |slot| store.claim(&format!("entity:chat/{slot}").into()).await;
         let _claims = join_all((0..1_024).map(claim)).await;
