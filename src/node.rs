@@ -63,7 +63,8 @@ const PROCESSES_DEADLINE: Duration = Duration::from_secs(16);
 const HELD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a stopping node waits for its registry, which is the last process to end.
-const REGISTRY_TIMEOUT: Duration = Duration::from_millis(50);
+const REGISTRY_TIMEOUT_MIN: Duration = Duration::from_millis(50);
+const REGISTRY_TIMEOUT_MAX: Duration = Duration::from_secs(1);
 
 /// How long a stopping node waits for its last writes to the store: at least, and at most.
 const STORE_TIMEOUT_MIN: Duration = Duration::from_millis(200);
@@ -526,7 +527,9 @@ async fn stop_processes(node: &LocalNode, began: Instant, deadline: Instant) -> 
         .stop_processes_except(kept, PROCESS_TIMEOUT, left)
         .await;
     close_tables(node, began).await;
-    killed + node.stop_processes(PROCESS_TIMEOUT, REGISTRY_TIMEOUT).await
+    let left = deadline.saturating_duration_since(Instant::now());
+    let limit = left.clamp(REGISTRY_TIMEOUT_MIN, REGISTRY_TIMEOUT_MAX);
+    killed + node.stop_processes(PROCESS_TIMEOUT, limit).await
 }
 
 /// Passes the remaining entities and the waiting messages to other nodes, and drops the rest.
