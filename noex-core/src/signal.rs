@@ -155,6 +155,7 @@ pub enum Signal {
     },
     /// A message for all nodes. On each node, the process with the target name receives the
     /// message. If the message is new, the process forwards it to the neighbours of the node.
+    /// If the target is a node itself, the message is a probe for a deadlock.
     Flood {
         /// The neighbour that sent the message.
         from: Creation,

@@ -99,6 +99,15 @@ impl<'a, S: GenServer> Ending<'a, S> {
 
     /// Moves the messages and the requests to stop to the mailbox of `next`.
     pub fn pass_to(&mut self, next: &Process<Request<S>>) {
+        for item in &self.items {
+            match item {
+                Incoming::Message(request) if let Some(guard) = request.guard() => {
+                    guard.note_receiver(next);
+                }
+                Incoming::Encoded(inbound) => inbound.note_receiver(next),
+                Incoming::Message(_) | Incoming::Info(_) => {}
+            }
+        }
         let is_passed = |item: &mut _| is_message(item) || is_stop_request(item);
         next.mailbox()
             .force_extend(self.items.extract_if(.., is_passed));

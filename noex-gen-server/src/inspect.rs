@@ -120,7 +120,7 @@ impl<S: GenServer> fmt::Debug for Inspect<'_, S> {
 
 /// Returns the process type that inspection shows for servers of type `S`.
 pub(crate) const fn process_type<S: GenServer>() -> &'static ProcessType {
-    const { &ProcessType::server::<S>(kind_of::<S>, name_of::<S>) }
+    const { &ProcessType::server::<S>(kind_of::<S>, name_of::<S>).with_terminate(S::HAS_TERMINATE) }
 }
 
 fn kind_of<S: GenServer>(message: &dyn Any) -> MessageKind {

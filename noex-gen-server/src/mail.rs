@@ -68,6 +68,9 @@ impl<S: GenServer> AnyRequest for Option<Contained<Request<S>>> {
             _no_process => CallError::NoProcess,
         })?;
         let request = self.take().expect("the request was not delivered");
+        if let Some(guard) = request.guard() {
+            guard.note_receiver(&process);
+        }
         let pushed = process.mailbox().push_accepted(request.into_inner());
         pushed.map_err(|(PushError::Full(request) | PushError::Closed(request))| {
             *self = Some(Contained::new(request));

@@ -100,6 +100,10 @@ pub trait GenServer: Sized + Send + 'static {
     #[doc(hidden)]
     const HAS_CASTS: bool = true;
 
+    /// Whether the server has a `#[terminate]` method.
+    #[doc(hidden)]
+    const HAS_TERMINATE: bool = false;
+
     /// Whether `handle_info` gets the wake-ups for the server, which is not durable.
     #[doc(hidden)]
     const TAKES_WAKE_UPS: bool = false;

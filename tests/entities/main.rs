@@ -27,6 +27,8 @@ mod init_errors;
 mod remote_start;
 mod released_names;
 mod log_lines;
+mod mistakes;
+mod deadlocks;
 mod asking;
 mod stopping;
 

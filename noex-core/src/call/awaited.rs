@@ -1,7 +1,6 @@
 //! `Awaited`: the processes and nodes from which a process expects replies.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use super::pool;
 use crate::id::{NodeId, Pid};
@@ -22,7 +21,7 @@ impl LocalNode {
     /// scans all open calls, and may scan all processes.
     #[must_use]
     pub fn awaited_by(&self, pid: Pid) -> Awaited {
-        let address = |pid| Some(Arc::as_ptr(&self.process(pid)?).cast::<()>().addr());
+        let address = |pid| Some(self.process(pid)?.addr());
         let Some(caller) = address(pid) else {
             return Awaited::default();
         };

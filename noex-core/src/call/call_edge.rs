@@ -53,8 +53,8 @@ impl CallEdge {
         }
     }
 
-    /// Returns the `CallEdge` of a call from the current process to another node. Deadlock
-    /// detection ignores such calls.
+    /// Returns the `CallEdge` of a call from the current process to another node, or to a process
+    /// that is not known yet.
     #[must_use]
     #[inline]
     pub fn remote() -> Self {
@@ -113,6 +113,14 @@ impl AtomicCallEdge {
         CallEdge {
             caller: self.0[0].load(Ordering::Relaxed),
             callee: self.0[1].load(Ordering::Relaxed),
+        }
+    }
+
+    pub(super) fn set_callee<M>(&self, process: &Process<M>) {
+        let before = self.get().callee;
+        if before != DEADLOCK {
+            let callee = std::ptr::from_ref(process).addr();
+            self.exchange(before, callee | before & FAIL_ON_DEADLOCK);
         }
     }
 

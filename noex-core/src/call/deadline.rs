@@ -157,7 +157,7 @@ impl Deadlines {
     /// Wakes the sweep. This does not clear `asleep`, because the write could take effect after the
     /// sweep has gone back to sleep. The sweep clears the flag itself.
     #[cold]
-    fn wake(&self) {
+    pub(super) fn wake(&self) {
         self.rearm.notify_one();
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
-use dashmap::DashSet;
+use dashmap::DashMap;
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -17,7 +17,7 @@ use crate::codec::{self, Payload, Wire};
 use crate::flow::{Account, MessageFlow};
 use crate::id::{Creation, Pid};
 use crate::node::LocalNode;
-use crate::process::{Unanswered, fail_unanswered};
+use crate::process::{AnyProcess, Process, Unanswered, fail_unanswered};
 use crate::router::RouteError;
 use crate::signal::{Encoded, Signal, Target};
 use crate::{TraceContext, report};
@@ -83,11 +83,13 @@ impl Inbound {
     pub(crate) fn new(
         node: &LocalNode,
         from: Creation,
+        to: Option<&dyn AnyProcess>,
         message: Encoded,
         payload: Option<&[u8]>,
         now: impl FnOnce() -> Instant,
     ) -> Box<Self> {
-        let open = |address: &ReplyAddress| Some(RemoteReplier::open(node, *address));
+        let to = to.map(<dyn AnyProcess>::addr);
+        let open = |address: &ReplyAddress| Some(RemoteReplier::open(node, *address, to));
         let is_plain = message.remaining.is_none() && message.trace.is_none();
         let call = if is_plain && message.replies.is_empty() {
             None
@@ -228,6 +230,16 @@ impl Inbound {
         Some(call.replies.first()?.as_ref()?.address)
     }
 
+    /// Records for deadlock detection that the call is passed on to `process`.
+    #[doc(hidden)]
+    pub fn note_receiver<M: Send + 'static>(&self, process: &Process<M>) {
+        if let Some(call) = self.own_call()
+            && let Some(mut receiver) = process.node().inbound_calls().open.get_mut(&call)
+        {
+            *receiver = Some(<dyn AnyProcess>::addr(process));
+        }
+    }
+
     /// Turns the message back into one that can be delivered or sent. Its calls stay unanswered.
     #[doc(hidden)]
     #[must_use]
@@ -281,8 +293,8 @@ pub(crate) struct RemoteReplier {
 }
 
 impl RemoteReplier {
-    fn open(node: &LocalNode, address: ReplyAddress) -> Self {
-        let cancellations = node.inbound_calls().open(address);
+    fn open(node: &LocalNode, address: ReplyAddress, receiver: Option<usize>) -> Self {
+        let cancellations = node.inbound_calls().open(address, receiver);
         Self {
             node: node.clone(),
             address,
@@ -293,7 +305,7 @@ impl RemoteReplier {
     pub(crate) fn is_wanted(&self) -> bool {
         let calls = self.node.inbound_calls();
         calls.cancellations.load(Ordering::Acquire) == self.cancellations
-            || calls.open.contains(&self.address)
+            || calls.open.contains_key(&self.address)
     }
 
     pub(crate) fn reply<R: Wire>(self, reply: &R) {
@@ -391,7 +403,8 @@ impl fmt::Debug for RemoteReplier {
 /// The calls from other nodes that this node has not answered yet.
 #[derive(Debug, Default)]
 pub(crate) struct InboundCalls {
-    open: DashSet<ReplyAddress, foldhash::fast::RandomState>,
+    /// Each call has the address of the process that has received it, for deadlock detection.
+    open: DashMap<ReplyAddress, Option<usize>, foldhash::fast::RandomState>,
     /// Counts cancellations. If the count has not changed since a call arrived, the call is still
     /// open, which saves a lookup in `open`.
     cancellations: AtomicU64,
@@ -403,9 +416,9 @@ pub(crate) struct InboundCalls {
 
 impl InboundCalls {
     /// Adds a call, and returns the number of cancellations so far.
-    fn open(&self, address: ReplyAddress) -> u64 {
+    fn open(&self, address: ReplyAddress, receiver: Option<usize>) -> u64 {
         let cancellations = self.cancellations.load(Ordering::Acquire);
-        self.open.insert(address);
+        self.open.insert(address, receiver);
         cancellations
     }
 
@@ -429,7 +442,7 @@ impl InboundCalls {
 
     /// Removes all calls from the node `lost`: they failed when the connection broke.
     pub(crate) fn disconnect(&self, lost: Creation) {
-        self.open.retain(|address| address.node != lost);
+        self.open.retain(|address, _| address.node != lost);
         self.cancellations.fetch_add(1, Ordering::Release);
         self.closed.notify_waiters();
     }
@@ -437,6 +450,17 @@ impl InboundCalls {
     /// Adds the nodes of the callers to `nodes`.
     pub(crate) fn callers(&self, nodes: &mut BTreeSet<Creation>) {
         nodes.extend(self.open.iter().map(|open| open.key().node));
+    }
+
+    /// Returns the address of the process that has an open call.
+    pub(super) fn receiver(&self, call: ReplyAddress) -> Option<usize> {
+        *self.open.get(&call)?
+    }
+
+    /// Returns the addresses of the processes that have calls from other nodes than `own`.
+    pub(super) fn receivers_of_others(&self, own: Creation) -> BTreeSet<usize> {
+        let calls = self.open.iter().filter(|open| open.key().node != own);
+        calls.filter_map(|open| *open.value()).collect()
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -1,6 +1,6 @@
 //! `PendingCalls`: the calls of this node that wait for a reply from another one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use slab::Slab;
 
@@ -142,6 +142,20 @@ impl PendingCalls {
         entries
             .map(|(_, entry)| entry.handle_owner.holder())
             .collect()
+    }
+
+    /// Returns the holder and the number of each call of a process, by the address of its reply cell.
+    pub(super) fn by_cell(&self) -> BTreeMap<usize, (Creation, CallRef)> {
+        let mut calls = Vec::new();
+        for (index, entry) in &self.0.lock().entries {
+            if entry.replier.caller() != 0 {
+                let call = call_ref(index, entry.generation);
+                let holder = entry.handle_owner.holder();
+                calls.push((entry.replier.cell_addr(), (holder, call)));
+            }
+        }
+        // Sorting takes longer than copying, so it is done without the lock.
+        calls.into_iter().collect()
     }
 
     pub(crate) fn len(&self) -> usize {

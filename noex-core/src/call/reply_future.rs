@@ -13,6 +13,7 @@ use super::{CallEdge, CallError, ReplyTo, SkipReason, Wait};
 use crate::codec::{self, Wire};
 use crate::id::Creation;
 use crate::node::LocalNode;
+use crate::process::Process;
 
 /// Waits for the reply to a call, until its deadline.
 ///
@@ -121,6 +122,17 @@ impl CallGuard {
             Expiry::NotStarted(_) => Instant::now() + wait,
             Expiry::At(nanos) => node.deadlines().instant_of(nanos),
         })
+    }
+
+    /// Records for deadlock detection that the call is passed on to `process`.
+    #[doc(hidden)]
+    pub fn note_receiver<M: Send + 'static>(&self, process: &Process<M>) {
+        if self.cell.status(self.generation) == CallStatus::Waiting {
+            self.cell.edge().set_callee(process);
+            // The call counts as a new one, so that the node checks for deadlocks again.
+            self.cell.chunk.touch();
+            process.node().deadlines().wake();
+        }
     }
 
     /// Returns `true` if the caller still waits, and `replier` answers it.

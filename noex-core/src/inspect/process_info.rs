@@ -331,6 +331,7 @@ pub struct ProcessType {
     kind: fn(&dyn Any) -> MessageKind,
     pub(super) name: fn(&dyn Any) -> Option<&'static str>,
     pub(super) state_size: usize,
+    pub(crate) has_terminate: bool,
 }
 
 impl ProcessType {
@@ -340,6 +341,7 @@ impl ProcessType {
         kind: plain,
         name: |_| None,
         state_size: 0,
+        has_terminate: false,
     };
 
     /// A server with the state `S`. `kind` returns the kind of a message, and `name` its name. They
@@ -354,7 +356,16 @@ impl ProcessType {
             state_size: size_of::<S>(),
             kind,
             name,
+            has_terminate: false,
         }
+    }
+
+    /// Sets whether the server has a `#[terminate]` method, which an exit signal would skip.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_terminate(mut self, has_terminate: bool) -> Self {
+        self.has_terminate = has_terminate;
+        self
     }
 
     pub(crate) fn server_type(&self) -> Option<&'static str> {

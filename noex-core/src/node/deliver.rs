@@ -54,8 +54,8 @@ impl<'a> Delivery<'a> {
             self.last = node.process(to).map(|process| (to, process));
         }
         let now = || *self.arrived_at.get_or_insert_with(Instant::now);
-        let inbound = Inbound::new(node, from, message, Some(payload), now);
         let process = self.last.as_ref().map(|(_, process)| &**process);
+        let inbound = Inbound::new(node, from, process, message, Some(payload), now);
         node.post_inbound(from, &Target::Process(to), process, inbound);
     }
 }
@@ -98,6 +98,9 @@ impl LocalNode {
             }
             Signal::Stop { reason } => {
                 post(process, Info::Stop(reason));
+            }
+            Signal::Flood { payload, .. } if *to == Target::Node(self.creation()) => {
+                self.deliver_probe(from, &payload);
             }
             Signal::Flood { from, payload } => {
                 if !process.is_some_and(|process| process.post_flood(from, payload)) {
@@ -142,7 +145,7 @@ impl LocalNode {
             // This node has no such table. Release 0.1.1 takes other errors for a node of 0.1.0.
             return self.fail_calls(message.calls(), &CallError::NoHost);
         }
-        let inbound = Inbound::new(self, from, message, None, Instant::now);
+        let inbound = Inbound::new(self, from, process, message, None, Instant::now);
         self.post_inbound(from, to, process, inbound);
     }
 
@@ -155,7 +158,8 @@ impl LocalNode {
         let Some(process) = self.process(to) else {
             return Err(PushError::Closed(Box::new(message)));
         };
-        let inbound = Inbound::new(self, self.creation(), message, None, Instant::now);
+        let from = self.creation();
+        let inbound = Inbound::new(self, from, Some(&*process), message, None, Instant::now);
         process.post_encoded(inbound).map_err(|error| match error {
             PushError::Closed(inbound) => PushError::Closed(Box::new(inbound.into_encoded())),
             PushError::Full(inbound) => PushError::Full(Box::new(inbound.into_encoded())),
@@ -297,7 +301,21 @@ impl LocalNode {
             ExitEffect::Notify => {
                 process.post(Info::Exit(Exit::new(from, reason)));
             }
-            ExitEffect::End(reason) => process.request_exit(reason),
+            ExitEffect::End(reason) => {
+                let process_type = process.origin().process_type();
+                if process_type.has_terminate
+                    && reason == ExitReason::Shutdown
+                    && process.parent() == Some(from)
+                {
+                    let server = process_type.server_type();
+                    report!(
+                        warn, self, EventKind::ProgrammingError, pid = %to, server?,
+                        "server stopped without its #[terminate] method: to run it when a \
+                         supervisor stops the server, call `cx.trap_exit(true)` in `init`"
+                    );
+                }
+                process.request_exit(reason);
+            }
         }
     }
 

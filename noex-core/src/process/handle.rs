@@ -266,6 +266,13 @@ impl<M: Send + 'static> AnyProcess for Process<M> {
     }
 }
 
+impl dyn AnyProcess {
+    /// Returns the address that identifies the process in a [`CallEdge`](crate::call::CallEdge).
+    pub(crate) fn addr(&self) -> usize {
+        std::ptr::from_ref(self).addr()
+    }
+}
+
 impl fmt::Debug for dyn AnyProcess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Process({})", self.pid())

@@ -386,6 +386,7 @@ fn terminate(server: &Server) -> TokenStream {
     let reasons = vec![reason.clone(); handler.inputs.len()];
     let handled = handled(handler, &reasons);
     quote! {
+        const HAS_TERMINATE: ::core::primitive::bool = true;
         async fn terminate(
             &mut self,
             #reason: &__noex::ExitReason,

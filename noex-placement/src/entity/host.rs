@@ -14,6 +14,7 @@ use super::Entity;
 use super::due_work::{Purpose, start_due};
 use super::job_queues::run_queues;
 use super::names::host_name;
+use super::renamed::warn_if_renamed;
 use super::slots::{Durable, Slots, TableRef};
 use super::table::Table;
 use crate::host::{DistributedSupervisor, start_host};
@@ -151,6 +152,9 @@ fn start_slots<E: Entity>(
         None
     };
     table::<E>(node)?.set_shared(shared.into_inner());
+    if E::protocol() == type_name::<E>() {
+        warn_if_renamed(node, E::protocol());
+    }
     let table = TableRef {
         node: node.clone(),
         find: |node| {

@@ -34,6 +34,7 @@ mod due_work;
 mod alarm_pacer;
 mod wake_ups;
 mod unhosted;
+mod renamed;
 mod job;
 mod job_call;
 mod job_queues;

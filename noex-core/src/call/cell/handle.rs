@@ -77,6 +77,10 @@ impl LocalReplier {
         self.0.edge().get().caller()
     }
 
+    pub(in crate::call) fn cell_addr(&self) -> usize {
+        std::ptr::from_ref(self.0).addr()
+    }
+
     /// Writes `value` as the outcome of the call, and wakes the caller. The flags in `kind` tell
     /// the caller which type the value has.
     ///

@@ -4,10 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast;
 
+use super::probe_queue::ProbeQueue;
 use crate::id::Pid;
 use crate::node::LocalNode;
+use crate::process::AnyProcess;
 use crate::report;
 
 /// The maximum number of deadlocks that are kept for a slow subscriber. It misses older ones.
@@ -23,13 +26,15 @@ pub struct Deadlock {
 }
 
 /// A process in a deadlock.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct DeadlockedProcess {
     /// The pid of the process.
     pub pid: Pid,
     /// The local names of the process.
     pub names: Vec<Arc<str>>,
+    /// The type of the server, and its key if it has one.
+    server: Option<String>,
 }
 
 /// Receives the deadlocks of a node. Created by [`LocalNode::deadlocks`].
@@ -37,12 +42,13 @@ pub struct DeadlockedProcess {
 pub struct Deadlocks(broadcast::Receiver<Deadlock>);
 
 impl LocalNode {
-    /// Returns the deadlocks that are found among processes of this node from now on. Each one is
-    /// also logged with the `tracing` crate at the level `warn`.
+    /// Returns the deadlocks that this node finds from now on. Each one is also logged with the
+    /// `tracing` crate at the level `warn`.
     ///
     /// Calls are checked after they have waited for 100 ms. If processes wait for each other in a
     /// cycle, and still do so with the same calls 100 ms later, this is a deadlock. None of the
-    /// processes continues until one of the calls ends, usually because it times out.
+    /// processes continues until one of the calls ends, usually because it times out. A cycle through
+    /// several nodes is reported by one of them, after about a second.
     ///
     /// The check knows only the caller and the callee of each call. If the callee passes the reply
     /// handle on and then waits for its caller, this also looks like a deadlock.
@@ -95,11 +101,13 @@ impl Deadlocks {
     }
 }
 
-/// The channel to the deadlock subscribers, and the node's `fail_on_deadlock` setting.
+/// The channel to the deadlock subscribers, the node's `fail_on_deadlock` setting, and the probes from
+/// other nodes.
 #[derive(Debug)]
 pub(crate) struct DeadlockReports {
     subscribers: broadcast::Sender<Deadlock>,
     fails_calls: AtomicBool,
+    pub(super) probes: ProbeQueue,
 }
 
 impl DeadlockReports {
@@ -107,6 +115,7 @@ impl DeadlockReports {
         Self {
             subscribers: broadcast::Sender::new(REPORTS_MAX),
             fails_calls: AtomicBool::new(false),
+            probes: ProbeQueue::default(),
         }
     }
 
@@ -127,19 +136,29 @@ impl Deadlock {
 }
 
 impl DeadlockedProcess {
-    pub(super) const fn new(pid: Pid, names: Vec<Arc<str>>) -> Self {
-        Self { pid, names }
+    pub(super) fn of(process: &dyn AnyProcess) -> Self {
+        let server = process.origin().process_type().server_type();
+        Self {
+            pid: process.pid(),
+            names: process.relations().lock().snapshot().names,
+            server: server.map(|server| match process.key() {
+                Some(key) => format!("{server} {key:?}"),
+                None => server.into(),
+            }),
+        }
     }
 }
 
 impl fmt::Display for Deadlock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for stuck in self.chain.iter().chain(self.chain.first()).enumerate() {
-            let (place, DeadlockedProcess { pid, names }) = stuck;
+            let (place, DeadlockedProcess { pid, names, server }) = stuck;
             let arrow = if place == 0 { "" } else { " -> " };
             write!(f, "{arrow}{pid}")?;
             if let Some(name) = names.first() {
                 write!(f, " ({name})")?;
+            } else if let Some(server) = server {
+                write!(f, " ({server})")?;
             }
         }
         Ok(())

@@ -2,6 +2,9 @@
 
 mod cycles;
 mod detector;
+mod probes;
+mod probe_queue;
+mod waiting_call;
 mod watcher;
 mod deadlocks;
 

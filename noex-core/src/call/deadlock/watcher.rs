@@ -1,17 +1,18 @@
 //! `DeadlockWatcher`: checks the waiting calls of a node for deadlocks, and reports them.
 
-use std::cmp::Ordering;
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::time::Instant;
 
 use super::cycles::{Cycle, Edge};
 use super::deadlocks::{Deadlock, DeadlockedProcess};
 use super::detector::Detector;
-use crate::call::call_edge::CallEdge;
-use crate::call::cell::{Generation, ReplyCell};
-use crate::call::pool;
+use super::probe_queue::Probe;
+use super::probes::{Callee, Hop, Output, Probes, Wait};
+use super::waiting_call::{WaitingCall, waits_of};
+use crate::call::ReplyAddress;
+use crate::id::Pid;
 use crate::node::{LocalNode, WeakNode};
 use crate::{EventKind, report};
 
@@ -20,14 +21,8 @@ use crate::{EventKind, report};
 pub(in crate::call) struct DeadlockWatcher {
     node: WeakNode,
     detector: Detector<WaitingCall>,
-}
-
-/// A call that was waiting at the time of a deadlock check.
-#[derive(Debug, Clone, Copy)]
-struct WaitingCall {
-    cell: &'static ReplyCell,
-    generation: Generation,
-    edge: CallEdge,
+    /// `None` until the first check.
+    probes: Option<Probes<WaitingCall>>,
 }
 
 impl DeadlockWatcher {
@@ -35,6 +30,7 @@ impl DeadlockWatcher {
         Self {
             node,
             detector: Detector::new(),
+            probes: None,
         }
     }
 
@@ -42,129 +38,162 @@ impl DeadlockWatcher {
     /// whether new calls have begun. Returns the time at which this method must be called again,
     /// even if no more calls begin.
     pub(in crate::call) fn check(&mut self, owner: u32, began: bool) -> Option<Instant> {
-        let now = Instant::now();
-        if began {
-            self.detector.handle_calls(now.into_std());
+        let node = self.node.upgrade()?;
+        let now = Instant::now().into_std();
+        if began || !node.deadlock_reports().probes.is_empty() {
+            self.detector.handle_calls(now);
         }
-        if self
-            .detector
-            .poll_timeout()
-            .is_some_and(|at| at <= now.into_std())
-        {
-            let edges = edges_of(owner);
-            let took = now.elapsed();
-            let deadlocks = self.detector.handle_edges(edges, now.into_std(), took);
-            if !deadlocks.is_empty()
-                && let Some(node) = self.node.upgrade()
-            {
-                report(&node, &deadlocks);
+        if self.detector.poll_timeout().is_some_and(|at| at <= now) {
+            let check = Check {
+                node: &node,
+                waits: waits_of(&node, owner),
+                pids: OnceCell::new(),
+            };
+            let probes = self
+                .probes
+                .get_or_insert_with(|| Probes::new(node.creation()));
+            check.run_probes(probes, now);
+            let took = Instant::now().into_std() - now;
+            for cycle in self.detector.handle_edges(check.local_edges(), now, took) {
+                check.report_local(&cycle);
+            }
+            if probes.poll_timeout().is_some() {
+                self.detector.handle_calls(now);
             }
         }
         self.detector.poll_timeout().map(Instant::from_std)
     }
 }
 
-/// Returns the waiting calls between processes of one node. `owner` is the id of its `Deadlines`.
-fn edges_of(owner: u32) -> Vec<Edge<WaitingCall>> {
-    let mut edges = Vec::new();
-    pool::for_each(|_chunk, cells| {
-        edges.extend(cells.iter().filter_map(|cell| edge_of(cell, owner)));
-    });
-    edges
+/// One look at the waiting calls of a node.
+struct Check<'a> {
+    node: &'a LocalNode,
+    waits: Vec<Wait<WaitingCall>>,
+    /// The pids of the callers, by their addresses. Finding them takes a scan of all processes.
+    pids: OnceCell<BTreeMap<usize, Pid>>,
 }
 
-fn edge_of(cell: &'static ReplyCell, owner: u32) -> Option<Edge<WaitingCall>> {
-    let generation = cell.waiting()?;
-    let edge = cell.edge().get();
-    let is_own = cell.timeout_info().is_of(owner);
-    // Check the generation again: if the call has ended in the meantime, the values read above may
-    // belong to another call.
-    let is_edge = is_own && edge.is_edge() && cell.waiting() == Some(generation);
-    if !is_edge {
-        return None;
-    }
-    Some(Edge {
-        call: WaitingCall {
-            cell,
-            generation,
-            edge,
-        },
-        caller: edge.caller(),
-        callee: edge.callee(),
-    })
-}
-
-fn report(node: &LocalNode, deadlocks: &[Cycle<WaitingCall>]) {
-    let mut stuck: BTreeMap<usize, DeadlockedProcess> = BTreeMap::new();
-    let callers = deadlocks.iter().flatten().map(|edge| edge.caller);
-    let wanted: Vec<usize> = callers.collect();
-    for pid in node.processes() {
-        let Some(process) = node.process(pid) else {
-            continue;
+impl Check<'_> {
+    fn local_edges(&self) -> Vec<Edge<WaitingCall>> {
+        let edge = |wait: &Wait<WaitingCall>| match wait.callee {
+            Callee::Process(callee) => Some(Edge {
+                call: wait.call,
+                caller: wait.caller,
+                callee,
+            }),
+            Callee::Remote(..) => None,
         };
-        let address = Arc::as_ptr(&process).cast::<()>().addr();
-        if wanted.contains(&address) {
-            let names = process.relations().lock().snapshot().names;
-            stuck.insert(address, DeadlockedProcess::new(pid, names));
-        }
+        self.waits.iter().filter_map(edge).collect()
     }
-    for cycle in deadlocks {
-        let chain = cycle.iter().map(|edge| stuck.get(&edge.caller).cloned());
+
+    /// Reports a cycle, and fails one of its calls: one that was made with `fail_on_deadlock`, or any
+    /// one if that is set for the node.
+    fn report_local(&self, cycle: &Cycle<WaitingCall>) {
         // Skip the cycle if one of its processes has ended in the meantime, because that has ended
         // its call too.
-        let Some(chain) = chain.collect::<Option<Vec<_>>>() else {
-            continue;
+        let Some(chain) = cycle
+            .iter()
+            .map(|edge| self.describe(edge.caller))
+            .collect()
+        else {
+            return;
         };
+        self.report(chain);
+        let failing = match cycle.iter().find(|edge| edge.call.asks_to_fail()) {
+            None if self.node.deadlock_reports().fails_calls() => cycle.first(),
+            asked => asked,
+        };
+        if let Some(edge) = failing {
+            edge.call.fail();
+        }
+    }
+
+    fn run_probes(&self, probes: &mut Probes<WaitingCall>, now: std::time::Instant) {
+        let inbound = self.node.inbound_calls();
+        let is_remote = |wait: &Wait<_>| matches!(wait.callee, Callee::Remote(..));
+        let called = if self.waits.iter().any(is_remote) {
+            inbound.receivers_of_others(self.node.creation())
+        } else {
+            BTreeSet::new()
+        };
+        probes.handle_waits(&self.waits, called, now);
+        probes.handle_timeout(now);
+        for (from, probe) in self.node.deadlock_reports().probes.take() {
+            match probe {
+                Probe::Search { call, path } => {
+                    if let Some(process) = inbound.receiver(ReplyAddress::new(from, call)) {
+                        probes.handle_probe(process, &path);
+                    }
+                }
+                Probe::Confirm { cycle, chain } => self.confirm(probes, cycle, chain),
+            }
+        }
+        while let Some(output) = probes.poll_output() {
+            match output {
+                Output::Forward { to, call, path } => {
+                    Probe::Search { call, path }.send(self.node, to)
+                }
+                Output::Confirm(cycle) => self.confirm(probes, cycle, Vec::new()),
+            }
+        }
+    }
+
+    /// Takes the second pass around `cycle` through this node. It ends at a call that no longer waits.
+    fn confirm(
+        &self,
+        probes: &mut Probes<WaitingCall>,
+        cycle: Vec<Hop>,
+        mut chain: Vec<DeadlockedProcess>,
+    ) {
+        loop {
+            let hop = cycle[chain.len() % cycle.len()];
+            if hop.node != self.node.creation() {
+                return Probe::Confirm { cycle, chain }.send(self.node, hop.node);
+            }
+            let Some(wait) = probes.find(hop) else {
+                return;
+            };
+            if chain.len() == cycle.len() {
+                if probes.handle_confirmed(hop) {
+                    self.report(chain);
+                    if wait.fails {
+                        wait.call.fail();
+                    }
+                }
+                return;
+            }
+            match self.describe(wait.caller) {
+                Some(process) => chain.push(process),
+                None => return,
+            }
+        }
+    }
+
+    fn report(&self, chain: Vec<DeadlockedProcess>) {
         let deadlock = Deadlock::new(chain);
         let chain = &deadlock;
         report!(
-            warn, node, EventKind::Deadlock, %chain,
+            warn, self.node, EventKind::Deadlock, %chain,
             "deadlock: these processes wait for each other until one of their calls ends"
         );
-        node.deadlock_reports().publish(deadlock);
-        fail_one(node, cycle);
+        self.node.deadlock_reports().publish(deadlock);
     }
-}
 
-/// Resolves a deadlock by failing one of its calls: one that was made with `fail_on_deadlock`, or
-/// any one if `fail_on_deadlock` is set for the node. Otherwise does nothing.
-fn fail_one(node: &LocalNode, cycle: &Cycle<WaitingCall>) {
-    let asked = cycle.iter().find(|edge| edge.call.edge.fails_on_deadlock());
-    let failing = match asked {
-        None if node.deadlock_reports().fails_calls() => cycle.first(),
-        asked => asked,
-    };
-    if let Some(edge) = failing {
-        let call = edge.call;
-        call.cell.fail_deadlocked(call.generation, call.edge);
+    fn describe(&self, caller: usize) -> Option<DeadlockedProcess> {
+        let pid = *self.pids.get_or_init(|| self.find_pids()).get(&caller)?;
+        Some(DeadlockedProcess::of(&*self.node.process(pid)?))
     }
-}
 
-impl WaitingCall {
-    fn key(&self) -> (usize, u64) {
-        (
-            std::ptr::from_ref(self.cell).addr(),
-            self.generation.number(),
-        )
-    }
-}
-
-impl PartialEq for WaitingCall {
-    fn eq(&self, other: &Self) -> bool {
-        self.key() == other.key()
-    }
-}
-
-impl Eq for WaitingCall {}
-
-impl PartialOrd for WaitingCall {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for WaitingCall {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.key().cmp(&other.key())
+    fn find_pids(&self) -> BTreeMap<usize, Pid> {
+        let callers: BTreeSet<usize> = self.waits.iter().map(|wait| wait.caller).collect();
+        let mut pids = BTreeMap::new();
+        for pid in self.node.processes() {
+            if let Some(process) = self.node.process(pid)
+                && callers.contains(&process.addr())
+            {
+                pids.insert(process.addr(), pid);
+            }
+        }
+        pids
     }
 }
