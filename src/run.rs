@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::fmt::Display;
 use std::future::Future;
 use std::io::Write;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::process::{ExitCode, Termination};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -105,17 +105,32 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
     let within_runtime = runtime.enter();
     let code = match logging() {
         Ok(_guard) => {
-            let code = runtime.block_on(run_node(&node, root_failure, body));
-            if let Some(node) = node.get() {
-                node.flush_log();
-            }
-            code
+            let body = Box::pin(async { body().await.report() });
+            run_on(&runtime, &node, root_failure, body)
         }
         Err(error) => refuse(&format!("cannot set up logging: {error}")),
     };
     drop(within_runtime);
     // Tasks that still block their threads end when the program exits.
     runtime.shutdown_timeout(RUNTIME_TIMEOUT);
+    code
+}
+
+/// The function `main` of a program. It prints its own error.
+type Body<'a> = Pin<Box<dyn Future<Output = ExitCode> + 'a>>;
+
+/// Not generic, so that no program compiles the start and the stop of its node again.
+#[inline(never)]
+fn run_on(
+    runtime: &Runtime,
+    node: &OnceLock<LocalNode>,
+    root_failure: Arc<RootFailure>,
+    body: Body<'_>,
+) -> ExitCode {
+    let code = runtime.block_on(run_node(node, root_failure, body));
+    if let Some(node) = node.get() {
+        node.flush_log();
+    }
     code
 }
 
@@ -134,15 +149,11 @@ fn runtime(
         .build()
 }
 
-async fn run_node<B, F>(
+async fn run_node(
     bound: &OnceLock<LocalNode>,
     root_failure: Arc<RootFailure>,
-    body: B,
-) -> ExitCode
-where
-    B: FnOnce() -> F,
-    F: Future<Output: Termination>,
-{
+    body: Body<'_>,
+) -> ExitCode {
     let mut signals = match StopSignals::listen() {
         Ok(signals) => signals,
         Err(error) => return refuse(&format!("cannot listen for signals: {error}")),
@@ -163,7 +174,7 @@ where
     node.local().extend(Arc::clone(&root_failure));
     let mut body = pin!(async {
         node.running().await;
-        body().await
+        body.await
     });
     let stop_requested = async {
         tokio::select! {
@@ -178,7 +189,7 @@ where
         // Check for a failure first: the body may return because its supervisor gave up.
         biased;
         code = stop_requested => (code, true),
-        result = &mut body => (exit_code(node.local(), result), false),
+        code = &mut body => (exit_code(node.local(), code), false),
     };
     let stop = async {
         if !is_requested {
@@ -190,9 +201,7 @@ where
         if stopping::request_stop() {
             // The entities and children stay until then. If all nodes stop together, the calls of
             // `main` would otherwise find no host.
-            let result = timeout_at(body_ends, body).await;
-            // This prints an error of `main`. The exit code is that of the request to stop.
-            drop(result.map(Termination::report));
+            let _code_is_that_of_the_request = timeout_at(body_ends, body).await;
         }
         let stopped = timeout_at(asked + LEAVE_TIMEOUT, node.stop_as_of(body_ends)).await;
         if stopped.is_err() {
@@ -215,10 +224,9 @@ where
     }
 }
 
-/// Prints the error of `main`, if any, and returns its exit code. A failure is reported while the
-/// node still runs, so that its neighbours can tell it from a graceful leave.
-fn exit_code(node: &LocalNode, result: impl Termination) -> ExitCode {
-    let code = result.report();
+/// Returns the exit code of `main`. A failure is reported while the node still runs, so that its
+/// neighbours can tell it from a graceful leave.
+fn exit_code(node: &LocalNode, code: ExitCode) -> ExitCode {
     // `run_application` reports its own failure, with the cause.
     if code != ExitCode::SUCCESS && node.event_count(EventKind::ProgramFailed) == 0 {
         report!(

@@ -127,11 +127,20 @@ pub fn discarding<T>(work: impl FnOnce() -> T) -> T {
     if !are_held() {
         return work();
     }
-    let before = with_current(|effects| effects.state.lock().current.len());
+    let before = held_count();
     let done = work();
-    let discarded = with_current(|effects| effects.state.lock().current.split_off(before));
-    drop(discarded);
+    discard_from(before);
     done
+}
+
+fn held_count() -> usize {
+    with_current(|effects| effects.state.lock().current.len())
+}
+
+fn discard_from(index: usize) {
+    // The destructors run without the lock.
+    let discarded = with_current(|effects| effects.state.lock().current.split_off(index));
+    drop(discarded);
 }
 
 /// Returns the call of [`Effects::copy_reply`]. Must only be called if [`are_held`] returns `true`.
@@ -219,13 +228,13 @@ impl Effects {
     }
 
     /// Runs `future`, and holds back the replies, casts and other effects that it produces.
-    pub fn holding<F: Future>(
+    pub fn holding<F: Future + ?Sized>(
         self: &Arc<Self>,
-        future: F,
+        future: Pin<Box<F>>,
     ) -> impl Future<Output = F::Output> + use<F> {
         Holding {
             effects: Arc::clone(self),
-            future: Some(Box::pin(future)),
+            future: Some(future),
         }
     }
 
@@ -434,12 +443,12 @@ impl fmt::Debug for Effects {
 }
 
 /// A future that holds back the effects of the inner future, including those of its destructors.
-struct Holding<F> {
+struct Holding<F: ?Sized> {
     effects: Arc<Effects>,
     future: Option<Pin<Box<F>>>,
 }
 
-impl<F: Future> Future for Holding<F> {
+impl<F: Future + ?Sized> Future for Holding<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
@@ -452,7 +461,7 @@ impl<F: Future> Future for Holding<F> {
     }
 }
 
-impl<F> Drop for Holding<F> {
+impl<F: ?Sized> Drop for Holding<F> {
     fn drop(&mut self) {
         let _held = self.effects.enter();
         self.future = None;

@@ -194,7 +194,7 @@ impl Encoded {
 
     /// Creates an encoded message. It is a call if `remaining` is set, and a cast otherwise.
     #[must_use]
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn new(
         from: Option<Pid>,
         protocol: u64,
@@ -216,7 +216,7 @@ impl Encoded {
     /// Creates a message from the current process, to be filled by
     /// [`encode_into`](crate::codec::encode_into).
     #[must_use]
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn empty(protocol: u64, remaining: Option<Duration>) -> Self {
         Self::new(
             current_pid(),

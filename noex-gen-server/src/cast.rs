@@ -101,7 +101,7 @@ pub(crate) fn push<S: GenServer>(
     })
 }
 
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 fn push_request<S: GenServer>(
     process: &Process<Request<S>>,
     message: S::Cast,
@@ -358,7 +358,7 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
     }
 
     /// Sends the message to another node, and returns what the cast has to wait for next.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn send(&mut self, node: &LocalNode, target: &Target) -> Result<Wait<S>, CallError> {
         let message = self.message.as_ref().expect("the cast is not finished");
         let mut encoded = Encoded::empty(protocol_of::<S>(), None);

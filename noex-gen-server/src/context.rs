@@ -48,7 +48,7 @@ pub struct Context<S: GenServer> {
     process: Arc<Process<Request<S>>>,
     deadline: Deadline,
     /// Timers and other scheduled work. Created on first use, because most servers have none.
-    pending_work: OnceBox<Arc<PendingWork<S>>>,
+    pending_work: OnceBox<Arc<PendingWork>>,
 }
 
 /// The deadline of the call that is being handled.
@@ -88,12 +88,11 @@ impl<S: GenServer> Context<S> {
         }
     }
 
-    fn shared_pending_work(&self) -> &Arc<PendingWork<S>> {
-        let make = || Box::new(Arc::new(PendingWork::new()));
-        self.pending_work.get_or_init(make)
+    fn shared_pending_work(&self) -> &Arc<PendingWork> {
+        self.pending_work.get_or_init(Box::default)
     }
 
-    pub(crate) fn pending_work(&self) -> &PendingWork<S> {
+    pub(crate) fn pending_work(&self) -> &PendingWork {
         self.shared_pending_work()
     }
 

@@ -87,14 +87,24 @@ impl<'a, S: GenServer> Ending<'a, S> {
     /// the number of calls and casts among them.
     pub fn take(&mut self) -> usize {
         self.items = self.inbox.take_all(self.cx.process());
-        self.items.iter().filter(|item| is_message(item)).count()
+        let mut count = 0;
+        for item in &self.items {
+            count += usize::from(is_message(item));
+        }
+        count
     }
 
     /// Returns `true` if a request to stop was queued after a message.
     #[must_use]
     pub fn has_work_before_stop(&self) -> bool {
-        let mut items = self.items.iter().skip_while(|item| !is_message(item));
-        items.any(is_stop_request)
+        let mut has_work = false;
+        for item in &self.items {
+            if has_work && is_stop_request(item) {
+                return true;
+            }
+            has_work |= is_message(item);
+        }
+        false
     }
 
     /// Moves the messages and the requests to stop to the mailbox of `next`.
@@ -108,9 +118,8 @@ impl<'a, S: GenServer> Ending<'a, S> {
                 Incoming::Message(_) | Incoming::Info(_) => {}
             }
         }
-        let is_passed = |item: &mut _| is_message(item) || is_stop_request(item);
-        next.mailbox()
-            .force_extend(self.items.extract_if(.., is_passed));
+        let passed = self.remove(|item| is_message(item) || is_stop_request(item));
+        next.mailbox().force_extend(passed.into_iter());
     }
 
     /// Returns the calls and casts.
@@ -131,8 +140,8 @@ impl<'a, S: GenServer> Ending<'a, S> {
     /// could not tell the panic of another message from their own.
     fn refuse_wrapped_calls(&mut self) {
         self.take();
-        let is_wrapped = |item: &mut _| matches!(item, Incoming::Encoded(inbound) if Envelope::of(inbound).is_some());
-        for item in self.items.extract_if(.., is_wrapped) {
+        let is_wrapped = |item: &_| matches!(item, Incoming::Encoded(inbound) if Envelope::of(inbound).is_some());
+        for item in self.remove(is_wrapped) {
             if let Incoming::Encoded(call) = item {
                 call.fail(&CallError::NoProcess);
             }
@@ -140,15 +149,34 @@ impl<'a, S: GenServer> Ending<'a, S> {
     }
 
     fn extract(&mut self, is_wanted: fn(&Incoming<Request<S>>) -> bool) -> Vec<Mail> {
-        let node = self.cx.node();
-        let items = self.items.extract_if(.., |item| is_wanted(item));
-        items.filter_map(|item| Mail::of_item(item, node)).collect()
+        let mut mail = Vec::new();
+        for item in self.remove(is_wanted) {
+            mail.extend(Mail::of_item(item, self.cx.node()));
+        }
+        mail
+    }
+
+    fn remove(
+        &mut self,
+        is_wanted: fn(&Incoming<Request<S>>) -> bool,
+    ) -> Vec<Incoming<Request<S>>> {
+        let mut removed = Vec::new();
+        for item in std::mem::take(&mut self.items) {
+            if is_wanted(&item) {
+                removed.push(item);
+            } else {
+                self.items.push(item);
+            }
+        }
+        removed
     }
 }
 
 impl<S: GenServer> Drop for Ending<'_, S> {
     fn drop(&mut self) {
-        self.items.drain(..).for_each(drop_contained);
+        for item in std::mem::take(&mut self.items) {
+            drop_contained(item);
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Target};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::durable::{self, StateLocation};
+use crate::durable::{self, BoxFuture, StateLocation};
 use crate::ending::{ExitHook, Phase};
 use crate::inspect::process_type;
 use crate::moving::State;
@@ -86,10 +86,12 @@ pub fn start_durable<S: GenServer, O: ExitHook<S>>(
     Accepted::<S>::register_all();
     process.start(|receiver| {
         let server = ServerLoop::new(receiver, hook);
-        Box::pin(async move {
+        // With this type, the tasks of all durable entities share their code.
+        let starting: BoxFuture<'static, _> = Box::pin(async move {
             server.cx.set_idle_timeout(O::IDLE_TIMEOUT);
             durable::start(server, location, args(), Some(limit)).await
-        })
+        });
+        starting
     });
 }
 

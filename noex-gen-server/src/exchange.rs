@@ -2,7 +2,7 @@
 //! [`Call`](crate::Call) and [`ProtocolCall`](crate::ProtocolCall) add how they find their server.
 
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard, ReplyFuture, Wait};
@@ -82,7 +82,7 @@ impl<R, Q: ?Sized> Exchange<R, Q> {
 
 impl<R: Wire, Q: AnyUnqueued + ?Sized> Exchange<R, Q> {
     /// Builds the request, and counts it for the server or protocol `T`. The reply wakes `caller`.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn open<T: ?Sized + 'static, C>(
         &mut self,
         edge: CallEdge,
@@ -98,7 +98,8 @@ impl<R: Wire, Q: AnyUnqueued + ?Sized> Exchange<R, Q> {
             return Err(CallError::CallingSelf);
         }
         let (reply, reply_to, guard) = self.options.open(edge, node, caller);
-        let call = self.meter.wrap::<T, _, _>(make, &name)(reply_to);
+        let call = make(reply_to);
+        self.meter.begin::<T, _>(&call, &name);
         if let Some(notes) = &mut self.notes {
             notes.built(name(&call), node);
         }
@@ -107,7 +108,7 @@ impl<R: Wire, Q: AnyUnqueued + ?Sized> Exchange<R, Q> {
     }
 
     /// Encodes the request for another node.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn encode<S: GenServer>(
         &self,
         node: &LocalNode,
@@ -139,10 +140,9 @@ impl<R: Wire, Q: AnyUnqueued + ?Sized> Exchange<R, Q> {
             self.unqueued = None;
             return self.poll_reply(cx);
         }
-        self.poll_reply(cx).map(|_timed_out| {
-            self.unqueued = None;
-            Err(CallError::Full)
-        })
+        let _timed_out = ready!(self.poll_reply(cx));
+        self.unqueued = None;
+        Poll::Ready(Err(CallError::Full))
     }
 
     #[inline]
@@ -151,8 +151,10 @@ impl<R: Wire, Q: AnyUnqueued + ?Sized> Exchange<R, Q> {
             return Poll::Ready(Err(CallError::ReplyDropped));
         };
         let mut holder = None;
-        let outcome = reply.poll_located(cx, &mut holder);
-        outcome.map_err(|error| self.precise_error(error, holder))
+        match reply.poll_located(cx, &mut holder) {
+            Poll::Ready(Err(error)) => Poll::Ready(Err(self.precise_error(error, holder))),
+            polled => polled,
+        }
     }
 
     /// Replaces an error with a more precise one if the request was still waiting for flow-control
@@ -191,7 +193,7 @@ impl<S: GenServer> AnyUnqueued for Unqueued<S> {
 }
 
 /// Queues a call for a process of this node. Returns the request if the mailbox refuses it.
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 pub(crate) fn push<S: GenServer>(
     process: &Process<Request<S>>,
     call: S::Call,

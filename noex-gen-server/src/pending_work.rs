@@ -26,17 +26,17 @@ use crate::traced::{Traced, Work};
 /// An expired timer only posts its [`TimerRef`] to the mailbox. The message of the timer is stored
 /// in this struct and removed when the timer is cancelled. So a timer that is cancelled after it
 /// has expired delivers nothing.
-pub(crate) struct PendingWork<S: GenServer> {
+pub(crate) struct PendingWork {
     /// Whether there is work to do between two messages.
     pending: AtomicBool,
-    state: Mutex<State<S>>,
+    state: Mutex<State>,
     /// Only set for durable servers.
     pub(crate) keeper: OnceLock<Arc<dyn Keeper>>,
     pub(crate) tasks: OwnTasks,
 }
 
-struct State<S: GenServer> {
-    timers: BTreeMap<TimerRef, Contained<Entry<S>>>,
+struct State {
+    timers: BTreeMap<TimerRef, Contained<Entry>>,
     continuations: VecDeque<Contained<Box<dyn Any + Send>>>,
     idle: Option<Idle>,
     hibernate: bool,
@@ -59,12 +59,21 @@ impl<S: GenServer> Message<S> {
     }
 }
 
-enum Entry<S: GenServer> {
-    Once(Message<S>),
+/// A [`Message`] without the type of its server, so that the timers are only compiled once.
+pub(crate) type AnyMessage = Box<dyn Any + Send>;
+
+/// What an expired timer delivers.
+pub(crate) enum Due {
+    Idle,
+    Message(AnyMessage),
+}
+
+enum Entry {
+    Once(AnyMessage),
     Every {
         period: Duration,
         due: Instant,
-        make: Box<dyn FnMut() -> Message<S> + Send>,
+        make: Box<dyn FnMut() -> AnyMessage + Send>,
     },
 }
 
@@ -81,8 +90,8 @@ struct Idle {
     is_message: bool,
 }
 
-impl<S: GenServer> PendingWork<S> {
-    pub(crate) fn new() -> Self {
+impl Default for PendingWork {
+    fn default() -> Self {
         let state = State {
             timers: BTreeMap::new(),
             continuations: VecDeque::new(),
@@ -98,8 +107,10 @@ impl<S: GenServer> PendingWork<S> {
             tasks: OwnTasks::new(),
         }
     }
+}
 
-    pub(crate) fn start_once(
+impl PendingWork {
+    pub(crate) fn start_once<S: GenServer>(
         &self,
         node: &LocalNode,
         owner: Pid,
@@ -112,6 +123,16 @@ impl<S: GenServer> PendingWork<S> {
             (Message::Info(info), Some(trace)) => Message::timer(Work::Info(info), trace),
             (message, _) => message,
         };
+        self.add_once(node, owner, delay, Box::new(message))
+    }
+
+    fn add_once(
+        &self,
+        node: &LocalNode,
+        owner: Pid,
+        delay: Duration,
+        message: AnyMessage,
+    ) -> TimerRef {
         // Lock first, so that the timer can't expire and be looked up before its entry exists.
         let mut state = self.state.lock();
         let timer = node.start_timer(owner, delay);
@@ -126,7 +147,7 @@ impl<S: GenServer> PendingWork<S> {
         node: &LocalNode,
         owner: Pid,
         period: Duration,
-        make: Box<dyn FnMut() -> Message<S> + Send>,
+        make: Box<dyn FnMut() -> AnyMessage + Send>,
     ) -> TimerRef {
         note_timer();
         let mut state = self.state.lock();
@@ -163,7 +184,7 @@ impl<S: GenServer> PendingWork<S> {
         self.pending.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn continue_with(&self, value: Box<dyn Any + Send>) {
+    pub(crate) fn continue_with<S: GenServer>(&self, value: Box<dyn Any + Send>) {
         let value: Box<dyn Any + Send> = match TraceContext::current() {
             Some(trace) => Traced::<S>::new(Work::Continue(value), Step::Continue, trace),
             None => value,
@@ -243,18 +264,18 @@ impl<S: GenServer> PendingWork<S> {
 
     /// Returns the message of an expired timer. Returns `None` if there is nothing to handle,
     /// because the timer was cancelled or restarted.
-    pub(crate) fn due(&self, node: &LocalNode, owner: Pid, timer: TimerRef) -> Option<Message<S>> {
+    pub(crate) fn due(&self, node: &LocalNode, owner: Pid, timer: TimerRef) -> Option<Due> {
         let mut state = self.state.lock();
         let due = state.due(node, owner, timer);
         if let Some(idle) = &mut state.idle {
-            idle.is_message = !matches!(due, None | Some(Message::Info(Info::Idle)));
+            idle.is_message = !matches!(due, None | Some(Due::Idle));
         }
         due
     }
 }
 
-impl<S: GenServer> State<S> {
-    fn due(&mut self, node: &LocalNode, owner: Pid, timer: TimerRef) -> Option<Message<S>> {
+impl State {
+    fn due(&mut self, node: &LocalNode, owner: Pid, timer: TimerRef) -> Option<Due> {
         let now = Instant::now();
         if let Some(idle) = self.idle.as_mut().filter(|idle| idle.timer == Some(timer)) {
             let at = idle.since + idle.after;
@@ -263,16 +284,16 @@ impl<S: GenServer> State<S> {
                 return None;
             }
             idle.timer = None;
-            return Some(Message::Info(Info::Idle));
+            return Some(Due::Idle);
         }
         if let Entry::Every { period, due, make } = &mut **self.timers.get_mut(&timer)? {
             *due = next_due(*due, *period, now);
             let message = make();
             node.restart_timer(owner, timer, *due);
-            return Some(message);
+            return Some(Due::Message(message));
         }
         match self.timers.remove(&timer)?.into_inner() {
-            Entry::Once(message) => Some(message),
+            Entry::Once(message) => Some(Due::Message(message)),
             Entry::Every { .. } => None,
         }
     }
@@ -287,7 +308,7 @@ fn next_due(due: Instant, period: Duration, now: Instant) -> Instant {
     due + period.saturating_mul(ticks)
 }
 
-impl<S: GenServer> fmt::Debug for PendingWork<S> {
+impl fmt::Debug for PendingWork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let timers = self.state.lock().timers.len();
         f.debug_struct("PendingWork")

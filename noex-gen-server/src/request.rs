@@ -37,7 +37,7 @@ pub(crate) enum Plain<C, T> {
 
 impl<S: GenServer> Request<S> {
     /// Creates a call that belongs to `trace`, if there is one.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn call(call: S::Call, guard: CallGuard, trace: Option<TraceContext>) -> Self {
         match trace {
             None => Self::Call(call, guard),
@@ -46,7 +46,7 @@ impl<S: GenServer> Request<S> {
     }
 
     /// Like [`call`](Self::call), for a cast.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn cast(cast: S::Cast, trace: Option<TraceContext>) -> Self {
         match trace {
             None => Self::Cast(cast),
@@ -57,7 +57,7 @@ impl<S: GenServer> Request<S> {
     /// Queues the request. Not inlined, to keep the code for requests without a trace small.
     #[inline(never)]
     pub(crate) fn push_traced(self, mailbox: &Mailbox<Self>) -> Result<(), PushError<Self>> {
-        mailbox.push_with(|| self)
+        mailbox.push(self)
     }
 
     pub(crate) fn into_plain(self) -> Plain<S::Call, S::Cast> {

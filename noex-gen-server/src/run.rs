@@ -20,7 +20,7 @@ use crate::durable::{Alarm, Change, Turn, WokenUp, is_durable, is_wake_up, take_
 use crate::ending::{Cause, Ending, ExitHook, Seat};
 use crate::entity::{AnyEntity, answer_locate};
 use crate::moving::{State, StopRequest};
-use crate::pending_work::Message;
+use crate::pending_work::{Due, Message};
 use crate::protocols::Decoder;
 use crate::request::{Plain, protocol_of};
 use crate::start::FailedStart;
@@ -218,7 +218,7 @@ impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
 
     // This is a method so that the closure in `run_loop` captures one reference and no message.
     // The closure is stored for as long as the server waits.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn poll_next(&mut self, waker: &mut task::Context<'_>) -> Poll<Option<Incoming<Request<S>>>> {
         task::ready!(self.poll_room(waker));
         if const { is_durable::<S>() } {
@@ -434,9 +434,17 @@ fn info_into_action<S: GenServer>(info: Info, cx: &Context<S>) -> Action<S> {
             Action::Stop(exit.reason)
         }
         Info::Timer(timer) => match cx.pending_work().due(cx.node(), cx.pid(), timer) {
-            Some(Message::Cast(cast)) => Action::Cast(cast),
-            Some(Message::Info(info)) => Action::Info(info),
-            Some(Message::Traced(traced)) => Action::Traced(traced),
+            Some(Due::Idle) => Action::Info(Info::Idle),
+            Some(Due::Message(message)) => {
+                match *message
+                    .downcast()
+                    .expect("this server has started the timer")
+                {
+                    Message::Cast(cast) => Action::Cast(cast),
+                    Message::Info(info) => Action::Info(info),
+                    Message::Traced(traced) => Action::Traced(traced),
+                }
+            }
             // The timer was cancelled after it had expired, or it was the idle timer and has been
             // restarted.
             None => Action::Nothing,
@@ -500,7 +508,10 @@ fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
             Some(trace) => Action::Traced(Traced::queued(Work::Cast(cast), trace)),
         })
     };
-    decoded.unwrap_or_else(|error| refuse(cx.pid(), from, &error))
+    decoded.unwrap_or_else(|error| {
+        report_undecodable(cx.pid(), from, &error);
+        Action::Nothing
+    })
 }
 
 /// Drops an encoded call, because its caller has stopped waiting.
@@ -557,13 +568,12 @@ fn handle_other_protocol(inbound: Inbound, pid: Pid) -> Option<ExitReason> {
 
 /// Logs a message that can't be decoded. The decoder has already sent the error to the callers, but
 /// for a cast this log line is the only trace.
-fn refuse<S: GenServer>(pid: Pid, from: Option<Pid>, error: &CallError) -> Action<S> {
+fn report_undecodable(pid: Pid, from: Option<Pid>, error: &CallError) {
     report!(
         warn, EventKind::BadMessage, %pid, ?from, %error,
         "message dropped: it can't be decoded as a message of this server; check that both nodes \
          use compatible message types"
     );
-    Action::Nothing
 }
 
 pin_project! {
@@ -597,7 +607,7 @@ impl<C, T, I, V, D, X> HandlerFuture<C, T, I, V, D, X> {
 
     // This constructor must be inlined, like the others. Otherwise every handler future is built on
     // the stack and then copied, which doubles the cost of a cast.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     const fn traced(handler: Pin<Box<X>>) -> Self {
         Self::Traced { handler }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use noex_core::mailbox::Info;
 use noex_core::{Pid, TimerRef};
 
-use crate::pending_work::Message;
+use crate::pending_work::{AnyMessage, Message};
 use crate::{Context, GenServer};
 
 /// The limits of the period of an interval timer.
@@ -58,7 +58,7 @@ const PERIOD_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 impl<S: GenServer> Context<S> {
     /// Casts `message` to the server itself after `delay`.
     pub fn cast_after(&self, delay: Duration, message: S::Cast) -> TimerRef {
-        let message = Message::Cast(message);
+        let message = Message::<S>::Cast(message);
         self.pending_work()
             .start_once(self.node(), self.pid(), delay, message)
     }
@@ -67,7 +67,7 @@ impl<S: GenServer> Context<S> {
     /// [`handle_info`](GenServer::handle_info) as an
     /// [`Info::Other`](noex_core::mailbox::Info::Other), as with OTP's `send_after`.
     pub fn send_after(&self, delay: Duration, message: impl Any + Send) -> TimerRef {
-        let message = Message::Info(Info::Other(Box::new(message)));
+        let message = Message::<S>::Info(Info::Other(Box::new(message)));
         self.pending_work()
             .start_once(self.node(), self.pid(), delay, message)
     }
@@ -90,7 +90,10 @@ impl<S: GenServer> Context<S> {
         period: Duration,
         mut make: impl FnMut() -> S::Cast + Send + 'static,
     ) -> TimerRef {
-        self.every(period, Box::new(move || Message::Cast(make())))
+        self.every(
+            period,
+            Box::new(move || Box::new(Message::<S>::Cast(make()))),
+        )
     }
 
     /// Like [`cast_interval`](Self::cast_interval), but passes the messages to
@@ -102,7 +105,7 @@ impl<S: GenServer> Context<S> {
     ) -> TimerRef {
         self.every(
             period,
-            Box::new(move || Message::Info(Info::Other(Box::new(make())))),
+            Box::new(move || Box::new(Message::<S>::Info(Info::Other(Box::new(make()))))),
         )
     }
 
@@ -151,10 +154,10 @@ impl<S: GenServer> Context<S> {
     /// Passes `value` to [`handle_continue`](GenServer::handle_continue) before the next message is
     /// handled. Several values are handled in the order in which they were passed.
     pub fn continue_with(&self, value: impl Any + Send) {
-        self.pending_work().continue_with(Box::new(value));
+        self.pending_work().continue_with::<S>(Box::new(value));
     }
 
-    fn every(&self, period: Duration, make: Box<dyn FnMut() -> Message<S> + Send>) -> TimerRef {
+    fn every(&self, period: Duration, make: Box<dyn FnMut() -> AnyMessage + Send>) -> TimerRef {
         let period = period.clamp(PERIOD_MIN, PERIOD_MAX);
         self.pending_work()
             .start_every(self.node(), self.pid(), period, make)

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use noex_core::mailbox::Info;
 use noex_core::process::catch_future;
 use noex_core::trace::{Handler, Scope, Step, within};
-use noex_core::{ExitReason, TraceContext};
+use noex_core::{ExitReason, Panic, TraceContext};
 use tokio::time::Instant;
 
 use crate::call_stats::{UNNAMED, variant_name};
@@ -68,17 +68,7 @@ impl<S: GenServer> Traced<S> {
                 }
             });
             let outcome = within(scope.clone(), handler).await;
-            match (scope, &outcome) {
-                (Some(scope), Err(panic)) => scope.fail(&ExitReason::Panic(panic.clone())),
-                (Some(scope), Ok(Flow::Stop(reason))) if !reason.is_orderly() => {
-                    scope.fail(reason);
-                    scope.end();
-                }
-                (Some(scope), Ok(_)) => scope.end(),
-                (None, _) => {}
-            }
-            // The message loop catches the panic again.
-            outcome.unwrap_or_else(|panic| resume_unwind(Box::new(panic)))
+            end(scope, outcome)
         })
     }
 
@@ -106,4 +96,19 @@ impl<S: GenServer> Traced<S> {
         };
         Scope::handler(self.trace.clone(), handler)
     }
+}
+
+/// Ends the span of a handler.
+fn end(scope: Option<Scope>, outcome: Result<Flow, Panic>) -> Flow {
+    match (scope, &outcome) {
+        (Some(scope), Err(panic)) => scope.fail(&ExitReason::Panic(panic.clone())),
+        (Some(scope), Ok(Flow::Stop(reason))) if !reason.is_orderly() => {
+            scope.fail(reason);
+            scope.end();
+        }
+        (Some(scope), Ok(_)) => scope.end(),
+        (None, _) => {}
+    }
+    // The message loop catches the panic again.
+    outcome.unwrap_or_else(|panic| resume_unwind(Box::new(panic)))
 }

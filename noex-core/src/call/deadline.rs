@@ -128,7 +128,7 @@ impl Deadlines {
 
     /// Begins a call that waits for `wait`. `edge` contains the caller and the callee. `caller` is
     /// woken when the wait is over.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn open<R: Send + 'static>(
         &self,
         wait: Wait,

@@ -79,7 +79,7 @@ impl Drop for InboundCall {
 impl Inbound {
     /// Receives a message from the node `from`. If `payload` is set, it is used instead of the
     /// payload of `message`.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn new(
         node: &LocalNode,
         from: Creation,
@@ -309,8 +309,14 @@ impl RemoteReplier {
     }
 
     pub(crate) fn reply<R: Wire>(self, reply: &R) {
+        let encoded = codec::encode(&self.node, self.address.node, reply);
+        self.send_reply(encoded);
+    }
+
+    #[inline]
+    fn send_reply(self, encoded: Result<(Payload, Vec<ReplyAddress>), CallError>) {
         let call = self.address.call;
-        match codec::encode(&self.node, self.address.node, reply) {
+        match encoded {
             Ok((body, handles)) if handles.is_empty() => self.answer(Signal::Reply { call, body }),
             Ok((_, handles)) => {
                 let error = CallError::Codec("a reply can't contain a reply handle".into());

@@ -38,7 +38,7 @@ impl<R: Send + 'static> ReplyFuture<R> {
     }
 
     /// Like [`new`](Self::new), but also takes the caller and the callee, for deadlock detection.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn with_edge(
         edge: CallEdge,
         node: &LocalNode,

@@ -198,25 +198,28 @@ struct Export<'a, R: Send + 'static>(&'a Handle<R>);
 
 impl<R: Send + 'static> Serialize for Export<'_, R> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // Check the serializer before taking the handle, so that the handle stays usable if a
-        // serializer other than noex's is used.
-        let (node, to) = match codec::destination() {
-            Ok(destination) => destination,
-            Err(outside) => {
-                let index = codec::export_on_trial().ok_or(outside);
-                return serializer.serialize_u32(index.map_err(S::Error::custom)?);
-            }
-        };
-        let address = match self.0.take() {
-            Some(Replier::Local(replier)) => node.open_call(replier, to),
-            Some(Replier::Remote(remote)) => remote.pass_on(to),
-            None => {
-                let index = codec::export_again().ok_or("a reply handle can only be encoded once");
-                return index.map_err(S::Error::custom)?.serialize(serializer);
-            }
-        };
-        let index = codec::export(address).map_err(S::Error::custom)?;
-        serializer.serialize_u32(index)
+        match export(&|| self.0.take()) {
+            Ok(index) => serializer.serialize_u32(index),
+            Err(cause) => Err(S::Error::custom(cause)),
+        }
+    }
+}
+
+/// Returns the index that stands for a reply handle in the payload.
+fn export(take: &dyn Fn() -> Option<Replier>) -> Result<u32, &'static str> {
+    // Check the serializer before taking the handle, so that the handle stays usable if a
+    // serializer other than noex's is used.
+    let (node, to) = match codec::destination() {
+        Ok(destination) => destination,
+        Err(outside) => return codec::export_on_trial().ok_or(outside),
+    };
+    match take() {
+        Some(Replier::Local(replier)) => codec::export(node.open_call(replier, to)),
+        Some(Replier::Remote(remote)) => codec::export(remote.pass_on(to)),
+        None => match codec::export_again() {
+            Some(index) => Ok(index as u32),
+            None => Err("a reply handle can only be encoded once"),
+        },
     }
 }
 

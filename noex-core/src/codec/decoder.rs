@@ -54,6 +54,12 @@ enum Untyped<'de> {
     Some,
 }
 
+/// What stands for a field or a variant.
+enum Identifier<'de> {
+    Name(&'de str),
+    Other(Token<'de>),
+}
+
 impl<'de> Decoder<'de> {
     #[inline]
     pub(super) fn new(mut input: Reader<'de>) -> Self {
@@ -158,8 +164,37 @@ impl<'de> Decoder<'de> {
         })
     }
 
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn identifier(&mut self) -> Result<Identifier<'de>, Error> {
+        if let Some(name) = self.given_name {
+            self.given_name = None;
+            return Ok(Identifier::Name(name));
+        }
+        let Some(text) = self.input.short_text() else {
+            return self.typed().map(Identifier::Other);
+        };
+        Ok(match self.likely_name {
+            likely if are_equal(likely.as_bytes(), text) => Identifier::Name(likely),
+            _ if let Ok(name) = str::from_utf8(text) => Identifier::Name(name),
+            _ => Identifier::Other(Token::Bytes(text)),
+        })
+    }
+
+    /// Reads the first token of a sequence or a struct.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn header(&mut self, arguments: Option<&Arguments<'de>>) -> Result<Token<'de>, Error> {
+        if let Some(len) = arguments.and_then(Arguments::implied_len) {
+            return Ok(Token::Map(len));
+        }
+        match self.input.short_header() {
+            Some((true, len)) => Ok(Token::Map(len)),
+            Some((false, len)) => Ok(Token::Array(len)),
+            None => self.typed(),
+        }
+    }
+
     /// Reads a value, and notes its position in the error.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn child<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
         let position = self.input.position();
         match seed.deserialize(self) {
@@ -189,23 +224,11 @@ impl<'de> Decoder<'de> {
         arguments: Option<&mut Arguments<'de>>,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        let implied = arguments
-            .as_ref()
-            .and_then(|arguments| arguments.implied_len());
-        let implied = implied.map(|len| (true, len));
-        let (is_map, len) = match implied.or_else(|| self.input.short_header()) {
-            Some(header) => header,
-            None => match self.typed()? {
-                Token::Map(len) => (true, len),
-                Token::Array(len) => (false, len),
-                Token::Bytes(bytes) => return visit_list(bytes, visitor),
-                token => return visit_leaf(token, visitor),
-            },
-        };
-        if is_map {
-            self.visit_map(len, fields, arguments, visitor)
-        } else {
-            self.visit_array(len, visitor)
+        match self.header(arguments.as_deref())? {
+            Token::Map(len) => self.visit_map(len, fields, arguments, visitor),
+            Token::Array(len) => self.visit_array(len, visitor),
+            Token::Bytes(bytes) => visit_list(bytes, visitor),
+            token => visit_leaf(token, visitor),
         }
     }
 
@@ -317,7 +340,7 @@ fn visit_leaf<'de, V: Visitor<'de>>(token: Token<'de>, visitor: V) -> Result<V::
     }
 }
 
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 fn visit_scalar<'de, V: Visitor<'de>>(token: Token<'de>, visitor: V) -> Result<V::Value, Error> {
     match token {
         Token::Nil => visitor.visit_unit(),
@@ -472,20 +495,11 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
 
     #[inline]
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if let Some(name) = self.given_name {
-            self.given_name = None;
-            return visitor.visit_borrowed_str(name);
+        match self.identifier() {
+            Ok(Identifier::Name(name)) => visitor.visit_borrowed_str(name),
+            Ok(Identifier::Other(token)) => visit_leaf(token, visitor),
+            Err(error) => Err(error),
         }
-        let Some(text) = self.input.short_text() else {
-            let token = self.typed()?;
-            return self.visit(token, visitor);
-        };
-        let name = match self.likely_name {
-            likely if are_equal(likely.as_bytes(), text) => likely,
-            _ if let Ok(name) = str::from_utf8(text) => name,
-            _ => return visitor.visit_borrowed_bytes(text),
-        };
-        visitor.visit_borrowed_str(name)
     }
 
     #[inline]
@@ -599,6 +613,19 @@ impl<'de> Children<'_, 'de> {
         self.decoder.child(seed).map(Some)
     }
 
+    /// Tells the decoder the name of the next entry, or the likely one.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn expect_name(&mut self) -> Result<(), Error> {
+        if let Some(arguments) = &mut self.arguments
+            && self.left > 0
+        {
+            self.decoder.given_name = arguments.take_name(&mut self.decoder.input)?;
+        } else if let Some(name) = self.fields.split_off_first() {
+            self.decoder.likely_name = name;
+        }
+        Ok(())
+    }
+
     /// A wrong length must not make the visitor allocate more than the input can fill.
     #[inline]
     fn left_at_most(&self) -> usize {
@@ -645,13 +672,7 @@ impl<'de> MapAccess<'de> for Children<'_, 'de> {
     where
         S: DeserializeSeed<'de>,
     {
-        if let Some(arguments) = &mut self.arguments
-            && self.left > 0
-        {
-            self.decoder.given_name = arguments.take_name(&mut self.decoder.input)?;
-        } else if let Some(name) = self.fields.split_off_first() {
-            self.decoder.likely_name = name;
-        }
+        self.expect_name()?;
         self.next(seed)
     }
 
@@ -680,6 +701,20 @@ impl<'de> Variant<'_, 'de> {
     fn message_with_entries(&mut self) -> Option<Reader<'de>> {
         let message = self.message?;
         (self.has_fields && self.decoder.input.is_at_map()).then_some(message)
+    }
+
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn arguments(&self, fields: &'static [Name]) -> Result<Option<Arguments<'de>>, Error> {
+        let Some(message) = self.message else {
+            return self.expect_fields().map(|()| None);
+        };
+        // If the input ends here, nil lets the decoder find that out.
+        let next = { self.decoder.input }.peek().unwrap_or(NIL);
+        Ok(Some(Arguments::new(
+            message,
+            self.has_fields.then_some(next),
+            fields,
+        )))
     }
 
     #[inline]
@@ -746,18 +781,7 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         let position = self.decoder.input.position();
-        let mut arguments = match self.message {
-            Some(message) => {
-                // If the input ends here, nil lets the decoder find that out.
-                let next = self.decoder.input.peek().unwrap_or(NIL);
-                Some(Arguments::new(
-                    message,
-                    self.has_fields.then_some(next),
-                    fields,
-                ))
-            }
-            None => self.expect_fields().map(|()| None)?,
-        };
+        let mut arguments = self.arguments(fields)?;
         match self
             .decoder
             .visit_fields(fields, arguments.as_mut(), visitor)

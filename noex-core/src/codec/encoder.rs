@@ -119,7 +119,7 @@ impl Encoder {
         Ok(())
     }
 
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn header(&mut self, kind: Kind, len: usize) -> Written {
         match kind.with_u8 {
             _ if len < kind.short_end => self.out.put_array([kind.short + len as u8]),

@@ -48,7 +48,7 @@ pub(super) struct Lead<'a> {
 
 impl<'a> Lead<'a> {
     /// Returns the lead of what `encoder` has written to `payload`, unless it is too long.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn of(payload: &'a Payload, encoder: &Encoder, copy: Copier) -> Option<Self> {
         let lead_size = encoder.lead_size()?;
         if lead_size > LEAD_SIZE_MAX {

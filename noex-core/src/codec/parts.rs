@@ -46,7 +46,7 @@ enum Parts<const INLINE: usize> {
 impl Payload {
     /// Creates a payload by copying `bytes`. Meant for small payloads.
     #[must_use]
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn copy_from_slice(bytes: &[u8]) -> Self {
         let mut payload = Self::EMPTY;
         payload.set(bytes);
@@ -70,7 +70,7 @@ impl<const INLINE: usize> Payload<INLINE> {
     }
 
     /// Replaces the content by a copy of `bytes`.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn set(&mut self, bytes: &[u8]) {
         const { assert!(INLINE <= u8::MAX as usize) };
         match &mut self.0 {
@@ -169,7 +169,7 @@ impl PayloadWriter {
     }
 
     /// Replaces `payload` by the output.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn finish(&mut self, payload: &mut Payload) {
         if !self.earlier.is_empty() || self.last.capacity() > BUFFER_SIZE_MAX {
             self.earlier.push(take(&mut self.last).into());
@@ -190,7 +190,7 @@ impl PayloadWriter {
     }
 
     /// Like [`put`](Self::put). The bytes stay in registers, because no function takes their address.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn put_array<const N: usize>(&mut self, bytes: [u8; N]) -> Result<(), Error> {
         if N > self.last.capacity() - self.last.len() {
             self.grow(N)?;

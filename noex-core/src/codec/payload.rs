@@ -71,7 +71,7 @@ pub fn encode_into<T: Wire>(
     Ok(())
 }
 
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 fn encode_payload<T: Wire>(
     payload: &mut Payload,
     node: &LocalNode,
@@ -80,6 +80,14 @@ fn encode_payload<T: Wire>(
 ) -> Result<Vec<ReplyAddress>, CallError> {
     scope::begin_encoding(node, to);
     let written = write_faithfully(payload, value, scope::repeat_handles);
+    end_encoding(node, written)
+}
+
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn end_encoding(
+    node: &LocalNode,
+    written: Result<(), Refusal>,
+) -> Result<Vec<ReplyAddress>, CallError> {
     let (replies, local_only) = scope::end_encoding();
     let error = match written {
         Ok(()) | Err(Refusal::Unknown) => return Ok(replies),
@@ -117,7 +125,7 @@ pub fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
 
 /// Writes `value` in the first form from which it comes back. Calls `before_repeat` before it
 /// serializes the value again.
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 pub(super) fn write_faithfully<T: Wire>(
     payload: &mut Payload,
     value: &T,
@@ -199,8 +207,11 @@ pub(super) fn read_with<'de, T: DeserializeOwned>(
     decoder: &mut Decoder<'de>,
     body: &'de [u8],
 ) -> Result<T, CallError> {
-    catch(|| T::deserialize(&mut *decoder).map_err(|error| undecodable(&error, body)))
-        .unwrap_or_else(|panic| Err(undecodable(&Error::new(panic), body)))
+    match catch(|| T::deserialize(&mut *decoder)) {
+        Ok(Ok(value)) => Ok(value),
+        Ok(Err(error)) => Err(undecodable(&error, body)),
+        Err(panic) => Err(undecodable(&Error::new(panic), body)),
+    }
 }
 
 #[cold]

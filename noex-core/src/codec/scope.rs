@@ -53,13 +53,13 @@ thread_local! {
 
 /// Pushes a new scope. The scope is built and [dropped](leave) in place, which is much faster than
 /// moving it.
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 fn enter(make: impl FnOnce() -> Scope) {
     SCOPE.with_borrow_mut(|scopes| scopes.extend(std::iter::once_with(make)));
 }
 
 /// Removes the innermost scope, and returns the value that `take` extracts from it.
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 fn leave<T>(take: impl FnOnce(&mut Scope) -> T) -> T {
     SCOPE.with_borrow_mut(|scopes| {
         let taken = take(scopes.last_mut().expect("a scope was entered"));
@@ -68,7 +68,7 @@ fn leave<T>(take: impl FnOnce(&mut Scope) -> T) -> T {
     })
 }
 
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 pub(super) fn begin_encoding(node: &LocalNode, to: Creation) {
     enter(|| Scope::Encoding {
         node: if is_current_node(node) {
@@ -84,7 +84,7 @@ pub(super) fn begin_encoding(node: &LocalNode, to: Creation) {
 }
 
 /// Returns the addresses of the reply handles, and whether the message can't leave its node.
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 pub(super) fn end_encoding() -> (Vec<ReplyAddress>, bool) {
     leave(|scope| match scope {
         Scope::Encoding {

@@ -12,7 +12,7 @@ use super::token::Reader;
 use super::trial::{Copier, Refusal, copy, make_copy};
 use crate::call::CallError;
 use crate::effects::discarding;
-use crate::process::catch;
+use crate::process::drop_silently;
 
 /// Encodes a value without reply handles, such as the state of a server. A value that its own type
 /// can't decode is encoded all the same, because the next version of the type may be able to.
@@ -66,7 +66,7 @@ fn read_or_repair<T: Wire>(bytes: &[u8]) -> Result<T, CallError> {
     let sites = Sites::of(bytes);
     match sites.best_reading(copy::<T>) {
         Some(reading) => {
-            discarding(|| drop(catch(|| drop(plain))));
+            discarding(|| drop_silently(&mut plain.ok()));
             read_with(&mut Decoder::repairing(input, &reading), bytes)
         }
         None => plain,

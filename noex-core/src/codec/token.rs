@@ -117,7 +117,7 @@ impl<'de> Reader<'de> {
 
     /// Consumes a number, a `bool` or nil. This and the next three methods are shortcuts: if they
     /// return `None`, [`token`](Self::token) may still find such a value.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn scalar(&mut self) -> Option<Token<'de>> {
         let (first, rest) = self.input.split_first()?;
         let token;
@@ -197,7 +197,7 @@ impl<'de> Reader<'de> {
     }
 
     /// Reads a length of `1 << width` bytes.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn length(&mut self, width: u8) -> Result<u32, Error> {
         Ok(match width {
             0 => u8::from_be_bytes(self.fixed()?).into(),
@@ -206,7 +206,7 @@ impl<'de> Reader<'de> {
         })
     }
 
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn with_length(&mut self, width: u8) -> Result<&'de [u8], Error> {
         let len = self.length(width)?;
         self.take(len as usize)
@@ -239,13 +239,13 @@ impl<'de> Reader<'de> {
 
 /// Compares short slices byte by byte. `memcmp` is a call, and its wide loads have to wait for
 /// bytes that were just written.
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 pub(super) fn are_equal(one: &[u8], other: &[u8]) -> bool {
     one.len() == other.len() && one.iter().zip(other).all(|(one, other)| one == other)
 }
 
 /// Returns the number, `bool` or nil that starts with `first`, and the input after it.
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 fn scalar(first: u8, rest: &[u8]) -> Option<(Token<'_>, &[u8])> {
     macro_rules! number {
         ($variant:ident($number:ty)) => {{

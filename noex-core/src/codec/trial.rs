@@ -15,7 +15,7 @@ use super::parts::Payload;
 use super::payload::Wire;
 use super::scope::{on_trial, repeat_handles};
 use crate::effects::discarding;
-use crate::process::catch;
+use crate::process::{catch, drop_silently};
 
 /// The maximum size of a value that is tried in [`Form::Lists`], which can double its size.
 const LISTS_SIZE_MAX: usize = 256 << 10;
@@ -73,7 +73,7 @@ pub(super) fn copy<T: Wire>(decoder: &mut Decoder<'_>, inspect: Inspect<'_>) -> 
         out.write(&value)
     });
     // A destructor that panics does not make the value unreadable.
-    drop(catch(|| drop(value)));
+    drop_silently(&mut Some(value));
     Ok(())
 }
 

@@ -20,7 +20,10 @@ impl<M> Batch<M> {
 
     #[inline]
     pub(crate) fn len(&self) -> usize {
-        self.0.as_ref().map_or(0, |queue| queue.len())
+        match &self.0 {
+            Some(queue) => queue.len(),
+            None => 0,
+        }
     }
 
     #[inline]
@@ -31,7 +34,7 @@ impl<M> Batch<M> {
     /// Whether the capacity of the buffer is larger than `kept` items.
     #[inline]
     pub(super) fn has_capacity_above(&self, kept: usize) -> bool {
-        self.0.as_ref().is_some_and(|queue| queue.capacity() > kept)
+        matches!(&self.0, Some(queue) if queue.capacity() > kept)
     }
 
     #[inline]
@@ -63,14 +66,21 @@ impl<M> Batch<M> {
         self.0.as_mut()?.remove(index)
     }
 
+    pub(crate) fn get(&self, index: usize) -> Option<&Incoming<M>> {
+        match &self.0 {
+            Some(queue) => queue.get(index),
+            None => None,
+        }
+    }
+
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &Incoming<M>> {
         self.0.iter().flat_map(|queue| queue.iter())
     }
 
     /// Moves all items of `other` to the end of this batch.
     pub(super) fn append(&mut self, other: &mut Self) {
-        if let Some(other) = &mut other.0 {
-            self.queue().append(other);
+        while let Some(item) = other.pop_front() {
+            self.push_back(item);
         }
     }
 

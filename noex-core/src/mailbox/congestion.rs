@@ -50,16 +50,8 @@ impl<M> Mailbox<M> {
 impl Congestion {
     /// Moves the items that may be handled to the front. Returns `false` if there are none.
     fn reorder<M>(&mut self, batch: &mut Batch<M>, handled: u64, waker: &Waker) -> bool {
-        let lasts = |account: &Weak<dyn Account>| {
-            account
-                .upgrade()
-                .is_some_and(|account| account.is_congested(waker))
-        };
-        let is_known = batch
-            .iter()
-            .next()
-            .is_some_and(|item| item.is_from(&self.nodes));
-        if !is_known || self.seen <= handled || !self.accounts.iter().all(lasts) {
+        let is_known = matches!(batch.get(0), Some(item) if item.is_from(&self.nodes));
+        if !is_known || self.seen <= handled || !self.lasts(waker) {
             *self = Self {
                 seen: handled,
                 ..Self::default()
@@ -93,10 +85,17 @@ impl Congestion {
         }
         let is_ready = !free.is_empty() || !unseen.is_empty();
         items.append(&mut unseen);
-        for item in free.into_iter().rev() {
+        while let Some(item) = free.pop() {
             items.push_front(item);
         }
         is_ready
+    }
+
+    fn lasts(&self, waker: &Waker) -> bool {
+        self.accounts.iter().all(|account| {
+            let account = account.upgrade();
+            account.is_some_and(|account| account.is_congested(waker))
+        })
     }
 
     fn skips<M>(&mut self, item: &Incoming<M>, waker: &Waker) -> bool {

@@ -216,7 +216,7 @@ impl<M> Mailbox<M> {
         }
         state.control().observers.add(observer);
         if !state.closed {
-            self.enqueue(state, || Incoming::Info(Box::new(Info::Stop(reason))));
+            self.enqueue(state, Incoming::Info(Box::new(Info::Stop(reason))));
         }
         Ok(())
     }
@@ -387,7 +387,7 @@ impl<M> Mailbox<M> {
         // Take the lock, so that no control request is missed. The task sees earlier requests when
         // it reads the flags after this call, and later requests find the waker.
         let _state = self.state.lock();
-        self.task.get_or_init(|| waker.clone());
+        let _bound_before = self.task.set(waker.clone());
         self.control_flags.fetch_and(!UNBOUND, Ordering::AcqRel);
     }
 

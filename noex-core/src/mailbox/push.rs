@@ -23,7 +23,7 @@ impl<M> Mailbox<M> {
     /// # Errors
     /// Returns the message in a [`PushError`] if the mailbox refused it or the process has ended.
     pub fn push(&self, message: M) -> Result<(), PushError<M>> {
-        self.push_with(|| message)
+        self.push_locked(self.state.lock(), message)
     }
 
     /// Like [`push`](Self::push), but builds the message in place instead of moving it there.
@@ -34,17 +34,35 @@ impl<M> Mailbox<M> {
     #[inline]
     pub fn push_with(&self, make: impl FnOnce() -> M) -> Result<(), PushError<M>> {
         let mut state = self.state.lock();
+        if state.sealed || !self.has_room(&state) {
+            return self.push_locked(state, make());
+        }
+        let make = || Incoming::Message(make());
+        if state.first.is_none() {
+            state.first.get_or_insert_with(make);
+        } else {
+            state.rest.push_with(make);
+        }
+        self.announce(state);
+        Ok(())
+    }
+
+    fn push_locked(
+        &self,
+        mut state: MutexGuard<'_, State<M>>,
+        message: M,
+    ) -> Result<(), PushError<M>> {
         if state.sealed {
-            return Err(PushError::Closed(make()));
+            return Err(PushError::Closed(message));
         }
         if self.has_room(&state) || self.take_overdraft(&mut state) {
-            self.enqueue(state, || Incoming::Message(make()));
+            self.enqueue(state, Incoming::Message(message));
             return Ok(());
         }
         match state.overflow {
-            Overflow::Refuse => Err(PushError::Full(make())),
+            Overflow::Refuse => Err(PushError::Full(message)),
             Overflow::DropOldest => {
-                self.push_dropping_oldest(state, Incoming::Message(make()));
+                self.push_dropping_oldest(state, Incoming::Message(message));
                 Ok(())
             }
         }
@@ -84,7 +102,7 @@ impl<M> Mailbox<M> {
         if state.sealed {
             return Err(PushError::Closed(message));
         }
-        self.enqueue(state, || Incoming::Message(message));
+        self.enqueue(state, Incoming::Message(message));
         Ok(())
     }
 
@@ -133,7 +151,7 @@ impl<M> Mailbox<M> {
             return Err(PushError::Full(message));
         }
         self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
-        self.enqueue(state, || Incoming::Encoded(message));
+        self.enqueue(state, Incoming::Encoded(message));
         Ok(())
     }
 
@@ -147,7 +165,7 @@ impl<M> Mailbox<M> {
         }
         self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
         let info = Box::new(Info::Flood { from, payload });
-        self.enqueue(state, || Incoming::Info(info));
+        self.enqueue(state, Incoming::Info(info));
         true
     }
 
@@ -161,7 +179,7 @@ impl<M> Mailbox<M> {
             return false;
         }
         self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
-        self.enqueue(state, || item);
+        self.enqueue(state, item);
         true
     }
 
@@ -174,10 +192,7 @@ impl<M> Mailbox<M> {
         for item in items {
             let size = saturating_u32(item.encoded_size());
             self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
-            match state.first {
-                None => state.first = Some(item),
-                Some(_) => state.rest.push_back(item),
-            }
+            state.push_back(item);
         }
         self.wake(state);
     }
@@ -194,19 +209,17 @@ impl<M> Mailbox<M> {
         self.wake_senders(state, usize::MAX);
     }
 
-    /// Queues an item and wakes the process if it waits. Releases the lock before waking the
-    /// process, so that the process doesn't have to wait for the lock.
+    /// Queues an item and wakes the process if it waits.
     #[inline]
-    pub(super) fn enqueue(
-        &self,
-        mut state: MutexGuard<'_, State<M>>,
-        make: impl FnOnce() -> Incoming<M>,
-    ) {
-        if state.first.is_none() {
-            state.first.get_or_insert_with(make);
-        } else {
-            state.rest.push_with(make);
-        }
+    pub(super) fn enqueue(&self, mut state: MutexGuard<'_, State<M>>, item: Incoming<M>) {
+        state.push_back(item);
+        self.announce(state);
+    }
+
+    /// Counts a new item, and wakes the process if it waits. Releases the lock before that, so that the
+    /// process doesn't have to wait for the lock.
+    #[inline]
+    fn announce(&self, mut state: MutexGuard<'_, State<M>>) {
         let waiting = saturating_u32(self.waiting(&state));
         // Skip writes that change nothing: the receiver reads the same cache line for each message.
         if waiting > state.high_water {
@@ -223,8 +236,10 @@ impl<M> Mailbox<M> {
         self.wake_on_push.store(false, Ordering::Relaxed);
         // Call both wakers: some combinators, such as `FuturesUnordered`, only poll a future if its
         // own waker was called.
-        let control = state.control.as_mut();
-        let receiver = control.and_then(|control| control.receiver.take());
+        let receiver = match &mut state.control {
+            Some(control) => control.receiver.take(),
+            None => None,
+        };
         drop(state);
         if let Some(task) = self.task.get() {
             task.wake_by_ref();
@@ -237,20 +252,9 @@ impl<M> Mailbox<M> {
     /// Drops the oldest message in the queue, and queues `incoming`.
     #[cold]
     fn push_dropping_oldest(&self, mut state: MutexGuard<'_, State<M>>, incoming: Incoming<M>) {
-        let is_message = |waiting: &Incoming<M>| matches!(waiting, Incoming::Message(_));
-        let oldest = if state.first.as_ref().is_some_and(is_message) {
-            let next = state.rest.pop_front();
-            std::mem::replace(&mut state.first, next)
-        } else {
-            let oldest = state.rest.iter().position(is_message);
-            oldest.and_then(|oldest| state.rest.remove(oldest))
-        };
+        let oldest = state.remove_first(&mut |item| matches!(item, Incoming::Message(_)));
         if oldest.is_some() {
-            if state.first.is_none() {
-                state.first = Some(incoming);
-            } else {
-                state.rest.push_back(incoming);
-            }
+            state.push_back(incoming);
             self.drop_one(state, oldest);
         } else {
             // The queue holds no message that could be dropped instead.
@@ -271,9 +275,13 @@ impl<M> Mailbox<M> {
 /// Returns `true` if one of the newest items is a wake-up.
 #[cold]
 fn has_wake_up<M>(state: &State<M>) -> bool {
-    let items = state.first.iter().chain(state.rest.iter());
-    items.rev().take(WAKE_UP_DISTANCE).any(|item| match item {
-        Incoming::Encoded(inbound) => inbound.protocol() == Encoded::WAKE_UP_PROTOCOL,
-        Incoming::Message(_) | Incoming::Info(_) => false,
-    })
+    let end = 1 + state.rest.len();
+    for index in end.saturating_sub(WAKE_UP_DISTANCE)..end {
+        if let Some(Incoming::Encoded(inbound)) = state.get(index)
+            && inbound.protocol() == Encoded::WAKE_UP_PROTOCOL
+        {
+            return true;
+        }
+    }
+    false
 }

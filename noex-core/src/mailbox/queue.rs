@@ -175,11 +175,10 @@ impl<M> Mailbox<M> {
     /// Runs `f` with the [`MailboxExtras`], or returns the default value if there are none.
     pub(super) fn with_extras<R: Default>(&self, f: impl FnOnce(&MailboxExtras) -> R) -> R {
         let state = self.state.lock();
-        let extras = state
-            .control
-            .as_ref()
-            .and_then(|control| control.existing_extras());
-        extras.map(f).unwrap_or_default()
+        match state.control.as_deref().and_then(Control::existing_extras) {
+            Some(extras) => f(extras),
+            None => R::default(),
+        }
     }
 
     /// Whether the process waits for a message.
@@ -259,6 +258,35 @@ pub(super) const fn saturating_u32(count: usize) -> u32 {
 }
 
 impl<M> State<M> {
+    pub(super) fn push_back(&mut self, item: Incoming<M>) {
+        match self.first {
+            None => self.first = Some(item),
+            Some(_) => self.rest.push_back(item),
+        }
+    }
+
+    /// Removes the first item that `is_wanted`.
+    pub(super) fn remove_first(
+        &mut self,
+        is_wanted: &mut dyn FnMut(&Incoming<M>) -> bool,
+    ) -> Option<Incoming<M>> {
+        let mut index = 0;
+        while !is_wanted(self.get(index)?) {
+            index += 1;
+        }
+        match index {
+            0 => std::mem::replace(&mut self.first, self.rest.pop_front()),
+            _ => self.rest.remove(index - 1),
+        }
+    }
+
+    pub(super) fn get(&self, index: usize) -> Option<&Incoming<M>> {
+        match index {
+            0 => self.first.as_ref(),
+            _ => self.rest.get(index - 1),
+        }
+    }
+
     pub(super) fn control(&mut self) -> &mut Control {
         self.control.get_or_insert_default()
     }
@@ -266,8 +294,7 @@ impl<M> State<M> {
     /// Whether senders wait for room.
     #[inline]
     pub(super) fn has_waiting_senders(&self) -> bool {
-        let control = self.control.as_ref();
-        control.is_some_and(|control| control.has_waiting_senders())
+        matches!(&self.control, Some(control) if control.has_waiting_senders())
     }
 }
 

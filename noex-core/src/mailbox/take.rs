@@ -15,7 +15,7 @@ const KEPT_MAX: usize = 256;
 
 impl<M> Mailbox<M> {
     /// Moves the first item into `place` and the others into `batch`. Both must be empty.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn poll_recv(
         &self,
         place: &mut Option<Incoming<M>>,
@@ -160,36 +160,37 @@ impl<M> Mailbox<M> {
 
     /// Removes the first item that `is_wanted`, which runs under the lock of the mailbox.
     #[doc(hidden)]
-    pub fn take_first(&self, is_wanted: impl FnMut(&Incoming<M>) -> bool) -> Option<Incoming<M>> {
-        let mut state = self.state.lock();
-        let index = state
-            .first
-            .iter()
-            .chain(state.rest.iter())
-            .position(is_wanted)?;
-        let taken = if index == 0 {
-            let next = state.rest.pop_front();
-            std::mem::replace(&mut state.first, next)
-        } else {
-            state.rest.remove(index - 1)
-        };
-        taken.inspect(|item| self.release(item))
+    pub fn take_first(
+        &self,
+        mut is_wanted: impl FnMut(&Incoming<M>) -> bool,
+    ) -> Option<Incoming<M>> {
+        let taken = self.state.lock().remove_first(&mut is_wanted)?;
+        self.release(&taken);
+        Some(taken)
     }
 
     /// Shows the first `count` items to `look`, which runs under the lock of the mailbox.
     #[doc(hidden)]
-    pub fn peek(&self, count: usize, look: impl FnMut(&Incoming<M>)) {
+    pub fn peek(&self, count: usize, mut look: impl FnMut(&Incoming<M>)) {
         let state = self.state.lock();
-        let items = state.first.iter().chain(state.rest.iter());
-        items.take(count).for_each(look);
+        for index in 0..count {
+            match state.get(index) {
+                Some(item) => look(item),
+                None => return,
+            }
+        }
     }
 
-    /// Takes all items out of the queue.
-    pub(crate) fn take_all(&self) -> impl Iterator<Item = Incoming<M>> + use<M> {
+    /// Moves all items of the queue to the end of `batch`.
+    pub(crate) fn take_all(&self, batch: &mut Batch<M>) {
         let mut state = self.state.lock();
         let mut rest = std::mem::replace(&mut state.rest, Batch::new());
-        let first = state.first.take().into_iter();
-        first.chain(std::iter::from_fn(move || rest.pop_front()))
+        let first = state.first.take();
+        drop(state);
+        if let Some(first) = first {
+            batch.push_back(first);
+        }
+        batch.append(&mut rest);
     }
 
     /// Closes the mailbox and returns the items that are left in the queue.

@@ -29,7 +29,7 @@ impl LocalNode {
     ///
     /// # Errors
     /// The same as [`send_message`](Self::send_message).
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn send_or_wait(
         &self,
         target: &Target,

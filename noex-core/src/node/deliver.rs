@@ -47,7 +47,7 @@ impl<'a> Delivery<'a> {
     }
 
     /// Delivers a message with a copy of `payload` instead of its own payload. Never blocks.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn deliver(&mut self, to: Pid, message: Encoded, payload: &[u8]) {
         let Self { node, from, .. } = *self;
         if self.last.as_ref().is_none_or(|(last, _)| *last != to) {
@@ -166,7 +166,7 @@ impl LocalNode {
         })
     }
 
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn post_inbound(
         &self,
         from: Creation,

@@ -319,7 +319,7 @@ impl LocalNode {
     }
 
     /// Like [`send`](Self::send), for a message that may wait for credit.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn route_message(
         &self,
         to: &Target,

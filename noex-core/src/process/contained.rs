@@ -51,8 +51,8 @@ impl<T> DerefMut for Contained<T> {
 impl<T> Drop for Contained<T> {
     #[inline]
     fn drop(&mut self) {
-        if let Some(value) = self.0.take() {
-            drop_contained(value);
+        if const { mem::needs_drop::<T>() } && self.0.is_some() {
+            drop_and_log(&mut self.0, type_name::<T>());
         }
     }
 }
@@ -65,15 +65,28 @@ impl<T: fmt::Debug> fmt::Debug for Contained<T> {
 
 /// Drops `value`. A panic of its destructor is logged, and has no other effect.
 pub fn drop_contained<T>(value: T) {
-    if !mem::needs_drop::<T>() {
-        return;
+    let _contained = Contained::new(value);
+}
+
+/// Drops the value in `place`, and ignores a panic of its destructor.
+pub(crate) fn drop_silently(place: &mut dyn Clear) {
+    drop(catch(|| place.clear()));
+}
+
+/// An `Option` of any type.
+pub(crate) trait Clear {
+    fn clear(&mut self);
+}
+
+impl<T> Clear for Option<T> {
+    fn clear(&mut self) {
+        let _dropped = self.take();
     }
-    let mut value = Some(value);
-    drop_and_log(&mut || drop(value.take()), type_name::<T>());
 }
 
 /// The part of [`drop_contained`] that is compiled only once.
-fn drop_and_log(drop_value: &mut dyn FnMut(), value: &str) {
+fn drop_and_log(place: &mut dyn Clear, value: &str) {
+    let drop_value = || place.clear();
     let dropped: Result<(), Panic> = if thread::panicking() {
         keeping_location(|| catch(drop_value))
     } else {

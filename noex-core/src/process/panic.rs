@@ -33,7 +33,10 @@ thread_local! {
 /// assert_eq!(&*broken.message, "no disk");
 /// ```
 pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
-    catch_unwind(AssertUnwindSafe(work)).map_err(panic_of)
+    match catch_unwind(AssertUnwindSafe(work)) {
+        Ok(done) => Ok(done),
+        Err(payload) => Err(panic_of(payload)),
+    }
 }
 
 /// Like [`catch`], for a future.
@@ -52,7 +55,11 @@ impl<F: Future> Future for Catching<F> {
     type Output = Result<F::Output, Panic>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        catch(|| self.project().future.poll(cx))?.map(Ok)
+        match catch(|| self.project().future.poll(cx)) {
+            Ok(Poll::Pending) => Poll::Pending,
+            Ok(Poll::Ready(done)) => Poll::Ready(Ok(done)),
+            Err(panic) => Poll::Ready(Err(panic)),
+        }
     }
 }
 

@@ -191,18 +191,23 @@ impl<M: Send + 'static> Inbox<M> {
     /// received.
     pub fn take_all(&mut self, process: &Process<M>) -> Vec<Incoming<M>> {
         process.mailbox().seal();
-        let batch = std::iter::from_fn(|| self.batch.pop_front());
-        batch.chain(process.mailbox().take_all()).collect()
+        process.mailbox().take_all(&mut self.batch);
+        let mut items = Vec::with_capacity(self.batch.len());
+        while let Some(item) = self.batch.pop_front() {
+            items.push(item);
+        }
+        items
     }
 
-    /// Returns the items that are received before those in the mailbox.
+    /// Returns one of the items that are received before those in the mailbox.
     #[doc(hidden)]
-    pub fn peek(&self) -> impl Iterator<Item = &Incoming<M>> {
-        self.batch.iter()
+    #[must_use]
+    pub fn peek(&self, index: usize) -> Option<&Incoming<M>> {
+        self.batch.get(index)
     }
 
     // Always inline: most messages take only this path.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn poll_item(
         &mut self,
         process: &Process<M>,
@@ -242,7 +247,7 @@ impl<M: Send + 'static> Inbox<M> {
         Poll::Ready(())
     }
 
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn poll_queue(
         &mut self,
         process: &Process<M>,
@@ -281,7 +286,7 @@ impl<M: Send + 'static> Inbox<M> {
 
     /// Returns `Pending` if the time slice is over, so that other tasks run before the process
     /// continues.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn poll_time_slice(&mut self, process: &Process<M>, cx: &Context<'_>) -> Poll<()> {
         if self.time_slice.should_check_clock() && self.is_time_slice_over(process, cx) {
             return Poll::Pending;

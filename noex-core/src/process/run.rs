@@ -161,14 +161,25 @@ fn finish<I, L>(
     I: Future<Output = Result<L, ExitReason>>,
     L: Future<Output = ExitReason>,
 {
-    if body.is_starting()
-        && let Some(parent) = process.parent()
-    {
+    let was_starting = body.is_starting();
+    clean_up(process, reason, unanswered, was_starting, &mut || {
+        body.set(Phases::Done)
+    });
+}
+
+/// The part of [`finish`] that is compiled only once.
+fn clean_up(
+    process: &Arc<dyn AnyProcess>,
+    reason: ExitReason,
+    unanswered: Option<Vec<Unanswered>>,
+    was_starting: bool,
+    drop_body: &mut dyn FnMut(),
+) {
+    if was_starting && let Some(parent) = process.parent() {
         // The initialization reports its failure to the parent itself. An exit signal would report
         // the failure a second time.
         process.node().unlink(process.pid(), parent);
     }
-    let drop_body = || body.set(Phases::Done);
     let mut scope = Scope::Process(Arc::clone(process));
     let ((dropped, left), late) = scope.run(|| (catch(drop_body), catch(|| process.close())));
     let late_panic = dropped.err().or_else(|| left.err());

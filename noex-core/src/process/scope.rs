@@ -87,9 +87,12 @@ impl Scope {
         if after <= before {
             return (done, None);
         }
-        let dropped = CURRENT.with_borrow_mut(|current| current.unanswered.split_off(before));
-        (done, Some(dropped))
+        (done, Some(unanswered_from(before)))
     }
+}
+
+fn unanswered_from(index: usize) -> Vec<Unanswered> {
+    CURRENT.with_borrow_mut(|current| current.unanswered.split_off(index))
 }
 
 /// Restores the previous scope when it is dropped, also during a panic.

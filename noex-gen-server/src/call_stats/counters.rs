@@ -134,7 +134,7 @@ struct Shard(AtomicU64);
 
 impl Counters {
     /// Returns the counters with this key. `names` is called if they don't exist yet.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn of(key: u64, names: impl Fn() -> (&'static str, &'static str)) -> &'static Self {
         match TABLE[key as usize % TABLE_SIZE].get() {
             Some(counters) if counters.key == key => counters,
@@ -159,7 +159,7 @@ impl Counters {
     }
 
     /// Counts a call. Returns `true` if it should be timed.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn count_call(&self) -> bool {
         let number = self.calls[shard() % SHARDS].0.fetch_add(1, Relaxed);
         number & self.skipped_bits.load(Relaxed) == 0
@@ -192,7 +192,7 @@ impl Counters {
 }
 
 /// Returns a number that is different for each thread.
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 fn shard() -> usize {
     static NEXT: AtomicUsize = AtomicUsize::new(1);
     thread_local! {

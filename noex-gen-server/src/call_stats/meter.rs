@@ -28,28 +28,24 @@ impl Meter {
         timed: None,
     };
 
-    /// Returns a closure that builds a call with `make`, and counts it.
-    #[inline(always)]
-    pub(crate) fn wrap<S: ?Sized + 'static, R, C>(
+    /// Counts a call that was just built.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub(crate) fn begin<S: ?Sized + 'static, C>(
         &mut self,
-        make: impl FnOnce(R) -> C,
+        call: &C,
         name: impl Fn(&C) -> &'static str,
-    ) -> impl FnOnce(R) -> C {
-        move |reply| {
-            let call = make(reply);
-            if is_enabled() {
-                let key = key::<S>(Some(discriminant(&call)));
-                let counters = Counters::of(key, || (server_name::<S>(), name(&call)));
-                self.counters = Some(counters);
-                if counters.count_call() {
-                    self.begin_timing(counters);
-                }
+    ) {
+        if is_enabled() {
+            let key = key::<S>(Some(discriminant(call)));
+            let counters = Counters::of(key, || (server_name::<S>(), name(call)));
+            self.counters = Some(counters);
+            if counters.count_call() {
+                self.begin_timing(counters);
             }
-            call
         }
     }
 
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn end<S: ?Sized + 'static>(&self, error: Option<&CallError>) {
         if error.is_some() || self.timed.is_some() {
             self.record(error, without_message::<S>);
@@ -98,7 +94,7 @@ fn without_message<S: ?Sized + 'static>() -> &'static Counters {
 
 /// Hashes a server type and a message variant. The compiler usually computes the hash at compile
 /// time.
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 fn key<S: ?Sized + 'static>(variant: Option<impl Hash>) -> u64 {
     let mut hasher = KeyHasher(0);
     (TypeId::of::<S>(), variant).hash(&mut hasher);

@@ -444,18 +444,23 @@ impl<'a, S: GenServer> Delivery<'a, S> {
         if self.if_exists {
             encoded = encoded.and_then(encode_if_exists);
         }
+        self.target.send(&self.sink, S::protocol(), encoded);
+    }
+}
+
+impl Target {
+    fn send(self, sink: &Sink<'_>, kind: &str, encoded: Result<Bytes, String>) {
         let invalid_timer = |cause| Change::Invalid(format!("a timer can't be stored: {cause}"));
         let invalid_message = |cause: String| {
-            let kind = S::protocol();
             Change::Invalid(format!("a message for {kind} can't be stored: {cause}"))
         };
-        match self.target {
-            Target::Server(destination) => self.sink.change(match (destination, encoded) {
+        match self {
+            Self::Server(destination) => sink.change(match (destination, encoded) {
                 (Ok(destination), Ok(cast)) => Change::Message(destination, cast),
                 (Ok(_), Err(cause)) => invalid_message(cause),
                 (Err(error), _) => invalid_message(cause_of(&error)),
             }),
-            Target::Timer { name, due } => self.sink.change(match encoded {
+            Self::Timer { name, due } => sink.change(match encoded {
                 Ok(cast) => Change::Timer {
                     name: &name,
                     due,
@@ -463,9 +468,9 @@ impl<'a, S: GenServer> Delivery<'a, S> {
                 },
                 Err(cause) => invalid_timer(cause),
             }),
-            Target::Series { name, every, now } => {
+            Self::Series { name, every, now } => {
                 let data = encoded.and_then(|cast| encode_series(&every, cast));
-                self.sink.change(match (every.first_run(now), data) {
+                sink.change(match (every.first_run(now), data) {
                     (Ok(due), Ok(data)) => Change::Series {
                         name: &name,
                         due: Duration::from_millis(due),

@@ -76,10 +76,7 @@ pub(crate) fn serve_named<S: GenServer>(
                 ))
             }
             (Registration::Done, Some(location)) => {
-                match start(server, location, Ok(args.into_inner()), None).await {
-                    Ok(running) => Ok(Box::pin(running)),
-                    Err(reason) => Err(reason),
-                }
+                start(server, location, Ok(args.into_inner()), None).await
             }
         };
         match &started {
@@ -130,7 +127,7 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
     location: StateLocation,
     args: Result<S::Args, ExitReason>,
     init_timeout: Option<Duration>,
-) -> Result<impl Future<Output = ExitReason> + Send, ExitReason> {
+) -> Result<Running, ExitReason> {
     let process = Arc::clone(server.cx.process());
     let effects = Effects::new(Arc::clone(&process), UNCONFIRMED);
     let first_state = async {
@@ -163,15 +160,20 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
             Flow::Stop(reason) => Err(NotStarted::from(reason)),
         }
     };
-    let state = match effects.holding(first_state).await {
+    let state = match effects.holding(Box::pin(first_state)).await {
         Ok(state) => state,
         Err(not_started) => return Err(server.give_up(not_started)),
     };
     // The process has its keeper until it ends, so that it is still terminated if its node may no
     // longer run it.
     let keeper = Arc::clone(server.cx.keeper());
-    let running = effects.holding(run_loop(server, state));
-    Ok(async move {
+    Ok(until_stored(Box::pin(run_loop(server, state)), keeper))
+}
+
+/// Runs the message loop, and waits for its last commit.
+fn until_stored(running: Running, keeper: Arc<dyn Keeper>) -> Running {
+    let running = keeper.effects().holding(running);
+    Box::pin(async move {
         let reason = running.await;
         keeper.effects().discard();
         let reason = keeper.ended(reason);
@@ -214,7 +216,7 @@ impl<S: GenServer> StartingServer for Context<S> {
     }
 
     fn attach(&self, keeper: Arc<dyn Keeper>) {
-        self.pending_work().keeper.get_or_init(|| keeper);
+        let _attached_before = self.pending_work().keeper.set(keeper);
     }
 
     fn load(&self, stored: &EncodedState) -> Result<Loaded<dyn Storable>, CallError> {

@@ -42,6 +42,11 @@ pub const fn own_format<S: GenServer>() -> u32 {
     }
 }
 
+/// In a `const` block, this keeps the code for migrations out of the programs that have none.
+pub(super) const fn has_migrations<S: GenServer>() -> bool {
+    matches!(S::STATE_CODEC, Some(codec) if codec.has_migrations)
+}
+
 /// Returns the format in which an `S` is written if that loses nothing.
 #[must_use]
 pub fn written_format<S: GenServer>() -> u32 {
@@ -54,12 +59,15 @@ pub fn written_format<S: GenServer>() -> u32 {
 /// [`CallError::Codec`] if the bytes are not of their type, if the migration panics, or if an `S`
 /// has no codec.
 pub fn decode<S: GenServer>(format: u32, data: &[u8]) -> Result<Box<S>, CallError> {
-    let state = match upgrade::<S>(format) {
-        None if format < own_format::<S>() => {
-            (codec::<S>()?.decode)(data).map_err(|error| lacks_migration(format, &error))
+    let state = if const { has_migrations::<S>() }
+        && let Some((_, upgrade)) = upgrade::<S>(format)
+    {
+        catch(|| (upgrade.decode)(data)).map_err(|panic| panicked(&panic))?
+    } else {
+        match (codec::<S>()?.decode)(data) {
+            Err(error) if format < own_format::<S>() => Err(lacks_migration(format, &error)),
+            decoded => decoded,
         }
-        None => (codec::<S>()?.decode)(data),
-        Some((_, upgrade)) => catch(|| (upgrade.decode)(data)).map_err(|panic| panicked(&panic))?,
     };
     state.map(Box::new)
 }
@@ -152,7 +160,9 @@ impl<S: GenServer> Storable for S {
 
 /// Like [`encode`], for a state that is already encoded in its `own` format.
 pub(super) fn choose_format<S: GenServer>(state: &S, own: Bytes) -> EncodedState {
-    if let Some((format, downgrade)) = downgrade::<S>() {
+    if const { has_migrations::<S>() }
+        && let Some((format, downgrade)) = downgrade::<S>()
+    {
         match on_trial(|| without_loss(state, &own, format, downgrade)) {
             Ok(Some(data)) => return EncodedState { format, data },
             Ok(None) => {}
@@ -224,6 +234,9 @@ pub(super) fn on_trial<T>(work: impl FnOnce() -> Result<T, CallError>) -> Result
 
 /// Returns the migration that reads `format`, with the format that it names.
 pub(super) fn upgrade<S: GenServer>(format: u32) -> Option<(u32, &'static Upgrade<S>)> {
+    if const { !has_migrations::<S>() } {
+        return None;
+    }
     let all = S::STATE_CODEC?.all_migrations().iter();
     let fitting = all.filter_map(|migration| match &migration.direction {
         Direction::From(upgrade) if migration.format >= format => Some((migration.format, upgrade)),
@@ -233,6 +246,9 @@ pub(super) fn upgrade<S: GenServer>(format: u32) -> Option<(u32, &'static Upgrad
 }
 
 pub(super) fn downgrade<S: GenServer>() -> Option<(u32, &'static Downgrade<S>)> {
+    if const { !has_migrations::<S>() } {
+        return None;
+    }
     let mut all = S::STATE_CODEC?.all_migrations().iter();
     all.find_map(|migration| match &migration.direction {
         Direction::To(downgrade) => Some((migration.format, downgrade)),

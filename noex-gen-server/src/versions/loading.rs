@@ -6,8 +6,8 @@ use noex_core::codec::{Preserved, Tree, preserve, with_field};
 use noex_core::process::Contained;
 
 use super::encoding::{
-    EncodedState, Storable, choose_format, decode, decode_known, downgrade, on_trial, own_format,
-    upgrade,
+    EncodedState, Storable, choose_format, decode, decode_known, downgrade, has_migrations,
+    on_trial, own_format, upgrade,
 };
 use crate::GenServer;
 
@@ -55,7 +55,7 @@ pub fn load<S: GenServer>(stored: &EncodedState) -> Result<Loaded<S>, CallError>
     let reader = |format| upgrade::<S>(format).map(|(format, _)| format);
     let is_same_type =
         stored.format <= written.format && reader(stored.format) == reader(written.format);
-    let (row, dropped, is_exact) = if is_same_type {
+    let (row, dropped, is_exact) = if const { !has_migrations::<S>() } || is_same_type {
         let format = written.format;
         let preserved = within_type::<S>(&stored.data, &written);
         if stored.format < format && preserved.dropped.is_empty() {

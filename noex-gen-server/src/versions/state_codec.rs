@@ -20,6 +20,7 @@ pub struct StateCodec<S> {
     /// An array of migrations. Its type is erased, because this struct would else need `S: 'static`.
     migrations: &'static dyn Erased,
     as_slice: fn(&dyn Any) -> &[Migration<S>],
+    pub(super) has_migrations: bool,
     pub(crate) format: u32,
     pub(crate) is_durable: bool,
     /// Set if the server has a log. Fails if the bytes are not an entry of it.
@@ -48,6 +49,7 @@ impl<S: Wire> StateCodec<S> {
         check: codec::check_state::<S>,
         migrations: &(),
         as_slice: |_| &[],
+        has_migrations: false,
         format: 0,
         is_durable: false,
         check_entry: None,
@@ -107,6 +109,7 @@ impl<S: Wire> StateCodec<S> {
         }
         Self {
             migrations,
+            has_migrations: N > 0,
             as_slice: |all| {
                 let all = all.downcast_ref::<[Migration<S>; N]>();
                 all.expect("the array is set together with this function")

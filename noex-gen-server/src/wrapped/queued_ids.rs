@@ -22,14 +22,15 @@ pub(crate) fn queued_ids<M: Send + 'static>(
             ids.extend(id_to_look_up(inbound));
         }
     };
-    let mut left = MESSAGES_MAX;
-    if let Some(inbox) = inbox {
-        for item in inbox.peek().take(MESSAGES_MAX) {
-            look(item);
-            left -= 1;
-        }
+    let mut seen = 0;
+    while seen < MESSAGES_MAX
+        && let Some(inbox) = inbox
+        && let Some(item) = inbox.peek(seen)
+    {
+        look(item);
+        seen += 1;
     }
-    process.mailbox().peek(left, look);
+    process.mailbox().peek(MESSAGES_MAX - seen, look);
     ids
 }
 

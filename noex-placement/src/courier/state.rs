@@ -62,6 +62,12 @@ pub(super) struct Shard {
     is_used: AtomicBool,
 }
 
+impl Shard {
+    fn all() -> Box<[Self]> {
+        (0..SLOTS).map(|_| Self::default()).collect()
+    }
+}
+
 /// What has become of the earlier messages of this node for one item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RouteState {
@@ -80,7 +86,7 @@ impl<S: Seats> Courier<S> {
             holder_of_mail: Weak::clone(this) as _,
             protocol,
             name,
-            shards: (0..SLOTS).map(|_| Shard::default()).collect(),
+            shards: Shard::all(),
             held_bytes: Arc::default(),
             baggage: Mutex::default(),
             channels: Mutex::default(),
@@ -137,6 +143,12 @@ impl Courier {
         !self.shards[usize::from(slot)]
             .is_used
             .load(Ordering::Acquire)
+    }
+
+    fn is_full_for(&self, to: &KeyedId) -> bool {
+        let is_large = self.held_bytes.load(Ordering::Relaxed) >= HELD_BYTES_MAX;
+        let is_full = |route: &mut ItemRoute| self.is_full(route.queues.get(&to.key));
+        is_large && to.slot < SLOTS && self.with_route(to.slot, self.name_of(to), is_full)
     }
 
     /// Records that other nodes may send calls and casts here from now on.
@@ -314,10 +326,7 @@ impl<S: Seats> EntityTable for Courier<S> {
     }
 
     fn is_full(&self, to: &KeyedId) -> bool {
-        let this = self.erased();
-        let is_large = self.held_bytes() >= HELD_BYTES_MAX;
-        let is_full = |route: &mut ItemRoute| this.is_full(route.queues.get(&to.key));
-        is_large && to.slot < SLOTS && this.with_route(to.slot, this.name_of(to), is_full)
+        self.erased().is_full_for(to)
     }
 
     fn name(&self) -> &'static str {

@@ -2,18 +2,22 @@
 //! is running, it keeps their times itself.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use noex_core::LocalNode;
 use noex_core::id::EncodedKey;
+use noex_core::node::Ended;
+use noex_core::process::Process;
+use noex_core::{LocalNode, Pid, task};
 use noex_durable::{Blame, DueScan, DueWork, SCAN_INTERVAL, Sought, Store, WorkStatus};
-use noex_gen_server::durable::has_casts;
 use noex_gen_server::entity::protocol_of;
+use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::alarm_pacer::{AlarmPacer, Attempt, Progress};
 use super::entities::Found;
-use super::table::{EntityProcess, Table};
+use super::slots::TableRef;
+use super::table::Table;
 use super::wake_ups::start_with_wake_up;
 use super::{Entity, key};
 use crate::clock::now;
@@ -29,31 +33,62 @@ pub(super) enum Purpose {
 }
 
 /// An entity that a scan has started.
-pub(super) struct StartedEntity<E: Entity> {
+pub(super) struct StartedEntity {
     pub(super) key: EncodedKey,
-    pub(super) process: EntityProcess<E>,
+    pub(super) process: Arc<dyn StartedProcess>,
+}
+
+/// The process of an entity, independent of its type.
+pub(super) trait StartedProcess: Send + Sync {
+    fn pid(&self) -> Pid;
+    fn has_taken_message(&self) -> bool;
+    fn ended(&self) -> Ended;
+}
+
+impl<M: Send + 'static> StartedProcess for Process<M> {
+    fn pid(&self) -> Pid {
+        self.pid()
+    }
+
+    fn has_taken_message(&self) -> bool {
+        self.mailbox().handled() > 0
+    }
+
+    fn ended(&self) -> Ended {
+        self.ended()
+    }
+}
+
+/// The function [`start`] of one entity type.
+pub(super) type Starter = fn(&LocalNode, Purpose, &EncodedKey) -> Attempt<StartedEntity>;
+
+/// Starts the task of each [`Purpose`].
+pub(super) fn start_scans(
+    table: &TableRef,
+    start: Starter,
+    store: &Store,
+    has_casts: bool,
+    limit: usize,
+) -> [JoinHandle<()>; 2] {
+    [Purpose::Alarms, Purpose::Messages].map(|purpose| {
+        let scan = start_due(table.clone(), start, store.clone(), purpose, limit);
+        task::spawn(&table.node, async move {
+            if purpose == Purpose::Alarms || has_casts {
+                scan.await;
+            }
+        })
+    })
 }
 
 /// Scans the store periodically, and starts each entity of this node's slots that has work due
 /// soon. The node runs at most `limit` entities. Runs until its task is aborted.
-pub(super) async fn start_due<E: Entity>(
-    node: LocalNode,
-    store: Store,
-    purpose: Purpose,
-    limit: usize,
-) {
-    if purpose == Purpose::Messages && !has_casts::<E>() {
-        return;
-    }
-    let table = Table::<E>::of(&node).expect("the host has found it");
+async fn start_due(table: TableRef, start: Starter, store: Store, purpose: Purpose, limit: usize) {
+    let node = &table.node;
+    let common = table.entities().common;
     let mut pacer = AlarmPacer::new(limit);
-    // The table logs the entities that it can't start.
-    let start = |key: &EncodedKey| match purpose {
-        Purpose::Alarms => start_for_alarm(&node, table, key),
-        Purpose::Messages => start_with_wake_up(&node, table, key),
-    };
-    let look = |started: &StartedEntity<E>, due| started.progress(&store, purpose, due);
-    let is_own = |slot: &u16| table.seats.common.holder(*slot) == Some(node.creation());
+    let start = |key: &EncodedKey| start(node, purpose, key);
+    let look = |started: &StartedEntity, due| started.progress(&table, &store, purpose, due);
+    let is_own = |slot: &u16| common.holder(*slot) == Some(node.creation());
     loop {
         node.sleep_or_rest(SCAN_INTERVAL).await;
         pacer.begin_scan(look, now());
@@ -61,7 +96,7 @@ pub(super) async fn start_due<E: Entity>(
             Purpose::Alarms => Sought::Alarms,
             Purpose::Messages => Sought::MessagesOfSlots((0..SLOTS).filter(is_own).collect()),
         };
-        let mut scan = DueScan::new(&store, &node, E::protocol(), sought);
+        let mut scan = DueScan::new(&store, node, common.name, sought);
         while let Some(page) = scan.next_page().await {
             for server in page {
                 pacer.add(server.key, server.due, now());
@@ -73,11 +108,24 @@ pub(super) async fn start_due<E: Entity>(
     }
 }
 
+/// Starts an entity for its work. The table logs the entities that it can't start.
+pub(super) fn start<E: Entity>(
+    node: &LocalNode,
+    purpose: Purpose,
+    key: &EncodedKey,
+) -> Attempt<StartedEntity> {
+    let table = Table::<E>::of(node).expect("the host has found it");
+    match purpose {
+        Purpose::Alarms => start_for_alarm(node, table, key),
+        Purpose::Messages => start_with_wake_up(node, table, key),
+    }
+}
+
 fn start_for_alarm<E: Entity>(
     node: &LocalNode,
     table: &Table<E>,
     key: &EncodedKey,
-) -> Attempt<StartedEntity<E>> {
+) -> Attempt<StartedEntity> {
     let id = key::id_of_encoded(protocol_of::<E>(), key.clone());
     match table.local_process(node, &id) {
         // An entity that has taken a message was started for that, and has its own timer.
@@ -90,16 +138,16 @@ fn start_for_alarm<E: Entity>(
     }
 }
 
-impl<E: Entity> StartedEntity<E> {
+impl StartedEntity {
     /// Returns how far the entity has come with the work that is `due` at this time.
-    fn progress(&self, store: &Store, purpose: Purpose, due: u64) -> Progress {
+    fn progress(&self, table: &TableRef, store: &Store, purpose: Purpose, due: u64) -> Progress {
         let pid = self.process.pid();
-        if self.process.node().is_alive(pid) {
+        if table.node.is_alive(pid) {
             let work = match purpose {
                 Purpose::Alarms => DueWork::Alarm(due),
                 Purpose::Messages => DueWork::Messages(due),
             };
-            return match store.status_of(E::protocol(), &self.key, pid, work) {
+            return match store.status_of(table.entities().common.name, &self.key, pid, work) {
                 WorkStatus::Loading => Progress::Loading,
                 WorkStatus::Pending => Progress::Loaded,
                 WorkStatus::Done => Progress::Done,
@@ -110,7 +158,7 @@ impl<E: Entity> StartedEntity<E> {
             return Progress::Loaded;
         };
         // A message that fails has a delay of its own, which must not hold back others.
-        let has_own_delay = purpose == Purpose::Messages && self.process.mailbox().handled() > 0;
+        let has_own_delay = purpose == Purpose::Messages && self.process.has_taken_message();
         if reason.is_orderly() || Blame::of(&reason) == Blame::Eviction || has_own_delay {
             Progress::Done
         } else {

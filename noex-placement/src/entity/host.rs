@@ -7,11 +7,13 @@ use std::pin::Pin;
 use noex_core::process::Contained;
 use noex_core::{ExitReason, LocalNode, Pid, task};
 use noex_durable::Store;
-use noex_gen_server::durable::{format_of, has_history, has_view, is_durable};
+use noex_gen_server::durable::{
+    BoxFuture, format_of, has_casts, has_history, has_view, is_durable,
+};
 use noex_gen_server::{ServerRef, Start, StartError};
 
 use super::Entity;
-use super::due_work::{Purpose, start_due};
+use super::due_work::{start, start_scans};
 use super::job_queues::run_queues;
 use super::names::host_name;
 use super::renamed::warn_if_renamed;
@@ -127,9 +129,17 @@ impl<E: Entity> IntoFuture for Host<E> {
             // report that as `AlreadyStarted`, which hides the cause.
             let node = LocalNode::current().ok_or(StartError::NoNode)?;
             table::<E>(&node).map_err(StartError::Init)?;
-            self.start().await
+            started(self.start()).await
         })
     }
+}
+
+/// Awaits `start` through this crate's code, so that no program compiles the supervisor again.
+#[inline(never)]
+fn started(
+    start: Start<DistributedSupervisor>,
+) -> BoxFuture<'static, Result<ServerRef<DistributedSupervisor>, StartError>> {
+    Box::pin(start)
 }
 
 impl<E: Entity> fmt::Debug for Host<E> {
@@ -155,15 +165,8 @@ fn start_slots<E: Entity>(
     if E::protocol() == type_name::<E>() {
         warn_if_renamed(node, E::protocol());
     }
-    let table = TableRef {
-        node: node.clone(),
-        find: |node| {
-            table::<E>(node)
-                .expect("it was found before")
-                .entities(node)
-        },
-    };
-    let mut slots = Slots::new(table, host, limit);
+    let table = TableRef::of::<E>(node);
+    let mut slots = Slots::new(table.clone(), host, limit);
     if let Some(store) = store
         && let Some(format) = format_of::<E>()
     {
@@ -171,12 +174,7 @@ fn start_slots<E: Entity>(
             store.warn_of_encoding(node, E::protocol());
         }
         slots.durable = Some(Durable {
-            scans: [Purpose::Alarms, Purpose::Messages].map(|purpose| {
-                task::spawn(
-                    node,
-                    start_due::<E>(node.clone(), store.clone(), purpose, limit),
-                )
-            }),
+            scans: start_scans(&table, start::<E>, &store, has_casts::<E>(), limit),
             store,
             format,
             has_history: has_history::<E>() || !E::JOB_FUNCTIONS.is_empty(),

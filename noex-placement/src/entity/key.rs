@@ -76,7 +76,7 @@ pub(crate) fn id_of_encoded(protocol: u64, key: EncodedKey) -> KeyedId {
 }
 
 /// Whether each `K` is known to come back equal. The compiler reduces this to a constant.
-#[inline(always)]
+#[cfg_attr(not(debug_assertions), inline(always))]
 fn is_scalar<K: 'static>() -> bool {
     macro_rules! is_any_of {
         ($($type:ty)*) => { $(TypeId::of::<K>() == TypeId::of::<$type>())||* };

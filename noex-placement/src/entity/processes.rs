@@ -12,11 +12,7 @@ pub(super) struct Running<P> {
     /// The processes that have not ended, with their keys. The index in the slab is the *number* of
     /// a process.
     processes: Slab<Entry<P>>,
-    /// Maps each key to the process that receives its new messages, as an index into `processes`.
-    /// The table stores only the indices, not the keys. This saves memory, because up to half of
-    /// its buckets are empty.
-    current: HashTable<u32>,
-    hasher: RandomState,
+    current: Index,
 }
 
 struct Entry<P> {
@@ -28,44 +24,33 @@ impl<P> Running<P> {
     pub(super) fn new() -> Self {
         Self {
             processes: Slab::new(),
-            current: HashTable::new(),
-            hasher: RandomState::default(),
+            current: Index::default(),
         }
     }
 
     /// Adds a process for a key that has no current process. Returns the number of the new process.
     pub(super) fn insert(&mut self, key: EncodedKey, process: P) -> u32 {
-        let hash = self.hasher.hash_one(&key);
         let number = self.processes.insert(Entry { key, process });
         let number = u32::try_from(number).expect("memory limits the number of processes");
-        let hash_of = |number: &u32| self.hasher.hash_one(&self.processes[*number as usize].key);
-        self.current.insert_unique(hash, number, hash_of);
+        self.current.insert(number, &self.processes);
         number
     }
 
     /// Stops routing new messages to the current process of a key, and returns it.
     pub(super) fn retire(&mut self, key: &EncodedKey) -> Option<&P> {
-        let is_key = |number: &u32| self.processes[*number as usize].key == *key;
-        let entry = self.current.find_entry(self.hasher.hash_one(key), is_key);
-        let (number, _) = entry.ok()?.remove();
+        let number = self.current.find(key, &self.processes)?;
+        self.current.remove(key, number);
         Some(&self.processes[number as usize].process)
     }
 
     /// Forgets a process that has ended. Returns its key, and whether it was the current process.
     pub(super) fn remove(&mut self, number: u32) -> (EncodedKey, bool) {
         let key = self.processes.remove(number as usize).key;
-        let hash = self.hasher.hash_one(&key);
-        let was_current = match self.current.find_entry(hash, |current| *current == number) {
-            Ok(entry) => {
-                entry.remove();
-                true
-            }
-            Err(_) => false,
-        };
+        let was_current = self.current.remove(&key, number);
         if self.processes.is_empty() {
             // An empty slot keeps no memory.
             self.processes = Slab::new();
-            self.current = HashTable::new();
+            self.current.numbers = HashTable::new();
         }
         (key, was_current)
     }
@@ -73,15 +58,14 @@ impl<P> Running<P> {
     /// Returns the current process for a key.
     #[inline]
     pub(super) fn find(&self, key: &EncodedKey) -> Option<&P> {
-        let is_key = |number: &u32| self.processes[*number as usize].key == *key;
-        let number = self.current.find(self.hasher.hash_one(key), is_key)?;
-        Some(&self.processes[*number as usize].process)
+        let number = self.current.find(key, &self.processes)?;
+        Some(&self.processes[number as usize].process)
     }
 
     /// Returns all processes that have not ended, each with whether it is the current one. Their
     /// order does not depend on the hasher, so that tests with the same seed are reproducible.
     pub(super) fn entries(&self) -> impl Iterator<Item = (&EncodedKey, &P, bool)> {
-        let are_all_current = self.current.len() == self.processes.len();
+        let are_all_current = self.current.numbers.len() == self.processes.len();
         self.processes
             .iter()
             .map(move |(_, Entry { key, process })| {
@@ -95,6 +79,50 @@ impl<P> Running<P> {
 
     pub(super) fn len(&self) -> usize {
         self.processes.len()
+    }
+}
+
+/// Maps each key to the number of the process that receives its new messages. It stores only the
+/// numbers, not the keys. This saves memory, because up to half of its buckets are empty.
+#[derive(Default)]
+struct Index {
+    numbers: HashTable<u32>,
+    hasher: RandomState,
+}
+
+trait Keys {
+    fn key(&self, number: u32) -> &EncodedKey;
+}
+
+impl<P> Keys for Slab<Entry<P>> {
+    fn key(&self, number: u32) -> &EncodedKey {
+        &self[number as usize].key
+    }
+}
+
+impl Index {
+    fn insert(&mut self, number: u32, keys: &dyn Keys) {
+        let hash_of = |number: &u32| self.hasher.hash_one(keys.key(*number));
+        self.numbers
+            .insert_unique(hash_of(&number), number, hash_of);
+    }
+
+    /// Returns `false` if this was not the current process of the key.
+    fn remove(&mut self, key: &EncodedKey, number: u32) -> bool {
+        let hash = self.hasher.hash_one(key);
+        let Ok(entry) = self.numbers.find_entry(hash, |current| *current == number) else {
+            return false;
+        };
+        entry.remove();
+        true
+    }
+
+    #[inline]
+    fn find(&self, key: &EncodedKey, keys: &dyn Keys) -> Option<u32> {
+        let is_key = |number: &u32| keys.key(*number) == key;
+        self.numbers
+            .find(self.hasher.hash_one(key), is_key)
+            .copied()
     }
 }
 

@@ -18,10 +18,12 @@ use tokio::task::JoinHandle;
 use tokio::task::coop::consume_budget;
 use tokio::time::{sleep, timeout};
 
+use super::Entity;
 use super::entities::Entities;
 use super::moving::{REST_INTERVAL, Residents};
 use super::names::{slot_name, slot_of};
 use super::phase::Input;
+use super::table::Table;
 use crate::clock::now;
 use crate::courier::{Key, SLOTS, ask};
 use crate::host::{AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Servers};
@@ -51,7 +53,19 @@ pub(super) struct TableRef {
 }
 
 impl TableRef {
-    fn entities(&self) -> Entities<'_> {
+    /// The table for `E` must exist.
+    pub(super) fn of<E: Entity>(node: &LocalNode) -> Self {
+        Self {
+            node: node.clone(),
+            find: |node| {
+                Table::<E>::of(node)
+                    .expect("it was found before")
+                    .entities(node)
+            },
+        }
+    }
+
+    pub(super) fn entities(&self) -> Entities<'_> {
         (self.find)(&self.node)
     }
 }

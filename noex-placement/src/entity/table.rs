@@ -36,7 +36,7 @@ pub(super) type Table<E> = Courier<Keys<E>>;
 
 pub(super) struct Keys<E: Entity> {
     pub(super) common: Common,
-    pub(super) slots: Box<[Mutex<Slot<Typed<E>>>]>,
+    pub(super) slots: Vec<Mutex<Slot<Typed<E>>>>,
     /// The value that entities share. `None` if this node does not host the entity type.
     shared: RwLock<Option<Arc<Contained<E::Shared>>>>,
 }
@@ -59,17 +59,14 @@ impl<E: Entity> Table<E> {
 
     fn create(node: &LocalNode) -> Arc<Self> {
         Catalog::note::<E>(node);
-        let slot = |number| {
-            Mutex::new(Slot::new(
-                number,
-                Typed {
-                    running: Running::new(),
-                },
-            ))
-        };
+        let mut slots = Vec::with_capacity(SLOTS.into());
+        for number in 0..SLOTS {
+            let running = Running::new();
+            slots.push(Mutex::new(Slot::new(number, Typed { running })));
+        }
         let keys = Keys {
             common: Common::new(E::protocol(), StateKind::of::<E>()),
-            slots: (0..SLOTS).map(slot).collect(),
+            slots,
             shared: RwLock::new(None),
         };
         let table = Self::new(protocol_of::<E>(), E::protocol(), keys);

@@ -12,6 +12,7 @@ use noex_gen_server::entity::protocol_of;
 use super::alarm_pacer::Attempt;
 use super::due_work::StartedEntity;
 use super::entities::{Entities, Found};
+use super::slots::TableRef;
 use super::table::Table;
 use super::{Entity, key, unhosted};
 
@@ -25,25 +26,23 @@ pub(super) fn entity_slot<E: Entity>(number: u16) -> EntitySlot {
 
 /// Sends a wake-up to an entity. If its slot has no node, the next holder's scan finds the rows.
 fn wake<E: Entity>(node: &LocalNode, slot: u16, key: &EncodedKey) {
-    let Ok(table) = Table::<E>::of(node) else {
-        return;
-    };
-    let id = KeyedId {
-        protocol: protocol_of::<E>(),
-        slot,
-        key: key.clone(),
-    };
-    let common = &table.seats.common;
+    if Table::<E>::of(node).is_ok() {
+        wake_in(TableRef::of::<E>(node), slot, key);
+    }
+}
+
+fn wake_in(table: TableRef, slot: u16, key: &EncodedKey) {
+    let Entities { node, common, .. } = table.entities();
+    let id = table.entities().courier.id(slot, key.clone());
     if common.holder(id.slot).is_some() {
         send(node, id);
     } else if !unhosted::has_host(node, common)
         && common.unhosted.fetch_add(1, Ordering::Relaxed) == 0
     {
-        let own = node.clone();
         // The task ends by itself.
-        drop(task::spawn(node, async move {
-            let table = Table::<E>::of(&own).expect("it was found before");
-            unhosted::report_unless_hosted_soon(&own, &table.seats.common, E::protocol()).await;
+        drop(task::spawn(&node.clone(), async move {
+            let Entities { node, common, .. } = table.entities();
+            unhosted::report_unless_hosted_soon(node, common, common.name).await;
         }));
     }
 }
@@ -53,7 +52,7 @@ pub(super) fn start_with_wake_up<E: Entity>(
     node: &LocalNode,
     table: &Table<E>,
     key: &EncodedKey,
-) -> Attempt<StartedEntity<E>> {
+) -> Attempt<StartedEntity> {
     let id = key::id_of_encoded(protocol_of::<E>(), key.clone());
     let entities = table.entities(node);
     let mut slot = table.seats.slots[usize::from(id.slot)].lock();
@@ -82,7 +81,7 @@ pub(super) fn start_with_wake_up<E: Entity>(
         Err(Found::NotYet) if entities.make_room(id.slot) => Attempt::NoRoom,
         // The entity stays on the previous node of its slot, which does not scan for it.
         Err(Found::Elsewhere) => {
-            send(node, id);
+            send(node, Arc::new(id));
             Attempt::NotNeeded
         }
         Err(Found::NotYet | Found::Error(_)) => Attempt::NotNeeded,
@@ -90,10 +89,10 @@ pub(super) fn start_with_wake_up<E: Entity>(
 }
 
 /// Sends a wake-up through the table, which queues it before a new process begins to load.
-fn send(node: &LocalNode, id: KeyedId) {
+fn send(node: &LocalNode, id: Arc<KeyedId>) {
     let target = Target::Keyed {
         node: node.creation(),
-        id: Arc::new(id),
+        id,
     };
     let _found_by_the_scan = node.send_message(&target, wake_up());
 }
