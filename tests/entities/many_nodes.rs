@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures_util::future::join_all;
+use noex::prelude::*;
 use noex::testing::{TestCluster, cluster};
 use noex_core::{EventKind, LocalNode, Pid};
 use noex_registry::{ItemHolder, ItemObserver};
 use tokio::time::sleep;
 
-use crate::support::{events, host, millis, places, secs};
+use crate::support::{events, for_keys, host, millis, places, running, secs};
 
 const NODES: [&str; 10] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
 
@@ -66,4 +67,54 @@ async fn each_slot_moves_once_to_nodes_that_join_and_has_no_floods_of_its_own() 
     assert_eq!(moves, 9 * 102);
     // A flood has 81 messages of about 200 bytes, and a move changes three claims.
     assert!(bytes / moves < 8_000, "{bytes} bytes");
+}
+
+#[derive(Serialize, Deserialize)]
+struct Tally<const TYPE: u8>(u64);
+
+#[noex::server(entity, movable)]
+impl<const TYPE: u8> Tally<TYPE> {
+    const fn init(_key: u64) -> Self {
+        Self(0)
+    }
+
+    #[call]
+    const fn add(&mut self) -> u64 {
+        self.0 += 1;
+        self.0
+    }
+}
+
+/// Hosts a type on three nodes, and counts with some keys for six seconds.
+async fn keep_counting<const TYPE: u8>(net: &TestCluster) {
+    let host = |node| net.run_on(node, Tally::<TYPE>::host(()).min_hosts(3));
+    for started in join_all(["a", "b", "c"].map(host)).await {
+        started.unwrap();
+    }
+    for count in 1..=60 {
+        let counts = for_keys(net, "a", 10, async |key| Tally::<TYPE>::of(key).add().await);
+        assert_eq!(counts.await, [count; 10]);
+        sleep(millis(100)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn types_that_take_turns_lose_no_state_when_two_nodes_stop_together() {
+    let net = cluster(3).await;
+    let stop = async |node| {
+        host(&net, node).await;
+        sleep(secs(3)).await;
+        let stopping = net.node(node);
+        assert!(running(&net, node) > 0);
+        net.stop(node).await;
+        assert_eq!(stopping.local().event_count(EventKind::UncleanStop), 0);
+    };
+    tokio::join!(
+        host(&net, "a"),
+        keep_counting::<0>(&net),
+        keep_counting::<1>(&net),
+        keep_counting::<2>(&net),
+        stop("b"),
+        stop("c"),
+    );
 }

@@ -128,6 +128,8 @@ pub(super) enum Posted {
     HandoverAnnounced(Vec<ItemId>),
     /// An offer has made a step.
     Offer(OwnOffer, Progress),
+    /// The node stops, and other hosts hand over their items first.
+    AwaitTurn,
     /// The node must stop soon.
     Hurry,
     /// The host is about to end, and an offer that is open then would lose its item.
@@ -183,6 +185,13 @@ impl DistributedSupervisor {
     pub(super) fn handle(&mut self, input: Input, cx: &Context<Self>) {
         self.placement.handle_input(input, now());
         self.perform(cx);
+    }
+
+    fn begin_to_stop(&mut self, input: Input, cx: &Context<Self>) {
+        self.registry.leave(&local_name(&self.name), cx.pid());
+        self.role = Role::Stopping;
+        self.servers.begin_to_stop();
+        self.handle(input, cx);
     }
 
     pub(super) fn perform(&mut self, cx: &Context<Self>) {
@@ -263,6 +272,7 @@ impl DistributedSupervisor {
                 }
                 Posted::Offer(offer, progress) => self.continue_offer(offer, progress, cx),
                 Posted::KeepTheRest => self.handle(Input::KeepTheRest, cx),
+                Posted::AwaitTurn => self.begin_to_stop(Input::AwaitTurn, cx),
                 Posted::Hurry => self.servers.hurry(),
                 Posted::Probed(asker, lease) => self.send(asker, Content::Wrote(lease), cx),
                 Posted::LogTakeovers => {
@@ -356,11 +366,8 @@ impl GenServer for DistributedSupervisor {
         match call {
             DistributedSupervisorCall::WhichChildren(reply) => reply.send(self.infos(cx)),
             DistributedSupervisorCall::HandOver(reply) => {
-                self.registry.leave(&local_name(&self.name), cx.pid());
                 self.handed_over.push(reply);
-                self.role = Role::Stopping;
-                self.servers.begin_to_stop();
-                self.handle(Input::Stop, cx);
+                self.begin_to_stop(Input::Stop, cx);
             }
             DistributedSupervisorCall::State(chunk, reply) => {
                 let holder = self.placement.holder(&chunk.item);

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use noex_core::{LocalNode, report};
 use noex_gen_server::GenServer;
-use tokio::time::{Instant, timeout_at};
+use noex_registry::HostName;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::server::Posted;
 use super::{DistributedSupervisor, DistributedSupervisorCall};
@@ -13,6 +14,13 @@ use crate::log_target::HOST as LOG;
 
 /// The time that items get to move, after their servers were killed.
 const LAST_MOVE: Duration = Duration::from_millis(700);
+
+/// How many hosts begin to hand over their items together.
+const HOSTS_PER_TURN: usize = 3;
+
+/// The longest time for which hosts wait for those before them: in one turn, and in all turns.
+const TURN_MAX: Duration = Duration::from_millis(400);
+const TURNS_MAX: Duration = Duration::from_secs(2);
 
 /// Hands over the children of all distributed supervisors of `node` to other nodes. Returns when
 /// this is done, or after `limit`. Children that no other node can run stay on `node`.
@@ -27,6 +35,7 @@ pub async fn hand_over_children(node: &LocalNode, limit: Duration) {
 pub async fn hand_over_by(node: &LocalNode, deadline: Instant) -> bool {
     let left = || deadline.saturating_duration_since(Instant::now());
     let mut handover = pin!(async {
+        let _rest_begins_together = timeout(TURNS_MAX.min(left() / 4), take_turns(node)).await;
         let is_finished = hand_over(node, left()).await;
         post_to_hosts(node, || Posted::KeepTheRest);
         // A host that has just appeared may have begun to take the rest.
@@ -37,6 +46,29 @@ pub async fn hand_over_by(node: &LocalNode, deadline: Instant) -> bool {
     }
     post_to_hosts(node, || Posted::Hurry);
     handover.await
+}
+
+/// Lets the hosts of entities begin a few at a time, except for the last ones. Each move is work for all
+/// nodes, and a call waits while its slot moves. If all slots moved at once, it would wait for all that
+/// work. Supervisors begin at once, because their children need the time to stop.
+async fn take_turns(node: &LocalNode) {
+    let mut waiting = Vec::new();
+    let mut next = Vec::new();
+    for (name, host) in DistributedSupervisor::all(node) {
+        match HostName::parse(&name) {
+            HostName::Entities { .. } => waiting.push(host),
+            HostName::Supervisor(_) => next.push(host),
+        }
+    }
+    for host in waiting.iter().skip(HOSTS_PER_TURN) {
+        Posted::AwaitTurn.post(node, host.pid());
+    }
+    while waiting.len() > HOSTS_PER_TURN {
+        next.extend(waiting.drain(..HOSTS_PER_TURN));
+        let hosts = std::mem::take(&mut next);
+        let calls = DistributedSupervisor::call_many(hosts, DistributedSupervisorCall::HandOver);
+        let _awaited_again_later = timeout(TURN_MAX, calls).await;
+    }
 }
 
 /// Returns `true` if all hosts have finished in time.

@@ -99,6 +99,8 @@ pub(crate) enum Input {
     Unloadable { item: ItemId, to: Creation },
     /// Hand over all items, because this host is about to stop, or can't reach the store.
     Stop,
+    /// Take no more items, and keep the own ones until [`Input::Stop`].
+    AwaitTurn,
     /// This stopping host begins no further handover. A caretaker gets what it still has in the end.
     KeepTheRest,
     /// Run items again after [`Input::Stop`].

@@ -369,6 +369,15 @@ fn offering(hosts: u64) -> (Rig, ItemId, u64) {
 }
 
 #[test]
+fn a_host_that_awaits_its_turn_keeps_its_items_until_then() {
+    let item = items(1, 0, 3).remove(0);
+    let mut rig = Rig::running(3, std::slice::from_ref(&item));
+    assert_eq!(rig.put(Input::AwaitTurn), "probe 2, probe 3");
+    assert_eq!(rig.heard(2) + &rig.heard(3), "");
+    assert_eq!(rig.put(Input::Stop), format!("announce {item}"));
+}
+
+#[test]
 fn a_stopping_host_hands_over_its_items() {
     let (mut rig, item, _) = offering(3);
     assert_eq!(rig.lost(&item), "handed over");
