@@ -14,6 +14,7 @@ use bytes::Bytes;
 use noex_core::{EventKind, LocalNode, NameError, Pid, report, task};
 use noex_gen_server::Name;
 use tokio::sync::{mpsc, watch};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
 use super::claim_wait::ClaimWait;
@@ -72,7 +73,7 @@ pub(crate) enum Progress {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Until {
     Stored,
-    /// This saves a round trip. The claim may only be used for [`Fenced::open`], which waits for the
+    /// This saves a round trip. The claim may only be used for [`Claim::open`], which waits for the
     /// outcome of the write.
     Writing,
 }
@@ -98,6 +99,8 @@ pub struct Claim {
     /// `None` in a store that is not shared.
     item: Option<Arc<str>>,
     wanted: Option<Wanted>,
+    /// See [`Until::Writing`].
+    is_stored: bool,
 }
 
 impl Claim {
@@ -115,6 +118,7 @@ impl Claim {
                 epoch,
                 item: None,
                 wanted: None,
+                is_stored: true,
             }));
         }
         let mut wanted = lease.with(|state| {
@@ -135,10 +139,10 @@ impl Claim {
             claim.is_releasing = false;
             claim.outcome.subscribe()
         })?;
-        let epoch = loop {
+        let (epoch, is_stored) = loop {
             match &*wanted.borrow_and_update() {
-                Progress::Known(outcome) => break outcome.clone(),
-                Progress::Writing(epoch) if until == Until::Writing => break Ok(*epoch),
+                Progress::Known(outcome) => break (outcome.clone(), true),
+                Progress::Writing(epoch) if until == Until::Writing => break (Ok(*epoch), false),
                 Progress::Waiting | Progress::Writing(_) => {}
             }
             wanted.changed().await.ok()?;
@@ -148,6 +152,7 @@ impl Claim {
             epoch,
             item: Some(Arc::clone(item)),
             wanted: Some(wanted),
+            is_stored,
         }))
     }
 
@@ -168,14 +173,34 @@ impl Claim {
     pub fn bind(self, pid: Pid) {
         let node = self.lease.node.clone();
         let ended = node.ended(pid);
-        let fenced = self.fence(pid);
+        self.fence(pid);
+        let fenced = Fenced { claim: self, pid };
         drop(task::spawn(&node, async move {
             ended.await;
             drop(fenced);
         }));
     }
 
-    pub(crate) fn fence(self, pid: Pid) -> Fenced {
+    /// Binds the server `pid` to this claim, waits until the previous server of `key` on this node is
+    /// gone, and reads the state.
+    pub(crate) async fn open(
+        self,
+        pid: Pid,
+        key: Key,
+        start: Option<StartRead>,
+    ) -> Result<Result<(OpenKey, StoredState), Taken>, BackendError> {
+        let is_stored = self.is_stored;
+        if is_stored {
+            self.fence(pid);
+        }
+        match (Fenced { claim: self, pid }).open(key, start).await {
+            // A server that has no claim yet does not end with the lease, but waits for the next one.
+            Err(BackendError::LeaseLost) if !is_stored => Ok(Err(Taken::Item)),
+            opened => opened,
+        }
+    }
+
+    fn fence(&self, pid: Pid) {
         let node = &self.lease.node;
         let fenced = self.lease.with(|state| {
             if let Some(item) = &self.item {
@@ -186,7 +211,6 @@ impl Claim {
         if fenced.is_none() {
             node.end_process(pid, Eviction::LeaseLost.into());
         }
-        Fenced { claim: self, pid }
     }
 }
 
@@ -207,8 +231,7 @@ pub(crate) struct Fenced {
 }
 
 impl Fenced {
-    /// Waits until the previous server of `key` on this node is gone, and reads the state.
-    pub(crate) async fn open(
+    async fn open(
         self,
         key: Key,
         start: Option<StartRead>,
@@ -231,8 +254,13 @@ impl Fenced {
         // The claim is read first: if it is free, the last write of its owner has an outcome.
         let keys = vec![key_claim::row_key(&key), key.clone()];
         let (rows, auxiliary) = lease.read_for_start(keys, start).await?;
-        if !is_stored(&mut wanted, claim.epoch).await? {
-            return Ok(Err(Taken::Item));
+        if !claim.is_stored {
+            if !is_stored(&mut wanted, claim.epoch).await? {
+                return Ok(Err(Taken::Item));
+            }
+            claim.fence(open.fenced.pid);
+            // The fence is checked before each poll of the process.
+            yield_now().await;
         }
         let mut rows = rows.into_iter();
         let key_claim = rows.next().flatten();
@@ -264,7 +292,7 @@ impl Drop for Fenced {
     }
 }
 
-/// What another node has claimed, so that a key can't be opened.
+/// What another node may have claimed, so that a key can't be opened.
 #[derive(Debug)]
 pub(crate) enum Taken {
     Item,

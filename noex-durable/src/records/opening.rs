@@ -142,7 +142,7 @@ pub(crate) async fn claim_and_read(
     let (open_key, read) = loop {
         let claim = store.claim_until(item, Until::Writing).await;
         let claim = claim.map_err(ExitReason::error)?;
-        let opened = claim.fence(pid).open(key.clone(), start.clone()).await;
+        let opened = claim.open(pid, key.clone(), start.clone()).await;
         match opened.map_err(ExitReason::error)? {
             Ok(opened) => break opened,
             // The claim of the item is not kept meanwhile, so that the item can move on.

@@ -71,3 +71,27 @@ async fn a_burst_of_calls_with_ids_shares_its_lookups_and_keeps_its_order() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_state_that_was_read_during_a_refused_claim_is_read_again() {
+    let spy = Spy::new().await;
+    let net = cluster(2).await;
+    // Only the claim in the store keeps the two nodes apart.
+    net.split(&["a"]);
+    sleep(secs(30)).await;
+    for node in ["a", "b"] {
+        spy.open(&net, node).await;
+    }
+    let name = "chat";
+    let start = async |node| net.run_on(node, Chat::start(1).name(name)).await.unwrap();
+    let first = start("a").await;
+    first.stop().await.unwrap();
+    let second = start("b").await;
+    // The node "a" remembers the claim as free, and reads the state at once.
+    let (third, ()) = tokio::join!(start("a"), async {
+        sleep(secs(1)).await;
+        assert_eq!(second.say("hello".into()).await, Ok(1));
+        second.stop().await.unwrap();
+    });
+    assert_eq!(third.say("again".into()).await, Ok(2));
+}
