@@ -82,15 +82,15 @@ fn a_cast_allocates_nothing_once_the_queue_has_grown() {
     assert!(counted.count_total <= OTHERS, "{}", counted.count_total);
 }
 
-/// tokio aligns its tasks to 128 bytes, so making a server 16 bytes larger can cost 128 bytes.
+/// tokio aligns its tasks to 128 bytes, so making a server 8 bytes larger can cost 190 bytes.
 #[test]
-fn a_server_needs_three_allocations_with_472_bytes() {
+fn a_server_needs_three_allocations_with_464_bytes() {
     let (runtime, counter) = setting();
     let start = || measure(|| drop(runtime.block_on(Counter::start(()))));
     // Some of the starts also grow the table of processes.
     let starts = (0..16).map(|_| start());
     let least = starts.map(|it| (it.count_total, it.bytes_total)).min();
     let (count, bytes) = least.unwrap();
-    assert!(count == 3 && bytes <= 472, "{count} with {bytes} bytes");
+    assert!(count == 3 && bytes <= 464, "{count} with {bytes} bytes");
     drop(counter);
 }

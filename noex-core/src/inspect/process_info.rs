@@ -142,7 +142,7 @@ impl LocalNode {
             started_linked: origin.is_linked(),
             traced: process.is_traced(),
             traced_messages: process.traced_messages(),
-            uptime: origin.age(self),
+            uptime: process.age(),
         })
     }
 }
@@ -386,22 +386,18 @@ const fn plain(_message: &dyn Any) -> MessageKind {
 #[derive(Debug)]
 pub(crate) struct Origin {
     process_type: &'static ProcessType,
-    /// The serial number of the parent, or 0 if it is not a process of the same node.
+    /// The serial number of the parent, or 0 if it is not a process of the same node, shifted left by
+    /// one. The lowest bit tells whether the process was started with a link.
     parent: u64,
-    /// When the process was started, in milliseconds since the start of the node, shifted left by
-    /// one. The lowest bit tells whether it was started with a link.
-    started: u64,
 }
 
 impl Origin {
     pub(crate) fn new(node: &LocalNode, options: &SpawnOptions) -> Self {
         let parent = options.link.or_else(current_pid);
         let parent = parent.filter(|pid| pid.creation() == node.creation());
-        let started = u64::try_from(node.uptime().as_millis()).unwrap_or(u64::MAX >> 1);
         Self {
             process_type: options.process_type,
-            parent: parent.map_or(0, Pid::serial),
-            started: started << 1 | u64::from(options.link.is_some()),
+            parent: parent.map_or(0, Pid::serial) << 1 | u64::from(options.link.is_some()),
         }
     }
 
@@ -410,21 +406,15 @@ impl Origin {
     }
 
     pub(crate) const fn is_linked(&self) -> bool {
-        self.started & 1 == 1
+        self.parent & 1 == 1
     }
 
     /// Returns the process that this one was linked with when it was started, or else the process
     /// that started it. Returns `None` if that is not on the same node.
     pub(crate) fn parent(&self, node: &LocalNode) -> Option<Pid> {
-        if self.parent == 0 {
-            None
-        } else {
-            Some(Pid::new(node.creation(), self.parent))
+        match self.parent >> 1 {
+            0 => None,
+            serial => Some(Pid::new(node.creation(), serial)),
         }
-    }
-
-    pub(super) fn age(&self, node: &LocalNode) -> Duration {
-        node.uptime()
-            .saturating_sub(Duration::from_millis(self.started >> 1))
     }
 }

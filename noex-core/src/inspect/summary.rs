@@ -47,7 +47,7 @@ impl LocalNode {
             mailbox,
             memory: size_of_val(&*process) + origin.process_type().state_size + mailbox.bytes,
             parent: process.parent(),
-            uptime: origin.age(self),
+            uptime: process.age(),
         })
     }
 

@@ -72,9 +72,9 @@ impl<M: Send + 'static> Process<M> {
         }
         Self {
             serial: pid.serial(),
+            relations: Mutex::new(Relations::since(node.uptime())),
             node,
             mailbox,
-            relations: Mutex::new(Relations::default()),
             origin,
             key: None,
         }
@@ -267,6 +267,11 @@ impl<M: Send + 'static> AnyProcess for Process<M> {
 }
 
 impl dyn AnyProcess {
+    pub(crate) fn age(&self) -> Duration {
+        let started = self.relations().lock().started();
+        self.node().uptime().saturating_sub(started)
+    }
+
     /// Returns the address that identifies the process in a [`CallEdge`](crate::call::CallEdge).
     pub(crate) fn addr(&self) -> usize {
         std::ptr::from_ref(self).addr()

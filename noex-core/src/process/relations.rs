@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::exit::ExitReason;
 use crate::id::{Creation, MonitorRef, Pid};
@@ -22,6 +23,9 @@ pub(crate) struct Relations {
     inner: Option<Box<Inner>>,
     trap_exit: bool,
     lifecycle: Lifecycle,
+    /// When the process was started, in milliseconds since the start of the node. Here it only takes
+    /// bytes that would be padding.
+    started: [u8; 6],
 }
 
 #[derive(Debug, Default)]
@@ -84,6 +88,19 @@ pub(crate) struct BrokenRelations {
 }
 
 impl Relations {
+    pub(crate) fn since(uptime: Duration) -> Self {
+        let mut relations = Self::default();
+        let millis = uptime.as_millis().to_le_bytes();
+        relations.started.copy_from_slice(&millis[..6]);
+        relations
+    }
+
+    pub(crate) fn started(&self) -> Duration {
+        let mut millis = [0; 8];
+        millis[..6].copy_from_slice(&self.started);
+        Duration::from_millis(u64::from_le_bytes(millis))
+    }
+
     pub(crate) fn link(&mut self, other: Pid) -> Result<(), Ended> {
         self.check_not_ended()?;
         self.inner_mut().links.insert(other);

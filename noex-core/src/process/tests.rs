@@ -90,6 +90,7 @@ impl State {
             names: self.name.into_iter().map(Arc::from).collect(),
         };
         Relations {
+            started: [0; 6],
             inner: Some(Box::new(inner)),
             trap_exit: self.traps_exits,
             lifecycle: self.lifecycle,
