@@ -204,7 +204,7 @@ impl<S: GenServer> Start<S> {
 }
 
 impl<S: GenServer> StartOptions<S> {
-    fn spawn(self, starter: &Waker) -> Result<Starting<S>, StartError> {
+    fn spawn(self) -> Result<Starting<S>, StartError> {
         let Self {
             args,
             seat,
@@ -218,7 +218,9 @@ impl<S: GenServer> StartOptions<S> {
         if linked {
             spawn_options.link = spawn_options.link.or_else(current_pid);
         }
-        let (ready, reply_to, _guard) = ReplyFuture::new(&node, timeout, starter);
+        // The starter polls `ready` next. If an `init` that does not wait woke the running starter,
+        // tokio would also wake another thread.
+        let (ready, reply_to, _guard) = ReplyFuture::new(&node, timeout, Waker::noop());
         let parent = spawn_options.link;
         let start_args = StartArgs {
             args,
@@ -277,7 +279,7 @@ impl<S: GenServer> Future for Start<S> {
             ready!(poll_proceed(cx)).made_progress();
         }
         if let Some(options) = this.options.take() {
-            this.starting = Some(options.spawn(cx.waker())?);
+            this.starting = Some(options.spawn()?);
         }
         if let Some(starting) = &mut this.starting {
             let outcome = ready!(starting.poll_ready(cx));
