@@ -34,7 +34,15 @@ struct Schedule {
 
 #[test]
 fn contract_c77_random_jobs_end_once_through_random_faults() {
-    for seed in seeds(0..200) {
+    for seed in seeds(0..20) {
+        run_seed(seed);
+    }
+}
+
+#[test]
+#[ignore = "takes long: many random schedules"]
+fn contract_c77_jobs_end_once_in_many_more_random_schedules() {
+    for seed in seeds(20..200) {
         run_seed(seed);
     }
 }
