@@ -150,7 +150,7 @@ async fn postgres(server: &PostgresServer) {
     node.stop().await;
 }
 
-pub(crate) async fn durable_calls(callers: u64) -> f64 {
+async fn durable_calls(callers: u64) -> f64 {
     rate(callers, |key| {
         repeat(move |_| async move { Durable::of(key).add().await.unwrap() })
     })
