@@ -3,6 +3,9 @@
 use noex::prelude::*;
 use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
+use tokio::time::sleep;
+
+use crate::support::secs;
 
 macro_rules! room {
     ($module:ident $(, $protocol:literal)?) => {
@@ -51,7 +54,8 @@ async fn two_nodes() -> TestCluster {
     net
 }
 
-fn warnings(net: &TestCluster) -> Vec<String> {
+async fn warnings(net: &TestCluster) -> Vec<String> {
+    sleep(secs(40)).await;
     let events = net.node("b").local().events().into_iter();
     let warnings = events.filter(|event| event.kind == EventKind::ProgrammingError);
     warnings.map(|event| event.text).collect()
@@ -60,11 +64,12 @@ fn warnings(net: &TestCluster) -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn an_entity_type_that_has_moved_to_another_module_is_reported_with_its_previous_path() {
     let net = two_nodes().await;
-    net.run_on("a", before::Room::host(())).await.unwrap();
-    net.settle().await;
     net.run_on("b", after::Room::host(())).await.unwrap();
-    let [warning] = &warnings(&net)[..] else {
-        panic!("{:?}", warnings(&net));
+    // The node learns of the other host only after its own has started.
+    sleep(secs(2)).await;
+    net.run_on("a", before::Room::host(())).await.unwrap();
+    let [warning] = &warnings(&net).await[..] else {
+        panic!("{:?}", warnings(&net).await);
     };
     let previous = format!("previous={}", before::Room::protocol());
     assert!(warning.ends_with(&previous), "{warning}");
@@ -76,7 +81,7 @@ async fn an_entity_type_that_keeps_its_previous_path_as_its_protocol_is_not_repo
     net.run_on("a", before::Room::host(())).await.unwrap();
     net.settle().await;
     net.run_on("b", kept::Room::host(())).await.unwrap();
-    assert_eq!(warnings(&net), [""; 0]);
+    assert_eq!(warnings(&net).await, [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -87,7 +92,7 @@ async fn two_entity_types_of_one_program_can_have_the_same_name() {
         net.run_on(node, after::Room::host(())).await.unwrap();
         net.settle().await;
     }
-    assert_eq!(warnings(&net), [""; 0]);
+    assert_eq!(warnings(&net).await, [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -98,11 +103,11 @@ async fn a_supervised_stop_that_skips_terminate_is_reported() {
             .child(ChildSpec::new("plain", || Plain::start(())))
             .child(ChildSpec::new("tidy", move || Tidy::start(traps_exits)));
         let supervisor = net.run_on("b", supervisor.start()).await.unwrap();
-        assert_eq!(warnings(&net), [""; 0]);
+        assert_eq!(warnings(&net).await, [""; 0]);
         supervisor.stop().await.unwrap();
     }
-    let [warning] = &warnings(&net)[..] else {
-        panic!("{:?}", warnings(&net));
+    let [warning] = &warnings(&net).await[..] else {
+        panic!("{:?}", warnings(&net).await);
     };
     assert!(warning.contains("`cx.trap_exit(true)`"), "{warning}");
     assert!(warning.ends_with("::Tidy"), "{warning}");

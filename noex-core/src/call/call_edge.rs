@@ -116,8 +116,8 @@ impl AtomicCallEdge {
         }
     }
 
-    pub(super) fn set_callee<M>(&self, process: &Process<M>) {
-        let before = self.get().callee;
+    pub(super) fn set_callee<M>(&self, edge: CallEdge, process: &Process<M>) {
+        let before = edge.callee;
         if before != DEADLOCK {
             let callee = std::ptr::from_ref(process).addr();
             self.exchange(before, callee | before & FAIL_ON_DEADLOCK);

@@ -154,6 +154,12 @@ impl Deadlines {
         (waiting, handle, CallGuard::new(cell, generation))
     }
 
+    pub(super) fn wake_if_asleep(&self) {
+        if self.asleep.load(Ordering::SeqCst) {
+            self.wake();
+        }
+    }
+
     /// Wakes the sweep. This does not clear `asleep`, because the write could take effect after the
     /// sweep has gone back to sleep. The sweep clears the flag itself.
     #[cold]

@@ -127,11 +127,13 @@ impl CallGuard {
     /// Records for deadlock detection that the call is passed on to `process`.
     #[doc(hidden)]
     pub fn note_receiver<M: Send + 'static>(&self, process: &Process<M>) {
-        if self.cell.status(self.generation) == CallStatus::Waiting {
-            self.cell.edge().set_callee(process);
+        // Read the edge first: if the call still waits after that, the edge is its own.
+        let edge = self.cell.edge().get();
+        if edge.caller() != 0 && self.cell.status(self.generation) == CallStatus::Waiting {
+            self.cell.edge().set_callee(edge, process);
             // The call counts as a new one, so that the node checks for deadlocks again.
             self.cell.chunk.touch();
-            process.node().deadlines().wake();
+            process.node().deadlines().wake_if_asleep();
         }
     }
 

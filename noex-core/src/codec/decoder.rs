@@ -497,7 +497,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.identifier() {
             Ok(Identifier::Name(name)) => visitor.visit_borrowed_str(name),
-            Ok(Identifier::Other(token)) => visit_leaf(token, visitor),
+            Ok(Identifier::Other(token)) => self.visit(token, visitor),
             Err(error) => Err(error),
         }
     }

@@ -79,8 +79,8 @@ impl<M> Batch<M> {
 
     /// Moves all items of `other` to the end of this batch.
     pub(super) fn append(&mut self, other: &mut Self) {
-        while let Some(item) = other.pop_front() {
-            self.push_back(item);
+        if let Some(other) = &mut other.0 {
+            self.queue().append(other);
         }
     }
 

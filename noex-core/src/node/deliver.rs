@@ -301,21 +301,7 @@ impl LocalNode {
             ExitEffect::Notify => {
                 process.post(Info::Exit(Exit::new(from, reason)));
             }
-            ExitEffect::End(reason) => {
-                let process_type = process.origin().process_type();
-                if process_type.has_terminate
-                    && reason == ExitReason::Shutdown
-                    && process.parent() == Some(from)
-                {
-                    let server = process_type.server_type();
-                    report!(
-                        warn, self, EventKind::ProgrammingError, pid = %to, server?,
-                        "server stopped without its #[terminate] method: to run it when a \
-                         supervisor stops the server, call `cx.trap_exit(true)` in `init`"
-                    );
-                }
-                process.request_exit(reason);
-            }
+            ExitEffect::End(reason) => process.request_exit(reason),
         }
     }
 

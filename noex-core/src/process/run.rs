@@ -13,6 +13,7 @@ use super::{AnyProcess, Scope, Unanswered, catch};
 use crate::call::CallError;
 use crate::exit::ExitReason;
 use crate::mailbox::{EXIT, LEASED, UNBOUND};
+use crate::{EventKind, report};
 
 pin_project! {
     /// Runs the body of a process within its scope. Catches panics, handles exit requests, and
@@ -91,6 +92,9 @@ where
         if flags & EXIT != 0
             && let Some(reason) = process.take_exit()
         {
+            if !this.body.is_starting() {
+                warn_of_skipped_terminate(&*process, &reason);
+            }
             finish(&process, reason, None, this.body);
             return Poll::Ready(());
         }
@@ -143,6 +147,20 @@ fn is_paused(process: &dyn AnyProcess, waker: &Waker) -> bool {
 }
 
 #[cold]
+fn warn_of_skipped_terminate(process: &dyn AnyProcess, reason: &ExitReason) {
+    let process_type = process.origin().process_type();
+    let is_child = !process.is_root() && process.key().is_none();
+    if process_type.has_terminate && is_child && *reason == ExitReason::Shutdown {
+        let server = process_type.server_type();
+        report!(
+            warn, *process.node(), EventKind::ProgrammingError, pid = %process.pid(), server?,
+            "server stopped without its #[terminate] method: call `cx.trap_exit(true)` in `init`, \
+             or in a #[continue_] method if the server can start without `init`"
+        );
+    }
+}
+
+#[cold]
 pub(super) fn fail_all(unanswered: Vec<Unanswered>) {
     for call in unanswered {
         call.fail(CallError::ReplyDropped);
@@ -163,7 +181,7 @@ fn finish<I, L>(
 {
     let was_starting = body.is_starting();
     clean_up(process, reason, unanswered, was_starting, &mut || {
-        body.set(Phases::Done)
+        body.set(Phases::Done);
     });
 }
 

@@ -69,6 +69,8 @@ impl ProbeQueue {
         if queued.bytes + payload.len() <= BYTES_MAX
             && let Ok(probe) = decode_value::<Probe>(payload)
             && probe.is_valid()
+            // Searches leave room for the rare second passes.
+            && (queued.bytes < BYTES_MAX / 2 || matches!(probe, Probe::Confirm { .. }))
         {
             queued.bytes += payload.len();
             queued.probes.push((from, probe));
@@ -108,7 +110,7 @@ mod tests {
         };
         let payload = encode_value(&search).unwrap();
         while queue.push(from, &payload) {}
-        assert_eq!(queue.take().len(), BYTES_MAX / payload.len());
+        assert_eq!(queue.take().len(), (BYTES_MAX / 2).div_ceil(payload.len()));
         assert!(queue.push(from, &payload));
     }
 }

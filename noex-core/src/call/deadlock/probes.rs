@@ -18,8 +18,13 @@ const DELAY: Duration = Duration::from_millis(500);
 /// The number of calls in the longest cycle that is found.
 pub(super) const HOPS_MAX: usize = 32;
 
-/// The number of probes that one check starts. The others wait for a later check.
+/// The number of probes that one check starts, and the number that it sends. Further starts wait for a
+/// later check, and other probes are dropped.
 const STARTS_MAX: usize = 128;
+const FORWARDS_MAX: usize = 512;
+
+/// How many visits of probes are remembered.
+const VISITS_MAX: usize = 16_384;
 
 /// A call for which a process of this node waits. Processes are identified by their addresses.
 #[derive(Debug, Clone, Copy)]
@@ -38,7 +43,7 @@ pub(super) enum Callee {
 }
 
 /// Identifies a waiting call in the cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Hop {
     pub(super) node: Creation,
     number: u64,
@@ -64,6 +69,8 @@ pub(super) struct Probes<C> {
     /// The waiting calls, by their numbers.
     known: BTreeMap<u64, Known<C>>,
     numbers_by_caller: BTreeMap<usize, Vec<u64>>,
+    /// The first hop of a probe, and a process that it has passed. It passes none twice.
+    visits: BTreeSet<(Hop, usize)>,
     last_number: u64,
     outputs: VecDeque<Output>,
 }
@@ -82,6 +89,7 @@ impl<C: Copy + Ord> Probes<C> {
             node,
             known: BTreeMap::new(),
             numbers_by_caller: BTreeMap::new(),
+            visits: BTreeSet::new(),
             last_number: 0,
             outputs: VecDeque::new(),
         }
@@ -97,6 +105,9 @@ impl<C: Copy + Ord> Probes<C> {
         let mut earlier = BTreeMap::new();
         for (number, known) in std::mem::take(&mut self.known) {
             earlier.insert(known.wait.call, (number, known));
+        }
+        if earlier.is_empty() || self.visits.len() >= VISITS_MAX {
+            self.visits.clear();
         }
         self.numbers_by_caller.clear();
         for wait in reachable(waits, called) {
@@ -129,13 +140,13 @@ impl<C: Copy + Ord> Probes<C> {
             }
         }
         for number in due {
-            self.follow(number, Vec::new(), &mut BTreeSet::new());
+            self.follow(number, Vec::new());
         }
     }
 
     /// Handles a probe that has reached `process` through the calls of `path`.
     pub(super) fn handle_probe(&mut self, process: usize, path: &[Hop]) {
-        self.visit(process, path, &mut BTreeSet::new());
+        self.visit(process, path);
     }
 
     /// Records that a cycle which begins at `hop` is confirmed. Returns `false` if that is known.
@@ -160,8 +171,12 @@ impl<C: Copy + Ord> Probes<C> {
         Some(self.known.get(&hop.number)?.wait)
     }
 
-    fn visit(&mut self, process: usize, path: &[Hop], visited: &mut BTreeSet<usize>) {
-        if !visited.insert(process) {
+    fn visit(&mut self, process: usize, path: &[Hop]) {
+        let Some(first) = path.first() else {
+            return;
+        };
+        let has_room = self.outputs.len() < FORWARDS_MAX && self.visits.len() < VISITS_MAX;
+        if !has_room || !self.visits.insert((*first, process)) {
             return;
         }
         let is_its_call = |hop: &Hop| self.find(*hop).is_some_and(|wait| wait.caller == process);
@@ -173,13 +188,13 @@ impl<C: Copy + Ord> Probes<C> {
             None => {
                 let numbers = self.numbers_by_caller.get(&process).cloned();
                 for number in numbers.unwrap_or_default() {
-                    self.follow(number, path.to_vec(), visited);
+                    self.follow(number, path.to_vec());
                 }
             }
         }
     }
 
-    fn follow(&mut self, number: u64, mut path: Vec<Hop>, visited: &mut BTreeSet<usize>) {
+    fn follow(&mut self, number: u64, mut path: Vec<Hop>) {
         let Wait { callee, fails, .. } = self.known[&number].wait;
         let node = self.node;
         path.push(Hop {
@@ -188,7 +203,8 @@ impl<C: Copy + Ord> Probes<C> {
             fails,
         });
         match callee {
-            Callee::Process(process) => self.visit(process, &path, visited),
+            Callee::Process(process) => self.visit(process, &path),
+            Callee::Remote(..) if self.outputs.len() >= FORWARDS_MAX => {}
             Callee::Remote(to, call) => self.outputs.push_back(Output::Forward { to, call, path }),
         }
     }
@@ -298,6 +314,29 @@ mod tests {
         let now = tokio::time::Instant::now().into_std();
         probes.handle_waits(&[wait(2, 1, REMOTE)], [1].into(), now);
         assert!(probes.find(path[0]).is_none(), "this is another call");
+    }
+
+    #[test]
+    fn probes_do_not_multiply_at_a_process_with_many_calls() {
+        let waits = Vec::from_iter((0..100).map(|call| wait(call, 1, REMOTE)));
+        let mut probes = after_delay(&waits);
+        let mut forwards_for = |numbers: &[u64]| {
+            probes.outputs.clear();
+            for &number in numbers {
+                let fails = false;
+                probes.handle_probe(
+                    1,
+                    &[Hop {
+                        node: THERE,
+                        number,
+                        fails,
+                    }],
+                );
+            }
+            probes.outputs.len()
+        };
+        assert_eq!(forwards_for(&[1, 1, 1]), 100);
+        assert_eq!(forwards_for(&Vec::from_iter(2..100)), FORWARDS_MAX);
     }
 
     #[test]

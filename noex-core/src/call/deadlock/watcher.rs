@@ -131,7 +131,7 @@ impl Check<'_> {
         while let Some(output) = probes.poll_output() {
             match output {
                 Output::Forward { to, call, path } => {
-                    Probe::Search { call, path }.send(self.node, to)
+                    Probe::Search { call, path }.send(self.node, to);
                 }
                 Output::Confirm(cycle) => self.confirm(probes, cycle, Vec::new()),
             }
