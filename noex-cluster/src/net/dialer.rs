@@ -239,7 +239,8 @@ impl Dialer {
                 self.answer_timeout,
                 self.answer_to_key(address, purpose, &key),
             );
-            if !matches!(again.await, Ok(Err(StreamError::Closed))) {
+            let again = again.await;
+            if matches!(again, Ok(Err(StreamError::Io(_)))) {
                 self.warnings.undo(&address);
                 return Err(DialFailure::Reset);
             }
@@ -248,6 +249,9 @@ impl Dialer {
                 "handshake rejected by the peer: it probably has another secret or another \
                  cluster name; compare the two configurations"
             );
+            if let Ok(Ok(answered)) = again {
+                return Ok(answered);
+            }
         }
         Err(DialFailure::Reset)
     }
