@@ -83,7 +83,7 @@ impl<E: Entity> Host<E> {
     /// Limits the number of entities of this type on this node. At the limit, calls that would
     /// start a new entity fail with
     /// [`CallError::TooManyEntities`](noex_core::CallError::TooManyEntities). Up to 8 MiB of casts
-    /// from other nodes wait for room, and further ones are dropped. Durable entities make room
+    /// that were accepted wait for room, and further ones are dropped. Durable entities make room
     /// instead: an idle one is stopped. Entities that move here or restart are always accepted.
     pub const fn limit(mut self, entities: usize) -> Self {
         self.limit = entities;

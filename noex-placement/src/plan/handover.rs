@@ -222,7 +222,7 @@ impl Placement {
     /// handover is complete.
     pub(super) fn check_handed_over(&mut self, now: Instant) {
         let is_moving = |item: &Item| item.state.next_holder().is_some();
-        if !self.is_stopping || self.awaits_turn {
+        if !self.is_stopping || self.waits_for_turn {
             return;
         }
         if self.items.values().any(is_moving) {

@@ -47,7 +47,7 @@ pub(crate) struct Placement {
     pub(super) has_begun: bool,
     pub(super) is_stopping: bool,
     /// See [`Input::AwaitTurn`].
-    pub(super) awaits_turn: bool,
+    pub(super) waits_for_turn: bool,
     /// See [`Input::KeepTheRest`].
     pub(super) keeps_the_rest: bool,
     /// The time at which a stopping host begins to hand over the next batch of items, even if the
@@ -120,7 +120,7 @@ impl Placement {
             has_begun: false,
             is_stopping: false,
             keeps_the_rest: false,
-            awaits_turn: false,
+            waits_for_turn: false,
             batch_at: None,
             crashed: VecDeque::new(),
             outputs: VecDeque::new(),
@@ -177,7 +177,7 @@ impl Placement {
             } => self.pulled_by(by, &items, &pinned, &busy, now),
             Input::Unloadable { item, to } => self.give_away(item, to),
             Input::Stop | Input::AwaitTurn => {
-                self.awaits_turn = matches!(input, Input::AwaitTurn) && !self.is_stopping;
+                self.waits_for_turn = matches!(input, Input::AwaitTurn) && !self.is_stopping;
                 self.stop(now);
             }
             Input::KeepTheRest => self.keeps_the_rest = true,
