@@ -71,7 +71,7 @@ async fn an_entity_type_that_has_moved_to_another_module_is_reported_with_its_pr
     let [warning] = &warnings(&net).await[..] else {
         panic!("{:?}", warnings(&net).await);
     };
-    let previous = format!("previous={}", before::Room::protocol());
+    let previous = format!("other={}", before::Room::protocol());
     assert!(warning.ends_with(&previous), "{warning}");
 }
 

@@ -23,39 +23,39 @@ pub(super) fn warn_if_renamed(node: &LocalNode, path: &'static str) {
         for seconds in PAUSES {
             sleep(Duration::from_secs(seconds)).await;
             if let Some(node) = weak.upgrade()
-                && let Some(previous) = previous_path(&node, path)
+                && let Some(other) = other_path(&node, path)
             {
                 return report!(
-                    target: LOG, warn, node, EventKind::ProgrammingError, entity = path, previous,
+                    target: LOG, warn, node, EventKind::ProgrammingError, entity = path, other,
                     "entity type has another path on other nodes: it shares no keys and no states \
-                     with them; if this program has moved the type to another module, set its \
-                     `protocol` to `previous`, and otherwise to a name of its own"
+                     with them; if the type has moved to another module, set its `protocol` to \
+                     the older of the two paths, and otherwise to a name of its own"
                 );
             }
         }
     }));
 }
 
-fn previous_path(node: &LocalNode, path: &str) -> Option<String> {
+fn other_path(node: &LocalNode, path: &str) -> Option<String> {
     let registry = Registry::of(node)?;
     let prefix = local_name(&host_name(""));
     let own_hosts = registry.members(&local_name(&host_name(path)));
     let own_nodes = Vec::from_iter(own_hosts.iter().map(|host| host.creation()));
     for group in registry.groups() {
-        let Some(previous) = group.strip_prefix(&prefix) else {
+        let Some(other) = group.strip_prefix(&prefix) else {
             continue;
         };
-        if previous == path || without_modules(previous) != without_modules(path) {
+        if other == path || without_modules(other) != without_modules(path) {
             continue;
         }
         // If one node uses both, they are different types.
         let hosts = registry.members(&group);
-        let is_used_with_it = node.entity_tables().any(|table| table.name() == previous)
+        let is_used_with_it = node.entity_tables().any(|table| table.name() == other)
             || hosts
                 .iter()
                 .any(|host| own_nodes.contains(&host.creation()));
         if !is_used_with_it {
-            return Some(previous.into());
+            return Some(other.into());
         }
     }
     None
