@@ -215,7 +215,7 @@ impl Dialer {
     /// time.
     async fn answer(&self, address: SocketAddr, purpose: Purpose) -> Result<Answered, DialFailure> {
         let keys = self.identity.keys();
-        let mut refused = None;
+        let mut is_refused = false;
         for key in self.key_memory.order(address, &keys) {
             let answer = self.answer_to_key(address, purpose, &key);
             match timeout(self.answer_timeout, answer).await {
@@ -223,7 +223,7 @@ impl Dialer {
                     self.key_memory.key_worked(address, &key, &keys);
                     return Ok(answered);
                 }
-                Ok(Err(StreamError::Closed)) => refused = Some(key),
+                Ok(Err(StreamError::Closed)) => is_refused = true,
                 // A peer of an older version may close the connection before it has read all of a
                 // longer message, which resets the connection.
                 Ok(Err(StreamError::Io(error))) if is_reset(&error) => {}
@@ -231,27 +231,12 @@ impl Dialer {
                 Err(_elapsed) => return Err(DialFailure::NoAnswer),
             }
         }
-        if let Some(key) = refused
-            && self.warnings.is_due(address)
-        {
-            // A node that exits closes its connections in the same way, but accepts no new ones.
-            let again = timeout(
-                self.answer_timeout,
-                self.answer_to_key(address, purpose, &key),
-            );
-            let again = again.await;
-            if matches!(again, Ok(Err(StreamError::Io(_)))) {
-                self.warnings.undo(&address);
-                return Err(DialFailure::Reset);
-            }
+        if is_refused && self.warnings.is_due(address) {
             report!(
                 warn, self.identity.local, EventKind::WrongSecret, %address,
                 "handshake rejected by the peer: it probably has another secret or another \
                  cluster name; compare the two configurations"
             );
-            if let Ok(Ok(answered)) = again {
-                return Ok(answered);
-            }
         }
         Err(DialFailure::Reset)
     }
