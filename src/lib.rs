@@ -198,6 +198,7 @@ pub use noex_gen_server::{
 ///
 /// To set up `tracing` yourself, name a function with `logging`. It runs within the tokio runtime
 /// before the node starts, and what it returns is dropped after the node has stopped.
+/// If it returns an error, the program ends.
 ///
 /// ```no_run
 /// use tracing_subscriber::util::{SubscriberInitExt, TryInitError};

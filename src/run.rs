@@ -48,6 +48,8 @@ const _: () = assert!(
 /// Use it instead of `tokio::spawn` if the tokio runtime has several nodes. If it has only one, all
 /// its tasks belong to this node.
 ///
+/// Like `tokio::spawn`, this does not pass on the current trace.
+///
 /// # Panics
 /// If there is no current node.
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>

@@ -457,6 +457,9 @@ impl Cluster {
     }
 
     /// Calls `callback` for each change of status, until the subscription is dropped.
+    ///
+    /// Under `#[noex::main]`, the node is already [running](Status::Running) when `main` begins, so
+    /// the callback is not called for that status.
     pub fn on_status_change(
         &self,
         mut callback: impl FnMut(Status) + Send + 'static,

@@ -69,6 +69,9 @@ impl Events {
 /// To keep the callback for as long as the node is in its cluster, [`detach`](Self::detach) the
 /// subscription. If the callback panics, the panic is logged, and the callback is called again for
 /// the next event. A call that is running when the subscription is dropped still completes.
+///
+/// A subscription that `main` owns is dropped before the node stops. Detach it to get the events of
+/// the shutdown.
 #[derive(Debug)]
 #[must_use = "dropping a subscription ends it"]
 pub struct Subscription {

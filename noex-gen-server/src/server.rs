@@ -17,6 +17,10 @@ use crate::{
 ///
 /// A panic in a callback ends only this server. Its callers receive the reason immediately.
 ///
+/// After a panic, the state, each queued message and each timer are dropped separately. If one of
+/// these destructors panics too, the log says `destructor panicked`, and the first panic stays the
+/// exit reason.
+///
 /// # Examples
 /// ```
 /// use noex::prelude::*;
@@ -116,6 +120,9 @@ pub trait GenServer: Sized + Send + 'static {
     ///
     /// # Errors
     /// If it returns an error, the server does not start, and the starter receives the error.
+    ///
+    /// [`ExitReason::with_causes`] converts an error together with its causes. For an
+    /// `anyhow::Error`, use [`ExitReason::error`]. `#[noex::server]` does this for you.
     fn init(
         args: Self::Args,
         cx: &mut Context<Self>,
@@ -190,6 +197,10 @@ pub trait GenServer: Sized + Send + 'static {
     /// Runs last when the server ends normally: after a request to stop, after [`Flow::Stop`], or
     /// after the end of its parent if the server [traps exit signals](Context::trap_exit). It does
     /// not run after a panic or a kill.
+    ///
+    /// It also runs before the state [moves](Self::STATE_CODEC), with [`ExitReason::Moved`]. If
+    /// this method saves data elsewhere, save it for that reason too, because the next node can
+    /// crash.
     ///
     /// If it panics, the panic becomes the exit reason of the server.
     fn terminate(

@@ -64,6 +64,8 @@ pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
 ///
 /// The client chooses the values of these headers. For clients that you don't trust, write a
 /// middleware that uses [`TraceContext::new`] instead.
+///
+/// Don't combine the two middlewares: the span of this one would still have the client's baggage.
 pub async fn trace_request(request: Request, next: Next) -> Response {
     let trace = TraceContext::from_headers(request.headers()).below_current();
     trace.scope(next.run(request)).await

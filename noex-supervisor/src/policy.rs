@@ -64,6 +64,8 @@ pub enum Shutdown {
     Kill,
     /// Asks the child to end, and waits as long as it takes. Use this for children that are
     /// supervisors.
+    ///
+    /// The time limits of a node's shutdown still apply.
     Unlimited,
 }
 

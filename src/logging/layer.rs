@@ -24,6 +24,13 @@ use super::set_up::variable;
 /// includes the current node. Lines logged by a process also include its pid and server type, and
 /// those of an entity its key. Line breaks, terminal escapes and characters that change the
 /// direction of text are escaped in all messages and fields.
+///
+/// Each event is one line, except that the lines of a backtrace follow it, each with a `|` in its
+/// margin. The lines of a task that an entity has started don't have the entity's key.
+///
+/// A line of text has the time, the node, the pid, the server type and the key before its level.
+/// In JSON, the fields of a trace are `span.trace_id` and `span.baggage`. Within a span of your
+/// own, they are in the list `spans`.
 #[must_use]
 pub fn layer<S: Subscriber + for<'a> LookupSpan<'a>>() -> impl Layer<S> {
     let lines = tracing_subscriber::fmt::layer()

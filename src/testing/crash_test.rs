@@ -34,6 +34,9 @@ const LISTED_MAX: usize = 12;
 /// each time: once before this commit is stored, and once after it is stored but before any of its
 /// replies and casts are sent.
 ///
+/// Each step of a job has a commit, so the node also crashes between the effect of a step and its
+/// commit. This finds requests whose receiver does not recognize a repeat.
+///
 /// Each run has a new [cluster](super::cluster) of two nodes, and an empty store. `host_all` runs on
 /// the first node, and hosts the servers. It runs again when this node restarts after its crash.
 /// `scenario` runs on the second node, which has the store too, and never crashes. It makes calls,

@@ -82,6 +82,10 @@
 //! longer than an idle minute. They don't stop while a fault lasts, their clocks differ or a row is
 //! overdue, nor if a node has another store than that of [`open_store`](TestCluster::open_store).
 //!
+//! Plain timers, followers of logs and the observer keep running meanwhile. If a server commits
+//! every minute, the periodic work never stops, and a simulated hour takes seconds in a debug
+//! build.
+//!
 //! # Limits
 //!
 //! - In a real cluster, the time to detect a failure depends on the configuration.

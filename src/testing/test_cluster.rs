@@ -36,6 +36,9 @@ pub async fn cluster(size: usize) -> TestCluster {
 }
 
 /// Like [`cluster`], but with other random delays. The same seed always gives the same delays.
+///
+/// To find bugs that depend on the order of events, run a test with many seeds. Print each seed, so
+/// that you can repeat the run that fails.
 pub async fn cluster_with_seed(size: usize, seed: u64) -> TestCluster {
     let rest = Rest::default();
     let network = Arc::new(Network::new(seed));

@@ -234,6 +234,10 @@ impl ClusterConfig {
     /// A node that refuses connections is then not considered crashed, because only its proxy may
     /// be restarting. It is down when it has been silent for the detection time, or when it starts
     /// again. So a real crash is noticed later than by default.
+    ///
+    /// The proxy must not close idle connections. Two nodes have two connections, and only one of
+    /// them carries heartbeats. If the proxy closes the other one, the nodes stay up and reconnect,
+    /// but their links and monitors break.
     #[must_use]
     pub fn behind_proxy(mut self) -> Self {
         self.behind_proxy = true;
@@ -249,6 +253,11 @@ impl ClusterConfig {
 
     /// Sets the number of intervals without a heartbeat after which a node is declared down. It
     /// must be the same on all nodes. Default: 3.
+    ///
+    /// The detection time is this number times the [heartbeat interval](Self::heartbeat_interval).
+    /// It counts from the last heartbeat, so a node can be down up to one interval sooner after its
+    /// failure. Telling all nodes adds at most 10 %, or two intervals and 0.5 s in a network
+    /// partition.
     #[must_use]
     pub fn miss_threshold(mut self, threshold: u32) -> Self {
         self.miss_threshold = threshold;

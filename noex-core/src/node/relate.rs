@@ -76,6 +76,8 @@ impl LocalNode {
     /// Asks `to` to exit. [`ExitReason::Killed`] can't be trapped. [`ExitReason::Normal`] has no
     /// effect unless it is trapped.
     ///
+    /// Code outside of a process passes the [pid of the node](Self::pid) as `from`.
+    ///
     /// # Errors
     /// [`RouteError`] if the signal could not be sent to the node of the process.
     pub fn exit(&self, from: Pid, to: Pid, reason: ExitReason) -> Result<(), RouteError> {

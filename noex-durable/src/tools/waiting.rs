@@ -136,6 +136,9 @@ impl Store {
     /// This waits a few seconds for the receivers. It returns how many of the selected messages are
     /// parked then, which leaves out those that were handled in the meantime.
     ///
+    /// What an ended handler has done outside of its commit, such as a request to another service,
+    /// is not undone.
+    ///
     /// # Errors
     /// As for [`messages`](Self::messages). Some of the messages may have been parked.
     pub async fn park_messages(&self, filter: &MessageFilter) -> Result<u64, StoreError> {
@@ -144,6 +147,9 @@ impl Store {
 
     /// Lets the receivers try the parked ones among the selected messages again, within about a
     /// second. Returns their number.
+    ///
+    /// A retry of a job can repeat an effect after its [`safe_until`](crate::JobInfo::safe_until).
+    /// This method does not check that time.
     ///
     /// # Errors
     /// As for [`messages`](Self::messages). Some of the messages may have been retried.
@@ -157,7 +163,7 @@ impl Store {
     ///
     /// Returns the number of removed messages. None of them has changed the state of its receiver: a
     /// message that is handled in the meantime is not counted. During an upgrade of noex, see
-    /// "Reading a store" in `noex::guide`.
+    /// "Upgrading to 0.1.2" in `noex::guide`.
     ///
     /// # Errors
     /// As for [`messages`](Self::messages). Some of the messages may have been removed, and others

@@ -27,6 +27,9 @@ impl<S: GenServer> Context<S> {
     /// A task is not stored. If work has to continue after a move or a crash, note it in the state,
     /// and spawn it again in a `#[continue_]` method.
     ///
+    /// The casts of an earlier task can still be in the mailbox when the next task begins. To tell
+    /// them apart, let each task include its pid in its casts.
+    ///
     /// # Examples
     /// ```
     /// use noex::prelude::*;

@@ -72,6 +72,9 @@ impl DistributedSupervisorBuilder {
 
     /// Starts the supervisor on the current node. Does not wait for its children.
     ///
+    /// Until a child runs for the first time, calls to it fail with `CallError::NoProcess`. To wait
+    /// for a child, call `wait_for_holder` on its `Global` name.
+    ///
     /// # Errors
     /// [`StartError::AlreadyStarted`](noex_gen_server::StartError::AlreadyStarted) if the node
     /// has a supervisor with this name.

@@ -43,12 +43,19 @@ const LOCAL_NAMES: &str = "noex.distributed/";
 /// - A child that ends is restarted on its node, as its [`Restart`](noex_supervisor::Restart)
 ///   says, and keeps its mailbox. The delay is 0.1 s. It doubles up to 30 s while the child keeps
 ///   failing within 5 s. The other children are not affected.
+///   If the child is not to be restarted, it has ended for the whole cluster, and calls to it fail
+///   with `CallError::NoProcess`.
 /// - During a network partition, a child can run on both sides. When the partition ends, the one on
 ///   the larger side stays, and the other ends with
 ///   [`ExitReason::NameConflict`](noex_core::ExitReason::NameConflict).
 /// - If the nodes share a [store](noex_durable::Store), a child never runs on two nodes. The
 ///   cost is that the child only starts again about 3 s after its node crashes, and that it pauses
 ///   while the store is unavailable.
+///
+/// Before a child moves to another node, it handles waiting messages for a limited time, and the
+/// rest moves with it. A movable child gets 0.1 s, and then finishes its handler. Any other child
+/// gets half of its [`Shutdown`](noex_supervisor::Shutdown) time, 5 s at most, and is killed if it
+/// still runs when the whole time is over.
 ///
 /// Each child has the cluster-wide name `supervisor/child`, in addition to any names that it is
 /// started with.

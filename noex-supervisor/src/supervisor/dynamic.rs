@@ -27,6 +27,9 @@ use crate::supervisor::{ChildCounts, ChildInfo, ChildSpec, StartChildError, Term
 /// of them. Otherwise it works like a [`Supervisor`](crate::Supervisor): it handles no other
 /// messages while it starts or stops a child, and ends if children are restarted too often.
 ///
+/// Its parent then restarts it without any children. If one broken child must not end the others,
+/// give each child a supervisor of its own, and add that supervisor as a temporary child.
+///
 /// # Examples
 /// ```
 /// use noex::prelude::*;

@@ -31,6 +31,8 @@ use crate::{AutoShutdown, RestartDelay, Strategy};
 /// child, and another one takes over when this node or the child ends. Such a start does not count
 /// as a restart, and does not affect other children.
 ///
+/// This only applies to `Global` names. If the local name of a child is taken, its start fails.
+///
 /// # Examples
 /// ```
 /// use std::time::Duration;
