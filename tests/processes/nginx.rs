@@ -1,4 +1,4 @@
-//! `Nginx`: a proxy on loopback with the configuration from the guide.
+//! `Nginx`: a proxy on loopback with the configuration from `deploy/README.md`.
 
 use std::fs;
 use std::process::Command;
@@ -9,7 +9,7 @@ use tempfile::TempDir;
 /// It has characters that a URL must encode, and one that it need not.
 pub(crate) const PASSWORD: &str = "Hunter/2@x";
 
-const GUIDE: &str = include_str!("../../docs/guide/dashboard.md");
+const PAGE: &str = include_str!("../../deploy/README.md");
 
 /// Makes a private CA, and a certificate for `localhost`.
 const CERTIFICATES: &str = "
@@ -38,7 +38,7 @@ impl Nginx {
             .current_dir(path));
         fs::write(path.join("users"), format!("ann:{{PLAIN}}{PASSWORD}\n")).unwrap();
 
-        let (_, rest) = GUIDE.split_once("```nginx").unwrap();
+        let (_, rest) = PAGE.split_once("```nginx").unwrap();
         let (block, _) = rest.split_once("```").unwrap();
         let mut server = block.to_owned();
         let listen = format!("listen 127.0.0.1:{port}");
@@ -49,7 +49,7 @@ impl Nginx {
             ("/etc/nginx/noex", path.to_str().unwrap()),
         ];
         for (old, new) in places.iter().chain(changes) {
-            assert!(server.contains(old), "the guide lacks `{old}`");
+            assert!(server.contains(old), "the page lacks `{old}`");
             server = server.replace(old, new);
         }
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];

@@ -1,4 +1,4 @@
-// The code of "Many receivers" in `docs/guide/exactly-once-in-depth.md`. `src/guide.rs` tests it.
+// The program for "Many receivers" in `docs/guide/exactly-once-in-depth.md`. `src/guide.rs` tests it.
 
 use noex::prelude::*;
 
