@@ -17,7 +17,7 @@ use crate::{CallFailure, CastError, StartError};
 /// | 413 | [`CallError::TooLarge`], [`StoreError::TooLarge`] | must send less |
 /// | 422 | [`CallError::IdReused`] | must send another key, or the request that had this one |
 /// | 503 | [`Retry::Safe`], or no store answers | can repeat the request. A call has not run |
-/// | 504 | [`Retry::IfIdempotent`], [`StoreError::Unconfirmed`] | can repeat it with the same key. The call may have run |
+/// | 504 | [`Retry::IfIdempotent`] | can repeat it with the same key. The call may have run |
 /// | 504 | [`StoreError::Unconfirmed`] | sends a second message if it repeats the request. The first may be stored |
 /// | 500 | any other | would get the same answer again |
 ///
