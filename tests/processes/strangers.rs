@@ -1,5 +1,6 @@
 //! Peers that do not know the secret: they can't join, use no memory, and cause one log line.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -205,4 +206,20 @@ async fn a_node_that_can_not_accept_connections_logs_why() {
     node.logged(&["WARN", "can't be accepted", "Too many open files"])
         .await;
     assert_eq!(node.logged_times(&["can't be accepted"]), 1);
+}
+
+/// A dialler warns of a wrong secret if its connection is closed, but not if it is reset.
+#[tokio::test]
+async fn a_node_that_exits_resets_a_connection_whose_first_message_it_has_not_read() {
+    let mut b = Plan::new("b").start();
+    let mut waiting = TcpStream::connect(b.address()).await.unwrap();
+    // Connections are accepted in order, so the end of this one shows that the first is accepted.
+    let mut refused = TcpStream::connect(b.address()).await.unwrap();
+    let (_, forged) = &nonsense()[4];
+    refused.write_all(forged).await.unwrap();
+    assert_eq!(refused.read(&mut [0; 1]).await.unwrap(), 0);
+
+    assert!(b.leave());
+    let error = waiting.read(&mut [0; 1]).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::ConnectionReset);
 }

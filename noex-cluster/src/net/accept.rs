@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use noex_core::task::spawn_on;
 use noex_core::{EventKind, NodeId, Peer, report};
+use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
@@ -90,7 +91,9 @@ impl Acceptor {
     async fn handshake(&self, stream: TcpStream) -> Result<(PlainStream, Accepted), StreamError> {
         let mut stream = PlainStream::new(stream)?;
         let versions = self.identity.versions.handshakes;
-        let first = match stream.read_first(versions).await {
+        let first = stream.read_first(versions).await;
+        stream.clear_linger();
+        let first = match first {
             Err(StreamError::Handshake(error @ HandshakeError::UnsupportedVersion { .. })) => {
                 stream.refuse(&version_refusal(versions)).await?;
                 return Err(error.into());
@@ -320,6 +323,12 @@ pub(super) async fn listen(listener: TcpListener, acceptor: Arc<Acceptor>) {
                 continue;
             }
         };
+        // A dialler takes a close for a refusal of its secret. So if this node exits or drops the
+        // connection before it has read the first message, the connection must be reset instead.
+        if let Err(error) = SockRef::from(&stream).set_linger(Some(Duration::ZERO)) {
+            tracing::debug!(%address, %error, "connection failed before its handshake");
+            continue;
+        }
         let permit = acceptor.handshake_limiter.admit(address.ip());
         // Dropping the handle does not stop the task. It ends by itself in bounded time, or with
         // its runtime.

@@ -224,8 +224,8 @@ impl Dialer {
                     return Ok(answered);
                 }
                 Ok(Err(StreamError::Closed)) => is_refused = true,
-                // A peer of an older version may close the connection before it has read all of a
-                // longer message, which resets the connection.
+                // The peer has not checked the key. It has exited, or it has an older version and
+                // has closed the connection before it read all of a longer message.
                 Ok(Err(StreamError::Io(error))) if is_reset(&error) => {}
                 Ok(Err(error)) => return Err(self.failure_of(address, &error)),
                 Err(_elapsed) => return Err(DialFailure::NoAnswer),

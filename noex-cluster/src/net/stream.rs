@@ -197,6 +197,12 @@ impl PlainStream {
         self.stream.write_all(bytes).await
     }
 
+    /// Undoes the listener's linger of zero, so that a drop closes the connection without a reset.
+    pub(super) fn clear_linger(&self) {
+        // This only fails if the peer has already reset the connection.
+        drop(SockRef::from(&self.stream).set_linger(None));
+    }
+
     /// Turns the stream into an encrypted one after the handshake. `frames` limits the size of the
     /// frames that the peer may send.
     pub(super) fn secure(
