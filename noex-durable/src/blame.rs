@@ -9,8 +9,7 @@ use std::fmt;
 use noex_core::ExitReason;
 use noex_gen_server::durable::{OutsideCauses, UNCONFIRMED};
 
-use crate::StoreError;
-use crate::backend::BackendError;
+use crate::backend::{BackendError, StoreError};
 
 /// Lets the calls with an id on a node go on for as long as their servers are evicted, or their
 /// store is unavailable.

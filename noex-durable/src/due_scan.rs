@@ -10,7 +10,8 @@ use tokio::time::sleep;
 use crate::backend::auxiliary::ReceiverSlot;
 use crate::backend::auxiliary_tables::MessageScan;
 use crate::backend::{Key, Scan, due_of};
-use crate::{LEAD_TIME, Store};
+use crate::leases::LEAD_TIME;
+use crate::store::Store;
 
 /// The pause between two passes.
 pub const SCAN_INTERVAL: Duration = Duration::from_secs(1);

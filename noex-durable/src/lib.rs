@@ -28,7 +28,6 @@ mod messages;
 mod due_scan;
 mod jobs;
 mod log;
-mod view;
 mod conflicts;
 mod blame;
 mod tools;
@@ -36,14 +35,15 @@ mod tools;
 pub use backend::StateInfo;
 pub use jobs::{Failure, JobError, StepId};
 pub use leases::StoreStats;
-pub use messages::PreparedMessage;
+pub use messages::{MessageSource, ServerId};
 pub use noex_gen_server::StoreError;
-pub use store::Store;
-pub use tools::{Backlog, CheckReport, FailedState, MessageSource, ParkedMessage};
+pub use store::{PreparedMessage, StateKey, Store};
+pub use tools::{Backlog, CheckReport, FailedState, ParkedMessage};
 pub use tools::{JobInfo, MessageFilter, MessageStatus, WaitingMessage};
-pub use tools::{RefreshReport, Repair, ServerId, StateKey};
+pub use tools::{RefreshReport, Repair};
 
 // These are for the other crates of noex.
+pub use backend::encode_key;
 pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
 pub use conflicts::{ClusterName, JoinScope, Joiner, States};
 pub use due_scan::{DueScan, DueServer, SCAN_INTERVAL, Sought};
@@ -53,7 +53,6 @@ pub use leases::{Claim, LEAD_TIME};
 pub use noex_gen_server::durable::JobId;
 pub use noex_gen_server::durable::stored_cast_of;
 pub use records::{DueWork, NewerFormat, WorkStatus};
-pub use store::encode_key;
 pub use tools::{
     Details, JobsReport, KeyPattern, MessageRef, SelectedPages, Selection, Shown, StateType, Tally,
     steps_of,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::interface::Key;
-use crate::jobs::{JobLane, Stage};
+use super::{JobLane, Stage};
 
 pub use noex_gen_server::durable::View;
 
@@ -22,7 +22,10 @@ pub use super::receiver_slot::ReceiverSlot;
 pub const DISCARDED: &str = "a message was discarded while it was handled";
 
 /// The beginning of the kind of each queue of jobs.
-pub const JOB_KINDS: &str = crate::jobs::KIND_PREFIX;
+pub const JOB_KINDS: &str = "noex.job:";
+
+/// The maximum size of a message, an entry, a stored reply or a view.
+pub(crate) const ROW_BYTES_MAX: usize = 256 << 10;
 
 /// The lane of the messages that no server has sent. Their sender is `noex.sql "outside"`.
 ///

@@ -218,6 +218,17 @@ pub struct LogRead {
     pub limit: usize,
 }
 
+impl LogRead {
+    /// Returns a read of `first` and `next` alone.
+    pub(crate) const fn bounds(key: Key) -> Self {
+        Self {
+            key,
+            from: LogPosition::Before(1),
+            limit: 0,
+        }
+    }
+}
+
 /// Selects views of one kind.
 #[derive(Debug, Clone)]
 pub struct ViewList {

@@ -17,6 +17,8 @@ use bytes::Bytes;
 use noex_core::CallError;
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
+use noex_gen_server::StoreError;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 use tokio::runtime::Handle;
@@ -164,6 +166,12 @@ pub enum BackendError {
     Locked,
 }
 
+impl From<BackendError> for StoreError {
+    fn from(error: BackendError) -> Self {
+        Self::Unavailable(error.to_string())
+    }
+}
+
 /// A client of the database that holds a lock, or is ahead in the queue for one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Blocker {
@@ -218,6 +226,17 @@ impl Key {
             kind: CLAIMS.into(),
             key: item.into(),
         }
+    }
+}
+
+/// Encodes the name of a server, or a key in the compact form.
+///
+/// # Errors
+/// [`StoreError::Codec`] if that fails.
+pub fn encode_key(key: &impl Serialize) -> Result<EncodedKey, StoreError> {
+    match rmp_serde::to_vec(key) {
+        Ok(bytes) => Ok(EncodedKey::from(&*bytes)),
+        Err(error) => Err(StoreError::Codec(error.to_string())),
     }
 }
 

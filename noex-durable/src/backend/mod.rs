@@ -7,6 +7,8 @@
 
 mod interface;
 pub mod auxiliary;
+mod lane;
+mod job_lane;
 mod message_number;
 mod next_attempt;
 mod receiver_slot;
@@ -15,12 +17,16 @@ mod start_read;
 pub mod auxiliary_tables;
 pub mod message_page;
 pub mod pages;
+mod replacing;
 
 pub use interface::{
     Answer, Backend, BackendError, Beat, Blocker, Commit, Insert, Key, NO_LEASE, Outcome,
-    Replacement, Row, Scan, StateInfo, StoredRow, due_of, is_state,
+    Replacement, Row, Scan, StateInfo, StoredRow, due_of, encode_key, is_state,
 };
 pub use noex_gen_server::StoreError;
 pub use start_read::{StartRead, StartRows};
 
 pub(crate) use interface::{CLAIMS, time_of};
+pub(crate) use job_lane::{JobLane, Stage};
+pub(crate) use lane::{Lane, lane_of_sender, timer_id};
+pub(crate) use replacing::{Replaced, replace_all};

@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use super::StoreError;
 use super::auxiliary_tables::AuxiliaryTables;
 use super::interface::{Backend, Key, Row, Scan, StateInfo, StoredRow, is_state};
-use crate::StoreError;
 
 /// A page ends at this number of rows, or when it has reached this size.
 const PAGE_ROWS: usize = 256;

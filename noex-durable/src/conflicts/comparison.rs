@@ -18,10 +18,12 @@ use tokio::time::{sleep, timeout};
 
 use super::standing::{Refusal, Standing};
 use super::subjects::{NameStatus, States, Subject, Subjects};
-use crate::backend::{Backend, BackendError, Key, Row, Scan, StoredRow, is_state};
+use crate::backend::{
+    Backend, BackendError, Key, Row, Scan, StoreError, StoredRow, encode_key, is_state,
+};
+use crate::blame::Eviction;
 use crate::log::News;
-use crate::store::encode_key;
-use crate::{Eviction, Store, StoreError};
+use crate::store::Store;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::comparison";

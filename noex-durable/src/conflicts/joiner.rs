@@ -21,9 +21,9 @@ use super::own_hosts::OwnHosts;
 use super::roster::{self, Entry};
 use super::strangers::{ListedNode, Listing, Output, Strangers};
 use super::subjects::States;
-use crate::Store;
 use crate::backend::{BackendError, Key};
 use crate::leases::Lease;
+use crate::store::Store;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::roster";

@@ -14,7 +14,9 @@ use tokio::time::{sleep, timeout};
 
 use super::roster;
 use super::subjects::{States, Subject};
-use crate::{Eviction, Store, StoreError};
+use crate::backend::StoreError;
+use crate::blame::Eviction;
+use crate::store::Store;
 
 /// How long the start of a host waits for the check of the roster. The check continues after that.
 const START_DELAY_MAX: Duration = Duration::from_secs(3);

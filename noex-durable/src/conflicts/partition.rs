@@ -21,8 +21,9 @@ use super::roster;
 use super::roster::Entry;
 use super::side::{Leases, Side};
 use crate::backend::{BackendError, Key};
+use crate::blame::Eviction;
 use crate::leases::Lease;
-use crate::{Eviction, Store};
+use crate::store::Store;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::partition";

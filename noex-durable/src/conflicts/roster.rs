@@ -21,8 +21,7 @@ use tokio::time::sleep;
 use super::joiner::Joiner;
 use super::own_hosts::OwnHosts;
 use super::subjects::States;
-use crate::StoreError;
-use crate::backend::{BackendError, CLAIMS, Key, Row, Scan, StateInfo, StoredRow};
+use crate::backend::{BackendError, CLAIMS, Key, Row, Scan, StateInfo, StoreError, StoredRow};
 use crate::leases::{Lease, ROSTER, reserved_key};
 
 /// The released log target, on which users filter.

@@ -5,27 +5,24 @@ use noex_gen_server::durable::{WakeUp, wake_up};
 use noex_registry::Registry;
 
 use crate::backend::Key;
-use crate::backend::auxiliary::{Receiver, ReceiverSlot};
-
-/// The beginning of the kind of each queue.
-pub(crate) const KIND_PREFIX: &str = "noex.job:";
+use crate::backend::auxiliary::{JOB_KINDS, Receiver, ReceiverSlot};
 
 /// Returns the kind under which the jobs of a `function` are stored. `owner` is a protocol name.
 #[must_use]
 pub fn job_kind(owner: &str, function: &str) -> String {
-    format!("{KIND_PREFIX}{owner}.{function}")
+    format!("{JOB_KINDS}{owner}.{function}")
 }
 
 /// Returns `OWNER.FUNCTION` if `kind` is that of jobs.
 #[must_use]
 pub fn job_function_of(kind: &str) -> Option<&str> {
-    kind.strip_prefix(KIND_PREFIX)
+    kind.strip_prefix(JOB_KINDS)
 }
 
 /// Returns the name of the distributed supervisor that runs the queues of the type `owner`.
 #[must_use]
 pub fn job_host_name(owner: &str) -> String {
-    format!("{KIND_PREFIX}{owner}")
+    format!("{JOB_KINDS}{owner}")
 }
 
 /// Returns the id of a queue among the children of that supervisor.
@@ -36,7 +33,7 @@ pub fn job_queue_name(function: &str, queue: u8) -> String {
 
 /// Returns `true` if some node runs the function whose jobs have this `kind`.
 pub(crate) fn has_queue(node: &LocalNode, kind: &str) -> bool {
-    let names = kind.strip_prefix(KIND_PREFIX);
+    let names = kind.strip_prefix(JOB_KINDS);
     let Some((owner, function)) = names.and_then(|names| names.rsplit_once('.')) else {
         return false;
     };
@@ -50,14 +47,14 @@ pub(crate) fn has_queue(node: &LocalNode, kind: &str) -> bool {
 
 /// One queue of a function.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct QueueAddress<'a> {
-    pub(super) owner: &'a str,
-    pub(super) function: &'a str,
-    pub(super) number: u8,
+pub(crate) struct QueueAddress<'a> {
+    pub(crate) owner: &'a str,
+    pub(crate) function: &'a str,
+    pub(crate) number: u8,
 }
 
 impl QueueAddress<'_> {
-    pub(super) fn receiver(self) -> Receiver {
+    pub(crate) fn receiver(self) -> Receiver {
         receiver_of(Key {
             kind: job_kind(self.owner, self.function).into(),
             // A small number is its own MessagePack.
@@ -65,12 +62,12 @@ impl QueueAddress<'_> {
         })
     }
 
-    pub(super) fn item(self) -> String {
+    pub(crate) fn item(self) -> String {
         let child = job_queue_name(self.function, self.number);
         format!("{}/{child}", job_host_name(self.owner))
     }
 
-    pub(super) fn wake_up(self, node: &LocalNode) -> WakeUp {
+    pub(crate) fn wake_up(self, node: &LocalNode) -> WakeUp {
         let node = node.clone();
         let item = self.item();
         WakeUp::Named(Box::new(move || {
@@ -82,7 +79,7 @@ impl QueueAddress<'_> {
 }
 
 /// Each queue has a slot of its own, so that its reads pass over no rows of other queues.
-pub(super) fn receiver_of(queue: Key) -> Receiver {
+pub(crate) fn receiver_of(queue: Key) -> Receiver {
     let number = queue.key.0.first().copied().unwrap_or_default();
     Receiver {
         key: queue,

@@ -24,8 +24,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::queue::Outcome;
 use super::row::{BYTES_MAX, JobRow};
 use super::{Failure, JobFunction};
+use crate::backend::Lane;
 use crate::leases::Lease;
-use crate::messages::Lane;
 
 /// How often an attempt checks whether an overdue lease is renewed.
 const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use noex_core::task;
 use tokio::time::sleep;
 
-use super::address::{KIND_PREFIX, receiver_of};
+use super::address::receiver_of;
+use crate::SCAN_INTERVAL;
+use crate::backend::auxiliary::JOB_KINDS;
 use crate::backend::{NO_LEASE, due_of};
-use crate::leases::Lease;
-use crate::{LEAD_TIME, SCAN_INTERVAL};
+use crate::leases::{LEAD_TIME, Lease};
 
 /// Polls until the lease ends, unless that is done already.
 pub(super) fn poll_queues(lease: &Arc<Lease>) {
-    if !lease.scanned_kinds.lock().insert(KIND_PREFIX.into()) {
+    if !lease.scanned_kinds.lock().insert(JOB_KINDS.into()) {
         return;
     }
     let weak_lease = Arc::downgrade(lease);
@@ -31,7 +32,7 @@ pub(super) fn poll_queues(lease: &Arc<Lease>) {
 }
 
 async fn poll(lease: &Lease) {
-    let queues = lease.keys_with_prefix(KIND_PREFIX);
+    let queues = lease.keys_with_prefix(JOB_KINDS);
     if queues.is_empty() {
         return;
     }

@@ -11,10 +11,11 @@ use bytes::Bytes;
 use noex_gen_server::durable::{JobId, JobOptions};
 
 use super::changes::{Abandoned, Change, Effect};
-use super::row::{JobLane, JobRow, Setback, Stage, Turn};
-use super::starting::cancelled_by;
+use super::request::cancelled_by;
+use super::row::{JobRow, Setback, Turn};
 use super::{Failure, JobError};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
+use crate::backend::{JobLane, Stage};
 use crate::messages::{has_reached_a_limit, stored_cause};
 
 /// How many attempts a queue runs if its function has no limit.

@@ -14,16 +14,16 @@ use super::address::QueueAddress;
 use super::changes::{Change, Effect, rows_of};
 use super::polling::poll_queues;
 use super::reporting::report_change;
-use super::row::{JobLane, Stage};
 use super::{JobError, JobFunction};
-use crate::Store;
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, ReceiverSlot};
 use crate::backend::auxiliary_tables::MessageList;
 use crate::backend::message_page::LaneRead;
-use crate::backend::{BackendError, Commit, Key, Row};
+use crate::backend::{
+    BackendError, Commit, JobLane, Key, Lane, Row, Stage, encode_key, lane_of_sender,
+};
 use crate::leases::{Lease, OpenKey, Writer};
-use crate::messages::{Lane, lane_of_sender};
 use crate::records::claim_and_read;
+use crate::store::Store;
 
 /// MessagePack's nil. The state of a queue only exists for its version, which fences the commits.
 const STATE: &[u8] = &[0xc0];
@@ -277,7 +277,7 @@ fn address_of(function: &JobFunction, number: u8) -> QueueAddress<'static> {
 }
 
 fn key_of(id: JobId) -> EncodedKey {
-    crate::encode_key(&id).expect("a text can be encoded")
+    encode_key(&id).expect("a text can be encoded")
 }
 
 impl Writer for Handle {

@@ -18,9 +18,9 @@ use super::changes::Effect;
 use super::queue::Queue;
 use super::queue_rows::QueueRows;
 use super::row::Turn;
-use crate::Store;
 use crate::backend::BackendError;
 use crate::messages::{Company, Permit};
+use crate::store::Store;
 
 /// How long a queue that stops waits for its attempts. A process has 5 s to stop.
 const GRACE_TIME: Duration = Duration::from_secs(4);

@@ -4,14 +4,10 @@ use noex_core::{EventKind, LocalNode, report};
 use noex_gen_server::durable::{JobId, trace_of};
 
 use super::JobError;
-use super::address::KIND_PREFIX;
 use super::changes::{Change, Effect};
-use super::row::JobLane;
-use crate::MessageSource;
-use crate::backend::Key;
-use crate::backend::auxiliary::Message;
-use crate::messages::Lane;
-use crate::records::Record;
+use crate::backend::auxiliary::{JOB_KINDS, Message};
+use crate::backend::{JobLane, Key, Lane};
+use crate::messages::MessageSource;
 
 /// The log target, beside the released ones.
 pub(super) const LOG: &str = "noex_gen_server::durable::jobs";
@@ -19,16 +15,16 @@ pub(super) const LOG: &str = "noex_gen_server::durable::jobs";
 /// Returns `true` if `row` is the result of a job.
 pub(crate) fn is_result(row: &Message) -> bool {
     match Lane::parse(&row.id.lane) {
-        Lane::Sender { kind, .. } => kind.starts_with(KIND_PREFIX.as_bytes()),
+        Lane::Sender { kind, .. } => kind.starts_with(JOB_KINDS.as_bytes()),
         Lane::Timer { .. } => false,
     }
 }
 
-pub(crate) fn report_dropped_result(owner: &Record, result: &Message) {
-    let Key { kind, key } = owner.key();
+pub(crate) fn report_dropped_result(node: &LocalNode, owner: &Key, result: &Message) {
+    let Key { kind, key } = owner;
     let from = MessageSource::of_lane(&result.id.lane);
     report!(
-        target: LOG, warn, owner.node(), EventKind::JobResultDropped, %kind, ?key, %from,
+        target: LOG, warn, node, EventKind::JobResultDropped, %kind, ?key, %from,
         "result of a job dropped: its owner was deleted before the job ended"
     );
 }

@@ -10,9 +10,9 @@ use noex_gen_server::moving::cause_of;
 use serde::{Deserialize, Serialize};
 
 use super::failure::{Failure, Next};
-use crate::backend::auxiliary::{Message, MessageId, MessageNumber, NextAttempt};
-use crate::backend::{Key, due_of};
-use crate::messages::{FAILURES_MAX, backoff, lane_of_sender, stored_cause};
+use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
+use crate::backend::{JobLane, Key, Stage, due_of, lane_of_sender};
+use crate::messages::{FAILURES_MAX, backoff, stored_cause};
 
 /// The limit for the arguments and the steps together, and that for the result.
 pub(super) const BYTES_MAX: usize = 256 << 10;
@@ -35,26 +35,6 @@ const CRASHED_AGAIN: &str = "its node has crashed again: it takes turns with the
 const CRASHED_TOO_OFTEN: &str = "the program has crashed each time that it ran this job";
 const STOOD_STILL: &str = "it has stored no step for 23 hours; the ids of its steps may have expired, \
                            so a retry can repeat the effect of its next step";
-
-/// The second byte of a job's lane. The first byte is that of a timer. These values are not valid
-/// UTF-8, so no timer has such a lane.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stage {
-    /// An attempt has begun, and has not ended.
-    Running = 0xfc,
-    /// It waits for another attempt.
-    Again = 0xfd,
-    New = 0xfe,
-}
-
-/// The parts of the lane of a job.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct JobLane<'a> {
-    pub(crate) stage: Stage,
-    pub(crate) id: JobId,
-    /// The lane that the messages of its owner have.
-    pub(crate) owner: &'a [u8],
-}
 
 #[derive(Debug, Clone)]
 pub(crate) struct JobRow {
@@ -103,45 +83,8 @@ pub(super) enum Setback {
     GaveUp(JobRow),
 }
 
-impl Stage {
-    pub(super) const ALL: [Self; 3] = [Self::Running, Self::Again, Self::New];
-
-    /// Returns an id that sorts just before the jobs in this stage.
-    pub(crate) fn start(self) -> MessageId {
-        MessageId {
-            lane: vec![0, self as u8].into(),
-            number: MessageNumber::TIMER,
-        }
-    }
-}
-
-impl<'a> JobLane<'a> {
-    /// Returns `None` for the lane of a message or a timer.
-    pub(crate) fn parse(lane: &'a [u8]) -> Option<Self> {
-        let [0, stage, rest @ ..] = lane else {
-            return None;
-        };
-        let (id, owner) = rest.split_first_chunk()?;
-        Some(Self {
-            stage: Stage::ALL
-                .into_iter()
-                .find(|known| *known as u8 == *stage)?,
-            id: JobId::from_bytes(*id),
-            owner,
-        })
-    }
-
-    pub(crate) fn row_id(self) -> MessageId {
-        let parts: [&[u8]; 3] = [&[0, self.stage as u8], &self.id.to_bytes(), self.owner];
-        MessageId {
-            lane: parts.concat().into(),
-            number: MessageNumber::TIMER,
-        }
-    }
-}
-
 impl JobRow {
-    pub(super) fn new(id: JobId, owner: &Key, stored: Bytes, now: u64) -> Self {
+    pub(crate) fn new(id: JobId, owner: &Key, stored: Bytes, now: u64) -> Self {
         Self {
             id,
             owner: lane_of_sender(owner),
@@ -178,7 +121,7 @@ impl JobRow {
         })
     }
 
-    pub(super) fn encode(&self) -> Message {
+    pub(crate) fn encode(&self) -> Message {
         Message {
             id: self.row_id(),
             due: self.due,

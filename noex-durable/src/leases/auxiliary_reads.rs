@@ -15,8 +15,9 @@ use super::stored_time::RecentReadings;
 use crate::backend::auxiliary::{Message, Receipt, RequestHash};
 use crate::backend::auxiliary_tables::{LogPage, LogRead};
 use crate::backend::message_page::{LaneFront, LaneRead, MessageRead};
-use crate::backend::{Answer, BackendError, Commit, Key, Replacement, due_of};
-use crate::view::{Replaced, replace_all};
+use crate::backend::{
+    Answer, BackendError, Commit, Key, Replaced, Replacement, due_of, replace_all,
+};
 
 /// How far ahead timers are read.
 pub const LEAD_TIME: Duration = Duration::from_millis(1_500);

@@ -21,9 +21,9 @@ use super::claim_wait::ClaimWait;
 use super::key_claim;
 use super::key_claim::{KeyClaimant, TakenKey};
 use super::lease::{Lease, State, Writer};
-use crate::backend::{BackendError, CLAIMS, Key, Row, StartRead, StartRows, StoredRow};
+use crate::backend::{BackendError, CLAIMS, Key, Row, StartRead, StartRows, StoreError, StoredRow};
+use crate::blame::Eviction;
 use crate::conflicts::{Joiner, Relation, Renewals};
-use crate::{Eviction, StoreError};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::claim";

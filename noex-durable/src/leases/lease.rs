@@ -27,8 +27,9 @@ use crate::backend::auxiliary_tables::AuxiliaryTables;
 use crate::backend::{
     Backend, BackendError, Commit, Key, Row, StartRead, StartRows, StoredRow, due_of,
 };
-use crate::messages::{Quarantine, patrol};
+use crate::messages::Quarantine;
 use crate::records::{DueWork, WorkStatus};
+use crate::store::patrol;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::lease";

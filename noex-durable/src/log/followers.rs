@@ -16,8 +16,8 @@ use super::feed::{FollowerId, Item};
 use super::feeds::{Feeds, Input, Output};
 use super::news;
 use super::news::News;
-use crate::Store;
 use crate::backend::Key;
+use crate::store::Store;
 
 #[derive(Debug)]
 pub(crate) struct Followers {

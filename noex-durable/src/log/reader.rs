@@ -13,8 +13,8 @@ use noex_gen_server::{HasLog, Log, LogError};
 use super::Followers;
 use super::feed::Item;
 use crate::backend::auxiliary_tables::{LogPage, LogPosition, LogRead, PAGE_ROWS};
-use crate::backend::{BackendError, Key};
-use crate::{StateKey, Store, StoreError};
+use crate::backend::{BackendError, Key, StoreError};
+use crate::store::{StateKey, Store};
 
 /// The highest number that a store can compare with.
 pub(super) const NUMBER_MAX: u64 = i64::MAX.unsigned_abs() - 1;
@@ -116,16 +116,5 @@ impl fmt::Display for StoredLog {
 impl fmt::Display for StoredFeed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {:?}", self.key.kind, self.key.key)
-    }
-}
-
-impl LogRead {
-    /// Returns a read of `first` and `next` alone.
-    pub(crate) const fn bounds(key: Key) -> Self {
-        Self {
-            key,
-            from: LogPosition::Before(1),
-            limit: 0,
-        }
     }
 }

@@ -70,7 +70,7 @@ impl Precaution {
 }
 
 /// Returns the row of a message whose attempt begins at the time `now`.
-pub(super) fn before_attempt(message: Message, now: u64) -> Message {
+pub(crate) fn before_attempt(message: Message, now: u64) -> Message {
     let mut failures = message.failures.saturating_add(CRASH_FAILURES);
     if Precaution::for_row(&message, true) != Precaution::Suspect(Company::None) {
         // The crash may be the fault of another message.
@@ -85,7 +85,7 @@ pub(super) fn before_attempt(message: Message, now: u64) -> Message {
 }
 
 /// Returns the row of a message that is parked because its attempts have never ended.
-pub(super) fn after_crashes(message: Message) -> Message {
+pub(crate) fn after_crashes(message: Message) -> Message {
     Message {
         due: NextAttempt::PARKED,
         failures: message.failures.saturating_add(1),
@@ -96,7 +96,7 @@ pub(super) fn after_crashes(message: Message) -> Message {
 
 /// Returns the row of a message after it has failed at the time `now`. A recurring timer is not
 /// parked, and is tried again no later than at its next run.
-pub(super) fn after_failure(message: Message, cause: &str, now: u64) -> Message {
+pub(crate) fn after_failure(message: Message, cause: &str, now: u64) -> Message {
     let failures = message.failures.saturating_add(1);
     let retry = NextAttempt::at(now + backoff(message.failures));
     let due = if let Ok(Some(next)) = next_run(&message, now) {

@@ -15,7 +15,7 @@ use crate::leases::LEAD_TIME;
 
 /// What the shell must do next.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Output {
+pub(crate) enum Output {
     /// Read a page, with the lanes after this one, and pass it to `handle_page`.
     Read(Option<Bytes>),
     /// Call `handle_turn` and `take` after the messages that are in the mailbox now.
@@ -52,7 +52,7 @@ enum Attempt {
 
 /// What the shell must do with a row.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Task {
+pub(crate) enum Task {
     Run(Message),
     /// Store it as [begun](super::failure::before_attempt). It runs after that commit.
     Count(Message),
@@ -60,7 +60,7 @@ pub(super) enum Task {
 }
 
 #[derive(Debug)]
-pub(super) struct Intake {
+pub(crate) struct Intake {
     phase: Phase,
     /// Where the next page begins.
     bookmark: Bookmark,
@@ -101,7 +101,7 @@ struct Queued<T> {
 
 impl Intake {
     /// Creates the intake of a server that has `queued` and `stored` these versions last.
-    pub(super) const fn new(queued: u64, stored: u64) -> Self {
+    pub(crate) const fn new(queued: u64, stored: u64) -> Self {
         Self {
             phase: Phase::Idle,
             bookmark: Bookmark::START,
@@ -123,25 +123,25 @@ impl Intake {
         }
     }
 
-    pub(super) const fn handle_wake_up(&mut self) {
+    pub(crate) const fn handle_wake_up(&mut self) {
         self.has_more = true;
     }
 
-    pub(super) const fn handle_timeout(&mut self) {
+    pub(crate) const fn handle_timeout(&mut self) {
         self.ring_at = None;
         self.has_more = true;
     }
 
-    pub(super) const fn handle_turn(&mut self) {
+    pub(crate) const fn handle_turn(&mut self) {
         self.has_turn = false;
     }
 
     /// Records that the shell reads the first page by itself.
-    pub(super) fn handle_first_read(&mut self) {
+    pub(crate) fn handle_first_read(&mut self) {
         self.phase = Phase::Reading;
     }
 
-    pub(super) fn handle_page(&mut self, page: Vec<Message>, now: u64) {
+    pub(crate) fn handle_page(&mut self, page: Vec<Message>, now: u64) {
         let (due, later): (Vec<_>, Vec<_>) =
             page.into_iter().partition(|row| row.due.is_due_by(now));
         if let Some(next) = later.iter().map(|row| row.due.time()).min() {
@@ -160,7 +160,7 @@ impl Intake {
     ///
     /// The rows from before `crashed_at` may have caused that crash. `admit` returns whether such a
     /// suspect may run now.
-    pub(super) fn take(
+    pub(crate) fn take(
         &mut self,
         now: u64,
         crashed_at: u64,
@@ -197,7 +197,7 @@ impl Intake {
     }
 
     /// Gives up the row from [`take`](Self::take), and skips the rest of its lane.
-    pub(super) fn reject(&mut self) {
+    pub(crate) fn reject(&mut self) {
         if let Some(row) = self.running().cloned() {
             self.attempt = Attempt::None;
             self.skip_lane(&row);
@@ -205,11 +205,11 @@ impl Intake {
     }
 
     /// Records that the running handler is ended, and that its row must stay as it is.
-    pub(super) fn handle_parked(&mut self) {
+    pub(crate) fn handle_parked(&mut self) {
         self.attempt = Attempt::Parked;
     }
 
-    pub(super) fn handle_queued(&mut self, version: u64, rows: Option<&AuxiliaryRows>) {
+    pub(crate) fn handle_queued(&mut self, version: u64, rows: Option<&AuxiliaryRows>) {
         self.queued = version;
         self.attempt = match mem::replace(&mut self.attempt, Attempt::None) {
             Attempt::Counting(row) => {
@@ -252,7 +252,7 @@ impl Intake {
         }
     }
 
-    pub(super) fn handle_stored(&mut self, version: u64, now: u64) {
+    pub(crate) fn handle_stored(&mut self, version: u64, now: u64) {
         self.stored = version;
         while self
             .taken
@@ -269,7 +269,7 @@ impl Intake {
         }
     }
 
-    pub(super) fn poll_output(&mut self) -> Option<Output> {
+    pub(crate) fn poll_output(&mut self) -> Option<Output> {
         if matches!(self.phase, Phase::Storing(version) if version <= self.stored) {
             self.phase = Phase::Idle;
             self.taken.shrink_to_fit();
@@ -292,7 +292,7 @@ impl Intake {
     }
 
     /// Returns the rows that have failed, after the server has ended and its writes have an outcome.
-    pub(super) fn take_failed(&mut self) -> Vec<Message> {
+    pub(crate) fn take_failed(&mut self) -> Vec<Message> {
         if self.stored >= self.queued {
             let running = self.running().map(|row| self.as_stored(row.clone()));
             return running.into_iter().collect();
@@ -304,7 +304,7 @@ impl Intake {
     }
 
     /// Returns the row that may be stored as begun, although its handler has not begun.
-    pub(super) fn counted(&self) -> Option<Message> {
+    pub(crate) fn counted(&self) -> Option<Message> {
         match &self.attempt {
             Attempt::Counted(row) => Some(self.as_stored(row.clone())),
             Attempt::None | Attempt::Counting(_) | Attempt::Running(_) | Attempt::Parked => None,
@@ -312,7 +312,7 @@ impl Intake {
     }
 
     /// Returns the row of the running handler, until its first commit.
-    pub(super) const fn running(&self) -> Option<&Message> {
+    pub(crate) const fn running(&self) -> Option<&Message> {
         match &self.attempt {
             Attempt::Running(row) => Some(row),
             Attempt::None | Attempt::Counting(_) | Attempt::Counted(_) | Attempt::Parked => None,
@@ -320,36 +320,36 @@ impl Intake {
     }
 
     /// Returns `true` if the handler of a row has not reached its first commit.
-    pub(super) const fn is_handling(&self) -> bool {
+    pub(crate) const fn is_handling(&self) -> bool {
         matches!(self.attempt, Attempt::Running(_) | Attempt::Parked)
     }
 
     /// Returns `true` if the outcome of each row that was taken is stored.
-    pub(super) fn is_between_rows(&self) -> bool {
+    pub(crate) fn is_between_rows(&self) -> bool {
         matches!(self.attempt, Attempt::None) && self.taken.is_empty()
     }
 
     /// Returns `true` if the next commit that the store confirms or refuses deletes a row.
-    pub(super) fn is_committing(&self) -> bool {
+    pub(crate) fn is_committing(&self) -> bool {
         self.taken
             .front()
             .is_some_and(|row| row.version == self.stored + 1)
     }
 
-    pub(super) const fn has_page(&self) -> bool {
+    pub(crate) const fn has_page(&self) -> bool {
         matches!(self.phase, Phase::Handling(_))
     }
 
-    pub(super) const fn is_retrying(&self) -> bool {
+    pub(crate) const fn is_retrying(&self) -> bool {
         self.is_retrying
     }
 
-    pub(super) const fn has_progressed(&self) -> bool {
+    pub(crate) const fn has_progressed(&self) -> bool {
         self.has_progressed
     }
 
     /// Returns `true` if due rows may be left.
-    pub(super) fn has_work(&self) -> bool {
+    pub(crate) fn has_work(&self) -> bool {
         match &self.phase {
             Phase::Idle | Phase::Storing(_) => self.has_more,
             Phase::Reading => true,

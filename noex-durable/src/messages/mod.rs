@@ -6,37 +6,32 @@
 //! ```
 //!
 //! The rows alone decide what is handled. A wake-up only says that it is time to read, so it may be
-//! lost or repeated.
+//! lost or repeated. This module has the rules, and `records/post` applies them to a running server.
 
-mod lanes;
+mod address;
+mod source;
+mod cast_name;
 mod outflow;
-mod pacing;
 mod page;
 mod new_data;
 mod intake;
 mod series;
 mod failure;
 mod quarantine;
-mod post;
-mod post_shell;
-mod stateless;
-mod watchdog;
-mod aftermath;
 mod named_scan;
-mod patrol;
-mod outside;
 mod outbox;
 
-pub use outside::PreparedMessage;
+pub use source::{MessageSource, ServerId};
 
-pub(crate) use aftermath::Aftermath;
-pub(crate) use failure::{Company, FAILURES_MAX, backoff, stored_cause};
-pub(crate) use lanes::{Lane, lane_of_sender};
+pub(crate) use address::{receiver_of, slot_of};
+pub(crate) use cast_name::{cast_name, has_cast};
+pub(crate) use failure::{
+    Company, FAILURES_MAX, after_crashes, after_failure, backoff, before_attempt, stored_cause,
+};
+pub(crate) use intake::{Intake, Output, Task};
 pub(crate) use named_scan::scan_for_names;
 pub(crate) use outbox::{Outbox, write_outbox};
+pub(crate) use outflow::{LANE_MAX, Outflow};
 pub(crate) use page::has_reached_a_limit;
-pub(crate) use patrol::patrol;
-pub(crate) use post::Post;
-pub(crate) use post_shell::{PostShell, Prompt};
 pub(crate) use quarantine::{Permit, Quarantine};
-pub(crate) use stateless::drop_late_rows;
+pub(crate) use series::next_run;

@@ -7,7 +7,8 @@ use noex_core::task;
 use tokio::time::sleep;
 
 use crate::leases::Lease;
-use crate::{DueScan, SCAN_INTERVAL, Sought, Store};
+use crate::store::Store;
+use crate::{DueScan, SCAN_INTERVAL, Sought};
 
 /// Scans for the named servers of this `kind` until the lease ends, unless that is done already.
 pub(crate) fn scan_for_names(lease: &Arc<Lease>, kind: &Arc<str>) {

@@ -10,10 +10,9 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::backend::auxiliary::{AuxiliaryRows, Message, OUTSIDE_LANE, Receiver};
-use crate::backend::{Commit, Key, Row, due_of};
+use crate::backend::{Commit, Key, Row, StoreError, due_of};
 use crate::leases::{Lease, OUTBOX, Writer};
-use crate::store::stopped;
-use crate::{Store, StoreError};
+use crate::store::{Store, stopped};
 
 /// The most messages in the queue, and in one commit.
 const MESSAGES_MAX: usize = 1_024;
@@ -44,7 +43,7 @@ impl Outbox {
     }
 
     /// Waits until the message is stored.
-    pub(super) async fn store(&self, to: Receiver, data: Bytes) -> Outcome {
+    pub(crate) async fn store(&self, to: Receiver, data: Bytes) -> Outcome {
         let (outcome, rx) = oneshot::channel();
         let queued = self.queue.send(Queued { to, data, outcome }).await;
         queued.map_err(|_closed| stopped())?;

@@ -11,10 +11,10 @@ use crate::backend::message_page::LaneFront;
 const CHECK_INTERVAL: u32 = 61;
 
 /// A commit in a handler pauses while more of its messages wait for one receiver.
-pub(super) const LANE_MAX: usize = 1_024;
+pub(crate) const LANE_MAX: usize = 1_024;
 
 /// `W` wakes a receiver.
-pub(super) struct Outflow<W> {
+pub(crate) struct Outflow<W> {
     /// The receivers of the running handler.
     current: BTreeMap<Receiver, W>,
     /// The receivers of each version that is not stored yet.
@@ -36,7 +36,7 @@ struct QueuedReceivers<W> {
 }
 
 impl<W> Outflow<W> {
-    pub(super) const fn new() -> Self {
+    pub(crate) const fn new() -> Self {
         Self {
             current: BTreeMap::new(),
             queued: VecDeque::new(),
@@ -48,12 +48,12 @@ impl<W> Outflow<W> {
         }
     }
 
-    pub(super) fn handle_sent(&mut self, to: Receiver, wake: W) {
+    pub(crate) fn handle_sent(&mut self, to: Receiver, wake: W) {
         self.current.insert(to, wake);
     }
 
     /// Counts a message to another server.
-    pub(super) fn count(&mut self, to: &Key) {
+    pub(crate) fn count(&mut self, to: &Key) {
         self.unchecked += 1;
         if self.unchecked == CHECK_INTERVAL {
             self.unchecked = 0;
@@ -62,13 +62,13 @@ impl<W> Outflow<W> {
     }
 
     /// Handles a commit in a handler. Returns the receiver if a check of its lane begins.
-    pub(super) fn handle_commit(&mut self) -> Option<Key> {
+    pub(crate) fn handle_commit(&mut self) -> Option<Key> {
         let to = self.to_check.take_if(|_| !self.is_checking)?;
         self.is_checking = true;
         Some(to)
     }
 
-    pub(super) fn end_handler(&mut self) {
+    pub(crate) fn end_handler(&mut self) {
         self.unchecked = 0;
         self.to_check = None;
         self.long_lanes.clear();
@@ -76,7 +76,7 @@ impl<W> Outflow<W> {
     }
 
     /// Takes the front of the lane. Returns `true` if the check goes on.
-    pub(super) fn handle_front(&mut self, to: &Key, front: Option<LaneFront>) -> bool {
+    pub(crate) fn handle_front(&mut self, to: &Key, front: Option<LaneFront>) -> bool {
         let before = self.long_lanes.remove(to);
         self.is_backed_up = false;
         if let Some(front) = front.filter(|front| front.length > LANE_MAX) {
@@ -86,11 +86,11 @@ impl<W> Outflow<W> {
         self.is_backed_up
     }
 
-    pub(super) const fn handle_check_ended(&mut self) {
+    pub(crate) const fn handle_check_ended(&mut self) {
         self.is_checking = false;
     }
 
-    pub(super) fn handle_queued(&mut self, version: u64) {
+    pub(crate) fn handle_queued(&mut self, version: u64) {
         let receivers = std::mem::take(&mut self.current);
         if receivers.is_empty() {
             return;
@@ -104,7 +104,7 @@ impl<W> Outflow<W> {
     }
 
     /// Returns the receivers to wake, each once for each commit.
-    pub(super) fn handle_stored(&mut self, version: u64) -> Vec<(Receiver, W)> {
+    pub(crate) fn handle_stored(&mut self, version: u64) -> Vec<(Receiver, W)> {
         let mut woken = Vec::new();
         while let Some(stored) = self.queued.pop_front_if(|commit| commit.version <= version) {
             woken.extend(stored.receivers);
@@ -114,7 +114,7 @@ impl<W> Outflow<W> {
 
     /// Returns `true` if the handler must not go on after its commit. It does not wait for the result
     /// of a check unless the previous one has found a backlog that moves.
-    pub(super) const fn is_paused(&self) -> bool {
+    pub(crate) const fn is_paused(&self) -> bool {
         self.is_checking && self.is_backed_up
     }
 }

@@ -6,7 +6,7 @@ use crate::backend::auxiliary::{Message, NextAttempt};
 
 /// Returns the row that follows a recurring timer if it rings `now`, and `None` for any other row.
 /// Fails with the cause if this program can't use the schedule.
-pub(super) fn next_run(row: &Message, now: u64) -> Result<Option<Message>, String> {
+pub(crate) fn next_run(row: &Message, now: u64) -> Result<Option<Message>, String> {
     if !row.id.is_timer() {
         return Ok(None);
     }

@@ -1,10 +1,7 @@
-//! Receipts, which let a call with an id run once. `receipt` and `read_ahead` decide, and `calls` is
-//! their shell.
+//! Receipts, which let a call with an id run once. This module decides, and `records/calls.rs` acts.
 
 mod receipt;
 mod read_ahead;
-mod calls;
 
-pub(crate) use calls::{Calls, look_up};
 pub(crate) use read_ahead::ReadAhead;
-pub(crate) use receipt::answer_of;
+pub(crate) use receipt::{Handling, answer_of};

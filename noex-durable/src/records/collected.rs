@@ -4,11 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::history::History;
-use crate::backend::auxiliary::{AuxiliaryRows, Load, Receipt};
+use crate::backend::auxiliary::{AuxiliaryRows, Load, ROW_BYTES_MAX, Receipt};
 use crate::receipts::ReadAhead;
-
-/// The maximum size of a message, an entry, a stored reply or a view.
-pub(crate) const ROW_BYTES_MAX: usize = 256 << 10;
 
 /// The limits of the messages, timers and entries in one commit of a handler.
 const HANDLER_MAX: Load = Load {

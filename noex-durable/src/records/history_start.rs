@@ -7,12 +7,11 @@ use noex_gen_server::durable::ServerType;
 use tokio::time::sleep;
 
 use super::Record;
-use crate::Store;
 use crate::backend::auxiliary::View;
 use crate::backend::auxiliary_tables::{LogPage, LogRead};
-use crate::backend::{BackendError, Key, Replacement, Row, StartRows};
+use crate::backend::{BackendError, Key, Replaced, Replacement, Row, StartRows};
 use crate::log::group_of;
-use crate::view::Replaced;
+use crate::store::Store;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::durable::history_start";

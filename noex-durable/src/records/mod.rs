@@ -10,6 +10,9 @@ mod unconfirmed_casts;
 mod collected;
 mod history;
 mod record;
+mod calls;
+mod post;
+mod own_jobs;
 mod names;
 mod opening;
 mod history_start;
@@ -18,7 +21,6 @@ mod newer_format;
 pub use newer_format::NewerFormat;
 pub use progress::{DueWork, WorkStatus};
 
-pub(crate) use collected::ROW_BYTES_MAX;
 pub(crate) use opening::claim_and_read;
 pub(crate) use record::Record;
 pub(crate) use state::Remains;

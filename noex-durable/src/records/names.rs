@@ -10,8 +10,9 @@ use noex_gen_server::durable::{BoxFuture, Registration, StartingServer, StateLoc
 
 use super::opening::key_of;
 use crate::backend::Key;
-use crate::conflicts::{Joiner, Refusal, Subject};
-use crate::{Eviction, States, Store};
+use crate::blame::Eviction;
+use crate::conflicts::{Joiner, Refusal, States, Subject};
+use crate::store::Store;
 
 /// A server whose names are not registered yet.
 struct Unnamed {

@@ -18,14 +18,17 @@ use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::EncodedState;
 use parking_lot::Mutex;
 
+use super::calls::look_up;
 use super::history_start::{Found, open_history};
 use super::newer_format::pass_on;
+use super::post::{PostShell, drop_late_rows};
 use super::{Record, names};
 use crate::backend::{Key, Row, StartRead, StartRows, due_of};
+use crate::blame::Eviction;
 use crate::leases::{OpenKey, StoredState, Taken, Until};
-use crate::messages::{PostShell, drop_late_rows, has_reached_a_limit, scan_for_names};
-use crate::receipts::{ReadAhead, answer_of, look_up};
-use crate::{Eviction, Store};
+use crate::messages::{has_reached_a_limit, scan_for_names};
+use crate::receipts::{ReadAhead, answer_of};
+use crate::store::Store;
 
 impl Durability for Store {
     fn register(

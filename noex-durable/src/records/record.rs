@@ -20,18 +20,18 @@ use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{EncodedState, Loaded, Storable, check_size};
 use parking_lot::Mutex;
 
+use super::calls::Calls;
 use super::collected::Collected;
 use super::last_row::LastRow;
+use super::own_jobs::{add_job, cancel_job};
+use super::post::{Aftermath, Post, PostShell, Prompt};
 use super::progress::{DueWork, WorkStatus};
 use super::state::{RecordState, Snapshot, Wait};
-use crate::backend::{Key, Row, due_of, time_of};
+use crate::backend::{Key, Row, StoreError, due_of, time_of};
 use crate::blame::blame_message;
-use crate::jobs::{add_job, cancel_job};
 use crate::leases::{Lease, OpenKey, Writer};
 use crate::log::{News, StoredLog};
-use crate::messages::{Aftermath, Post, PostShell, Prompt};
-use crate::receipts::Calls;
-use crate::{Store, StoreError};
+use crate::store::Store;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::record";

@@ -19,11 +19,11 @@ use noex_gen_server::versions::{EncodedState, Storable};
 use super::alarm::Alarm;
 use super::collected::Collected;
 use super::last_row::LastRow;
+use super::post::Post;
 use super::progress::{DueWork, Progress, WorkStatus};
 use super::unconfirmed_casts::UnconfirmedCasts;
 use crate::backend::auxiliary::{AuxiliaryRows, Load};
 use crate::backend::{Commit, Key, Row};
-use crate::messages::Post;
 
 /// What one running server has stored, and what it has yet to store.
 pub(super) struct RecordState {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::backend::{BackendError, due_of};
-use crate::{Store, StoreError};
+use crate::backend::{BackendError, StoreError, due_of};
+use crate::store::Store;
 
 /// The durable messages and timers that wait for the servers of one kind, on all nodes. A timer
 /// counts from the time for which it was set.

@@ -9,8 +9,8 @@ use tokio::task::coop::consume_budget;
 
 use super::state_type::{Examined, StateType};
 use crate::backend::pages::{BackendRows, Pages, Rows};
-use crate::backend::{Key, Row, StateInfo};
-use crate::{Store, StoreError};
+use crate::backend::{Key, Row, StateInfo, StoreError};
+use crate::store::Store;
 
 /// The limits of a report: its failures, its paths, and the characters of each error and path.
 const FAILURES_MAX: usize = 1_000;

@@ -4,12 +4,12 @@ use noex_gen_server::moving::cause_of;
 use tokio::task::coop::consume_budget;
 
 use super::check::CheckReport;
-use super::parked::MessageSource;
-use super::state_type::{StateType, contained};
-use crate::StoreError;
+use super::state_type::StateType;
 use crate::backend::auxiliary_tables::{LogPosition, LogRead, MessageList, PAGE_ROWS};
 use crate::backend::pages::Rows;
-use crate::backend::{NO_LEASE, Row};
+use crate::backend::{NO_LEASE, Row, StoreError};
+use crate::messages::MessageSource;
+use crate::store::contained;
 
 /// The maximum number of pages of logs in one request.
 const PAGES_MAX: usize = 16;

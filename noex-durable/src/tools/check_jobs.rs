@@ -6,11 +6,12 @@ use std::fmt;
 use tokio::task::coop::consume_budget;
 
 use super::check::{LINES_MAX, printable, shortened};
-use super::state_type::contained;
-use super::{MessageFilter, MessageSource, Selection};
+use super::{MessageFilter, Selection};
 use crate::backend::pages::Rows;
-use crate::jobs::{JobLane, JobRow};
-use crate::{JobFunction, StoreError};
+use crate::backend::{JobLane, StoreError};
+use crate::jobs::{JobFunction, JobRow};
+use crate::messages::MessageSource;
+use crate::store::contained;
 
 /// What the check of the jobs of one function has found.
 #[derive(Debug, Default)]

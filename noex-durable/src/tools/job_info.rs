@@ -7,8 +7,8 @@ use noex_gen_server::durable::JobId;
 
 use super::shown::Shown;
 use crate::backend::auxiliary::Message;
-use crate::backend::time_of;
-use crate::jobs::{JobLane, JobRow};
+use crate::backend::{JobLane, time_of};
+use crate::jobs::JobRow;
 
 /// The size in bytes after which the text of a step's value is cut.
 const VALUE_SIZE_MAX: usize = 4 << 10;

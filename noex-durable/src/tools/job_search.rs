@@ -5,11 +5,9 @@ use std::sync::Arc;
 
 use noex_gen_server::durable::JobId;
 
-use crate::StoreError;
-use crate::backend::Key;
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList};
-use crate::jobs::{JobLane, Stage};
+use crate::backend::{JobLane, Key, Stage, StoreError};
 
 /// A job can move to a place that was read already. To be missed twice, it would have to fail and to
 /// begin again between the reads.

@@ -7,15 +7,14 @@ use noex_core::id::EncodedKey;
 use noex_core::key::KeyCodec;
 use noex_gen_server::durable::JobId;
 
-use super::cast_name::has_cast;
 use super::key_pattern::KeyPattern;
 use super::message_ref::MessageRef;
-use super::repair::StateKey;
 use super::waiting::{MessageStatus, WaitingMessage};
-use crate::StoreError;
 use crate::backend::auxiliary::Message;
-use crate::jobs::{JobLane, Stage, job_kind};
-use crate::messages::Lane;
+use crate::backend::{JobLane, Lane, Stage, StoreError};
+use crate::jobs::job_kind;
+use crate::messages::has_cast;
+use crate::store::StateKey;
 
 /// Selects durable messages, timers and jobs that wait in the store, for
 /// [`Store::messages`](crate::Store::messages) and the methods that count, park, retry and discard

@@ -1,23 +1,18 @@
 //! `ParkedMessage`: a durable message or a timer that waits for an operator.
 
-use std::fmt;
 use std::time::SystemTime;
 
-use noex_core::CallError;
 use noex_core::codec::decode_value;
-use noex_core::id::EncodedKey;
 use noex_gen_server::Every;
 use noex_gen_server::durable::{schedule_of, stored_cast_of};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 
 use super::shown::Shown;
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::{MessageList, Verdict};
-use crate::backend::{Key, time_of};
-use crate::jobs::{JobLane, Stage};
-use crate::messages::Lane;
-use crate::{Store, StoreError};
+use crate::backend::{JobLane, Key, Stage, StoreError, time_of};
+use crate::messages::{MessageSource, ServerId};
+use crate::store::Store;
 
 /// The size in bytes after which the text of a cast is cut.
 const CAST_SIZE_MAX: usize = 4 << 10;
@@ -43,26 +38,6 @@ pub struct ParkedMessage {
     pub every: Option<Every>,
     #[doc(hidden)]
     pub id: MessageId,
-}
-
-/// Where a [`ParkedMessage`] or a [`WaitingMessage`](crate::WaitingMessage) comes from.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum MessageSource {
-    /// This server has delivered it.
-    Sender(ServerId),
-    /// The receiver has scheduled it under this name.
-    Timer(String),
-}
-
-/// Identifies a durable server in the store. It is displayed like `account 7`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ServerId {
-    /// The protocol name of the server.
-    pub kind: String,
-    #[doc(hidden)]
-    pub key: EncodedKey,
 }
 
 impl Store {
@@ -158,47 +133,6 @@ impl ParkedMessage {
             every: schedule_of(&message.data).unwrap_or_default(),
             id: message.id.clone(),
         }
-    }
-}
-
-impl MessageSource {
-    /// Accepts any bytes, so that an operator can also see and discard a damaged row.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_lane(lane: &[u8]) -> Self {
-        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-        match Lane::parse(lane) {
-            Lane::Timer { name } => Self::Timer(text(name)),
-            Lane::Sender { kind, key } => Self::Sender(ServerId {
-                kind: text(kind),
-                key: key.into(),
-            }),
-        }
-    }
-}
-
-impl fmt::Display for MessageSource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Sender(sender) => write!(f, "{sender}"),
-            Self::Timer(name) => write!(f, "timer {name:?}"),
-        }
-    }
-}
-
-impl ServerId {
-    /// Returns the key of the entity, or the name of the server.
-    ///
-    /// # Errors
-    /// [`CallError::Codec`] if the key is not a `K`.
-    pub fn key<K: DeserializeOwned>(&self) -> Result<K, CallError> {
-        decode_value(&self.key.0)
-    }
-}
-
-impl fmt::Display for ServerId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {:?}", self.kind, self.key)
     }
 }
 

@@ -9,9 +9,8 @@ use tokio::task::coop::consume_budget;
 use super::state_type::StateType;
 use crate::backend::auxiliary::View;
 use crate::backend::pages::{PAGE_BYTES, Pages, Rows};
-use crate::backend::{BackendError, Key, Replacement, Row};
-use crate::view::{Replaced, replace_all};
-use crate::{Store, StoreError};
+use crate::backend::{BackendError, Key, Replaced, Replacement, Row, StoreError, replace_all};
+use crate::store::Store;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::refresh";

@@ -8,21 +8,18 @@ use std::sync::Arc;
 
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
-use noex_core::key::KeyCodec;
 use noex_gen_server::GenServer;
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::EncodedState;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::parked::ServerId;
-use super::state_type::{StateType, contained, storable};
+use super::state_type::{StateType, storable};
 use crate::backend::auxiliary::AuxiliaryRows;
 use crate::backend::auxiliary_tables::LogRead;
 use crate::backend::pages::Rows;
-use crate::backend::{BackendError, Key, Replacement, Row, StateInfo};
+use crate::backend::{BackendError, Key, Replacement, Row, StoreError};
 use crate::log::first_after_deletion;
-use crate::{Store, StoreError};
+use crate::store::{StateKey, Store, contained};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::repair";
@@ -43,33 +40,6 @@ pub enum Repair {
     /// Nothing was changed, because another program or another repair has written the state after
     /// it was read, or is writing it.
     Conflict,
-}
-
-/// Identifies a stored state: the key of an entity, the name of a server, a `&StateInfo` or a
-/// `&ServerId`. The last two also work for a key that no longer decodes.
-pub trait StateKey {
-    /// Returns the stored bytes of the key.
-    #[doc(hidden)]
-    fn encoded(&self, codec: KeyCodec) -> Result<EncodedKey, StoreError>;
-}
-
-impl<K: Serialize> StateKey for K {
-    fn encoded(&self, codec: KeyCodec) -> Result<EncodedKey, StoreError> {
-        let key = codec.encode(self);
-        key.map_err(|error| StoreError::Codec(cause_of(&error)))
-    }
-}
-
-impl StateKey for &StateInfo {
-    fn encoded(&self, _codec: KeyCodec) -> Result<EncodedKey, StoreError> {
-        Ok(self.key.clone())
-    }
-}
-
-impl StateKey for &ServerId {
-    fn encoded(&self, _codec: KeyCodec) -> Result<EncodedKey, StoreError> {
-        Ok(self.key.clone())
-    }
 }
 
 impl Store {

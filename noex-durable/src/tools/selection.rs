@@ -14,10 +14,9 @@ use super::job_search::find_job;
 use super::key_pattern::KeyPattern;
 use super::message_filter::{MessageFilter, order_of};
 use super::message_ref::MessageRef;
-use crate::StoreError;
-use crate::backend::Key;
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, PARK_DELAY, Verdict};
+use crate::backend::{Key, StoreError};
 use crate::jobs::JobRow;
 
 /// How often a message is parked at most. A commit can lock its row, or replace it with a failure or

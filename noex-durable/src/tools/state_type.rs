@@ -11,6 +11,7 @@ use noex_gen_server::{GenServer, versions};
 
 use crate::backend::Row;
 use crate::backend::auxiliary::View;
+use crate::store::contained;
 
 /// The state of a durable server, independent of its type. This is not part of the public API.
 #[derive(Debug, Clone, Copy)]
@@ -90,11 +91,6 @@ impl Examined {
 pub(super) fn storable(state: &dyn Storable) -> Result<EncodedState, String> {
     let stored = state.encode().and_then(|own| state.to_store(own));
     stored.map_err(|error| cause_of(&error))
-}
-
-/// Runs code of the user, and turns its panic into an error.
-pub(crate) fn contained<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    versions::contained(work).map_err(|panic| panic.to_string())?
 }
 
 fn load<S: GenServer>(row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> {

@@ -4,15 +4,15 @@ use std::time::SystemTime;
 
 use noex_gen_server::Every;
 
-use super::cast_name;
 use super::job_info::JobInfo;
 use super::message_filter::MessageFilter;
 use super::message_ref::MessageRef;
-use super::parked::{MessageSource, ParkedMessage, ServerId, failures_of};
+use super::parked::{ParkedMessage, failures_of};
 use super::selection::Selection;
 use crate::backend::auxiliary::{Message, MessageId};
-use crate::backend::{Key, time_of};
-use crate::{Store, StoreError};
+use crate::backend::{Key, StoreError, time_of};
+use crate::messages::{MessageSource, ServerId, cast_name};
+use crate::store::Store;
 
 /// A durable message, a timer or a job that has not been handled yet, as [`Store::messages`] lists it.
 #[derive(Debug, Clone, PartialEq, Eq)]

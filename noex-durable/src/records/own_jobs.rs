@@ -3,26 +3,13 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use noex_core::codec::{decode_value, encode_value};
 use noex_gen_server::durable::{JobId, JobOptions};
-use serde::{Deserialize, Serialize};
 
-use super::address::QueueAddress;
-use super::row::JobRow;
+use super::Record;
+use super::post::PostShell;
 use crate::backend::auxiliary::Message;
-use crate::messages::{PostShell, lane_of_sender};
-use crate::records::Record;
-
-/// The data of the only message that a queue gets. It looks like a stored cast, for the tools.
-#[derive(Serialize, Deserialize)]
-struct Request {
-    cast: Cast,
-}
-
-#[derive(Serialize, Deserialize)]
-enum Cast {
-    CancelJob { id: JobId },
-}
+use crate::backend::lane_of_sender;
+use crate::jobs::{JobRow, QueueAddress, request_to_cancel};
 
 /// Adds a job with these `arguments` to the commit of the running handler, or fails that commit.
 pub(crate) fn add_job(
@@ -44,17 +31,9 @@ pub(crate) fn add_job(
 }
 
 pub(crate) fn cancel_job(owner: &Record, function: &JobOptions, id: JobId) {
-    let cast = Cast::CancelJob { id };
-    let data = encode_value(&Request { cast }).expect("plain data can be encoded");
+    let data = request_to_cancel(id);
     let message = Message::new(lane_of_sender(owner.key()), data, owner.now());
     send(owner, function, id, "a message", message);
-}
-
-/// Returns the job that a message cancels.
-pub(super) fn cancelled_by(message: &Message) -> Option<JobId> {
-    let request: Request = decode_value(&message.data).ok()?;
-    let Cast::CancelJob { id } = request.cast;
-    Some(id)
 }
 
 fn send(owner: &Record, function: &JobOptions, id: JobId, what: &str, row: Message) {

@@ -6,15 +6,12 @@ use std::sync::Arc;
 use noex_core::{EventKind, LocalNode, report, task};
 use noex_gen_server::durable::{Home, WakeUp, trace_of};
 
-use super::Post;
-use super::failure::after_failure;
-use super::post_shell::slot_of;
-use crate::MessageSource;
+use super::state::Post;
 use crate::backend::auxiliary::{AuxiliaryRows, Message};
 use crate::backend::{Commit, Key, Row, due_of};
 use crate::leases::OpenKey;
+use crate::messages::{MessageSource, after_failure, cast_name, slot_of};
 use crate::records::Remains;
-use crate::tools::cast_name;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::durable::messages::aftermath";

@@ -10,13 +10,12 @@ use std::time::Duration;
 use noex_core::{EventKind, report};
 use tokio::time::Instant;
 
-use crate::MessageSource;
 use crate::backend::auxiliary::{Message, MessageId, Receiver, ReceiverSlot};
 use crate::backend::auxiliary_tables::{Backlog, DueMessage, MessageScan};
 use crate::backend::{BackendError, Key, NO_LEASE, due_of};
 use crate::jobs::has_queue;
 use crate::leases::Lease;
-use crate::tools::cast_name;
+use crate::messages::{MessageSource, cast_name};
 
 /// The log target, beside the released ones.
 const LOG: &str = "noex_gen_server::durable::messages::patrol";

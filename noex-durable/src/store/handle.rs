@@ -16,13 +16,13 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::backend::{Backend, BackendError, CLAIMS, Key, Scan, StateInfo, due_of};
+use crate::backend::{Backend, BackendError, CLAIMS, Key, Scan, StateInfo, StoreError, due_of};
+use crate::blame::Eviction;
 use crate::conflicts::{Comparisons, HOLDER_CHECK, Joiner, OwnHosts, Partition, roster};
 use crate::leases::{Claim, Connection, Lease, StoreStats, Until};
 use crate::log::Followers;
 use crate::messages::{Outbox, write_outbox};
 use crate::records::{DueWork, WorkStatus};
-use crate::{Eviction, StoreError};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::handle";
@@ -83,12 +83,6 @@ enum Status {
     /// and named servers over to other nodes.
     CutOff,
     Closed,
-}
-
-impl From<BackendError> for StoreError {
-    fn from(error: BackendError) -> Self {
-        Self::Unavailable(error.to_string())
-    }
 }
 
 impl Store {
@@ -595,15 +589,4 @@ fn report_loss(lease: &Lease) {
 
 pub(crate) fn stopped() -> StoreError {
     StoreError::Unavailable("this node has stopped".into())
-}
-
-/// Encodes the name of a server, or a key in the compact form.
-///
-/// # Errors
-/// [`StoreError::Codec`] if that fails.
-pub fn encode_key(key: &impl Serialize) -> Result<EncodedKey, StoreError> {
-    match rmp_serde::to_vec(key) {
-        Ok(bytes) => Ok(EncodedKey::from(&*bytes)),
-        Err(error) => Err(StoreError::Codec(error.to_string())),
-    }
 }

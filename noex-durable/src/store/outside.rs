@@ -8,11 +8,10 @@ use noex_gen_server::durable::{Durable, Recipient, WakeUp, encode_message};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::post_shell::receiver_of;
-use crate::backend::auxiliary::Receiver;
-use crate::backend::{Insert, Key};
-use crate::records::ROW_BYTES_MAX;
-use crate::{Store, StoreError};
+use super::Store;
+use crate::backend::auxiliary::{ROW_BYTES_MAX, Receiver};
+use crate::backend::{Insert, Key, StoreError};
+use crate::messages::receiver_of;
 
 /// How long [`Store::deliver`] waits. It is as long as a call with an id waits, and outlasts a fail-over.
 const DELIVER_TIMEOUT: Duration = Duration::from_secs(30);

@@ -13,11 +13,10 @@ use noex_core::{CallError, ExitReason};
 use noex_gen_server::durable::RequestId;
 use parking_lot::Mutex;
 
-use super::read_ahead::ReadAhead;
-use super::receipt::{Handling, answer_of};
+use super::Record;
 use crate::backend::auxiliary::{Receipt, RequestHash};
 use crate::backend::{BackendError, due_of};
-use crate::records::Record;
+use crate::receipts::{Handling, ReadAhead, answer_of};
 
 /// The call with an id that a server is working on. There is at most one.
 #[derive(Default)]

@@ -6,22 +6,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{effects, task};
-use noex_gen_server::durable::{Destination, Home, Prompted, WakeUp};
+use noex_gen_server::durable::{Destination, Prompted, WakeUp};
 
-use super::Post;
 use super::aftermath::report_failure;
-use super::failure::{after_crashes, after_failure, before_attempt};
-use super::intake::{Output, Task};
-use super::lanes::{lane_of_sender, timer_id};
 use super::pacing::{check_lane, length_of};
-use super::quarantine::Permit;
-use super::series::next_run;
+use super::state::Post;
 use super::watchdog::watch;
-use crate::backend::auxiliary::{
-    AuxiliaryRows, Message, MessageId, NextAttempt, Receiver, ReceiverSlot,
-};
+use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, NextAttempt, Receiver};
 use crate::backend::message_page::MessageRead;
-use crate::backend::{BackendError, Key, due_of};
+use crate::backend::{BackendError, Key, due_of, lane_of_sender, timer_id};
+use crate::messages::{
+    Output, Permit, Task, after_crashes, after_failure, before_attempt, next_run, receiver_of,
+    slot_of,
+};
 use crate::records::Record;
 
 /// The highest result of `cx.backlog`. Its cost grows with this.
@@ -336,25 +333,5 @@ impl PostShell<'_> {
             read.after = after;
         }
         record.lease().reads.messages.ask(read)
-    }
-}
-
-pub(super) fn receiver_of(to: &Destination) -> Receiver {
-    let key = Key {
-        kind: to.protocol.into(),
-        key: to.key.clone(),
-    };
-    let slot = match &to.wake_up {
-        WakeUp::Named(_) => ReceiverSlot::NAMED,
-        WakeUp::Entity(slot) => ReceiverSlot::entity(slot.number),
-    };
-    Receiver { key, slot }
-}
-
-/// Returns the slot under which the messages of a server are stored.
-pub(super) const fn slot_of(home: Home) -> ReceiverSlot {
-    match home {
-        Home::Named => ReceiverSlot::NAMED,
-        Home::Entity(slot) => ReceiverSlot::entity(slot.number),
     }
 }

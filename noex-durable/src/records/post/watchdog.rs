@@ -7,7 +7,7 @@ use std::time::Duration;
 use noex_core::{ExitReason, LocalNode};
 use tokio::time::{sleep, timeout};
 
-use super::post::{Post, Running};
+use super::state::{Post, Running};
 use crate::backend::message_page::LaneRead;
 use crate::records::Record;
 

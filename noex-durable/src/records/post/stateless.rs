@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use noex_gen_server::durable::has_if_exists;
 
-use super::{PostShell, has_reached_a_limit};
+use super::PostShell;
 use crate::backend::BackendError;
 use crate::backend::auxiliary::{Message, MessageId, MessageNumber};
 use crate::backend::auxiliary_tables::MessageList;
 use crate::jobs::{is_result, report_dropped_result};
+use crate::messages::has_reached_a_limit;
 use crate::records::Record;
 
 /// Takes such rows out of the first `page` of an entity without a state. Returns `true` if there were
@@ -32,7 +33,7 @@ pub(crate) async fn drop_late_rows(
     let late = Vec::from_iter(page.extract_if(.., is_late));
     for row in &late {
         if is_result(row) && !has_if_exists(&row.data) {
-            report_dropped_result(record, row);
+            report_dropped_result(record.node(), record.key(), row);
         }
         // Each deletion removes all timers, except one by an older release.
         if !row.id.is_timer() {

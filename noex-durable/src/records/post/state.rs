@@ -5,10 +5,8 @@ use std::time::Duration;
 
 use noex_gen_server::durable::WakeUp;
 
-use super::intake::Intake;
-use super::outflow::Outflow;
-use super::quarantine::Permit;
 use crate::backend::auxiliary::{AuxiliaryRows, MessageId};
+use crate::messages::{Intake, Outflow, Permit};
 
 /// A server has this from its first message, timer or wake-up on.
 pub(crate) struct Post {

@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{sleep, timeout};
 
-use super::outflow::LANE_MAX;
 use crate::backend::Key;
 use crate::backend::auxiliary::{MessageId, MessageNumber};
 use crate::backend::message_page::LaneRead;
+use crate::messages::LANE_MAX;
 use crate::records::Record;
 
 /// The longest pause of a sender.

@@ -22,7 +22,7 @@ pub(crate) fn cast_name(data: &[u8]) -> Option<String> {
 }
 
 /// Returns `true` if `name` is the method or the variant of the message with this `data`.
-pub(super) fn has_cast(data: &[u8], name: &str) -> bool {
+pub(crate) fn has_cast(data: &[u8], name: &str) -> bool {
     variant_of(data).is_some_and(|variant| camel_case(&variant) == camel_case(name))
 }
 

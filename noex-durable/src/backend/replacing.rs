@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::backend::auxiliary::{AuxiliaryRows, View};
-use crate::backend::{Backend, BackendError, Replacement, Row};
+use super::auxiliary::{AuxiliaryRows, View};
+use super::{Backend, BackendError, Replacement, Row};
 
 /// What became of a [`Replacement`].
 #[derive(Debug, Clone, PartialEq, Eq)]

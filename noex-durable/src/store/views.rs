@@ -4,18 +4,17 @@ use std::ops::Bound;
 
 use noex_core::id::EncodedKey;
 use noex_core::report;
-use noex_gen_server::HasView;
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::decode_known;
+use noex_gen_server::{HasView, versions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::backend::Key;
+use super::{StateKey, Store};
 use crate::backend::auxiliary::View;
 use crate::backend::auxiliary_tables::{PAGE_ROWS, ViewList};
 use crate::backend::pages::Rows;
-use crate::tools::{StateKey, contained};
-use crate::{Store, StoreError};
+use crate::backend::{Key, StoreError};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::view::reading";
@@ -172,4 +171,9 @@ fn parse<V: Serialize + DeserializeOwned>(stored: &View) -> Option<(V, bool)> {
         Ok((view, is_exact))
     });
     decoded.ok()
+}
+
+/// Runs code of the user, and turns its panic into an error.
+pub(crate) fn contained<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    versions::contained(work).map_err(|panic| panic.to_string())?
 }

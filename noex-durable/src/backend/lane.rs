@@ -9,9 +9,8 @@
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
 
-use crate::backend::Key;
-use crate::backend::auxiliary::{MessageId, MessageNumber};
-use crate::jobs::JobLane;
+use super::auxiliary::{MessageId, MessageNumber};
+use super::{JobLane, Key};
 
 /// The first byte of a lane.
 const TIMER: u8 = 0;
@@ -54,7 +53,7 @@ impl<'a> Lane<'a> {
     }
 }
 
-pub(super) fn timer_id(name: &str) -> Result<MessageId, String> {
+pub(crate) fn timer_id(name: &str) -> Result<MessageId, String> {
     let size = name.len();
     if size > TIMER_NAME_MAX {
         return Err(format!(

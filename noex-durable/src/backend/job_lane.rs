@@ -1,0 +1,62 @@
+//! Pure: `JobLane`, the lane of a job as it is stored.
+
+use noex_gen_server::durable::JobId;
+
+use super::auxiliary::{MessageId, MessageNumber};
+
+/// The second byte of a job's lane. The first byte is that of a timer. These values are not valid
+/// UTF-8, so no timer has such a lane.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// An attempt has begun, and has not ended.
+    Running = 0xfc,
+    /// It waits for another attempt.
+    Again = 0xfd,
+    New = 0xfe,
+}
+
+/// The parts of the lane of a job.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct JobLane<'a> {
+    pub(crate) stage: Stage,
+    pub(crate) id: JobId,
+    /// The lane that the messages of its owner have.
+    pub(crate) owner: &'a [u8],
+}
+
+impl Stage {
+    pub(crate) const ALL: [Self; 3] = [Self::Running, Self::Again, Self::New];
+
+    /// Returns an id that sorts just before the jobs in this stage.
+    pub(crate) fn start(self) -> MessageId {
+        MessageId {
+            lane: vec![0, self as u8].into(),
+            number: MessageNumber::TIMER,
+        }
+    }
+}
+
+impl<'a> JobLane<'a> {
+    /// Returns `None` for the lane of a message or a timer.
+    pub(crate) fn parse(lane: &'a [u8]) -> Option<Self> {
+        let [0, stage, rest @ ..] = lane else {
+            return None;
+        };
+        let (id, owner) = rest.split_first_chunk()?;
+        Some(Self {
+            stage: Stage::ALL
+                .into_iter()
+                .find(|known| *known as u8 == *stage)?,
+            id: JobId::from_bytes(*id),
+            owner,
+        })
+    }
+
+    pub(crate) fn row_id(self) -> MessageId {
+        let parts: [&[u8]; 3] = [&[0, self.stage as u8], &self.id.to_bytes(), self.owner];
+        MessageId {
+            lane: parts.concat().into(),
+            number: MessageNumber::TIMER,
+        }
+    }
+}

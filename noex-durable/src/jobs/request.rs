@@ -1,0 +1,32 @@
+//! Pure: the request to cancel a job.
+
+use bytes::Bytes;
+use noex_core::codec::{decode_value, encode_value};
+use noex_gen_server::durable::JobId;
+use serde::{Deserialize, Serialize};
+
+use crate::backend::auxiliary::Message;
+
+/// The data of the only message that a queue gets. It looks like a stored cast, for the tools.
+#[derive(Serialize, Deserialize)]
+struct Request {
+    cast: Cast,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Cast {
+    CancelJob { id: JobId },
+}
+
+/// Returns the data of the message that cancels the job `id`.
+pub(crate) fn request_to_cancel(id: JobId) -> Bytes {
+    let cast = Cast::CancelJob { id };
+    encode_value(&Request { cast }).expect("plain data can be encoded")
+}
+
+/// Returns the job that a message cancels.
+pub(super) fn cancelled_by(message: &Message) -> Option<JobId> {
+    let request: Request = decode_value(&message.data).ok()?;
+    let Cast::CancelJob { id } = request.cast;
+    Some(id)
+}

@@ -1,0 +1,72 @@
+//! `MessageSource` and `ServerId`: the two ends of a stored message, for people.
+
+use std::fmt;
+
+use noex_core::CallError;
+use noex_core::codec::decode_value;
+use noex_core::id::EncodedKey;
+use serde::de::DeserializeOwned;
+
+use crate::backend::Lane;
+
+/// Where a [`ParkedMessage`](crate::ParkedMessage) or a [`WaitingMessage`](crate::WaitingMessage)
+/// comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MessageSource {
+    /// This server has delivered it.
+    Sender(ServerId),
+    /// The receiver has scheduled it under this name.
+    Timer(String),
+}
+
+/// Identifies a durable server in the store. It is displayed like `account 7`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ServerId {
+    /// The protocol name of the server.
+    pub kind: String,
+    #[doc(hidden)]
+    pub key: EncodedKey,
+}
+
+impl MessageSource {
+    /// Accepts any bytes, so that an operator can also see and discard a damaged row.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_lane(lane: &[u8]) -> Self {
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        match Lane::parse(lane) {
+            Lane::Timer { name } => Self::Timer(text(name)),
+            Lane::Sender { kind, key } => Self::Sender(ServerId {
+                kind: text(kind),
+                key: key.into(),
+            }),
+        }
+    }
+}
+
+impl fmt::Display for MessageSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Sender(sender) => write!(f, "{sender}"),
+            Self::Timer(name) => write!(f, "timer {name:?}"),
+        }
+    }
+}
+
+impl ServerId {
+    /// Returns the key of the entity, or the name of the server.
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] if the key is not a `K`.
+    pub fn key<K: DeserializeOwned>(&self) -> Result<K, CallError> {
+        decode_value(&self.key.0)
+    }
+}
+
+impl fmt::Display for ServerId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {:?}", self.kind, self.key)
+    }
+}

@@ -1,0 +1,15 @@
+//! `Store`, which puts the parts together, and what a program can do with it.
+
+mod handle;
+mod state_key;
+mod views;
+mod outside;
+mod patrol;
+
+pub use handle::Store;
+pub use outside::PreparedMessage;
+pub use state_key::StateKey;
+
+pub(crate) use handle::stopped;
+pub(crate) use patrol::patrol;
+pub(crate) use views::contained;
