@@ -17,19 +17,21 @@
 //! This crate may know servers, through the traits of `noex_gen_server::durable`, and the groups of
 //! the registry. It does not know files or databases, which implement [`backend`], nor supervisors,
 //! placement or the cluster.
+//!
+//! The modules are floors, listed from the bottom up: each imports only those before it.
 
 #[doc(hidden)]
 pub mod backend;
-mod store;
+mod blame;
 mod leases;
-mod records;
+mod scans;
+mod log;
 mod receipts;
 mod messages;
-mod due_scan;
-mod jobs;
-mod log;
 mod conflicts;
-mod blame;
+mod jobs;
+mod records;
+mod store;
 mod tools;
 
 pub use backend::StateInfo;
@@ -45,14 +47,14 @@ pub use tools::{RefreshReport, Repair};
 // These are for the other crates of noex.
 pub use backend::encode_key;
 pub use blame::{Blame, Eviction, OUTSIDE_CAUSES};
-pub use conflicts::{ClusterName, JoinScope, Joiner, States};
-pub use due_scan::{DueScan, DueServer, SCAN_INTERVAL, Sought};
-pub use jobs::{Attempt, JobFunction, JobQueue};
+pub use conflicts::{ClusterName, Conflicts, JoinScope, Joiner, States};
+pub use jobs::{Attempt, JobFunction, JobQueue, Jobs};
 pub use jobs::{job_function_of, job_host_name, job_kind, job_queue_name};
-pub use leases::{Claim, LEAD_TIME};
+pub use leases::{Claim, LEAD_TIME, Leases};
 pub use noex_gen_server::durable::JobId;
 pub use noex_gen_server::durable::stored_cast_of;
 pub use records::{DueWork, NewerFormat, WorkStatus};
+pub use scans::{DueScan, DueServer, Scanner, Sought};
 pub use tools::{
     Details, JobsReport, KeyPattern, MessageRef, SelectedPages, Selection, Shown, StateType, Tally,
     steps_of,

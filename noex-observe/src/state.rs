@@ -85,7 +85,7 @@ impl State {
             Some(status.to_string())
         } else if Joiner::is_starting(&self.node) {
             Some(Status::Starting.to_string())
-        } else if Store::of(&self.node).is_ok_and(|store| store.is_yielding()) {
+        } else if Store::of(&self.node).is_ok_and(|store| store.conflicts().is_yielding()) {
             Some("cut off".to_owned())
         } else {
             None

@@ -317,7 +317,11 @@ async fn a_standby_does_not_call_a_later_holder_with_another_store() {
     assert_eq!(add(&net, "c", "named", 100).await, Ok(100));
     let (store, node) = (Store::of(&net.node("c")).unwrap(), net.node("c"));
     let holder = net.node("b").local().whereis("noex.store");
-    let check = || store.check_holder(node.local(), "named", holder);
+    let check = || {
+        store
+            .conflicts()
+            .check_holder(node.local(), "named", holder)
+    };
     assert_eq!(check(), Err(CallError::Draining));
     sleep(secs(1)).await;
     assert_eq!(check(), Err(CallError::NoHost));

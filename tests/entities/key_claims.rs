@@ -46,8 +46,8 @@ async fn contract_c67_a_server_keeps_its_key_after_the_claim_of_its_item_is_rele
         assert!(claim_within(secs(1), &b).await.is_none());
         // A failed request arrives late, possibly after the key has its next owner.
         net.set_store_failure_rate(if seed < 5 { 0.0 } else { 0.1 });
-        a.release_claim("p");
-        a.release_claim("p");
+        a.leases().release_claim("p");
+        a.leases().release_claim("p");
         let limit = if seed < 5 { millis(250) } else { secs(2) };
         assert!(claim_within(limit, &b).await.is_some(), "seed {seed}");
         let finish = async {
@@ -85,7 +85,7 @@ async fn a_node_does_not_take_back_a_released_claim_that_another_node_has() {
 #[tokio::test(start_paused = true)]
 async fn the_claim_of_a_key_ends_with_the_lease_and_leaves_no_row_with_data() {
     let (net, _old, [a, b]) = purse(1).await;
-    a.release_claim("p");
+    a.leases().release_claim("p");
     sleep(secs(1)).await;
     net.kill("a");
     let new = timeout(secs(4), start(&net, "b")).await.unwrap();
@@ -99,7 +99,7 @@ async fn the_claim_of_a_key_ends_with_the_lease_and_leaves_no_row_with_data() {
 #[tokio::test(start_paused = true)]
 async fn a_server_that_waits_for_its_key_does_not_keep_the_claim_of_the_item() {
     let (net, _old, [a, _b]) = purse(1).await;
-    a.release_claim("p");
+    a.leases().release_claim("p");
     let claim = async {
         sleep(secs(1)).await;
         claim_within(millis(250), &a).await
@@ -115,14 +115,14 @@ async fn a_server_that_waits_for_its_key_does_not_keep_the_claim_of_the_item() {
 async fn the_next_server_of_a_released_key_on_the_same_node_has_both_claims_in_turn() {
     let (net, mut purse, [a, b]) = purse(1).await;
     for coins in 2..10 {
-        a.release_claim("p");
+        a.leases().release_claim("p");
         sleep(millis(2 * coins - 4)).await;
         purse.stop().await.unwrap();
         purse = start(&net, "a").await;
         assert_eq!(purse.add(1).await, Ok(coins));
     }
     assert!(claim_within(secs(1), &b).await.is_none());
-    a.release_claim("p");
+    a.leases().release_claim("p");
     assert!(claim_within(millis(250), &b).await.is_some());
     assert!(timeout(secs(10), start(&net, "b")).await.is_err());
 }

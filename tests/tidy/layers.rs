@@ -1,4 +1,4 @@
-//! What the crates around `noex-durable` may know.
+//! What the modules of `noex-durable`, and the crates around it, may know.
 
 use crate::files::{Files, words};
 
@@ -34,6 +34,50 @@ fn a_store_knows_only_what_a_store_must_do() {
         for rest in text.split("noex_durable::").skip(1) {
             imports += 1;
             assert!(rest.starts_with("backend"), "{path}: use only `backend`");
+        }
+    }
+    assert!(imports > 0);
+}
+
+#[test]
+fn each_module_of_noex_durable_imports_only_the_floors_below_it() {
+    let files = Files::read();
+    let floors: Vec<&str> = files.0["noex-durable/src/lib.rs"]
+        .lines()
+        .filter_map(|line| {
+            line.trim_start_matches("pub ")
+                .strip_prefix("mod ")?
+                .strip_suffix(';')
+        })
+        .collect();
+    assert_eq!(floors[..3], ["backend", "blame", "leases"]);
+    assert!(floors.ends_with(&["store", "tools"]));
+
+    let mut imports = 0;
+    for (path, text) in files.rust() {
+        let Some(inner) = path.strip_prefix("noex-durable/src/") else {
+            continue;
+        };
+        let module = words(inner).next().unwrap();
+        let Some(floor) = floors.iter().position(|floor| *floor == module) else {
+            assert_eq!(module, "lib");
+            continue;
+        };
+        for line in text
+            .lines()
+            .filter(|line| !line.trim_start().starts_with("//"))
+        {
+            // A name that `lib.rs` exports, or a path that climbs to it, would hide its floor.
+            let to_root = "super::".repeat(inner.trim_end_matches("/mod.rs").split('/').count());
+            assert!(
+                !line.starts_with(&format!("use {to_root}")),
+                "{path}: {line}"
+            );
+            for rest in line.split("crate::").skip(1) {
+                imports += 1;
+                let imported = rest.split("::").next().unwrap();
+                assert!(floors[..=floor].contains(&imported), "{path}: {line}");
+            }
         }
     }
     assert!(imports > 0);

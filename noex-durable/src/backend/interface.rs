@@ -23,7 +23,7 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 use tokio::runtime::Handle;
 
-use super::auxiliary::{AuxiliaryRows, Receiver};
+use super::auxiliary::{AuxiliaryRows, Receiver, ReceiverSlot};
 use super::auxiliary_tables::AuxiliaryTables;
 use super::start_read::{StartRead, StartRows};
 
@@ -126,6 +126,12 @@ pub trait Backend: Debug + Send + Sync + 'static {
 
     /// Lists states that are not deleted.
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>>;
+
+    /// Returns for each of `rows` whether its scan for the time `due_by` may find something. The answer
+    /// may be a wrong `true`, but never a wrong `false`.
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], _due_by: u64) -> Answer<'a, Vec<bool>> {
+        Box::pin(async { Ok(vec![true; rows.len()]) })
+    }
 
     /// Returns the distinct values of `Key::kind` among all rows, sorted.
     fn kinds(&self) -> Answer<'_, Vec<String>>;
@@ -395,6 +401,15 @@ pub struct Scan {
     pub after: Option<StateInfo>,
     /// The maximum number of states.
     pub limit: usize,
+}
+
+/// Selects the work of the servers with one protocol name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DueRows {
+    /// The states with an alarm.
+    Alarms(Arc<str>),
+    /// The ready messages, timers and jobs in these slots, which are sorted.
+    Messages(Arc<str>, Vec<ReceiverSlot>),
 }
 
 /// An entry in a list of stored states.

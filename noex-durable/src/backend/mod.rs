@@ -20,7 +20,7 @@ pub mod pages;
 mod replacing;
 
 pub use interface::{
-    Answer, Backend, BackendError, Beat, Blocker, Commit, Insert, Key, NO_LEASE, Outcome,
+    Answer, Backend, BackendError, Beat, Blocker, Commit, DueRows, Insert, Key, NO_LEASE, Outcome,
     Replacement, Row, Scan, StateInfo, StoredRow, due_of, encode_key, is_state,
 };
 pub use noex_gen_server::StoreError;

@@ -1,5 +1,7 @@
 //! Pure: `ReceiverSlot`, by which a node finds the messages for the servers that it runs.
 
+use noex_core::id::EncodedKey;
+
 /// The number of slots of each entity type, which never changes.
 const ENTITY_SLOTS: i16 = 1_024;
 
@@ -17,6 +19,13 @@ impl ReceiverSlot {
     #[must_use]
     pub const fn entity(number: u16) -> Self {
         Self(number.cast_signed())
+    }
+
+    /// Returns the value for the queue of jobs with this `key`. Each queue has a slot of its own, so
+    /// that its reads pass over no rows of other queues.
+    pub(crate) fn of_queue(key: &EncodedKey) -> Self {
+        // A small number is its own MessagePack.
+        Self(key.0.first().copied().unwrap_or_default().into())
     }
 
     /// Returns all values that a row can have, sorted.

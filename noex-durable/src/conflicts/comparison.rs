@@ -8,28 +8,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::{
-    CallError, Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, Target, report, task,
+    CallError, Creation, EventKind, ExitReason, LocalNode, Pid, ReplyTo, report, task,
 };
-use noex_gen_server::{Address, Context, Dest, Flow, GenServer};
+use noex_gen_server::GenServer;
 use noex_registry::HolderCheck;
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
+use super::Conflicts;
 use super::standing::{Refusal, Standing};
+use super::store_server::{ServerOf, StoreServer};
 use super::subjects::{NameStatus, States, Subject, Subjects};
-use crate::backend::{
-    Backend, BackendError, Key, Row, Scan, StoreError, StoredRow, encode_key, is_state,
-};
+use crate::backend::{Backend, BackendError, Key, Row, Scan, StoredRow, encode_key, is_state};
 use crate::blame::Eviction;
-use crate::log::News;
-use crate::store::Store;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::comparison";
-
-/// The local name of the [`StoreServer`].
-const NAME: &str = "noex.store";
 
 /// How long a start waits for a comparison. The comparison continues after that, and calls to the
 /// other node wait for it.
@@ -40,8 +35,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Keeps the calls to a durable server away from a node with another store.
 pub(crate) const HOLDER_CHECK: HolderCheck =
-    HolderCheck(|node, name, holder| match node.extension::<Store>() {
-        Some(store) => store.check_holder(node, name, holder),
+    HolderCheck(|node, name, holder| match node.extension::<Conflicts>() {
+        Some(conflicts) => conflicts.check_holder(node, name, holder),
         None => Ok(()),
     });
 
@@ -82,7 +77,7 @@ struct Compared {
 
 /// A subject of this node that the node `other` may have too.
 struct Contest {
-    store: Store,
+    conflicts: Conflicts,
     node: LocalNode,
     other: Creation,
     subject: Subject,
@@ -116,9 +111,7 @@ impl Comparisons {
     }
 }
 
-/// These methods are for the other crates of noex.
-#[doc(hidden)]
-impl Store {
+impl Conflicts {
     /// Returns `true` if the store had states of this kind when it was opened.
     #[must_use]
     pub fn had_states_of(&self, kind: &str) -> bool {
@@ -141,7 +134,7 @@ impl Store {
     /// node in the background, and returns `false`.
     #[must_use]
     pub fn is_used_by(&self, node: &LocalNode, other: Creation) -> bool {
-        self.store_of(node, other) == OtherStore::Id(self.backend().id())
+        self.store_of(node, other) == OtherStore::Id(self.leases.backend().id())
     }
 
     /// Returns `true` if the node `other` had no store when it was asked.
@@ -158,7 +151,10 @@ impl Store {
         }
     }
 
-    /// Fails if this node runs, or wants to run, a durable server with the cluster-wide `name`, and
+    /// Checks that this node may call the `holder` of a name.
+    ///
+    /// # Errors
+    /// This node runs, or wants to run, a durable server with the cluster-wide `name`, and
     /// refuses it, or does not know that `holder` has the same store. [`CallError::Draining`] means
     /// "not yet".
     pub fn check_holder(
@@ -235,18 +231,30 @@ impl Store {
         let _continues = timeout(START_DELAY_MAX, decided).await;
     }
 
-    /// Starts the server that answers the comparisons of other nodes.
-    pub(crate) async fn answer_comparisons(&self, node: &LocalNode) -> Result<(), StoreError> {
-        let started = StoreServer::start(self.clone()).on(node).name(NAME).await;
-        started
-            .map(drop)
-            .map_err(|error| StoreError::Invalid(format!("`{NAME}` did not start: {error}")))
+    /// Answers the comparison of another node.
+    pub(super) fn answer(&self, node: &LocalNode, call: Compare) {
+        let id = self.leases.backend().id();
+        self.note_other(node, call.from, call.id);
+
+        if let Some((subject, other)) = call.contest
+            && let Some(contest) = Contest::new(self, node, call.from, subject)
+        {
+            // The store may be slow, so other calls do not wait for it.
+            drop(task::spawn(node, async move {
+                match contest.decide(&other).await {
+                    None => call.reply.fail(CallError::Timeout),
+                    standing => call.reply.send(Compared { id, standing }),
+                }
+            }));
+        } else {
+            call.reply.send(Compared { id, standing: None });
+        }
     }
 
     /// Returns `true` if `other` has this store too, or can't tell, and `None` while it is asked.
     fn is_same(&self, node: &LocalNode, other: Creation) -> Option<bool> {
         match self.store_of(node, other) {
-            OtherStore::Id(id) => Some(id == self.backend().id()),
+            OtherStore::Id(id) => Some(id == self.leases.backend().id()),
             OtherStore::Unknown => Some(true),
             OtherStore::Asked => None,
         }
@@ -257,11 +265,11 @@ impl Store {
         let known = self.comparisons.others.lock().get(&other).copied();
         known.unwrap_or_else(|| {
             self.comparisons.note(node, other, OtherStore::Asked);
-            let store = self.clone();
+            let conflicts = self.clone();
             let asking = node.clone();
             // The task ends with the time-out of its call, at the latest.
             drop(task::spawn(node, async move {
-                let _asked_again_later = store.call(&asking, other, None).await;
+                let _asked_again_later = conflicts.call(&asking, other, None).await;
             }));
             OtherStore::Asked
         })
@@ -277,7 +285,7 @@ impl Store {
     ) -> Result<Option<Standing>, CallError> {
         let call = StoreServer::call(ServerOf(node.clone(), other), |reply| Compare {
             from: node.creation(),
-            id: self.backend().id(),
+            id: self.leases.backend().id(),
             contest,
             reply,
         });
@@ -298,12 +306,17 @@ impl Store {
 impl Contest {
     /// Returns `None` if this node does not have the subject. Otherwise it keeps the subject for as
     /// long as the contest exists.
-    fn new(store: &Store, node: &LocalNode, other: Creation, subject: Subject) -> Option<Self> {
-        let mut subjects = store.comparisons.subjects.write();
+    fn new(
+        conflicts: &Conflicts,
+        node: &LocalNode,
+        other: Creation,
+        subject: Subject,
+    ) -> Option<Self> {
+        let mut subjects = conflicts.comparisons.subjects.write();
         let states = subjects.states(&subject)?;
         subjects.add(&subject, &states);
         Some(Self {
-            store: store.clone(),
+            conflicts: conflicts.clone(),
             node: node.clone(),
             other,
             subject,
@@ -312,23 +325,30 @@ impl Contest {
     }
 
     fn is_open(&self) -> bool {
-        self.node.node_of(self.other).is_some() && !self.store.is_closed()
+        self.node.node_of(self.other).is_some() && !self.conflicts.leases.is_closed()
     }
 
     /// Exchanges the standings, and acts on them. Returns `None` if that has to be repeated.
     async fn ask(&self) -> Option<()> {
-        let store = &self.store;
+        let conflicts = &self.conflicts;
         let node = &self.node;
-        let known = || store.comparisons.others.lock().get(&self.other).copied();
+        let known = || {
+            conflicts
+                .comparisons
+                .others
+                .lock()
+                .get(&self.other)
+                .copied()
+        };
         if !matches!(known(), Some(OtherStore::Id(_))) {
-            store.call(node, self.other, None).await.ok()?;
+            conflicts.call(node, self.other, None).await.ok()?;
         }
-        if store.is_same(node, self.other)? {
+        if conflicts.is_same(node, self.other)? {
             return Some(());
         }
         let sent = self.standing().await.ok()?;
         let contest = Some((self.subject.clone(), sent));
-        let Some(other) = store.call(node, self.other, contest).await.ok()? else {
+        let Some(other) = conflicts.call(node, self.other, contest).await.ok()? else {
             return Some(());
         };
         // If the first state was stored meanwhile, the other node has decided without it.
@@ -349,7 +369,7 @@ impl Contest {
                 self.node.ended(pid).await;
             }
             // The probe is written after the last states of these servers.
-            if !self.store.probe().await {
+            if !self.conflicts.leases.probe().await {
                 return None;
             }
             own = self.standing().await.ok()?;
@@ -362,9 +382,9 @@ impl Contest {
     }
 
     async fn standing(&self) -> Result<Standing, BackendError> {
-        let backend = self.store.backend();
-        let comparisons = &self.store.comparisons;
-        let has_states = has_any(&self.store, &self.states).await?;
+        let backend = self.conflicts.leases.backend();
+        let comparisons = &self.conflicts.comparisons;
+        let has_states = has_any(&self.conflicts, &self.states).await?;
         Ok(Standing {
             id: backend.id(),
             is_shared: backend.is_shared(),
@@ -376,7 +396,7 @@ impl Contest {
 
     /// Ends the servers of the subject, and refuses them until the node restarts. Returns their pids.
     fn refuse(&self, refusal: Refusal) -> Vec<Pid> {
-        let subjects = &self.store.comparisons.subjects;
+        let subjects = &self.conflicts.comparisons.subjects;
         let is_new = subjects
             .write()
             .refuse(&self.subject, &self.states, refusal);
@@ -391,7 +411,7 @@ impl Contest {
             .filter(|states| states.name.is_none())
             .map(|states| &states.kind)
             .collect();
-        let Some(lease) = self.store.lease() else {
+        let Some(lease) = self.conflicts.leases.lease() else {
             return Vec::new();
         };
         let pids = lease.servers(|key| keys.contains(key) || kinds.contains(&key.kind));
@@ -430,7 +450,7 @@ impl Contest {
 
 impl Drop for Contest {
     fn drop(&mut self) {
-        self.store
+        self.conflicts
             .comparisons
             .subjects
             .write()
@@ -448,9 +468,9 @@ fn key_of(states: &States) -> Option<Key> {
 
 /// Returns `true` if the store has one of these states, apart from those that this node has only
 /// initialized. A node starts its named servers by itself, so these do not show that a store is used.
-async fn has_any(store: &Store, states: &[States]) -> Result<bool, BackendError> {
-    let backend = store.backend();
-    let subjects = &store.comparisons.subjects;
+async fn has_any(conflicts: &Conflicts, states: &[States]) -> Result<bool, BackendError> {
+    let backend = conflicts.leases.backend();
+    let subjects = &conflicts.comparisons.subjects;
     for states in states {
         let has_state = if let Some(name) = &states.name
             && let Some(key) = key_of(states)
@@ -479,72 +499,4 @@ async fn has_kind(backend: &dyn Backend, kind: Arc<str>) -> Result<bool, Backend
         limit: 1,
     };
     Ok(!backend.scan(&first).await?.is_empty())
-}
-
-/// Answers the comparisons of other nodes, and receives the entries of the logs that this node
-/// follows. Each node with a store has one.
-pub(crate) struct StoreServer(Store);
-
-impl StoreServer {
-    pub(crate) fn of(node: &LocalNode) -> Option<Pid> {
-        node.whereis(NAME)
-    }
-}
-
-impl GenServer for StoreServer {
-    type Args = Store;
-    type Call = Compare;
-    type Cast = News;
-
-    async fn init(store: Store, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
-        Ok(Self(store))
-    }
-
-    async fn handle_call(&mut self, call: Compare, cx: &mut Context<Self>) -> Flow {
-        let store = &self.0;
-        let node = cx.node();
-        let id = self.0.backend().id();
-        store.note_other(node, call.from, call.id);
-        let contest = call.contest.and_then(|(subject, other)| {
-            let contest = Contest::new(store, node, call.from, subject)?;
-            Some((contest, other))
-        });
-        let reply = call.reply;
-        match contest {
-            None => reply.send(Compared { id, standing: None }),
-            // The store may be slow, so other calls do not wait for it.
-            Some((contest, other)) => drop(task::spawn(node, async move {
-                match contest.decide(&other).await {
-                    None => reply.fail(CallError::Timeout),
-                    standing => reply.send(Compared { id, standing }),
-                }
-            })),
-        }
-        Flow::Continue
-    }
-
-    async fn handle_cast(&mut self, news: News, _cx: &mut Context<Self>) -> Flow {
-        self.0.followers.handle_news(news, self.0.backend().id());
-        Flow::Continue
-    }
-
-    fn protocol() -> &'static str {
-        NAME
-    }
-}
-
-/// The address of the [`StoreServer`] of another node, for calls from this one.
-#[derive(Debug)]
-struct ServerOf(LocalNode, Creation);
-
-impl Dest<StoreServer> for ServerOf {
-    fn resolve(&self) -> Result<Address<StoreServer>, CallError> {
-        Ok(Address::Remote {
-            node: self.0.clone(),
-            target: Target::Named {
-                node: self.1,
-                name: NAME.into(),
-            },
-        })
-    }
 }

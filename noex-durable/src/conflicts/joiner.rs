@@ -17,13 +17,13 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::Conflicts;
 use super::own_hosts::OwnHosts;
 use super::roster::{self, Entry};
 use super::strangers::{ListedNode, Listing, Output, Strangers};
 use super::subjects::States;
 use crate::backend::{BackendError, Key};
 use crate::leases::Lease;
-use crate::store::Store;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::roster";
@@ -99,23 +99,24 @@ impl Joiner {
         lacks_store || !joiner.has_joined_rivals(node)
     }
 
-    /// Waits until `node` has joined the nodes in its new `store`, if it has the store as a seed.
-    pub(crate) async fn join_all(node: &LocalNode, store: &Store) {
+    /// Waits until `node` has joined the nodes in its new store, if it has the store as a seed.
+    pub(crate) async fn join_all(node: &LocalNode, conflicts: &Conflicts) {
         if let Some(joiner) = node.extension::<Self>()
             && joiner.scope == JoinScope::All
         {
-            store.join_rivals(node, &[]).await;
+            conflicts.join_rivals(node, &[]).await;
             joiner.has_opened_store.store(true, Ordering::Relaxed);
         }
     }
 
     /// Returns `true` if the next server of `node` may have a rival.
-    pub(crate) fn may_have_rivals(node: &LocalNode, store: &Store) -> bool {
+    pub(crate) fn may_have_rivals(node: &LocalNode, conflicts: &Conflicts) -> bool {
         let Some(joiner) = node.extension::<Self>() else {
             return false;
         };
         let has_listing = joiner.served.load(Ordering::Acquire) > 0;
-        store.backend().is_shared() && !(has_listing && joiner.strangers.lock().is_empty())
+        conflicts.leases.backend().is_shared()
+            && !(has_listing && joiner.strangers.lock().is_empty())
     }
 
     /// Joins the node with the lease `other` in the background, if it is a stranger.
@@ -219,16 +220,14 @@ impl fmt::Debug for Joiner {
     }
 }
 
-/// These methods are for the other crates of noex.
-#[doc(hidden)]
-impl Store {
+impl Conflicts {
     /// Waits until `node` has joined the strangers that have one of its hosts, or the claim of one
     /// of these `items`. The wait is limited, and the attempts continue after it.
     pub async fn join_rivals(&self, node: &LocalNode, items: &[Arc<str>]) {
         let Some(joiner) = node.extension::<Joiner>() else {
             return;
         };
-        if !self.backend().is_shared() {
+        if !self.leases.backend().is_shared() {
             return;
         }
         let join = async {
@@ -250,7 +249,7 @@ impl Store {
     /// Returns the leases that have the claims of these items, or none if this node has no lease.
     async fn holders_of(&self, items: &[Arc<str>]) -> BTreeSet<u64> {
         let mut holders = BTreeSet::new();
-        let Some(lease) = self.lease() else {
+        let Some(lease) = self.leases.lease() else {
             return holders;
         };
         let keys = items.iter().map(|item| Key::claim(item.as_bytes()));

@@ -6,23 +6,25 @@
 //! | two nodes with one store should be one cluster | `roster` | `strangers`, in `joiner` |
 //! | two nodes of a cluster run an item with two stores | `subjects` | `standing`, in `comparison` |
 
-pub(crate) mod roster;
+mod handle;
+mod roster;
+mod rival;
 mod own_hosts;
 mod joiner;
 mod strangers;
 mod partition;
 mod side;
 mod comparison;
+mod store_server;
 mod subjects;
 mod standing;
 
+pub use handle::Conflicts;
 pub use joiner::{JoinScope, Joiner};
 pub use roster::ClusterName;
 pub use subjects::States;
 
-pub(crate) use comparison::{Comparisons, HOLDER_CHECK, StoreServer};
-pub(crate) use own_hosts::OwnHosts;
-pub(crate) use partition::Partition;
-pub(crate) use roster::{Relation, Renewals};
+pub(crate) use comparison::HOLDER_CHECK;
 pub(crate) use standing::Refusal;
+pub(crate) use store_server::StoreServer;
 pub(crate) use subjects::Subject;

@@ -12,11 +12,10 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::roster;
 use super::subjects::{States, Subject};
+use super::{Conflicts, roster};
 use crate::backend::StoreError;
 use crate::blame::Eviction;
-use crate::store::Store;
 
 /// How long the start of a host waits for the check of the roster. The check continues after that.
 const START_DELAY_MAX: Duration = Duration::from_secs(3);
@@ -44,9 +43,7 @@ impl OwnHosts {
     }
 }
 
-/// These methods are for the other crates of noex.
-#[doc(hidden)]
-impl Store {
+impl Conflicts {
     /// Records that the process `pid` is the host `name`, with durable servers that have these
     /// `states`, and looks for another cluster that runs them. The future waits a limited time for
     /// the outcome, which [`check_host`](Self::check_host) returns.
@@ -65,13 +62,13 @@ impl Store {
             rival: None,
         };
         self.hosts.0.lock().insert(Arc::clone(&name), host);
-        let store = self.clone();
+        let conflicts = self.clone();
         let ended = node.ended(pid);
         let (checking, checked) = oneshot::channel::<Infallible>();
         drop(task::spawn(node, async move {
             let check = async {
-                let rival = store.join_roster(&name, &states).await;
-                if let Some(host) = store.hosts.0.lock().get_mut(&name)
+                let rival = conflicts.join_roster(&name, &states).await;
+                if let Some(host) = conflicts.hosts.0.lock().get_mut(&name)
                     && host.pid == pid
                 {
                     host.rival = rival;
@@ -84,15 +81,22 @@ impl Store {
                 _reason = ended => {}
                 never = check => match never {},
             }
-            store.comparisons.subjects.write().remove(&subject, &states);
-            store.hosts.0.lock().retain(|_, host| host.pid != pid);
-            store.leave_roster(&name).await;
+            conflicts
+                .comparisons
+                .subjects
+                .write()
+                .remove(&subject, &states);
+            conflicts.hosts.0.lock().retain(|_, host| host.pid != pid);
+            conflicts.leave_roster(&name).await;
         }));
         async { drop(timeout(START_DELAY_MAX, checked).await) }
     }
 
-    /// Fails if the host `name` has to end, so that a host with another store gets its items, or
-    /// because another cluster runs them.
+    /// Checks that the host `name` may go on.
+    ///
+    /// # Errors
+    /// It has to end, so that a host with another store gets its items, or because another cluster
+    /// runs them.
     pub fn check_host(&self, name: &str) -> Result<(), StoreError> {
         let hosts = self.hosts.0.lock();
         let Some(host) = hosts.get(name) else {
@@ -109,8 +113,8 @@ impl Store {
 
     /// Returns an error if another cluster runs the same servers. Waits while the store is away.
     async fn join_roster(&self, name: &str, states: &[States]) -> Option<StoreError> {
-        while !self.is_closed() {
-            if let Some(lease) = self.lease()
+        while !self.leases.is_closed() {
+            if let Some(lease) = self.leases.lease()
                 && let Ok(rival) = roster::add_host(&lease, name, states).await
             {
                 return rival.map(|rival| rival.refusal(name));
@@ -122,8 +126,8 @@ impl Store {
 
     /// Removes the row of a host, unless the host has been started again.
     async fn leave_roster(&self, name: &str) {
-        while !self.is_closed() && self.hosts.states(name).is_none() {
-            if let Some(lease) = self.lease()
+        while !self.leases.is_closed() && self.hosts.states(name).is_none() {
+            if let Some(lease) = self.leases.lease()
                 && roster::remove_host(&lease, name).await.is_ok()
             {
                 return;

@@ -17,13 +17,12 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::joiner::Joiner;
-use super::roster;
 use super::roster::Entry;
-use super::side::{Leases, Side};
+use super::side::{LeaseStarts, Side};
+use super::{Conflicts, roster};
 use crate::backend::{BackendError, Key};
 use crate::blame::Eviction;
 use crate::leases::Lease;
-use crate::store::Store;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::partition";
@@ -46,13 +45,11 @@ struct Host {
     hash: u64,
 }
 
-/// These methods are for the other crates of noex.
-#[doc(hidden)]
-impl Store {
+impl Conflicts {
     /// Records that the process `pid` is the host `name`, which runs these `items` unless a better
     /// side of a network partition does.
     pub fn add_items(&self, node: &LocalNode, pid: Pid, name: Arc<str>, items: BTreeSet<Arc<str>>) {
-        if items.is_empty() || !self.backend().is_shared() {
+        if items.is_empty() || !self.leases.backend().is_shared() {
             return;
         }
         let names = Vec::from_iter(items.iter().map(|item| &**item));
@@ -200,7 +197,7 @@ impl Rows<'_> {
             self.read_nodes().await?;
         }
         let mut nodes = BTreeSet::new();
-        let mut leases = Leases::new();
+        let mut leases = LeaseStarts::new();
         let mut down = Vec::new();
         for (number, entry) in &self.nodes {
             let Some((node, since)) = entry.member_of(&self.own) else {

@@ -57,9 +57,10 @@ pub(crate) struct Entry {
 }
 
 /// How the node of another lease is related to this one.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) enum Relation {
     /// One of the nodes has no network.
+    #[default]
     Unknown,
     Member,
     /// The node has the same cluster name, but is not up.

@@ -10,7 +10,7 @@ use noex_core::Creation;
 use serde::{Deserialize, Serialize};
 
 /// The nodes of this cluster that have a lease, each with the time at which it began.
-pub(crate) type Leases = BTreeMap<Creation, Duration>;
+pub(crate) type LeaseStarts = BTreeMap<Creation, Duration>;
 
 /// What a node writes to the store while a node that is down still has a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,12 +26,12 @@ impl Side {
     ///
     /// Sides with a common node are not compared: a node is joining, or has not noticed the whole
     /// partition yet.
-    pub(crate) fn yields_to(&self, other: &Self, leases: &Leases) -> bool {
+    pub(crate) fn yields_to(&self, other: &Self, leases: &LeaseStarts) -> bool {
         self.nodes.is_disjoint(&other.nodes) && self.rank(leases) < other.rank(leases)
     }
 
     /// The larger side is better, and then the one with the oldest lease.
-    fn rank(&self, leases: &Leases) -> impl Ord + use<> {
+    fn rank(&self, leases: &LeaseStarts) -> impl Ord + use<> {
         let nodes = self.nodes.iter();
         let ages = nodes.filter_map(|node| Some(Reverse((*leases.get(node)?, *node))));
         (ages.clone().count(), ages.max())

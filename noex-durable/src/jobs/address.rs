@@ -55,11 +55,13 @@ pub(crate) struct QueueAddress<'a> {
 
 impl QueueAddress<'_> {
     pub(crate) fn receiver(self) -> Receiver {
-        receiver_of(Key {
+        let key = Key {
             kind: job_kind(self.owner, self.function).into(),
             // A small number is its own MessagePack.
             key: [self.number][..].into(),
-        })
+        };
+        let slot = ReceiverSlot::of_queue(&key.key);
+        Receiver { key, slot }
     }
 
     pub(crate) fn item(self) -> String {
@@ -75,15 +77,6 @@ impl QueueAddress<'_> {
                 let _found_by_polling = node.send_message(&Target::Process(pid), wake_up());
             }
         }))
-    }
-}
-
-/// Each queue has a slot of its own, so that its reads pass over no rows of other queues.
-pub(crate) fn receiver_of(queue: Key) -> Receiver {
-    let number = queue.key.0.first().copied().unwrap_or_default();
-    Receiver {
-        key: queue,
-        slot: ReceiverSlot::entity(number.into()),
     }
 }
 

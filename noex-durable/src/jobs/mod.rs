@@ -18,14 +18,13 @@ mod changes;
 mod queue_shell;
 mod queue_rows;
 mod attempt;
-mod polling;
 mod reporting;
 
 pub use address::{job_function_of, job_host_name, job_kind, job_queue_name};
 pub use attempt::{Attempt, StepId};
 pub use failure::{Failure, JobError};
 pub use function::JobFunction;
-pub use queue_shell::JobQueue;
+pub use queue_shell::{JobQueue, Jobs};
 
 pub(crate) use address::{QueueAddress, has_queue};
 pub(crate) use reporting::{is_result, report_dropped_result};

@@ -12,7 +12,6 @@ use tokio::sync::{Notify, mpsc};
 
 use super::address::QueueAddress;
 use super::changes::{Change, Effect, rows_of};
-use super::polling::poll_queues;
 use super::reporting::report_change;
 use super::{JobError, JobFunction};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, ReceiverSlot};
@@ -21,9 +20,8 @@ use crate::backend::message_page::LaneRead;
 use crate::backend::{
     BackendError, Commit, JobLane, Key, Lane, Row, Stage, encode_key, lane_of_sender,
 };
+use crate::conflicts::Conflicts;
 use crate::leases::{Lease, OpenKey, Writer};
-use crate::records::claim_and_read;
-use crate::store::Store;
 
 /// MessagePack's nil. The state of a queue only exists for its version, which fences the commits.
 const STATE: &[u8] = &[0xc0];
@@ -54,7 +52,7 @@ struct Sent {
 impl QueueRows {
     /// Waits until the process `pid` is the only one for the queue `number`.
     pub(super) async fn open(
-        store: &Store,
+        conflicts: &Conflicts,
         pid: Pid,
         function: JobFunction,
         number: u8,
@@ -63,7 +61,9 @@ impl QueueRows {
         let address = address_of(&function, number);
         let receiver = address.receiver();
         let item = address.item().into();
-        let (open, stored) = claim_and_read(store, pid, &item, receiver.key.clone(), None).await?;
+        let (open, stored) = conflicts
+            .claim_and_read(pid, &item, receiver.key.clone(), None)
+            .await?;
         let (outcomes_tx, outcomes) = mpsc::channel(1);
         let rows = Self {
             function,
@@ -78,7 +78,6 @@ impl QueueRows {
         };
         rows.lease()
             .set_writer(rows.key(), Arc::downgrade(&rows.handle));
-        poll_queues(rows.lease());
         Ok(rows)
     }
 

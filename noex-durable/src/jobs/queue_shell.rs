@@ -19,8 +19,8 @@ use super::queue::Queue;
 use super::queue_rows::QueueRows;
 use super::row::Turn;
 use crate::backend::BackendError;
-use crate::messages::{Company, Permit};
-use crate::store::Store;
+use crate::conflicts::Conflicts;
+use crate::messages::{Company, Permit, Quarantine};
 
 /// How long a queue that stops waits for its attempts. A process has 5 s to stop.
 const GRACE_TIME: Duration = Duration::from_secs(4);
@@ -35,6 +35,13 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const EVENTS_MAX: usize = 1_024;
 const EVENT_BYTES_MAX: usize = 4 << 20;
 
+/// What the queues of a node share.
+#[derive(Debug)]
+pub struct Jobs {
+    pub(crate) conflicts: Conflicts,
+    pub(crate) quarantine: Arc<Quarantine>,
+}
+
 /// A running queue. If it is dropped, its attempts end, and count as crashed.
 #[derive(Debug)]
 pub struct JobQueue {
@@ -48,6 +55,7 @@ struct Shell {
     queue: Queue,
     rows: QueueRows,
     tasks: BTreeMap<JobId, AttemptTask>,
+    quarantine: Arc<Quarantine>,
     /// The permits of the jobs that take turns.
     permits: BTreeMap<JobId, Arc<Permit>>,
     /// The steps that wait for the next commit.
@@ -71,7 +79,7 @@ impl JobQueue {
     /// queue fails.
     #[must_use]
     pub fn start(
-        store: Store,
+        jobs: Jobs,
         node: &LocalNode,
         pid: Pid,
         function: JobFunction,
@@ -82,13 +90,19 @@ impl JobQueue {
         let own_node = node.clone();
         let own_woken = Arc::clone(&woken);
         let run = async move {
-            let open = QueueRows::open(&store, pid, function, number, Arc::clone(&own_woken));
+            let open = QueueRows::open(
+                &jobs.conflicts,
+                pid,
+                function,
+                number,
+                Arc::clone(&own_woken),
+            );
             let rows = tokio::select! {
                 biased;
                 _stopped = is_stopped.changed() => return Ok(()),
                 rows = open => rows?,
             };
-            let mut shell = Shell::new(function, number, rows);
+            let mut shell = Shell::new(function, number, rows, jobs.quarantine);
             let ended = shell.run(&own_woken, is_stopped).await;
             ended.map_err(ExitReason::error)
         };
@@ -119,7 +133,12 @@ impl Drop for JobQueue {
 }
 
 impl Shell {
-    fn new(function: JobFunction, number: u8, rows: QueueRows) -> Self {
+    fn new(
+        function: JobFunction,
+        number: u8,
+        rows: QueueRows,
+        quarantine: Arc<Quarantine>,
+    ) -> Self {
         #[expect(clippy::disallowed_methods, reason = "each step waits for its commit")]
         let (events_tx, events) = mpsc::unbounded_channel();
         Self {
@@ -127,6 +146,7 @@ impl Shell {
             function,
             rows,
             tasks: BTreeMap::new(),
+            quarantine,
             permits: BTreeMap::new(),
             storing: Vec::new(),
             events,
@@ -195,8 +215,8 @@ impl Shell {
             self.queue.begin_jobs(self.rows.now(), |id, turn| {
                 let key = self.rows.key();
                 let permit = match turn {
-                    Turn::Group(group) => Permit::ask_for_group(lease, key, group),
-                    Turn::Alone => Permit::ask(lease, key, Company::None).map(Arc::new),
+                    Turn::Group(group) => self.quarantine.ask_for_group(lease, key, group),
+                    Turn::Alone => self.quarantine.ask(lease, key, Company::None).map(Arc::new),
                 };
                 permit
                     .map(|permit| self.permits.insert(id, permit))

@@ -8,10 +8,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
-use tokio::time::sleep;
 
 use super::lease::Lease;
-use super::stored_time::RecentReadings;
 use crate::backend::auxiliary::{Message, Receipt, RequestHash};
 use crate::backend::auxiliary_tables::{LogPage, LogRead};
 use crate::backend::message_page::{LaneFront, LaneRead, MessageRead};
@@ -25,10 +23,6 @@ pub const LEAD_TIME: Duration = Duration::from_millis(1_500);
 /// The maximum number of questions in one request: if an answer can be a page, and otherwise.
 const PAGES_MAX: usize = 64;
 const ROWS_MAX: usize = 256;
-
-/// The pause after a purge that has left nothing, and after one that has.
-const PURGE_INTERVAL: Duration = Duration::from_secs(10);
-const PURGE_PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Default)]
 pub(crate) struct AuxiliaryReads {
@@ -44,7 +38,7 @@ pub(crate) struct AuxiliaryReads {
 }
 
 impl AuxiliaryReads {
-    /// Answers the questions, and purges old rows. Returns when the lease is lost.
+    /// Answers the questions. Returns when the lease is lost.
     pub(crate) async fn run(&self, lease: &Arc<Lease>) {
         let due_by = |lease: &Lease| due_of(lease.now() + LEAD_TIME);
         let receipts = self.receipts.serve(lease, ROWS_MAX, |lease, all| {
@@ -73,7 +67,6 @@ impl AuxiliaryReads {
             _lost = entries => {}
             _lost = digests => {}
             _lost = new_views => {}
-            never = purge(lease) => match never {},
         }
     }
 
@@ -211,28 +204,4 @@ async fn replace_unlocked(
         });
     }
     Ok(answers)
-}
-
-async fn purge(lease: &Lease) -> Infallible {
-    // A program may never run for long enough to trust its clock, so it relies on its earlier runs.
-    // After an error, the next start or a later purge finds the same rows.
-    if let Ok(Some(passed)) = lease.auxiliary().passed_time(due_of(lease.now())).await {
-        purge_by(lease, passed).await;
-    }
-    let mut readings = RecentReadings::default();
-    loop {
-        lease.node.sleep_or_rest(PURGE_INTERVAL).await;
-        let now = match lease.backend().clock() {
-            Some(now) => now,
-            None => readings.handle_reading(lease.node.uptime(), lease.node.wall_clock()),
-        };
-        purge_by(lease, due_of(now)).await;
-    }
-}
-
-async fn purge_by(lease: &Lease, now: u64) {
-    // After an error, the next purge finds the same rows.
-    while lease.auxiliary().purge(now).await == Ok(true) {
-        sleep(PURGE_PAUSE).await;
-    }
 }

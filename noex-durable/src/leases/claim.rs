@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use noex_core::{EventKind, LocalNode, NameError, Pid, report, task};
+use noex_core::{LocalNode, NameError, Pid, task};
 use noex_gen_server::Name;
 use tokio::sync::{mpsc, watch};
 use tokio::task::yield_now;
@@ -23,10 +23,6 @@ use super::key_claim::{KeyClaimant, TakenKey};
 use super::lease::{Lease, State, Writer};
 use crate::backend::{BackendError, CLAIMS, Key, Row, StartRead, StartRows, StoreError, StoredRow};
 use crate::blame::Eviction;
-use crate::conflicts::{Joiner, Relation, Renewals};
-
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::claim";
 
 /// The first bytes of the keys of other rows of the kind of claims. No name of an item starts with them,
 /// because they are not valid UTF-8.
@@ -78,6 +74,21 @@ pub(crate) enum Until {
     Writing,
 }
 
+/// Looks at the node that has a claim, while this one waits for it.
+pub(crate) trait Rivalry: Default + Send + 'static {
+    /// Called each time that the lease `other` is found to have the claim of `item`. Returns an error
+    /// if the servers of the item must fail instead of waiting.
+    fn handle_taken(
+        &mut self,
+        lease: &Lease,
+        item: &str,
+        other: u64,
+    ) -> impl Future<Output = Result<Option<StoreError>, BackendError>> + Send;
+
+    /// Logs that the node with the name `owner` has had the claim for long.
+    fn report_taken(&self, lease: &Lease, item: &str, owner: &[u8]);
+}
+
 /// The node keeps the claim of an item for as long as one of these exists.
 pub(crate) type Wanted = watch::Receiver<Progress>;
 
@@ -105,7 +116,7 @@ pub struct Claim {
 
 impl Claim {
     /// Waits until the node has the claim on `item`. Returns `None` if the lease ends first.
-    pub(crate) async fn acquire(
+    pub(crate) async fn acquire<R: Rivalry>(
         lease: Arc<Lease>,
         item: &Arc<str>,
         until: Until,
@@ -129,7 +140,7 @@ impl Claim {
                     item: Arc::clone(item),
                     epoch: epoch.clone(),
                 };
-                drop(task::spawn(&lease.node, claimant.run()));
+                drop(task::spawn(&lease.node, claimant.run(R::default())));
                 ItemClaim {
                     outcome: epoch,
                     servers: BTreeMap::new(),
@@ -364,27 +375,21 @@ struct Claimant {
 }
 
 impl Claimant {
-    async fn run(self) -> Option<()> {
+    async fn run(self, mut rivalry: impl Rivalry) -> Option<()> {
         let mut since = Instant::now();
         let mut wait = ClaimWait::default();
-        let mut renewals = Renewals::default();
-        let mut relation = Relation::Unknown;
         while !self.remove_if_unwanted()? {
             let (stored, epoch) = self.next_epoch().await?;
             let is_abandoned = stored.as_ref().is_some_and(is_abandoned);
             let name = Bytes::from(self.lease.node.id().to_string());
             if let Some((other, owner)) = stored.and_then(|stored| self.other_owner(stored)) {
-                Joiner::add_rival(&self.lease.node, other);
-                let is_renewed = renewals.is_renewed(other, &self.lease);
-                if is_renewed {
-                    relation = Relation::to(other, &self.lease).await.ok()?;
-                }
-                if is_renewed && let Relation::OtherCluster(entry) = &relation {
-                    self.publish(Err(entry.refusal(&self.item))).await?;
+                let refusal = rivalry.handle_taken(&self.lease, &self.item, other).await;
+                if let Some(refusal) = refusal.ok()? {
+                    self.publish(Err(refusal)).await?;
                     continue;
                 }
                 if wait.handle_taken(other, self.lease.beats().as_ref()) {
-                    self.report_taken(&owner, &relation);
+                    rivalry.report_taken(&self.lease, &self.item, &owner);
                 }
                 sleep(retry_delay(since)).await;
             } else if self.take(epoch, name).await? {
@@ -487,30 +492,6 @@ impl Claimant {
 
     fn key(&self) -> Key {
         Key::claim(self.item.as_bytes())
-    }
-
-    fn report_taken(&self, owner: &[u8], relation: &Relation) {
-        let item = &self.item;
-        let holder = String::from_utf8_lossy(owner);
-        if matches!(relation, Relation::Stranger(_)) {
-            report!(
-                target: LOG, warn, self.lease.node, EventKind::ClaimTaken, %item, %holder,
-                "server not started yet: a node outside of this cluster runs this item, with the \
-                 same cluster name; if it should be a member, check its seeds, its secret and the \
-                 network; otherwise give each cluster its own database or schema"
-            );
-        } else {
-            let advice = if matches!(relation, Relation::Member) {
-                "look for a slow handler on that node"
-            } else {
-                "check for a long handler, a network partition, or a second cluster with the same \
-                 store"
-            };
-            report!(
-                target: LOG, warn, self.lease.node, EventKind::ClaimTaken, %item, %holder,
-                "server not started yet: another node still runs this item; {advice}"
-            );
-        }
     }
 }
 

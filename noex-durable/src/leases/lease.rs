@@ -2,6 +2,7 @@
 //!
 //! When a lease ends, its servers end, and its queued requests are dropped.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::fmt;
@@ -27,9 +28,6 @@ use crate::backend::auxiliary_tables::AuxiliaryTables;
 use crate::backend::{
     Backend, BackendError, Commit, Key, Row, StartRead, StartRows, StoredRow, due_of,
 };
-use crate::messages::Quarantine;
-use crate::records::{DueWork, WorkStatus};
-use crate::store::patrol;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::lease";
@@ -45,7 +43,7 @@ const BLOCKED_TIME_MAX: Duration = Duration::from_secs(12);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Receives the outcomes of writes.
-pub(crate) trait Writer: Send + Sync {
+pub(crate) trait Writer: Any + Send + Sync {
     fn stored(&self, version: u64);
     fn refused(&self, reason: &str);
 
@@ -63,11 +61,6 @@ pub(crate) trait Writer: Send + Sync {
 
     /// Called when the store may have messages for the writer's key.
     fn woken(self: Arc<Self>) {}
-
-    /// Returns how far the server of the writer's key has come with this `work`.
-    fn status_of(&self, _work: DueWork) -> WorkStatus {
-        WorkStatus::Done
-    }
 }
 
 /// The use of a key by a server.
@@ -103,11 +96,6 @@ pub(crate) struct Lease {
     pub(crate) has_writes: Notify,
     has_reads: Notify,
     pub(crate) reads: AuxiliaryReads,
-    /// The kinds of named servers that a task scans for messages.
-    pub(crate) scanned_kinds: Mutex<BTreeSet<Arc<str>>>,
-    pub(crate) quarantine: Quarantine,
-    /// How many jobs were started under this lease.
-    pub(crate) job_count: AtomicU64,
     /// See [`Lease::crashed_at`].
     crashed_at: AtomicU64,
     /// Used to wait for the pending writes of states: each has a receiver of this channel until its
@@ -181,9 +169,6 @@ impl Lease {
             has_writes: Notify::new(),
             has_reads: Notify::new(),
             reads: AuxiliaryReads::default(),
-            scanned_kinds: Mutex::default(),
-            quarantine: Quarantine::default(),
-            job_count: AtomicU64::new(0),
             crashed_at: AtomicU64::new(0),
             unconfirmed: watch::Sender::new(()),
             unconfirmed_claims: watch::Sender::new(()),
@@ -209,7 +194,6 @@ impl Lease {
             _lost = self.read_forever() => {}
             () = Box::pin(self.write_forever()) => {}
             () = Box::pin(self.reads.run(self)) => {}
-            never = Box::pin(patrol(self)) => match never {},
             never = Box::pin(watch_blockers(self)) => match never {},
         }
     }

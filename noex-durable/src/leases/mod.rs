@@ -1,4 +1,7 @@
 //! The lease of a node, the requests that are made under it, and its claims on items and keys.
+//!
+//! All of the fencing is here and in `backend`. The floors above appear only as a [`Writer`], which
+//! gets the outcomes of its commits, and as a [`Rivalry`], which can refuse a claim but never grants one.
 
 mod connection;
 mod stored_time;
@@ -14,11 +17,15 @@ mod auxiliary_reads;
 mod claim;
 mod key_claim;
 mod claim_wait;
+mod succession;
 
 pub use auxiliary_reads::LEAD_TIME;
 pub use claim::Claim;
 pub use connection::StoreStats;
+pub use succession::Leases;
 
-pub(crate) use claim::{OUTBOX, OpenKey, ROSTER, StoredState, Taken, Until, reserved_key};
+pub(crate) use claim::{OUTBOX, OpenKey, ROSTER, Rivalry, StoredState, Taken, Until, reserved_key};
 pub(crate) use connection::Connection;
 pub(crate) use lease::{Lease, Writer};
+pub(crate) use stored_time::RecentReadings;
+pub(crate) use succession::stopped;

@@ -12,7 +12,7 @@ const TOLERANCE: Duration = Duration::from_millis(500);
 const PROBATION: Duration = Duration::from_mins(10);
 
 /// Returns the time of a node with this `wall` clock, if the clock of its `store` has this time.
-pub(super) fn stored_time(wall: Duration, store: Option<Duration>) -> Duration {
+pub(crate) fn stored_time(wall: Duration, store: Option<Duration>) -> Duration {
     match store {
         Some(store) => wall.clamp(store.saturating_sub(TOLERANCE), store + TOLERANCE),
         None => wall,
@@ -21,7 +21,7 @@ pub(super) fn stored_time(wall: Duration, store: Option<Duration>) -> Duration {
 
 /// The recent readings of a wall clock, for the purges of a store that has no clock of its own.
 #[derive(Debug, Default)]
-pub(super) struct RecentReadings(VecDeque<Reading>);
+pub(crate) struct RecentReadings(VecDeque<Reading>);
 
 #[derive(Debug)]
 struct Reading {
@@ -32,7 +32,7 @@ struct Reading {
 impl RecentReadings {
     /// Records that the clock shows `wall` at this `uptime`. Returns the earliest current time that
     /// a reading of the last [`PROBATION`] implies, or zero until the readings span that long.
-    pub(super) fn handle_reading(&mut self, uptime: Duration, wall: Duration) -> Duration {
+    pub(crate) fn handle_reading(&mut self, uptime: Duration, wall: Duration) -> Duration {
         self.0.push_back(Reading { uptime, wall });
         let is_old = |reading: &Reading| reading.uptime + PROBATION <= uptime;
         while self.0.get(1).is_some_and(is_old) {

@@ -17,7 +17,7 @@ use super::feeds::{Feeds, Input, Output};
 use super::news;
 use super::news::News;
 use crate::backend::Key;
-use crate::store::Store;
+use crate::leases::Leases;
 
 #[derive(Debug)]
 pub(crate) struct Followers {
@@ -37,8 +37,8 @@ impl Followers {
         }
     }
 
-    /// Serves the followers of `store`. Their streams end when this future is dropped.
-    pub(crate) async fn run(&self, store: &Store, node: &LocalNode) -> Infallible {
+    /// Serves the followers. Their streams end when this future is dropped.
+    pub(crate) async fn run(&self, leases: &Leases, node: &LocalNode) -> Infallible {
         let _closing = Closing(self);
         let next = |feeds: &mut Feeds| {
             feeds.handle_timeout(Instant::now().into_std());
@@ -50,7 +50,7 @@ impl Followers {
                 (Some(Output::Leave(key)), _) => news::leave(node, &key),
                 (Some(Output::Read(reads)), _) => {
                     // The lease reports an outage of the store.
-                    let pages = store.entries(&reads).await.ok();
+                    let pages = leases.entries(&reads).await.ok();
                     self.handle(Input::Answer(reads, pages));
                 }
                 (None, Some(time)) => {

@@ -16,5 +16,5 @@ mod deletion;
 
 pub(crate) use deletion::first_after_deletion;
 pub(crate) use followers::Followers;
-pub(crate) use news::{News, group_of};
+pub(crate) use news::{News, STORE_SERVER, group_of};
 pub(crate) use reader::StoredLog;

@@ -3,16 +3,17 @@
 //! Each followed log has a group. Its members are the store servers of those nodes.
 
 use bytes::Bytes;
-use noex_core::{CallError, LocalNode, Pid};
-use noex_gen_server::{Address, Dest, GenServer};
+use noex_core::{LocalNode, Pid};
 use noex_registry::Registry;
 use serde::{Deserialize, Serialize};
 
 use crate::backend::Key;
 use crate::backend::auxiliary::AuxiliaryRows;
 use crate::backend::auxiliary_tables::page_of;
-use crate::conflicts::StoreServer;
 use crate::leases::Lease;
+
+/// The local name and the protocol name of the server that takes the news for its node.
+pub(crate) const STORE_SERVER: &str = "noex.store";
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct News {
@@ -36,6 +37,7 @@ impl News {
         key: &Key,
         group: &str,
         commits: impl Iterator<Item = &'a AuxiliaryRows> + Clone,
+        send: fn(&LocalNode, Pid, Self),
     ) {
         let node = &lease.node;
         let Some(next) = commits.clone().filter_map(end_of).max() else {
@@ -57,8 +59,7 @@ impl News {
             next,
         };
         for member in members {
-            let _read_from_the_store_otherwise =
-                StoreServer::cast(Member(node, member), news.clone());
+            send(node, member, news.clone());
         }
     }
 
@@ -94,7 +95,7 @@ pub(crate) fn group_of(key: &Key) -> Box<str> {
 
 pub(super) fn join(node: &LocalNode, key: &Key) {
     if let Some(registry) = Registry::of(node)
-        && let Some(pid) = StoreServer::of(node)
+        && let Some(pid) = node.whereis(STORE_SERVER)
     {
         let _process_has_ended = registry.join(&group_of(key), pid);
     }
@@ -102,17 +103,8 @@ pub(super) fn join(node: &LocalNode, key: &Key) {
 
 pub(super) fn leave(node: &LocalNode, key: &Key) {
     if let Some(registry) = Registry::of(node)
-        && let Some(pid) = StoreServer::of(node)
+        && let Some(pid) = node.whereis(STORE_SERVER)
     {
         let _was_member = registry.leave(&group_of(key), pid);
-    }
-}
-
-/// The address of a member, for casts from this node.
-struct Member<'a>(&'a LocalNode, Pid);
-
-impl Dest<StoreServer> for Member<'_> {
-    fn resolve(&self) -> Result<Address<StoreServer>, CallError> {
-        Address::of_pid(self.0.clone(), self.1)
     }
 }

@@ -7,56 +7,29 @@ use std::task::{Poll, Waker, ready};
 
 use bytes::Bytes;
 use noex_core::effects;
+use noex_gen_server::LogError;
 use noex_gen_server::durable::{BoxFuture, LogFeed, LogSource};
-use noex_gen_server::{HasLog, Log, LogError};
 
 use super::Followers;
 use super::feed::Item;
 use crate::backend::auxiliary_tables::{LogPage, LogPosition, LogRead, PAGE_ROWS};
-use crate::backend::{BackendError, Key, StoreError};
-use crate::store::{StateKey, Store};
+use crate::backend::{Key, StoreError};
+use crate::leases::Leases;
 
 /// The highest number that a store can compare with.
 pub(super) const NUMBER_MAX: u64 = i64::MAX.unsigned_abs() - 1;
 
 /// The log of the server with this key.
 pub(crate) struct StoredLog {
-    store: Store,
-    key: Key,
+    pub(crate) leases: Leases,
+    pub(crate) followers: Arc<Followers>,
+    pub(crate) key: Key,
 }
 
 /// The followers of the log of the server with this key.
 struct StoredFeed {
     followers: Arc<Followers>,
     key: Key,
-}
-
-impl Store {
-    /// Returns the [`Log`] of the entity with this key, or of the server with this name.
-    #[must_use]
-    #[expect(clippy::needless_pass_by_value, reason = "a key can be a reference")]
-    pub fn log<S: HasLog>(&self, key: impl StateKey) -> Log<S> {
-        match key.encoded(S::KEY_CODEC) {
-            Ok(key) => {
-                let kind = S::protocol().into();
-                let log = StoredLog::new(self.clone(), Key { kind, key });
-                Log::new(Ok(Arc::new(log)))
-            }
-            Err(error) => Log::new(Err(error)),
-        }
-    }
-
-    /// Reads pages of logs in one request.
-    pub(crate) async fn entries(&self, reads: &[LogRead]) -> Result<Vec<LogPage>, BackendError> {
-        let lease = self.lease_number()?;
-        self.backend().auxiliary().entries(lease, reads).await
-    }
-}
-
-impl StoredLog {
-    pub(crate) const fn new(store: Store, key: Key) -> Self {
-        Self { store, key }
-    }
 }
 
 impl LogSource for StoredLog {
@@ -72,14 +45,14 @@ impl LogSource for StoredLog {
         Box::pin(async {
             // A handler sees the entries of earlier handlers.
             poll_fn(|cx| effects::poll_earlier(cx)).await;
-            let page = self.store.entries(&[read]).await?.pop();
+            let page = self.leases.entries(&[read]).await?.pop();
             Ok(page.expect("each read has an answer"))
         })
     }
 
     fn feed(&self) -> Arc<dyn LogFeed> {
         Arc::new(StoredFeed {
-            followers: Arc::clone(&self.store.followers),
+            followers: Arc::clone(&self.followers),
             key: self.key.clone(),
         })
     }

@@ -18,7 +18,6 @@ mod intake;
 mod series;
 mod failure;
 mod quarantine;
-mod named_scan;
 mod outbox;
 
 pub use source::{MessageSource, ServerId};
@@ -29,8 +28,7 @@ pub(crate) use failure::{
     Company, FAILURES_MAX, after_crashes, after_failure, backoff, before_attempt, stored_cause,
 };
 pub(crate) use intake::{Intake, Output, Task};
-pub(crate) use named_scan::scan_for_names;
-pub(crate) use outbox::{Outbox, write_outbox};
+pub(crate) use outbox::Outbox;
 pub(crate) use outflow::{LANE_MAX, Outflow};
 pub(crate) use page::has_reached_a_limit;
 pub(crate) use quarantine::{Permit, Quarantine};

@@ -1,4 +1,4 @@
-//! `Outbox`: stores the messages of [`Store::deliver`].
+//! `Outbox`: stores the messages of `Store::deliver`.
 //!
 //! They are the auxiliary rows of a row without data, which belongs to the lease. So they share the
 //! transactions of servers, and the version of that row makes a repeated write store them once.
@@ -11,8 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::backend::auxiliary::{AuxiliaryRows, Message, OUTSIDE_LANE, Receiver};
 use crate::backend::{Commit, Key, Row, StoreError, due_of};
-use crate::leases::{Lease, OUTBOX, Writer};
-use crate::store::{Store, stopped};
+use crate::leases::{Lease, Leases, OUTBOX, Writer, stopped};
 
 /// The most messages in the queue, and in one commit.
 const MESSAGES_MAX: usize = 1_024;
@@ -25,7 +24,7 @@ type Outcome = Result<(), StoreError>;
 #[derive(Debug)]
 pub(crate) struct Outbox {
     queue: mpsc::Sender<Queued>,
-    /// [`write_outbox`] takes it.
+    /// [`run`](Self::run) takes it.
     reader: Mutex<Option<mpsc::Receiver<Queued>>>,
 }
 
@@ -42,6 +41,31 @@ impl Outbox {
         Self { queue, reader }
     }
 
+    /// Writes one commit after the other, until the store is closed.
+    pub(crate) async fn run(&self, leases: &Leases) {
+        let reader = self.reader.lock().take();
+        let mut queue = reader.expect("a store runs once");
+        let mut version = 0;
+        let mut failures = 0_u64;
+        while let Some(first) = queue.recv().await
+            && let Some(lease) = leases.next_lease().await
+        {
+            let batch = take_batch(first, &mut queue);
+            if batch.is_empty() {
+                continue;
+            }
+            // After a failure, the stored version is not known. A new key can begin at any.
+            let name = [lease.number.to_be_bytes(), failures.to_be_bytes()];
+            let key = Key::claim(&[&[OUTBOX], name.as_flattened()].concat());
+            version += 1;
+            let outcome = write(&lease, Row::deleted(key, version), &batch).await;
+            failures += u64::from(outcome.is_err());
+            for message in batch {
+                let _caller_has_ended = message.outcome.send(outcome.clone());
+            }
+        }
+    }
+
     /// Waits until the message is stored.
     pub(crate) async fn store(&self, to: Receiver, data: Bytes) -> Outcome {
         let (outcome, rx) = oneshot::channel();
@@ -49,31 +73,6 @@ impl Outbox {
         queued.map_err(|_closed| stopped())?;
         rx.await
             .unwrap_or_else(|_closed| Err(unconfirmed("this node has stopped")))
-    }
-}
-
-/// Writes one commit after the other, until the store is closed.
-pub(crate) async fn write_outbox(store: &Store) {
-    let reader = store.outbox.reader.lock().take();
-    let mut queue = reader.expect("a store runs once");
-    let mut version = 0;
-    let mut failures = 0_u64;
-    while let Some(first) = queue.recv().await
-        && let Some(lease) = store.next_lease().await
-    {
-        let batch = take_batch(first, &mut queue);
-        if batch.is_empty() {
-            continue;
-        }
-        // After a failure, the stored version is not known. A new key can begin at any.
-        let name = [lease.number.to_be_bytes(), failures.to_be_bytes()];
-        let key = Key::claim(&[&[OUTBOX], name.as_flattened()].concat());
-        version += 1;
-        let outcome = write(&lease, Row::deleted(key, version), &batch).await;
-        failures += u64::from(outcome.is_err());
-        for message in batch {
-            let _caller_has_ended = message.outcome.send(outcome.clone());
-        }
     }
 }
 

@@ -3,11 +3,12 @@
 //! after which a crash parks its message also runs beside none that was in fewer crashes.
 
 use std::collections::BTreeSet;
+use std::ptr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use noex_core::task;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::failure::Company;
 use crate::backend::Key;
@@ -18,11 +19,13 @@ use crate::leases::Lease;
 const PATIENCE: Duration = Duration::from_secs(30);
 const LAST_PATIENCE: Duration = Duration::from_mins(10);
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Quarantine(Mutex<State>);
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct State {
+    /// The lease that the other fields are about. Its end has ended all their attempts.
+    lease: Weak<Lease>,
     /// The uptime of the node until which the last permit keeps others out.
     until: Option<Duration>,
     /// The same for the attempts that need no permit of their own otherwise.
@@ -38,17 +41,23 @@ struct State {
 
 /// The right to run such a message.
 pub(crate) struct Permit {
+    quarantine: Arc<Quarantine>,
     lease: Weak<Lease>,
     /// `None` for [`Company::Any`].
     until: Option<Duration>,
 }
 
-impl Permit {
+impl Quarantine {
     /// Returns `None` if another message keeps this one out. The server `key` is woken when that has
     /// ended.
-    pub(crate) fn ask(lease: &Arc<Lease>, key: &Key, company: Company) -> Option<Self> {
+    pub(crate) fn ask(
+        self: &Arc<Self>,
+        lease: &Arc<Lease>,
+        key: &Key,
+        company: Company,
+    ) -> Option<Permit> {
         let now = lease.node.uptime();
-        let mut state = lease.quarantine.0.lock();
+        let mut state = self.state_of(lease)?;
         let is_ahead = |until: Option<Duration>| until.is_some_and(|until| now < until);
         let has_shared = state.shared > 0 && now < state.shared_until;
         let is_kept_out = match company {
@@ -74,14 +83,22 @@ impl Permit {
             }
         };
         state.until = until.or(state.until);
-        let lease = Arc::downgrade(lease);
-        Some(Self { lease, until })
+        Some(Permit {
+            quarantine: Arc::clone(self),
+            lease: Arc::downgrade(lease),
+            until,
+        })
     }
 
     /// Like [`ask`](Self::ask), but all that ask with the same `group` share one permit.
-    pub(crate) fn ask_for_group(lease: &Arc<Lease>, key: &Key, group: u8) -> Option<Arc<Self>> {
+    pub(crate) fn ask_for_group(
+        self: &Arc<Self>,
+        lease: &Arc<Lease>,
+        key: &Key,
+        group: u8,
+    ) -> Option<Arc<Permit>> {
         let (last, until) = {
-            let state = lease.quarantine.0.lock();
+            let state = self.state_of(lease)?;
             (state.group.clone(), state.until)
         };
         if let Some((last_group, permit)) = last
@@ -92,9 +109,24 @@ impl Permit {
         {
             return Some(permit);
         }
-        let permit = Arc::new(Self::ask(lease, key, Company::LessSuspect)?);
-        lease.quarantine.0.lock().group = Some((group, Arc::downgrade(&permit)));
+        let permit = Arc::new(self.ask(lease, key, Company::LessSuspect)?);
+        self.state_of(lease)?.group = Some((group, Arc::downgrade(&permit)));
         Some(permit)
+    }
+
+    /// Returns `None` if a later lease has replaced `lease`.
+    fn state_of(&self, lease: &Arc<Lease>) -> Option<MutexGuard<'_, State>> {
+        let mut state = self.0.lock();
+        if !ptr::eq(state.lease.as_ptr(), &**lease) {
+            if lease.has_ended() {
+                return None;
+            }
+            *state = State {
+                lease: Arc::downgrade(lease),
+                ..State::default()
+            };
+        }
+        Some(state)
     }
 }
 
@@ -103,7 +135,9 @@ impl Drop for Permit {
         let Some(lease) = self.lease.upgrade() else {
             return;
         };
-        let mut state = lease.quarantine.0.lock();
+        let Some(mut state) = self.quarantine.state_of(&lease) else {
+            return;
+        };
         if self.until.is_none() {
             state.shared -= 1;
         } else if state.until == self.until {

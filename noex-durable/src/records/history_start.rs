@@ -11,7 +11,6 @@ use crate::backend::auxiliary::View;
 use crate::backend::auxiliary_tables::{LogPage, LogRead};
 use crate::backend::{BackendError, Key, Replaced, Replacement, Row, StartRows};
 use crate::log::group_of;
-use crate::store::Store;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::durable::history_start";
@@ -47,10 +46,10 @@ async fn open_log_and_view(
     found: Found,
     known: Option<StartRows>,
 ) -> Result<(), ExitReason> {
-    let store = Store::of(record.node()).map_err(ExitReason::error)?;
-    store.check_tables().await.map_err(ExitReason::error)?;
+    let leases = &record.shared.leases;
+    leases.check_tables().await.map_err(ExitReason::error)?;
     if server.has_view {
-        store.warn_of_encoding(record.node(), server.protocol);
+        leases.warn_of_encoding(record.node(), server.protocol);
     }
     // From here on each commit has auxiliary rows, so that a deletion removes the view.
     record.with_collected(|_| {});

@@ -13,6 +13,7 @@ mod record;
 mod calls;
 mod post;
 mod own_jobs;
+mod shared;
 mod names;
 mod opening;
 mod history_start;
@@ -21,6 +22,7 @@ mod newer_format;
 pub use newer_format::NewerFormat;
 pub use progress::{DueWork, WorkStatus};
 
-pub(crate) use opening::claim_and_read;
-pub(crate) use record::Record;
-pub(crate) use state::Remains;
+pub(crate) use shared::Records;
+
+use record::Record;
+use state::Remains;

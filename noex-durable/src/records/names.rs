@@ -11,8 +11,7 @@ use noex_gen_server::durable::{BoxFuture, Registration, StartingServer, StateLoc
 use super::opening::key_of;
 use crate::backend::Key;
 use crate::blame::Eviction;
-use crate::conflicts::{Joiner, Refusal, States, Subject};
-use crate::store::Store;
+use crate::conflicts::{Conflicts, Joiner, Refusal, States, Subject};
 
 /// A server whose names are not registered yet.
 struct Unnamed {
@@ -26,7 +25,7 @@ struct Unnamed {
 /// Registers the names of a server. If a node outside of the cluster may run this server, it is
 /// joined first, so that its name counts as taken.
 pub(super) fn register(
-    store: &Store,
+    conflicts: &Conflicts,
     server: &dyn StartingServer,
     location: &StateLocation,
     names: Vec<Box<dyn Name>>,
@@ -39,27 +38,27 @@ pub(super) fn register(
         item: Arc::clone(&location.item),
     };
     // A host has looked for the rivals of its children.
-    if location.host.is_some() || !Joiner::may_have_rivals(&server.node, store) {
-        return register_now(store, &server, names);
+    if location.host.is_some() || !Joiner::may_have_rivals(&server.node, conflicts) {
+        return register_now(conflicts, &server, names);
     }
-    let store = store.clone();
+    let conflicts = conflicts.clone();
     Box::pin(async move {
         let items = [Arc::clone(&server.item)];
-        store.join_rivals(&server.node, &items).await;
-        register_now(&store, &server, names).await
+        conflicts.join_rivals(&server.node, &items).await;
+        register_now(&conflicts, &server, names).await
     })
 }
 
-/// Registers the names of a server, and tells the store about the cluster-wide ones.
+/// Registers the names of a server, and makes the cluster-wide ones subjects of comparisons.
 fn register_now(
-    store: &Store,
+    conflicts: &Conflicts,
     server: &Unnamed,
     names: Vec<Box<dyn Name>>,
 ) -> BoxFuture<'static, Registration> {
     let node = &server.node;
     let pid = server.pid;
     let barred = || Box::pin(ready(Registration::Barred(Eviction::WrongStore.into())));
-    let refusal = store.refusal(&server.key);
+    let refusal = conflicts.refusal(&server.key);
     if refusal == Some(Refusal::Lost) {
         // The names are left to the node with the other store.
         return barred();
@@ -72,10 +71,10 @@ fn register_now(
                 kind: Arc::clone(&server.key.kind),
                 name: Some(Arc::clone(&server.item)),
             };
-            store.add_name(node, pid, text, states);
+            conflicts.add_name(node, pid, text, states);
         }
         if let Err(error) = name.register(node, pid) {
-            return refused(store, server, error, name);
+            return refused(conflicts, server, error, name);
         }
     }
     match refusal {
@@ -86,7 +85,7 @@ fn register_now(
 
 /// If a process of another node has the name, compares the stores of the two nodes first.
 fn refused(
-    store: &Store,
+    conflicts: &Conflicts,
     server: &Unnamed,
     error: NameError,
     name: Box<dyn Name>,
@@ -95,15 +94,15 @@ fn refused(
         return Box::pin(ready(Registration::Refused(error, name)));
     };
     if server.has_parent {
-        store.keep_name(text);
+        conflicts.keep_name(text);
     }
     let other = holder.creation();
     let subject = Subject::Name(text.into());
     let node = server.node.clone();
-    let store = store.clone();
+    let conflicts = conflicts.clone();
     Box::pin(async move {
         if other != node.creation() {
-            store.contest(&node, other, subject).await;
+            conflicts.contest(&node, other, subject).await;
         }
         Registration::Refused(error, name)
     })

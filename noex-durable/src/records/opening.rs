@@ -4,16 +4,11 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::mem;
 use std::sync::Arc;
-use std::time::Duration;
 
 use noex_core::effects::Effects;
 use noex_core::process::Contained;
-use noex_core::{CallError, ExitReason, LocalNode, Pid};
-use noex_gen_server::Name;
-use noex_gen_server::durable::{
-    Absent, BoxFuture, Durability, Home, Opened, Registration, StartingServer, StateLocation,
-    wake_up,
-};
+use noex_core::{CallError, ExitReason};
+use noex_gen_server::durable::{Absent, Home, Opened, StartingServer, StateLocation, wake_up};
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::EncodedState;
 use parking_lot::Mutex;
@@ -22,37 +17,12 @@ use super::calls::look_up;
 use super::history_start::{Found, open_history};
 use super::newer_format::pass_on;
 use super::post::{PostShell, drop_late_rows};
-use super::{Record, names};
+use super::{Record, Records};
 use crate::backend::{Key, Row, StartRead, StartRows, due_of};
 use crate::blame::Eviction;
-use crate::leases::{OpenKey, StoredState, Taken, Until};
-use crate::messages::{has_reached_a_limit, scan_for_names};
+use crate::leases::StoredState;
+use crate::messages::has_reached_a_limit;
 use crate::receipts::{ReadAhead, answer_of};
-use crate::store::Store;
-
-impl Durability for Store {
-    fn register(
-        &self,
-        server: &dyn StartingServer,
-        location: &StateLocation,
-        names: Vec<Box<dyn Name>>,
-    ) -> BoxFuture<'static, Registration> {
-        names::register(self, server, location, names)
-    }
-
-    fn open<'a>(
-        &'a self,
-        server: &'a dyn StartingServer,
-        location: StateLocation,
-        effects: &'a Arc<Effects>,
-    ) -> BoxFuture<'a, Result<Opened, ExitReason>> {
-        Box::pin(open(self, server, location, effects))
-    }
-
-    fn now(&self, node: &LocalNode) -> Duration {
-        self.connection.now(node)
-    }
-}
 
 /// Returns the key of a state. Keys share their kind, which saves memory and speeds up comparisons.
 pub(super) fn key_of(kind: &'static str, location: &StateLocation) -> Key {
@@ -63,8 +33,8 @@ pub(super) fn key_of(kind: &'static str, location: &StateLocation) -> Key {
     }
 }
 
-async fn open(
-    store: &Store,
+pub(super) async fn open(
+    records: &Arc<Records>,
     server: &dyn StartingServer,
     location: StateLocation,
     effects: &Arc<Effects>,
@@ -79,18 +49,21 @@ async fn open(
         calls: calls.iter().copied().collect(),
     };
     let start = if start.is_empty() { None } else { Some(start) };
-    let (open_key, stored) =
-        claim_and_read(store, server.pid(), &location.item, key, start).await?;
+    let (open_key, stored) = records
+        .conflicts
+        .claim_and_read(server.pid(), &location.item, key, start)
+        .await?;
     let StoredState { row, mut auxiliary } = stored;
     let version = row.as_ref().map_or(0, |row| row.version);
     let record = Record::new(
+        Arc::clone(records),
         open_key,
         location.home,
         version,
         Arc::clone(effects),
         server_type.message_timeout,
     );
-    if store.refusal(record.key()).is_some() {
+    if records.conflicts.refusal(record.key()).is_some() {
         return Err(Eviction::WrongStore.into());
     }
     let row = row.filter(|row| row.data.is_some());
@@ -117,7 +90,9 @@ async fn open(
         // A named server is not started by its messages, and so can't know whether it has some.
         Home::Named if server_type.has_casts => {
             PostShell(&record).accept_wake_ups();
-            scan_for_names(record.lease(), &record.key().kind);
+            records
+                .scanner
+                .add_named_kind(record.node(), &record.key().kind);
             PostShell(&record).wake();
         }
         Home::Named => {}
@@ -132,30 +107,6 @@ async fn open(
         return Ok(Opened::NotNeeded);
     }
     Ok(Opened::NoState)
-}
-
-/// Waits until the server `pid` is the only one with this `key`, and reads its row with `start`.
-pub(crate) async fn claim_and_read(
-    store: &Store,
-    pid: Pid,
-    item: &Arc<str>,
-    key: Key,
-    start: Option<StartRead>,
-) -> Result<(OpenKey, StoredState), ExitReason> {
-    let (open_key, read) = loop {
-        let claim = store.claim_until(item, Until::Writing).await;
-        let claim = claim.map_err(ExitReason::error)?;
-        let opened = claim.open(pid, key.clone(), start.clone()).await;
-        match opened.map_err(ExitReason::error)? {
-            Ok(opened) => break opened,
-            // The claim of the item is not kept meanwhile, so that the item can move on.
-            Err(Taken::Key(taken)) => taken.released().await,
-            Err(Taken::Item) => {}
-        }
-    };
-    let lease = &open_key.fenced.claim.lease;
-    let stored = lease.settle(&key, read).await.map_err(ExitReason::error)?;
-    Ok((open_key, stored))
 }
 
 /// Decodes a `row` that has data.

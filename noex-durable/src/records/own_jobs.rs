@@ -18,7 +18,7 @@ pub(crate) fn add_job(
     arguments: Result<Bytes, String>,
 ) -> JobId {
     let now = owner.now();
-    let count = owner.lease().job_count.fetch_add(1, Ordering::Relaxed);
+    let count = owner.shared.job_count.fetch_add(1, Ordering::Relaxed);
     let id = JobId::new(function, now, count, owner.node().creation().bits());
     match arguments {
         Ok(arguments) => {

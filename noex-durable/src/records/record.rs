@@ -20,6 +20,7 @@ use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{EncodedState, Loaded, Storable, check_size};
 use parking_lot::Mutex;
 
+use super::Records;
 use super::calls::Calls;
 use super::collected::Collected;
 use super::last_row::LastRow;
@@ -29,9 +30,9 @@ use super::progress::{DueWork, WorkStatus};
 use super::state::{RecordState, Snapshot, Wait};
 use crate::backend::{Key, Row, StoreError, due_of, time_of};
 use crate::blame::blame_message;
+use crate::conflicts::StoreServer;
 use crate::leases::{Lease, OpenKey, Writer};
-use crate::log::{News, StoredLog};
-use crate::store::Store;
+use crate::log::News;
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::record";
@@ -44,6 +45,7 @@ struct AlarmTimer;
 
 /// Stores the state of one running server. On each node, only one record of a key exists at a time.
 pub(crate) struct Record {
+    pub(super) shared: Arc<Records>,
     pub(crate) effects: Arc<Effects>,
     /// Hashes the encoded state to detect changes. Its key is random, so that an attacker can't
     /// craft two states with the same hash.
@@ -64,6 +66,7 @@ pub(crate) struct Record {
 impl Record {
     /// Creates the record of a key that has a row with this `version`, or 0 if it has none.
     pub(super) fn new(
+        shared: Arc<Records>,
         open: OpenKey,
         home: Home,
         version: u64,
@@ -72,6 +75,7 @@ impl Record {
     ) -> Arc<Self> {
         effects.release(version);
         Arc::new_cyclic(|this| Self {
+            shared,
             effects,
             hasher: RandomState::new(),
             state: Mutex::new(RecordState::new(version)),
@@ -146,6 +150,16 @@ impl Record {
     /// Returns the time in the unit of the store. It is rounded down, so that no timer is early.
     pub(crate) fn now(&self) -> u64 {
         u64::try_from(self.lease().now().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Returns how far the server has come with the `work` for which it was started.
+    pub(super) fn status_of(&self, work: DueWork) -> WorkStatus {
+        let now = self.now();
+        // A slow view holds the lock, and must not delay the scan.
+        match self.state.try_lock() {
+            Some(state) => state.status_of(work, now),
+            None => WorkStatus::Pending,
+        }
     }
 
     /// Ends the server, which is in the handler of a message.
@@ -390,8 +404,7 @@ impl Keeper for Record {
     }
 
     fn log(&self) -> Result<Arc<dyn LogSource>, StoreError> {
-        let store = Store::of(self.node())?;
-        Ok(Arc::new(StoredLog::new(store, self.key().clone())))
+        Ok(Arc::new(self.shared.log(self.key().clone())))
     }
 
     fn backlog(&self, to: Destination) -> BoxFuture<'static, usize> {
@@ -426,10 +439,9 @@ impl Keeper for Record {
     fn initialized(&self, state: &dyn Storable) {
         // Only the stores of named servers are compared by their initial states.
         if let Home::Named = self.home
-            && let Ok(store) = Store::of(self.node())
             && let Ok(name) = self.key().key.decode::<String>()
         {
-            store.note_initial(&name, || {
+            self.shared.conflicts.note_initial(&name, || {
                 let EncodedState { format, data } = state.in_written_format().ok()?;
                 Some(Row {
                     key: self.key().clone(),
@@ -483,7 +495,13 @@ impl Writer for Record {
         let mut state = self.state.lock();
         if let Some(collected) = state.existing_collected() {
             let commits = collected.queued_until(version);
-            News::publish(self.lease(), self.key(), &collected.history.group, commits);
+            News::publish(
+                self.lease(),
+                self.key(),
+                &collected.history.group,
+                commits,
+                StoreServer::send_news,
+            );
         }
         state.handle_stored(version);
         let has_post = state.existing_post().is_some();
@@ -511,15 +529,6 @@ impl Writer for Record {
 
     fn unconfirmed_casts(&self) -> u64 {
         self.state.lock().unconfirmed_casts()
-    }
-
-    fn status_of(&self, work: DueWork) -> WorkStatus {
-        let now = self.now();
-        // A slow view holds the lock, and must not delay the scan.
-        match self.state.try_lock() {
-            Some(state) => state.status_of(work, now),
-            None => WorkStatus::Pending,
-        }
     }
 
     fn woken(self: Arc<Self>) {

@@ -1,40 +1,33 @@
-//! `Store`: the store of a node, and the task that gets a new lease when one is lost.
+//! `Store`: the store of a node.
 
 use std::any::type_name;
+use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
-use noex_core::{EventKind, ExitReason, LocalNode, Pid, report, task};
+use noex_core::{LocalNode, Pid, task};
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{describe_formats, own_format};
-use noex_gen_server::{GenServer, durable, versions};
+use noex_gen_server::{GenServer, HasLog, Log, versions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
 
+use super::StateKey;
+use super::patrol::patrol;
+use super::purge::purge;
+use crate::backend::pages::BackendRows;
 use crate::backend::{Backend, BackendError, CLAIMS, Key, Scan, StateInfo, StoreError, due_of};
-use crate::blame::Eviction;
-use crate::conflicts::{Comparisons, HOLDER_CHECK, Joiner, OwnHosts, Partition, roster};
-use crate::leases::{Claim, Connection, Lease, StoreStats, Until};
-use crate::log::Followers;
-use crate::messages::{Outbox, write_outbox};
-use crate::records::{DueWork, WorkStatus};
-
-/// The released log target, on which users filter.
-const LOG: &str = "noex_gen_server::store::handle";
+use crate::conflicts::{Conflicts, HOLDER_CHECK, Joiner, StoreServer};
+use crate::jobs::Jobs;
+use crate::leases::{Claim, Connection, Lease, Leases, StoreStats, Until};
+use crate::messages::Outbox;
+use crate::records::{DueWork, Records, WorkStatus};
+use crate::scans::Scanner;
 
 /// The maximum number of states that one listing request returns.
 const PAGE_SIZE: usize = 1_000;
-
-/// The delay before a failed probe is repeated.
-const RETRY_DELAY: Duration = Duration::from_millis(500);
-
-/// How long a node that stops waits for the removal of its lease. Without it, other nodes wait 3 s.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The file or the database that keeps the states of a node's durable servers.
 ///
@@ -58,31 +51,9 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// ```
 #[derive(Debug, Clone)]
 pub struct Store {
-    pub(crate) connection: Arc<Connection>,
-    pub(crate) comparisons: Arc<Comparisons>,
-    pub(crate) hosts: Arc<OwnHosts>,
-    pub(crate) partition: Arc<Partition>,
-    pub(crate) followers: Arc<Followers>,
-    pub(crate) outbox: Arc<Outbox>,
-    status: watch::Sender<Status>,
-}
-
-/// The status of this node's lease.
-///
-/// ```text
-///   Leased ── lease removed ─────────────────► Lost ── new lease ────────────────► Leased
-///      └───── only other nodes reach the store ──► CutOff ── new lease, and a write ──► Leased
-///   any status ── the node stops ──► Closed
-/// ```
-#[derive(Debug, Clone)]
-enum Status {
-    Leased(Arc<Lease>),
-    /// The lease with this number was lost. Servers that start wait for the next one.
-    Lost(u64),
-    /// Other nodes can use the store, but this node can't renew, read or write. It hands its slots
-    /// and named servers over to other nodes.
-    CutOff,
-    Closed,
+    pub(crate) leases: Leases,
+    records: Arc<Records>,
+    pub(super) outbox: Arc<Outbox>,
 }
 
 impl Store {
@@ -130,6 +101,20 @@ impl Store {
         self.read_with(S::protocol(), key, decode).await
     }
 
+    /// Returns the [`Log`] of the entity with this key, or of the server with this name.
+    #[must_use]
+    #[expect(clippy::needless_pass_by_value, reason = "a key can be a reference")]
+    pub fn log<S: HasLog>(&self, key: impl StateKey) -> Log<S> {
+        match key.encoded(S::KEY_CODEC) {
+            Ok(key) => {
+                let kind = S::protocol().into();
+                let log = self.records.log(Key { kind, key });
+                Log::new(Ok(Arc::new(log)))
+            }
+            Err(error) => Log::new(Err(error)),
+        }
+    }
+
     /// Returns the protocol names of all servers that have stored states.
     ///
     /// # Errors
@@ -168,8 +153,8 @@ impl Store {
     /// Returns the statistics of this node's writes.
     #[must_use]
     pub fn stats(&self) -> StoreStats {
-        let mut stats = self.connection.stats();
-        stats.is_available &= self.lease().is_some_and(|lease| lease.is_valid());
+        let mut stats = self.leases.connection.stats();
+        stats.is_available &= self.leases.lease().is_some_and(|lease| lease.is_valid());
         stats
     }
 }
@@ -184,111 +169,32 @@ impl Store {
         }
         let connection = Arc::new(Connection::new(backend));
         let lease = Lease::begin(node, &connection).await?;
-        let checked = async {
-            let store = Self {
-                comparisons: Arc::new(Comparisons::new(node, lease.backend()).await?),
-                connection,
-                hosts: Arc::default(),
-                partition: Arc::default(),
-                followers: Arc::new(Followers::new()),
-                outbox: Arc::new(Outbox::new()),
-                status: watch::Sender::new(Status::Leased(Arc::clone(&lease))),
-            };
-            store.answer_comparisons(node).await?;
-            Ok::<_, StoreError>(store)
-        };
-        let checked = tokio::select! {
+        let assembled = tokio::select! {
             biased;
-            checked = Box::pin(checked) => checked,
+            assembled = Box::pin(Self::assemble(node, Leases::new(&lease))) => assembled,
             () = Box::pin(lease.run()) => Err(BackendError::LeaseLost.into()),
         };
-        let store = match checked {
+        let store = match assembled {
             Ok(store) => store,
             Err(error) => {
                 let _expires_otherwise = lease.backend().close(lease.number).await;
                 return Err(error);
             }
         };
+
+        node.extend(Arc::new(store.conflicts().clone()));
         node.extend(Arc::new(HOLDER_CHECK));
         node.extend(Arc::new(store.clone()));
-        durable::install(node, store.clone());
+        store.records.install(node);
         // The task ends when the store is closed.
         drop(task::spawn(node, store.clone().run(lease)));
-        Joiner::join_all(node, &store).await;
+        Joiner::join_all(node, store.conflicts()).await;
         Ok(store)
     }
 
-    /// Finishes the queued writes and removes the lease, so that other nodes need not wait for it
-    /// to expire.
+    /// Finishes the queued writes within `limit`, and removes the lease.
     pub async fn close(&self, limit: Duration) {
-        if let Some(lease) = self.lease()
-            && !self.close_lease(&lease, limit).await
-        {
-            report!(
-                target: LOG, warn,
-                EventKind::UncleanStop,
-                "store not closed gracefully: changes that were not answered yet may be missing"
-            );
-        }
-        self.abort();
-    }
-
-    /// Returns `false` if changes of states may be missing.
-    async fn close_lease(&self, lease: &Lease, limit: Duration) -> bool {
-        let began = Instant::now();
-        if timeout(limit, lease.states_flushed()).await.is_err() {
-            return false;
-        }
-        let left = limit.saturating_sub(began.elapsed());
-        let removed = async {
-            lease.flushed().await;
-            self.abort();
-            self.backend().close(lease.number).await
-        };
-        if !lease.is_shared() {
-            return matches!(timeout(left, removed).await, Ok(Ok(())));
-        }
-        let left = left.min(REMOVAL_TIMEOUT);
-        if !matches!(timeout(left, removed).await, Ok(Ok(()))) {
-            tracing::info!(
-                target: LOG, "lease not removed from the store: it expires; nothing is lost"
-            );
-        }
-        true
-    }
-
-    /// Fails with the remedy if this node can't use the tables of auxiliary rows. Waits while the store
-    /// is unavailable. After the first success, this sends no request.
-    pub async fn check_tables(&self) -> Result<(), StoreError> {
-        let is_checked = &self.connection.has_tables;
-        if is_checked.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        // Without a lease no server starts, and the first start checks again.
-        let Some(lease) = self.lease() else {
-            return Ok(());
-        };
-        match lease.until_known(|| lease.auxiliary().check()).await {
-            Ok(()) => is_checked.store(true, Ordering::Relaxed),
-            Err(BackendError::BadData(remedy)) => return Err(StoreError::Invalid(remedy)),
-            Err(BackendError::LeaseLost | BackendError::Unavailable(_) | BackendError::Locked) => {}
-        }
-        Ok(())
-    }
-
-    /// Warns if the store can't hold all characters that the views of `kind` can have.
-    pub fn warn_of_encoding(&self, node: &LocalNode, kind: &'static str) {
-        self.connection.warn_of_encoding(node, kind);
-    }
-
-    /// Tells a server to read its messages. Returns `false` if it does not run on this node.
-    #[must_use]
-    pub fn wake(&self, kind: &str, key: &EncodedKey) -> bool {
-        let key = Key {
-            kind: kind.into(),
-            key: key.clone(),
-        };
-        self.lease().is_some_and(|lease| lease.wake(&key))
+        self.leases.close(limit).await;
     }
 
     /// Returns how far the entity `pid` has come with the `work` for which it was started. The
@@ -299,120 +205,50 @@ impl Store {
             kind: kind.into(),
             key: key.clone(),
         };
-        if let Some(lease) = self.lease()
-            && let Some(writer) = lease.writer_of(&key, pid)
-        {
-            writer.status_of(work)
-        } else {
-            WorkStatus::Loading
-        }
+        self.records.status_of(&key, pid, work)
     }
 
     /// Stops using the store at once.
     pub fn abort(&self) {
-        if let Status::Leased(lease) = self.status.send_replace(Status::Closed) {
-            lease.end(&ExitReason::Shutdown);
+        self.leases.abort();
+    }
+
+    /// Returns the lease of this node, and its successors.
+    #[must_use]
+    pub const fn leases(&self) -> &Leases {
+        &self.leases
+    }
+
+    /// Returns what this node knows of other stores, clusters and sides of a partition.
+    #[must_use]
+    pub fn conflicts(&self) -> &Conflicts {
+        &self.records.conflicts
+    }
+
+    /// Returns the scan for work that is due.
+    #[must_use]
+    pub fn scanner(&self) -> &Scanner {
+        &self.records.scanner
+    }
+
+    /// Returns what the queues of jobs on this node share.
+    #[must_use]
+    pub fn jobs(&self) -> Jobs {
+        Jobs {
+            conflicts: self.conflicts().clone(),
+            quarantine: Arc::clone(&self.records.quarantine),
         }
     }
 
     /// Waits until this node has the claim on `item`, which is a slot of entities or the name of
     /// a server. Also waits while a better side of a network partition runs the item.
     pub async fn claim(&self, item: &Arc<str>) -> Result<Claim, StoreError> {
-        self.claim_until(item, Until::Stored).await
-    }
-
-    pub(crate) async fn claim_until(
-        &self,
-        item: &Arc<str>,
-        until: Until,
-    ) -> Result<Claim, StoreError> {
-        loop {
-            tokio::select! {
-                biased;
-                () = self.partition.yields(item) => {}
-                claim = self.claim_anywhere(item, until) => return claim,
-            }
-            tokio::select! {
-                biased;
-                () = self.until(|status| matches!(status, Status::Closed)) => return Err(stopped()),
-                () = self.partition.resumes(item) => {}
-            }
-        }
-    }
-
-    /// Releases the claim on the slot `item` without waiting for its durable servers: each of them,
-    /// even if it is still loading, first takes a claim of its own key. Returns at once. A later
-    /// [`claim`](Self::claim) keeps the slot's claim, or takes it again.
-    pub fn release_claim(&self, item: &str) {
-        if let Some(lease) = self.lease() {
-            Claim::release(&lease, item);
-        }
-    }
-
-    /// Returns the number of this node's lease if it was not renewed in time. The lease may still
-    /// exist in the store.
-    #[must_use]
-    pub fn overdue_lease(&self) -> Option<u64> {
-        match &*self.status.borrow() {
-            Status::Leased(lease) if lease.is_valid() => None,
-            Status::Leased(lease) => Some(lease.number),
-            Status::Lost(lease) => Some(*lease),
-            Status::CutOff | Status::Closed => None,
-        }
-    }
-
-    /// Returns `true` if a recent answer from the store shows that `lease`, which belongs to
-    /// another node, no longer exists.
-    #[must_use]
-    pub fn is_removed(&self, lease: u64) -> bool {
-        self.lease().is_some_and(|own| own.is_removed(lease))
-    }
-
-    /// Gives up an overdue lease, because another node has reported that it is removed.
-    pub fn cut_off(&self, lease: u64) {
-        if self.overdue_lease() == Some(lease) {
-            self.set_status(Status::CutOff);
-        }
-    }
-
-    /// Returns the number of this node's lease if its reads or writes fail.
-    #[must_use]
-    pub fn stalled_lease(&self) -> Option<u64> {
-        match self.lease() {
-            Some(lease) if lease.is_stalled() => Some(lease.number),
-            Some(_) | None => None,
-        }
-    }
-
-    /// Returns `true` after this node has written and read a row, and `false` if it can't now.
-    pub async fn probe(&self) -> bool {
-        match self.lease() {
-            Some(lease) if !lease.is_stalled() => lease.probe().await,
-            Some(_) | None => false,
-        }
-    }
-
-    /// Records that another node has [probed](Self::probe) the store while `lease` was stalled.
-    /// Gives up the lease if that shows that only this node fails.
-    pub fn other_wrote(&self, lease: u64) {
-        if let Some(own) = self.lease()
-            && own.number == lease
-            && own.handle_other_wrote()
-        {
-            self.set_status(Status::CutOff);
-        }
-    }
-
-    /// Returns `true` from the time that the node gives up its lease, until it has written under a
-    /// new one.
-    #[must_use]
-    pub fn is_cut_off(&self) -> bool {
-        matches!(*self.status.borrow(), Status::CutOff)
+        self.conflicts().claim(item, Until::Stored).await
     }
 
     #[must_use]
     pub fn backend(&self) -> &dyn Backend {
-        &*self.connection.backend
+        self.leases.backend()
     }
 
     /// Returns a stored state as any type that can be decoded from it.
@@ -441,21 +277,26 @@ impl Store {
         Ok(self.backend().scan(&scan).await?)
     }
 
-    /// Like [`claim`](Self::claim), on any side of a partition.
-    async fn claim_anywhere(&self, item: &Arc<str>, until: Until) -> Result<Claim, StoreError> {
-        let mut changes = self.status.subscribe();
-        loop {
-            let status = changes.borrow_and_update().clone();
-            let claim = match status {
-                Status::Leased(lease) => Claim::acquire(lease, item, until).await,
-                Status::Lost(_) | Status::CutOff => None,
-                Status::Closed => return Err(stopped()),
-            };
-            match claim {
-                Some(claim) => return claim,
-                None => changes.changed().await.expect("`self` has the sender"),
-            }
+    pub(crate) fn rows(&self) -> BackendRows {
+        BackendRows(Arc::clone(&self.leases.connection.backend))
+    }
+
+    async fn assemble(node: &LocalNode, leases: Leases) -> Result<Self, StoreError> {
+        let conflicts = Conflicts::new(node, &leases).await?;
+        let records = Arc::new(Records::new(leases.clone(), conflicts.clone()));
+
+        let followers = Arc::clone(&records.followers);
+        StoreServer {
+            conflicts,
+            followers,
         }
+        .start_on(node)
+        .await?;
+        Ok(Self {
+            leases,
+            records,
+            outbox: Arc::new(Outbox::new()),
+        })
     }
 
     async fn read_with<T>(
@@ -486,107 +327,30 @@ impl Store {
         }
     }
 
-    pub(crate) fn lease(&self) -> Option<Arc<Lease>> {
-        match &*self.status.borrow() {
-            Status::Leased(lease) => Some(Arc::clone(lease)),
-            Status::Lost(_) | Status::CutOff | Status::Closed => None,
-        }
-    }
-
-    /// Waits until this node has a lease. Returns `None` if the store is closed.
-    pub(crate) async fn next_lease(&self) -> Option<Arc<Lease>> {
-        let mut status = self.status.subscribe();
-        let is_reached = |status: &Status| matches!(status, Status::Leased(_) | Status::Closed);
-        match &*status.wait_for(is_reached).await.ok()? {
-            Status::Leased(lease) => Some(Arc::clone(lease)),
-            Status::Lost(_) | Status::CutOff | Status::Closed => None,
-        }
-    }
-
-    pub(crate) fn is_closed(&self) -> bool {
-        matches!(*self.status.borrow(), Status::Closed)
-    }
-
-    fn set_status(&self, next: Status) {
-        self.status.send_modify(|status| {
-            if !matches!(status, Status::Closed) {
-                *status = next;
-            }
-        });
-    }
-
-    async fn until(&self, is_reached: fn(&Status) -> bool) {
-        drop(self.status.subscribe().wait_for(is_reached).await);
-    }
-
-    /// Lets servers use `lease`, and returns when it is given up. A node that was cut off must
-    /// write first, because it may be able to renew a lease without being able to write.
-    async fn offer(&self, lease: &Arc<Lease>) {
-        while self.is_cut_off() && !lease.probe().await {
-            sleep(RETRY_DELAY).await;
-        }
-        self.set_status(Status::Leased(Arc::clone(lease)));
-        self.until(|status| matches!(status, Status::CutOff)).await;
-    }
-
-    /// Runs the current lease, and gets a new one whenever it is lost, until the store is closed.
-    async fn run(self, mut lease: Arc<Lease>) {
-        let node = lease.node.clone();
-        let leases = async {
-            loop {
-                tokio::select! {
-                    biased;
-                    () = self.offer(&lease) => {}
-                    () = lease.run() => {}
-                    never = roster::keep(&lease, &self.hosts) => match never {},
-                    never = self.partition.keep(&lease) => match never {},
-                }
-                if !self.is_cut_off() {
-                    self.set_status(Status::Lost(lease.number));
-                }
-                report_loss(&lease);
-                lease.end(&Eviction::LeaseLost.into());
-                let begin = || Lease::begin(&node, &self.connection);
-                let next = self.connection.retry(&node, begin).await;
-                lease = next.expect("`begin` only fails if the store is unavailable");
+    /// Runs all that the parts do in the background, until the store is closed.
+    async fn run(self, first: Arc<Lease>) {
+        let node = first.node.clone();
+        let leases = &self.leases;
+        let beside_leases = async {
+            tokio::select! {
+                biased;
+                never = Box::pin(self.records.followers.run(leases, &node)) => match never {},
+                () = Box::pin(self.outbox.run(leases)) => {}
+                never = Box::pin(self.scanner().run(&node)) => match never {},
             }
         };
+        leases
+            .run(first, |lease| self.run_under(lease), beside_leases)
+            .await;
+    }
+
+    /// Runs what begins again with each lease.
+    async fn run_under(&self, lease: Arc<Lease>) -> Infallible {
         tokio::select! {
             biased;
-            () = self.until(|status| matches!(status, Status::Closed)) => {}
-            () = leases => {}
-            never = Box::pin(self.followers.run(&self, &node)) => match never {},
-            () = Box::pin(write_outbox(&self)) => {}
-        }
-        // Close the file here. Otherwise, after `abort`, remaining handles of this store would keep
-        // it locked, and the next node could not open it.
-        if !lease.is_shared() {
-            let _already_closed = self.backend().close(lease.number).await;
+            never = Box::pin(purge(&lease)) => never,
+            never = Box::pin(patrol(&lease)) => never,
+            never = Box::pin(self.conflicts().keep(&lease)) => never,
         }
     }
-}
-
-fn report_loss(lease: &Lease) {
-    if lease.backend().has_gone_back(lease.number) {
-        report!(
-            target: LOG, error,
-            lease.node,
-            EventKind::StoreWentBack,
-            "the store has gone back in time, as after a restore or a fail-over, and may lack \
-             answered changes: ending the servers of this node; they start again from their \
-             stored states"
-        );
-    } else {
-        report!(
-            target: LOG, warn,
-            lease.node,
-            EventKind::LeaseLost,
-            "lease in the store lost, because this node was paused or could not use the \
-             store: ending its servers; they start again from their stored states"
-        );
-    }
-}
-
-pub(crate) fn stopped() -> StoreError {
-    StoreError::Unavailable("this node has stopped".into())
 }

@@ -5,11 +5,10 @@ mod state_key;
 mod views;
 mod outside;
 mod patrol;
+mod purge;
 
 pub use handle::Store;
 pub use outside::PreparedMessage;
 pub use state_key::StateKey;
 
-pub(crate) use handle::stopped;
-pub(crate) use patrol::patrol;
 pub(crate) use views::contained;

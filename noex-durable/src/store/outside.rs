@@ -70,7 +70,7 @@ impl Store {
         async move {
             let Outside { to, data, wake_up } = message?;
             let stored = timeout(DELIVER_TIMEOUT, async {
-                store.check_tables().await?;
+                store.leases.check_tables().await?;
                 store.outbox.store(to.clone(), data).await
             });
             stored.await.map_err(|_elapsed| {
@@ -140,7 +140,7 @@ impl Store {
 
     /// Tells a server on any node to read its messages. The scan of its host does so otherwise.
     fn wake_anywhere(&self, server: &Key, wake_up: WakeUp) {
-        if let Some(lease) = self.lease()
+        if let Some(lease) = self.leases.lease()
             && !lease.wake(server)
         {
             wake_up.send(&lease.node, &server.key);

@@ -43,7 +43,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Unavailable`] if the store does not answer, or this node has no lease.
     pub async fn backlog(&self) -> Result<Vec<Backlog>, StoreError> {
-        let now = match self.lease() {
+        let now = match self.leases.lease() {
             Some(lease) => due_of(lease.now()),
             None => return Err(BackendError::LeaseLost.into()),
         };

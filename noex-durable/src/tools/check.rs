@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 
 use noex_gen_server::GenServer;
 use tokio::task::coop::consume_budget;
 
 use super::state_type::{Examined, StateType};
-use crate::backend::pages::{BackendRows, Pages, Rows};
+use crate::backend::pages::{Pages, Rows};
 use crate::backend::{Key, Row, StateInfo, StoreError};
 use crate::store::Store;
 
@@ -97,10 +96,6 @@ impl Store {
     /// ```
     pub async fn check<S: GenServer>(&self) -> Result<CheckReport, StoreError> {
         StateType::of::<S>().check(&self.rows(), &|_| {}).await
-    }
-
-    pub(crate) fn rows(&self) -> BackendRows {
-        BackendRows(Arc::clone(&self.connection.backend))
     }
 }
 

@@ -9,7 +9,7 @@ use tokio::task::coop::consume_budget;
 use super::state_type::StateType;
 use crate::backend::auxiliary::View;
 use crate::backend::pages::{PAGE_BYTES, Pages, Rows};
-use crate::backend::{BackendError, Key, Replaced, Replacement, Row, StoreError, replace_all};
+use crate::backend::{Key, Replaced, Replacement, Row, StoreError, replace_all};
 use crate::store::Store;
 
 /// The released log target, on which users filter.
@@ -77,10 +77,6 @@ impl Store {
         };
         refresh.run().await
     }
-
-    pub(crate) fn lease_number(&self) -> Result<u64, BackendError> {
-        Ok(self.lease().ok_or(BackendError::LeaseLost)?.number)
-    }
 }
 
 struct Refresh<'a> {
@@ -94,7 +90,7 @@ struct Refresh<'a> {
 impl Refresh<'_> {
     async fn run(mut self) -> Result<RefreshReport, StoreError> {
         if self.state_type.has_view {
-            self.store.check_tables().await?;
+            self.store.leases.check_tables().await?;
         }
         let rows = self.store.rows();
         let mut pages = Pages::new(self.state_type.kind());
@@ -143,7 +139,7 @@ impl Refresh<'_> {
     /// Counts the rows that are replaced, and returns the keys of the others.
     async fn replace(&mut self, batch: Vec<Replacement>) -> Result<Vec<Key>, StoreError> {
         let backend = self.store.backend();
-        let lease = self.store.lease_number()?;
+        let lease = self.store.leases.lease_number()?;
         let outcomes = replace_all(backend, lease, &batch).await?;
         let mut changed = Vec::new();
         for (Replacement { old, auxiliary, .. }, outcome) in batch.into_iter().zip(outcomes) {

@@ -164,7 +164,7 @@ impl Store {
         };
         let replaced = self
             .backend()
-            .replace(self.lease_number()?, [replacement].into());
+            .replace(self.leases.lease_number()?, [replacement].into());
         let refused = match replaced.await {
             Err(BackendError::BadData(cause)) => return Err(refusal(cause)),
             replaced => replaced?,
@@ -178,7 +178,11 @@ impl Store {
 
     /// The state was read before this. So if a server has appended since, the deletion is refused.
     async fn rows_of_deletion(&self, key: &Key) -> Result<AuxiliaryRows, BackendError> {
-        let log = self.entries(&[LogRead::bounds(key.clone())]).await?.pop();
+        let log = self
+            .leases
+            .entries(&[LogRead::bounds(key.clone())])
+            .await?
+            .pop();
         let mut rows = AuxiliaryRows::default();
         if let Some(log) = log {
             rows.first = first_after_deletion(log.next);

@@ -128,7 +128,7 @@ impl Seats for Names {
                 Some(_) | None => return Err(LATER),
             };
             let name = str::from_utf8(&to.key.0).map_err(|_not_a_name| LATER)?;
-            match store.check_holder(node, name, Some(pid)) {
+            match store.conflicts().check_holder(node, name, Some(pid)) {
                 Ok(()) => {}
                 Err(CallError::Draining) => return Err(LATER),
                 Err(error) => return Err(error),

@@ -9,7 +9,7 @@ use noex_core::id::EncodedKey;
 use noex_core::node::Ended;
 use noex_core::process::Process;
 use noex_core::{LocalNode, Pid, task};
-use noex_durable::{Blame, DueScan, DueWork, SCAN_INTERVAL, Sought, Store, WorkStatus};
+use noex_durable::{Blame, DueWork, Sought, Store, WorkStatus};
 use noex_gen_server::entity::protocol_of;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -23,7 +23,7 @@ use super::{Entity, key};
 use crate::clock::now;
 use crate::courier::SLOTS;
 
-/// What entities are started for. Each has a scan of its own, so that a backlog of one does not
+/// What entities are started for. Each has a task of its own, so that a backlog of one does not
 /// delay the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
@@ -80,7 +80,7 @@ pub(super) fn start_scans(
     })
 }
 
-/// Scans the store periodically, and starts each entity of this node's slots that has work due
+/// After each round of the scan, starts the entities of this node's slots that have work due
 /// soon. The node runs at most `limit` entities. Runs until its task is aborted.
 async fn start_due(table: TableRef, start: Starter, store: Store, purpose: Purpose, limit: usize) {
     let node = &table.node;
@@ -88,15 +88,20 @@ async fn start_due(table: TableRef, start: Starter, store: Store, purpose: Purpo
     let mut pacer = AlarmPacer::new(limit);
     let start = |key: &EncodedKey| start(node, purpose, key);
     let look = |started: &StartedEntity, due| started.progress(&table, &store, purpose, due);
-    let is_own = |slot: &u16| common.holder(*slot) == Some(node.creation());
+    let sought = match purpose {
+        Purpose::Alarms => Sought::Alarms,
+        Purpose::Messages => {
+            let table = table.clone();
+            Sought::MessagesOfSlots(Arc::new(move || own_slots(&table)))
+        }
+    };
+
     loop {
-        node.sleep_or_rest(SCAN_INTERVAL).await;
+        let mut scan = store
+            .scanner()
+            .next_pass(node, common.name, sought.clone())
+            .await;
         pacer.begin_scan(look, now());
-        let sought = match purpose {
-            Purpose::Alarms => Sought::Alarms,
-            Purpose::Messages => Sought::MessagesOfSlots((0..SLOTS).filter(is_own).collect()),
-        };
-        let mut scan = DueScan::new(&store, node, common.name, sought);
         while let Some(page) = scan.next_page().await {
             for server in page {
                 pacer.add(server.key, server.due, now());
@@ -106,6 +111,14 @@ async fn start_due(table: TableRef, start: Starter, store: Store, purpose: Purpo
             }
         }
     }
+}
+
+fn own_slots(table: &TableRef) -> Vec<u16> {
+    let common = table.entities().common;
+    let own = Some(table.node.creation());
+    (0..SLOTS)
+        .filter(|slot| common.holder(*slot) == own)
+        .collect()
 }
 
 /// Starts an entity for its work. The table logs the entities that it can't start.

@@ -142,7 +142,7 @@ impl Common {
     /// Returns `true` if the node does not use these entities, because of a node with another store.
     pub(super) fn is_refused(&self, node: &LocalNode) -> bool {
         self.store(node)
-            .is_some_and(|store| store.refuses_entities(self.name))
+            .is_some_and(|store| store.conflicts().refuses_entities(self.name))
     }
 
     /// Fails if this node has a store for these entities, and `holder` is not known to have the
@@ -152,12 +152,12 @@ impl Common {
         let Some(store) = self.store(node) else {
             return Ok(());
         };
-        if store.refuses_entities(self.name) {
+        if store.conflicts().refuses_entities(self.name) {
             return Err(CallError::NoHost);
         }
-        let is_for_entities = self.host().is_some() || store.had_states_of(self.name);
+        let is_for_entities = self.host().is_some() || store.conflicts().had_states_of(self.name);
         if is_for_entities
-            && !store.is_used_by(node, holder)
+            && !store.conflicts().is_used_by(node, holder)
             && !self.has_no_store(node, &store, holder)
         {
             return Err(CallError::NoConnection { sent: false });
@@ -169,14 +169,14 @@ impl Common {
     fn has_no_store(&self, node: &LocalNode, store: &Store, holder: Creation) -> bool {
         // Locked first, so that no thread takes the old answer for that to the second question.
         let mut asked_again = self.asked_again.lock();
-        if !store.is_silent(holder) {
+        if !store.conflicts().is_silent(holder) {
             return false;
         }
         if asked_again.contains(&holder) {
             return true;
         }
         // The node may have opened a store between its last answer and the start of its host.
-        store.forget_silence(holder);
+        store.conflicts().forget_silence(holder);
         asked_again.retain(|other| node.node_of(*other).is_some());
         asked_again.insert(holder);
         false

@@ -171,7 +171,7 @@ fn start_slots<E: Entity>(
         && let Some(format) = format_of::<E>()
     {
         if has_view::<E>() {
-            store.warn_of_encoding(node, E::protocol());
+            store.leases().warn_of_encoding(node, E::protocol());
         }
         slots.durable = Some(Durable {
             scans: start_scans(&table, start::<E>, &store, has_casts::<E>(), limit),

@@ -64,7 +64,7 @@ impl GenServer for QueueServer {
     ) -> Result<Self, ExitReason> {
         cx.trap_exit(true);
         let store = Store::of(cx.node()).map_err(ExitReason::error)?;
-        let queue = JobQueue::start(store, cx.node(), cx.pid(), function, number);
+        let queue = JobQueue::start(store.jobs(), cx.node(), cx.pid(), function, number);
         Ok(Self(queue))
     }
 

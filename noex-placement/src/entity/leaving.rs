@@ -217,7 +217,7 @@ impl<'a> Entities<'a> {
             // The other keys of the slot must not wait for these handlers.
             later.then(move || {
                 if let Ok(store) = Store::of(self.node) {
-                    store.release_claim(&item);
+                    store.leases().release_claim(&item);
                 }
             });
         }

@@ -224,7 +224,7 @@ impl<'a> Entities<'a> {
             // message, because the record could still be that of its predecessor.
             if held.mail.is_wake_up()
                 && let Ok(store) = Store::of(self.node)
-                && store.wake(self.common.name, key)
+                && store.leases().wake(self.common.name, key)
             {
                 return Ok(());
             }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use noex_core::log::Escaped;
 use noex_core::{Creation, Pid, task};
-use noex_durable::Store;
 use noex_gen_server::{CastError, Context, GenServer};
 
 use super::host_store::HostStore;
@@ -84,7 +83,7 @@ impl DistributedSupervisor {
             Content::LeaseOverdue(lease) => {
                 if self
                     .store_of(from)
-                    .is_some_and(|store| store.is_removed(lease))
+                    .is_some_and(|store| store.leases().is_removed(lease))
                 {
                     self.send(from, Content::LeaseRemoved(lease), cx);
                 }
@@ -92,13 +91,13 @@ impl DistributedSupervisor {
             }
             Content::LeaseRemoved(lease) => {
                 if let Some(store) = self.store_of(from) {
-                    store.cut_off(lease);
+                    store.leases().cut_off(lease);
                 }
                 return;
             }
             Content::Wrote(lease) => {
                 if let Some(store) = self.store_of(from) {
-                    store.other_wrote(lease);
+                    store.leases().other_wrote(lease);
                 }
                 return;
             }
@@ -157,7 +156,10 @@ impl DistributedSupervisor {
             from: cx.node().creation(),
             host: Some(cx.pid()),
             stalled_lease: match content {
-                Content::LeaseOverdue(_) => self.servers.store().and_then(Store::stalled_lease),
+                Content::LeaseOverdue(_) => self
+                    .servers
+                    .store()
+                    .and_then(|store| store.leases().stalled_lease()),
                 _ => None,
             },
             is_current: true,

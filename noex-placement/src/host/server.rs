@@ -313,7 +313,11 @@ impl GenServer for DistributedSupervisor {
         if servers.has_history()
             && let Some(store) = servers.store().cloned()
         {
-            store.check_tables().await.map_err(ExitReason::error)?;
+            store
+                .leases()
+                .check_tables()
+                .await
+                .map_err(ExitReason::error)?;
         }
         let me = cx.node().creation();
         let seed = Seed::of_node(cx.node().id());

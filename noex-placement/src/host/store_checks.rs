@@ -33,7 +33,7 @@ impl DistributedSupervisor {
         let Some(store) = self.durable_store().cloned() else {
             return;
         };
-        store.note_other(cx.node(), from, id);
+        store.conflicts().note_other(cx.node(), from, id);
         if self.hosts.has_other_store(from) {
             drop(self.compare_stores(&store, from, cx));
         }
@@ -47,7 +47,7 @@ impl DistributedSupervisor {
         let node = cx.node().clone();
         let host = cx.pid();
         self.tasks.spawn(async move {
-            if store.probe().await {
+            if store.leases().probe().await {
                 Posted::Probed(asker, lease).post(&node, host);
             }
         });
@@ -88,7 +88,10 @@ impl DistributedSupervisor {
             .servers
             .store()
             .expect("only hosts with a store check it");
-        store.check_host(&self.name).map_err(ExitReason::error)?;
+        store
+            .conflicts()
+            .check_host(&self.name)
+            .map_err(ExitReason::error)?;
         let is_member = |node: &Creation| self.placement.is_host(*node);
         // Repeat the messages that may have been lost.
         for node in self.hosts.nodes().filter(is_member) {
@@ -96,14 +99,18 @@ impl DistributedSupervisor {
                 self.send(node, Content::Introduce, cx);
             }
         }
-        if let Some(lease) = store.overdue_lease().or_else(|| store.stalled_lease()) {
+        if let Some(lease) = store
+            .leases()
+            .overdue_lease()
+            .or_else(|| store.leases().stalled_lease())
+        {
             let turn = cx.node().uptime().div_duration_f64(STORE_CHECK_INTERVAL) as usize;
             for node in self.hosts.to_ask(turn, is_member) {
                 self.send(node, Content::LeaseOverdue(lease), cx);
             }
         }
         let group = local_name(&self.name);
-        match (self.role, store.is_cut_off()) {
+        match (self.role, store.leases().is_cut_off()) {
             (Role::Active, true) => {
                 self.role = Role::CutOff;
                 self.registry.leave(&group, cx.pid());
@@ -138,7 +145,9 @@ impl DistributedSupervisor {
         let items = self.servers.items();
         let checks = self.durable_store().map(|store| {
             let states = self.servers.states().into();
-            let added = store.add_host(cx.node(), cx.pid(), Arc::clone(&name), states);
+            let added = store
+                .conflicts()
+                .add_host(cx.node(), cx.pid(), Arc::clone(&name), states);
             let compare = |other| self.compare_stores(store, other, cx);
             let comparisons: Vec<_> = self.hosts.nodes().map(compare).collect();
             (added, comparisons)
@@ -153,9 +162,14 @@ impl DistributedSupervisor {
                     compared.await.map_err(ExitReason::error)?;
                 }
             }
-            store.join_rivals(&node, &items).await;
-            store.add_items(&node, pid, Arc::clone(&name), items.into_iter().collect());
-            store.check_host(&name).map_err(ExitReason::error)
+            store.conflicts().join_rivals(&node, &items).await;
+            store
+                .conflicts()
+                .add_items(&node, pid, Arc::clone(&name), items.into_iter().collect());
+            store
+                .conflicts()
+                .check_host(&name)
+                .map_err(ExitReason::error)
         }
     }
 
@@ -197,7 +211,7 @@ impl DistributedSupervisor {
         let node = cx.node().clone();
         let name = Arc::clone(&self.name);
         task::spawn(cx.node(), async move {
-            store.compare_hosts(&node, other, name).await;
+            store.conflicts().compare_hosts(&node, other, name).await;
         })
     }
 }

@@ -16,8 +16,7 @@ use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, NextAttempt, 
 use crate::backend::message_page::MessageRead;
 use crate::backend::{BackendError, Key, due_of, lane_of_sender, timer_id};
 use crate::messages::{
-    Output, Permit, Task, after_crashes, after_failure, before_attempt, next_run, receiver_of,
-    slot_of,
+    Output, Task, after_crashes, after_failure, before_attempt, next_run, receiver_of, slot_of,
 };
 use crate::records::Record;
 
@@ -103,7 +102,7 @@ impl PostShell<'_> {
             }
             let task = post.intake.take(now, lease.crashed_at(), |company| {
                 post.permit = None;
-                post.permit = Permit::ask(lease, record.key(), company);
+                post.permit = record.shared.quarantine.ask(lease, record.key(), company);
                 post.permit.is_some()
             });
             if let Some(Task::Run(_)) = task {

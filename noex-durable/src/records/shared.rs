@@ -1,0 +1,99 @@
+//! `Records`: what the records of a node have in common.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use noex_core::effects::Effects;
+use noex_core::{ExitReason, LocalNode, Pid};
+use noex_gen_server::durable::{
+    BoxFuture, Durability, Opened, Registration, StartingServer, StateLocation,
+};
+use noex_gen_server::{Name, durable};
+
+use super::opening::open;
+use super::{DueWork, Record, WorkStatus, names};
+use crate::backend::Key;
+use crate::conflicts::Conflicts;
+use crate::leases::Leases;
+use crate::log::{Followers, StoredLog};
+use crate::messages::Quarantine;
+use crate::scans::Scanner;
+
+#[derive(Debug)]
+pub(crate) struct Records {
+    pub(super) leases: Leases,
+    pub(crate) conflicts: Conflicts,
+    pub(crate) scanner: Arc<Scanner>,
+    pub(crate) followers: Arc<Followers>,
+    pub(crate) quarantine: Arc<Quarantine>,
+    /// How many jobs the servers of this node have started.
+    pub(super) job_count: AtomicU64,
+}
+
+/// Gives each durable server that starts its record.
+struct Opener(Arc<Records>);
+
+impl Records {
+    pub(crate) fn new(leases: Leases, conflicts: Conflicts) -> Self {
+        Self {
+            scanner: Arc::new(Scanner::new(leases.clone())),
+            leases,
+            conflicts,
+            followers: Arc::new(Followers::new()),
+            quarantine: Arc::default(),
+            job_count: AtomicU64::new(0),
+        }
+    }
+
+    /// Lets durable servers start on `node`.
+    pub(crate) fn install(self: &Arc<Self>, node: &LocalNode) {
+        durable::install(node, Opener(Arc::clone(self)));
+    }
+
+    /// Returns the log of the server with this `key`, which need not run.
+    pub(crate) fn log(&self, key: Key) -> StoredLog {
+        StoredLog {
+            leases: self.leases.clone(),
+            followers: Arc::clone(&self.followers),
+            key,
+        }
+    }
+
+    /// Returns how far the server `pid` has come with this `work`.
+    pub(crate) fn status_of(&self, key: &Key, pid: Pid, work: DueWork) -> WorkStatus {
+        if let Some(lease) = self.leases.lease()
+            && let Some(writer) = lease.writer_of(key, pid)
+            && let Some(record) = (&*writer as &dyn Any).downcast_ref::<Record>()
+        {
+            record.status_of(work)
+        } else {
+            WorkStatus::Loading
+        }
+    }
+}
+
+impl Durability for Opener {
+    fn register(
+        &self,
+        server: &dyn StartingServer,
+        location: &StateLocation,
+        names: Vec<Box<dyn Name>>,
+    ) -> BoxFuture<'static, Registration> {
+        names::register(&self.0.conflicts, server, location, names)
+    }
+
+    fn open<'a>(
+        &'a self,
+        server: &'a dyn StartingServer,
+        location: StateLocation,
+        effects: &'a Arc<Effects>,
+    ) -> BoxFuture<'a, Result<Opened, ExitReason>> {
+        Box::pin(open(&self.0, server, location, effects))
+    }
+
+    fn now(&self, node: &LocalNode) -> Duration {
+        self.0.leases.connection.now(node)
+    }
+}

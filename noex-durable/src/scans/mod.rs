@@ -1,0 +1,14 @@
+//! Finds the work that no wake-up has announced: alarms, timers that were far ahead, rows that an
+//! operator has retried, and messages and jobs whose wake-ups were lost.
+//!
+//! ```text
+//!   each second: Scanner ── one request: which kinds have work? ──► store
+//!                   ├── wakes the queues of jobs that have some
+//!                   └── gives each other kind a DueScan, which lists its servers at its own pace
+//! ```
+
+mod scanner;
+mod due_scan;
+
+pub use due_scan::{DueScan, DueServer};
+pub use scanner::{Scanner, Sought};
