@@ -365,3 +365,7 @@ impl Queue {
         self.changes.insert(old, effect);
     }
 }
+
+#[cfg(test)]
+#[path = "queue_tests.rs"]
+mod tests;

@@ -271,3 +271,7 @@ impl JobData {
 const fn is_zero(number: &u32) -> bool {
     *number == 0
 }
+
+#[cfg(test)]
+#[path = "row_tests.rs"]
+pub(super) mod tests;
