@@ -2,6 +2,9 @@
 //!
 //! A restore, or a fail-over to an asynchronous standby, undoes all commits after some moment. So it is
 //! enough to look for the last ones: the last renewal, and one row of the last batch, its *witness*.
+//!
+//! If the lease itself is missing, it has expired, or is younger than the backup. Only an expiry leaves
+//! the rows that were written under it, so two of them are remembered, its *traces*.
 
 use noex_durable::backend::{BackendError, Key, Row};
 use tokio_postgres::types::ToSql;
@@ -11,6 +14,9 @@ use super::reads::column;
 /// After this many renewals, one was sent after the batch, and so can take the place of its witness.
 const RENEWALS_TO_REPLACE: u64 = 2;
 
+/// The key of a node's row in the roster is this byte and the number of its lease.
+const ROSTER: u8 = 0xff;
+
 #[derive(Debug, Default)]
 pub(super) struct History {
     lease: u64,
@@ -19,6 +25,10 @@ pub(super) struct History {
     renewals: u64,
     /// There are several if the order of their batches is not known.
     witnesses: Vec<Witness>,
+    last_write: Option<Trace>,
+    /// No other node creates this row, and it is not deleted while the lease exists. A node without
+    /// a network has none.
+    roster_row: Option<Trace>,
     has_gone_back: bool,
 }
 
@@ -28,6 +38,17 @@ pub(super) struct Renewal {
     pub(super) beat: u64,
     /// Its `ctid`. While an old transaction is open, the index also leads to all earlier versions.
     pub(super) place: String,
+    /// The time of the server, in microseconds since 1970.
+    pub(super) time: u64,
+}
+
+/// A row that the store must have even after the lease has expired.
+#[derive(Debug, Clone)]
+pub(super) struct Trace {
+    pub(super) key: Key,
+    pub(super) version: u64,
+    /// A [`Renewal::time`] before any deletion of the row. A day later, it may have been purged.
+    pub(super) time: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,6 +83,9 @@ impl History {
 
     pub(super) fn handle_renewal(&mut self, fence: &Fence, renewal: Renewal) {
         if self.has_made(fence) {
+            if let Some(trace) = &mut self.roster_row {
+                trace.time = renewal.time;
+            }
             self.last = Some(renewal);
             self.renewals += 1;
         }
@@ -77,10 +101,25 @@ impl History {
                 version: row.version,
                 renewals: self.renewals,
             });
+            self.last_write = self.trace_of(row);
         }
     }
 
-    /// Records whether the store, which has the lease, has all else that `fence` requires.
+    /// Remembers this node's row in the roster, if it is among the rows `written` behind `fence`.
+    pub(super) fn handle_batch<'a>(
+        &mut self,
+        fence: &Fence,
+        mut written: impl Iterator<Item = &'a Row>,
+    ) {
+        if self.has_made(fence) && self.roster_row.is_none() {
+            let key = Key::claim(&[&[ROSTER][..], &self.lease.to_be_bytes()].concat());
+            if let Some(row) = written.find(|row| row.key == key) {
+                self.roster_row = self.trace_of(row);
+            }
+        }
+    }
+
+    /// Records whether the store has the commits that were confirmed before `fence`.
     pub(super) fn handle_check(&mut self, fence: &Fence, holds: bool) {
         if !self.has_made(fence) {
             return;
@@ -127,12 +166,28 @@ impl History {
         }
     }
 
+    pub(super) fn traces(&self) -> Vec<Trace> {
+        self.last_write
+            .iter()
+            .chain(&self.roster_row)
+            .cloned()
+            .collect()
+    }
+
     pub(super) fn lease_place(&self) -> Option<String> {
         self.last.as_ref().map(|last| last.place.clone())
     }
 
     pub(super) const fn has_gone_back(&self, lease: u64) -> bool {
         self.has_gone_back && lease == self.lease
+    }
+
+    fn trace_of(&self, row: &Row) -> Option<Trace> {
+        Some(Trace {
+            key: row.key.clone(),
+            version: row.version,
+            time: self.last.as_ref()?.time,
+        })
     }
 
     const fn has_made(&self, fence: &Fence) -> bool {
@@ -168,7 +223,11 @@ mod tests {
 
     fn renewal(beat: u64) -> Renewal {
         let place = String::new();
-        Renewal { beat, place }
+        Renewal {
+            beat,
+            place,
+            time: 0,
+        }
     }
 
     fn row(version: u64) -> Row {

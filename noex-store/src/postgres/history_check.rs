@@ -7,7 +7,9 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::channel::Channel;
-use super::history::{Fence, History};
+use super::connection::Parameters;
+use super::history::{Fence, History, Trace};
+use super::reads::column;
 use super::sql;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -43,11 +45,35 @@ async fn check(
     let rows = channel
         .try_execute(&sql::CHECK, &fence.parameters())
         .await?;
-    let holds = rows.first().ok_or(BackendError::LeaseLost)?.get(0);
+    let Some(row) = rows.first() else {
+        let traces = history.lock().traces();
+        if is_any_lost(channel, fence, &traces).await? {
+            history.lock().handle_check(fence, false);
+        }
+        return Err(BackendError::LeaseLost);
+    };
+
+    let holds = row.get(0);
     history.lock().handle_check(fence, holds);
     if holds {
         Ok(())
     } else {
         Err(BackendError::LeaseLost)
     }
+}
+
+async fn is_any_lost(
+    channel: &Channel,
+    fence: &Fence,
+    traces: &[Trace],
+) -> Result<bool, BackendError> {
+    let parameters: Parameters<'_> = &[
+        &fence.lease,
+        &column(traces, |trace| &*trace.key.kind),
+        &column(traces, |trace| &*trace.key.key.0),
+        &column(traces, |trace| trace.version.cast_signed()),
+        &column(traces, |trace| trace.time.cast_signed()),
+    ];
+    let rows = channel.try_execute(&sql::LOST_TRACES, parameters).await?;
+    Ok(!rows.is_empty())
 }

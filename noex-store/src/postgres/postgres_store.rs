@@ -351,6 +351,7 @@ fn renewal_of(row: &tokio_postgres::Row) -> Renewal {
     Renewal {
         beat: number(row, 1),
         place: row.get(3),
+        time: number(row, 2),
     }
 }
 

@@ -207,6 +207,24 @@ pub(super) static CHECK: Statement<'_> = Statement {
     types: fenced![],
 };
 
+/// Returns a row for each [`Trace`](super::history::Trace) of lease `$1` that is not stored and has no
+/// successor, unless [`PURGE`] may have removed it.
+pub(super) static LOST_TRACES: Statement<'_> = Statement {
+    text: "
+    SELECT FROM unnest($2, $3, $4, $5) trace (kind, key, version, micros)
+    WHERE to_timestamp(micros / 1e6) > now() - interval '1 day' AND (
+        SELECT (version, lease = $1) >= (trace.version, true) FROM {schema}.noex_state
+        WHERE kind = trace.kind AND key BETWEEN trace.key AND trace.key ORDER BY key
+    ) IS NOT TRUE AND {replicated}",
+    types: &[
+        Type::INT8,
+        Type::TEXT_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::INT8_ARRAY,
+        Type::INT8_ARRAY,
+    ],
+};
+
 /// Writes a batch of states behind a [`Fence`](super::history::Fence). Returns an array with the indexes of the refused
 /// states in the batch, or no row if the fence does not hold.
 pub(super) static WRITE: Statement<'_> = Statement {

@@ -62,6 +62,7 @@ impl Writer<'_> {
             .iter()
             .map(|commit| &commit.row)
             .filter(|row| !refused.contains(&row.key));
+        self.history.lock().handle_batch(&fence, written.clone());
         // Other nodes write claims too, so a state is the better witness.
         let state = written.clone().find(|row| is_state(&row.key.kind));
         if let Some(witness) = state.or_else(|| written.next()) {

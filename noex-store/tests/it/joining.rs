@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use noex::prelude::*;
-use noex_testkit::{PostgresServer, free_port};
+use noex_testkit::{Network, PostgresServer, free_port, host_address};
 use rustix::process::Signal;
 
 use crate::bank::{Bank, Order};
@@ -13,8 +13,8 @@ use crate::support::eventually;
 const STARTED: &str = "started Ok(())";
 
 /// The rows of the roster that belong to a node, and not to a host.
-const NODE_ROWS: &str = "noex_state WHERE kind = 'noex.claim' AND length(key) = 9 \
-                         AND get_byte(key, 0) = 255 AND data IS NOT NULL";
+pub(crate) const NODE_ROWS: &str = "noex_state WHERE kind = 'noex.claim' AND length(key) = 9 \
+                                    AND get_byte(key, 0) = 255 AND data IS NOT NULL";
 
 /// Starts a node with the default name and the default port.
 fn spawn_plain(bank: &mut Bank, name: &'static str, url: &str) -> Order {
@@ -152,6 +152,30 @@ async fn contract_c78_with_the_store_as_its_seed_a_node_that_only_calls_joins_be
     assert!(member.registry().whereis("bank/1").is_some());
     let other = start("other").await;
     assert_eq!(other.cluster().connected_nodes(), []);
+}
+
+/// A node logs its id before it opens its store, so no database has to answer.
+#[tokio::test]
+#[ignore = "needs root, network namespaces and nft"]
+async fn without_a_default_route_a_node_advertises_its_address_in_the_network_of_its_store() {
+    let network = Network::create(3);
+    network.host(0).run("ip address add 10.1.0.1/24 dev eth0");
+    let hosts = format!("{} db\n", host_address(2));
+    network.host(0).set_etc_file("hosts", &hosts);
+
+    // The second host is only in one network, so its program may name the store later.
+    let mut bank = Bank::new("entity");
+    for (host, name, url) in [(0, "a", "postgres://ann@db/shop"), (1, "b", "")] {
+        let node = bank.command(name, url).listen("0.0.0.0");
+        let node = node.secret(Some("the long secret of these two nodes"));
+        bank.spawn(name, 0, node.prefix(network.host(host).prefix()));
+        bank.logs(name, &format!("{name}@")).await;
+        let log = bank.log(name);
+        assert!(
+            log.contains(&format!("{name}@{}:", host_address(host))),
+            "{log}"
+        );
+    }
 }
 
 struct Plain;

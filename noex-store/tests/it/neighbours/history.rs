@@ -7,18 +7,27 @@ use rustix::process::Signal;
 
 use crate::bank::Bank;
 use crate::conformance::row;
+use crate::joining::NODE_ROWS;
 use crate::postgres_auxiliary::{Writer, view};
 use crate::support::eventually;
 
+const GUIDE: &str = include_str!("../../../../docs/guide/operating-postgresql.md");
+
+/// Runs the line of the guide that begins with `program`.
+fn run_from_guide(server: &PostgresServer, program: &str) {
+    let arguments = GUIDE.lines().find_map(|line| line.strip_prefix(program));
+    let script = format!("NOEX_STORE=$1; \"$0\" {}", arguments.unwrap());
+    let mut shell = server.command("/bin/sh");
+    shell.args(["-c", &script]);
+    run(shell.arg(postgres_program(program)).arg(server.url()));
+}
+
 fn dump(server: &PostgresServer) {
-    let mut dump = server.command(postgres_program("pg_dump"));
-    run(dump.args(["--format=custom", "--file=backup", &server.url()]));
+    run_from_guide(server, "pg_dump");
 }
 
 fn restore(server: &PostgresServer) {
-    let mut restore = server.command(postgres_program("pg_restore"));
-    restore.args(["--clean", "--single-transaction", "backup"]);
-    run(restore.args(["--dbname", &server.url()]));
+    run_from_guide(server, "pg_restore");
 }
 
 async fn add(bank: &mut Bank, key: u64, amount: u64) -> String {
@@ -56,6 +65,56 @@ async fn contract_c79_after_a_restore_a_node_loads_everything_again() {
     bank.logs("a", "event=store_went_back").await;
     assert_eq!(bank.balance("a").await, "100 on a");
     assert_eq!(add(&mut bank, 2, 0).await, second);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_node_tells_a_backup_from_before_its_start_from_an_expired_lease() {
+    let server = PostgresServer::new().await;
+    let mut bank = Bank::new("entity");
+    bank.start("a", &server.url()).await;
+    assert_eq!(bank.add("a", 5).await, "5 on a");
+    bank.stop("a").await;
+    dump(&server);
+    bank.start("b", &server.url()).await;
+    assert_eq!(bank.add("b", 100).await, "105 on b");
+
+    server.execute("DELETE FROM noex_lease").await;
+    bank.logs("b", "event=lease_lost").await;
+    assert_eq!(bank.balance("b").await, "105 on b");
+    assert!(!bank.log("b").contains("store_went_back"));
+
+    restore(&server);
+    bank.logs("b", "event=store_went_back").await;
+    assert_eq!(bank.balance("b").await, "5 on b");
+}
+
+/// After a restore, a faster node may have written the last rows of this one again.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_row_of_a_node_in_the_roster_is_enough_to_show_a_restore() {
+    let server = PostgresServer::new().await;
+    let mut bank = Bank::new("entity");
+    bank.start("a", &server.url()).await;
+    assert_eq!(bank.add("a", 5).await, "5 on a");
+    let undo = format!("DELETE FROM noex_lease; DELETE FROM {NODE_ROWS}");
+    server.execute(&undo).await;
+    bank.logs("a", "event=store_went_back").await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_last_row_shows_a_restore_to_a_node_that_is_not_in_the_roster() {
+    let server = PostgresServer::new().await;
+    let earlier = Writer::open(&server.url()).await;
+    write(&earlier, b"a", 1).await.unwrap();
+    dump(&server);
+    let later = Writer::open(&server.url()).await;
+    write(&later, b"a", 2).await.unwrap();
+    restore(&server);
+
+    assert_eq!(write(&later, b"a", 3).await, Err(BackendError::LeaseLost));
+    assert!(later.store.has_gone_back(later.lease));
 }
 
 /// The count of renewals stays the same, so only the lost row shows the restore.
