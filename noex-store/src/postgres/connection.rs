@@ -22,6 +22,7 @@ use super::dialer::CONNECT_TIMEOUT;
 use super::errors::{self, unavailable};
 use super::login::{Cause, LoginError};
 use super::sql::{self, Statement};
+use super::standby_wait::{MAY_EMIT, StandbyWait};
 use super::{numbers, pooler, row_security, settings};
 use crate::schema::Schema;
 
@@ -43,6 +44,7 @@ pub(super) struct Connection {
     has_caught_up: AtomicBool,
     /// The rights that its statements need.
     rights: &'static [&'static str],
+    standby_wait: StandbyWait,
     /// See [`Self::with_short_waits`].
     has_short_waits: bool,
 }
@@ -89,7 +91,8 @@ impl Connection {
 
     async fn set_up(client: Client, driver: Driver, host: usize) -> Result<Self, BackendError> {
         let identify = format!(
-            "SELECT {}, pg_backend_pid(), current_setting('synchronous_standby_names') <> '', {}",
+            "SELECT {}, pg_backend_pid(), current_setting('synchronous_standby_names') <> '', {}, \
+             {MAY_EMIT}",
             sql::SERVER,
             row_security::IS_ACTIVE
         );
@@ -110,6 +113,11 @@ impl Connection {
             let set = client.batch_execute(&settings::for_session()).await;
             set.map_err(|error| unavailable(&error))?;
         }
+        let standby_wait = if field(&row, 4)? {
+            StandbyWait::Message
+        } else {
+            StandbyWait::RowLock
+        };
         Ok(Self {
             client,
             prepared: Mutex::default(),
@@ -119,14 +127,16 @@ impl Connection {
             has_row_security: field(&row, 3)?,
             has_caught_up: AtomicBool::new(false),
             rights: WRITER,
+            standby_wait,
             has_short_waits: false,
         })
     }
 
-    /// Lets reads [lock no row](Statement::text_without_lock).
-    pub(super) fn without_locks(self) -> Self {
+    /// Lets reads [write nothing](StandbyWait::Never).
+    pub(super) fn read_only(self) -> Self {
         Self {
             rights: READER,
+            standby_wait: StandbyWait::Never,
             ..self
         }
     }
@@ -215,7 +225,7 @@ impl Connection {
             let namespace = namespace.into();
             Ok((Tables { id, namespace }, schema))
         };
-        let text = sql::STORE.text(namespace, "true");
+        let text = sql::STORE.text(namespace, "true", StandbyWait::Never);
         let row = self.client.query_typed_one(&text, &[]).await;
         row.and_then(read).map_err(|error| unavailable(&error))
     }
@@ -335,11 +345,7 @@ impl Connection {
 
     fn text(&self, tables: &Tables, statement: &Statement<'_>, guard: &str) -> String {
         let namespace = &tables.namespace;
-        let text = if self.rights == READER {
-            statement.text_without_lock(namespace, guard)
-        } else {
-            statement.text(namespace, guard)
-        };
+        let text = statement.text(namespace, guard, self.standby_wait);
         row_security::guarded(statement, text, namespace, self.has_row_security)
     }
 }

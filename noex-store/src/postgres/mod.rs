@@ -13,6 +13,7 @@ mod history;
 mod history_check;
 mod locks;
 mod sql;
+mod standby_wait;
 mod auxiliary_writes;
 mod auxiliary_client;
 mod cursors;

@@ -37,7 +37,7 @@ impl PostgresRows {
         let mut address = Box::pin(locate(url)).await?;
         address.allow_read_only();
         let connect = async {
-            let connection = open_primary(address.clone()).await?.without_locks();
+            let connection = open_primary(address.clone()).await?.read_only();
             let store = match connection.location().await? {
                 (_, Some(namespace)) => {
                     connection.check_visible(&namespace).await?;

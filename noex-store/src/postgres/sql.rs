@@ -5,11 +5,13 @@
 
 use tokio_postgres::types::Type;
 
+use super::standby_wait::StandbyWait;
+
 /// A statement, with the types of its parameters. Its text can contain these placeholders:
 ///
 /// - `{schema}`: the database schema of the tables.
 /// - `{guard}`: a true condition, which sets up the transaction if there is a pooler.
-/// - `{replicated}`: [`REPLICATED`], and the guard.
+/// - `{replicated}`: the guard, and the condition of a [`StandbyWait`].
 ///
 /// The server evaluates both conditions once, even if there are no rows.
 #[derive(Debug)]
@@ -36,36 +38,12 @@ impl Statement<'_> {
         self.text.contains("INSERT INTO {schema}.noex_view")
     }
 
-    pub(super) fn text(&self, namespace: &str, guard: &str) -> String {
-        self.with(REPLICATED, namespace, guard)
-    }
-
-    /// Like [`text`](Self::text), but a read locks no row, and so needs no right to write.
-    pub(super) fn text_without_lock(&self, namespace: &str, guard: &str) -> String {
-        self.with("{guard}", namespace, guard)
-    }
-
-    fn with(&self, replicated: &str, namespace: &str, guard: &str) -> String {
-        let text = self.text.replace("{replicated}", replicated);
+    pub(super) fn text(&self, namespace: &str, guard: &str, wait: StandbyWait) -> String {
+        let text = self.text.replace("{replicated}", wait.condition());
         text.replace("{guard}", guard)
             .replace("{schema}", namespace)
     }
 }
-
-/// A true condition, which makes a reading transaction wait for the synchronous standby, if the
-/// server has one: the lock on a row is written to the log, after all that the statement can see.
-///
-/// Otherwise a read could return a commit that the standby lacks, because its wait was cancelled or
-/// the server has restarted. And a former primary would answer with stale states.
-///
-/// `walproposer` is the storage of Neon. It is no standby: a server only starts with what is there.
-const REPLICATED: &str = "{guard} AND (
-    SELECT count(*) >= 0 FROM (
-        SELECT FROM {schema}.noex_store
-        WHERE current_setting('synchronous_standby_names') NOT IN ('', 'walproposer')
-        FOR KEY SHARE
-    ) locked
-)";
 
 /// The rights that a node needs. Those on the sequence are for the target of a copy.
 pub(super) const GRANTS: [&str; 2] = [

@@ -57,6 +57,39 @@ async fn contract_c65_a_commit_that_the_standby_lacks_is_neither_confirmed_nor_r
     assert_eq!(pair.standby.count("noex_state WHERE version = 2").await, 2);
 }
 
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn reads_that_wait_for_the_standby_together_use_no_multixact_id() {
+    let pair = PostgresPair::start(Replication::Synchronous).await;
+    let primary = &pair.primary;
+    let first = noex_store::open(&primary.url()).await.unwrap();
+    let second = noex_store::open(&primary.url()).await.unwrap();
+    pair.proxy.cut(Cut::All);
+    let heal = async {
+        eventually("both reads wait", async || {
+            primary
+                .count("pg_stat_activity WHERE wait_event = 'SyncRep'")
+                .await
+                == 2
+        })
+        .await;
+        pair.proxy.cut(Cut::Nothing);
+    };
+    let kinds = tokio::join!(first.kinds(), second.kinds(), heal);
+    assert_eq!(kinds, (Ok(vec![]), Ok(vec![]), ()));
+    assert_eq!(primary.psql("SELECT mxid_age('1')").trim(), "0");
+
+    // A user that may not write to the log directly still waits.
+    let user = "CREATE USER ann PASSWORD 'sesame'; GRANT ALL ON ALL TABLES IN SCHEMA public TO ann;
+        UPDATE pg_proc SET proacl = '{admin=X/admin}' WHERE proname = 'pg_logical_emit_message'";
+    primary.execute(user).await;
+    let url = primary.url().replace("admin", "ann:sesame");
+    let ann = noex_store::open(&url).await.unwrap();
+    assert_eq!(ann.kinds().await, Ok(vec![]));
+    pair.proxy.cut(Cut::All);
+    fails_if_cancelled(&pair, ann.kinds()).await;
+}
+
 /// Checks that `request` waits for the standby, and fails when this wait is cancelled.
 async fn fails_if_cancelled<T: Debug>(pair: &PostgresPair, request: Answer<'_, T>) {
     let fails = async {
