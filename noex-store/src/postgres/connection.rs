@@ -23,7 +23,7 @@ use super::errors::{self, unavailable};
 use super::login::{Cause, LoginError};
 use super::sql::{self, Statement};
 use super::standby_wait::{MAY_EMIT, StandbyWait};
-use super::{numbers, pooler, row_security, settings};
+use super::{alterations, numbers, pooler, row_security, settings};
 use crate::schema::Schema;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -230,11 +230,20 @@ impl Connection {
         row.and_then(read).map_err(|error| unavailable(&error))
     }
 
-    /// Runs a query of the catalogs, whose parameter is `text`. Returns its first column.
-    pub(super) async fn list(&self, query: &str, text: &str) -> Result<Vec<String>, BackendError> {
+    /// Runs a query of the catalogs, whose parameter is `text`.
+    pub(super) async fn catalog_rows(
+        &self,
+        query: &str,
+        text: &str,
+    ) -> Result<Vec<Row>, BackendError> {
         let parameters: [(&(dyn ToSql + Sync), Type); 1] = [(&text, Type::TEXT)];
         let rows = self.client.query_typed(query, &parameters).await;
-        let rows = rows.map_err(|error| unavailable(&error))?;
+        rows.map_err(|error| unavailable(&error))
+    }
+
+    /// Returns the first column of [`catalog_rows`](Self::catalog_rows).
+    pub(super) async fn list(&self, query: &str, text: &str) -> Result<Vec<String>, BackendError> {
+        let rows = self.catalog_rows(query, text).await?;
         rows.iter().map(|row| field(row, 0)).collect()
     }
 
@@ -345,7 +354,8 @@ impl Connection {
 
     fn text(&self, tables: &Tables, statement: &Statement<'_>, guard: &str) -> String {
         let namespace = &tables.namespace;
-        let text = statement.text(namespace, guard, self.standby_wait);
+        let guard = alterations::extend_guard(guard, statement);
+        let text = statement.text(namespace, &guard, self.standby_wait);
         row_security::guarded(statement, text, namespace, self.has_row_security)
     }
 }

@@ -23,6 +23,7 @@ mod auxiliary_sql;
 mod outside_insert;
 mod numbers;
 mod row_security;
+mod alterations;
 mod migrations;
 mod existing;
 mod channel;

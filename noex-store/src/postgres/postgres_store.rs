@@ -32,7 +32,7 @@ use super::patches::Patches;
 use super::reads::{self, column, number};
 use super::server_clock::ServerClock;
 use super::writes::Writer;
-use super::{hosts, locks, migrations, settings, sql, start_reads};
+use super::{alterations, hosts, locks, migrations, settings, sql, start_reads};
 use crate::schema::NewerSchema;
 
 /// The time-out for opening the initial connections and creating the schema.
@@ -95,6 +95,7 @@ impl PostgresStore {
         if let Err(newer) = schema.check() {
             return Ok(Err(newer));
         }
+        alterations::check(&writes, &tables.namespace).await?;
         for cause in writes.list(settings::HAZARDS, &tables.namespace).await? {
             report!(
                 warn,

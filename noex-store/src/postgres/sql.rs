@@ -10,7 +10,8 @@ use super::standby_wait::StandbyWait;
 /// A statement, with the types of its parameters. Its text can contain these placeholders:
 ///
 /// - `{schema}`: the database schema of the tables.
-/// - `{guard}`: a true condition, which sets up the transaction if there is a pooler.
+/// - `{guard}`: a true condition, which sets up the transaction if there is a pooler, and fails
+///   the statement if it would change the wrong rows.
 /// - `{replicated}`: the guard, and the condition of a [`StandbyWait`].
 ///
 /// The server evaluates both conditions once, even if there are no rows.

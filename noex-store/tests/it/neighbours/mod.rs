@@ -1,5 +1,6 @@
 //! Tests with a database that other clients use too.
 
+mod alterations;
 mod errors;
 mod history;
 mod hosted;
