@@ -23,7 +23,7 @@ use super::errors::{self, unavailable};
 use super::login::{Cause, LoginError};
 use super::sql::{self, Statement};
 use super::standby_wait::{MAY_EMIT, StandbyWait};
-use super::{alterations, numbers, pooler, row_security, settings};
+use super::{alterations, locks, numbers, pooler, row_security, settings};
 use crate::schema::Schema;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -175,9 +175,38 @@ impl Connection {
 
     /// Runs several statements in one transaction.
     pub(super) async fn run_script(&self, sql: &str) -> Result<(), BackendError> {
-        let script = format!("{} {sql}", settings::for_script());
-        let outcome = self.client.batch_execute(&script).await;
-        outcome.map_err(|error| unavailable(&error))
+        self.script(sql).await.map_err(|error| unavailable(&error))
+    }
+
+    /// Runs a script that alters the tables in the database schema `namespace`. If it can't lock them,
+    /// the error names the transactions that have used them for the whole time.
+    pub(super) async fn alter_tables(
+        &self,
+        namespace: &str,
+        sql: &str,
+    ) -> Result<(), BackendError> {
+        let before = self.list(locks::TRANSACTIONS, namespace).await?;
+        let Err(error) = self.script(sql).await else {
+            return Ok(());
+        };
+
+        let mut clients: Vec<String> = Vec::new();
+        if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) {
+            for row in self.catalog_rows(locks::TRANSACTIONS, namespace).await? {
+                if before.contains(&field(&row, 0)?) {
+                    clients.push(field(&row, 1)?);
+                }
+            }
+        }
+        if clients.is_empty() {
+            return Err(unavailable(&error));
+        }
+        Err(BackendError::Unavailable(format!(
+            "{}: open transactions use the tables, as a backup or a prepared message does, and \
+             must end first: {}",
+            errors::describe(&error),
+            clients.join(", ")
+        )))
     }
 
     /// Returns the name of the database, and its database schema with the tables, if there is one.
@@ -253,6 +282,11 @@ impl Connection {
 
     pub(super) fn is_closed(&self) -> bool {
         self.client.is_closed()
+    }
+
+    async fn script(&self, sql: &str) -> Result<(), Error> {
+        let script = format!("{} {sql}", settings::for_script());
+        self.client.batch_execute(&script).await
     }
 
     async fn run(

@@ -99,6 +99,17 @@ static BLOCKERS: Statement<'_> = Statement {
     types: &[],
 };
 
+/// Lists the other transactions that have locked a table of the store in the database schema `$1`.
+/// Each row has an id of the transaction, and a description of its client.
+pub(super) const TRANSACTIONS: &str = "
+    SELECT DISTINCT virtualtransaction, CASE WHEN pid IS NULL THEN 'one in pg_prepared_xacts'
+        ELSE format('pid %s (user %I, application %I)',
+            pid, coalesce(usename, ''), coalesce(application_name, '')) END
+    FROM pg_locks JOIN pg_class ON pg_class.oid = relation LEFT JOIN pg_stat_activity USING (pid)
+    WHERE granted AND pid IS DISTINCT FROM pg_backend_pid()
+        AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+        AND relnamespace = $1::regnamespace AND relname ^@ 'noex_'";
+
 pub(super) async fn blockers(channel: &Channel) -> Result<Vec<Blocker>, BackendError> {
     let rows = channel.try_execute(&BLOCKERS, &[]).await?;
     Ok(column(&rows, |row| Blocker {

@@ -248,7 +248,7 @@ async fn migrate(
 
 async fn run(connection: &Connection, namespace: &str, from: Schema) -> Result<(), BackendError> {
     let script = format!("{ONE_AT_A_TIME} {}", script_after(from, namespace));
-    connection.run_script(&script).await?;
+    connection.alter_tables(namespace, &script).await?;
     tracing::info!(%from, to = %Schema::CURRENT, "store migrated");
     Ok(())
 }

@@ -165,12 +165,13 @@ async fn fold(session: &ToolSession, keys: &[Key]) -> Result<(), BackendError> {
 }
 
 async fn alter(session: &ToolSession, statements: &str) -> Result<(), BackendError> {
-    let script = altering(&session.tables.namespace, statements);
+    let namespace = &session.tables.namespace;
+    let script = altering(namespace, statements);
     for _attempt in 1..ATTEMPTS_MAX {
         if session.connection.run_script(&script).await.is_ok() {
             return Ok(());
         }
         sleep(RETRY_DELAY).await;
     }
-    session.connection.run_script(&script).await
+    session.connection.alter_tables(namespace, &script).await
 }

@@ -5,6 +5,7 @@ use noex_testkit::PostgresServer;
 use rustix::process::Signal;
 
 use super::errors::assert_is_outage;
+use super::outages::{events_with, start_node};
 use crate::conformance::row;
 use crate::postgres_auxiliary::{Writer, all_rows, key};
 use crate::support::eventually;
@@ -112,4 +113,37 @@ async fn contract_c79_a_migration_outlasts_an_autovacuum_and_a_backup() {
         server.count(IS_MIGRATED).await == 1
     })
     .await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_change_of_the_tables_names_the_transaction_that_prevents_it() {
+    let server = PostgresServer::new().await;
+    let url = server.url();
+    let store = noex_store::open(&url).await.unwrap();
+    let (receiver, _) = &letter("a").sent[0];
+    let message = store.insert_of(receiver, b"a").unwrap();
+    let client = server.client().await;
+    let row = client.query_one("SELECT pg_backend_pid()", &[]).await;
+    let pid: i32 = row.unwrap().get(0);
+    let name = format!("pid {pid} (user admin, application shop)");
+    let begin = "SET application_name = shop; BEGIN";
+
+    client.batch_execute(begin).await.unwrap();
+    client
+        .execute(message.sql, &[&message.parameter])
+        .await
+        .unwrap();
+    let error = noex_store::set_patches(&url, true).await.unwrap_err();
+    assert!(error.to_string().contains(&name), "{error}");
+    client.batch_execute("COMMIT").await.unwrap();
+
+    server
+        .execute("ALTER TABLE noex_store DROP version, DROP revision")
+        .await;
+    client
+        .batch_execute("BEGIN; TABLE noex_store")
+        .await
+        .unwrap();
+    assert_eq!(events_with(&start_node(&url).await, &name), 1);
 }
