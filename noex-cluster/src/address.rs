@@ -7,7 +7,7 @@ use noex_core::{NodeIdError, report};
 use thiserror::Error;
 
 use crate::config::{ConfigError, ValidConfig};
-use crate::seed_routes::{SeedRoutes, hears_ipv6, source_of};
+use crate::seed_routes::{SeedRoutes, hears_ipv6, only_source, source_of};
 
 /// The file in which the operating system looks up host names before it asks a name server.
 const HOSTS: &str = "/etc/hosts";
@@ -68,6 +68,7 @@ pub(crate) fn own_host(listen: &str, seeds: &SeedRoutes) -> String {
         );
     }
     pod_host().unwrap_or_else(|| {
+        let found = found.or_else(only_source);
         if found.is_none() && !is_ipv6_only {
             report!(
                 warn,

@@ -1,12 +1,13 @@
 //! `SeedRoutes`: the addresses from which this machine reaches the seeds.
 
+use std::collections::BTreeSet;
 use std::fs::read_to_string;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use noex_core::task::spawn_on;
 use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::address::default_source;
 use crate::config::ValidConfig;
@@ -102,6 +103,19 @@ impl SeedRoutes {
         }
     }
 
+    /// Uses the routes to `other_hosts`, if there is neither one to a seed nor a default route.
+    pub(crate) async fn fall_back_on(
+        &mut self,
+        other_hosts: impl Future<Output = Vec<IpAddr>>,
+        listen: &str,
+    ) {
+        if self.choose(default_source(listen)).is_none()
+            && let Ok(hosts) = timeout(LOOKUP_TIMEOUT, other_hosts).await
+        {
+            self.routes = Self::new(hosts.into_iter(), listen).routes;
+        }
+    }
+
     /// Returns the address to advertise. `usual` is that of the default route, and stays if any
     /// seed is reached from it. The machine's own addresses among the seeds only count if there are
     /// no others, because its host name can stand for addresses in all its networks.
@@ -154,6 +168,23 @@ pub(crate) fn source_of(other: IpAddr) -> Option<IpAddr> {
         None
     } else {
         Some(address)
+    }
+}
+
+/// Returns the local address of all IPv4 routes, if they have the same one. Only works on Linux.
+pub(crate) fn only_source() -> Option<IpAddr> {
+    let table = read_to_string("/proc/net/route").ok()?;
+    let mut sources = BTreeSet::new();
+    for line in table.lines().skip(1) {
+        let destination = u32::from_str_radix(line.split_whitespace().nth(1)?, 16).ok()?;
+        // The first address of a network can count as a broadcast address.
+        let host = Ipv4Addr::from_bits(u32::from_be(destination) | 1);
+        sources.extend(source_of(host.into()).filter(|source| is_routable(*source)));
+    }
+    if sources.len() == 1 {
+        sources.pop_first()
+    } else {
+        None
     }
 }
 

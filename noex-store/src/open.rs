@@ -1,5 +1,6 @@
 //! Chooses the backend for a URL.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -65,6 +66,14 @@ pub async fn set_patches(url: &str, are_on: bool) -> Result<(), StoreError> {
     }
     let (_written, cleaned) = database_of(url)?;
     postgres::set_patches(&cleaned, are_on).await
+}
+
+/// Looks up the IP addresses of the database at `url`. Returns none for a file, or after an error.
+pub async fn host_addrs(url: &str) -> Vec<IpAddr> {
+    match database_of(url) {
+        Ok((_written, cleaned)) => postgres::host_addrs(&cleaned).await,
+        Err(_no_database) => Vec::new(),
+    }
 }
 
 fn not_shared() -> StoreError {
@@ -137,8 +146,8 @@ mod postgres {
     use noex_core::report;
 
     use super::{Arc, Backend, IfMissing, Portable, Rows, StoreError};
-    pub(super) use crate::postgres::set_patches;
     use crate::postgres::{PostgresRows, PostgresStore, check_exists};
+    pub(super) use crate::postgres::{host_addrs, set_patches};
 
     pub(super) async fn open(
         written: &str,
@@ -204,7 +213,7 @@ mod postgres {
 mod postgres {
     use std::future::{Ready, ready};
 
-    use super::{Arc, IfMissing, Portable, Rows, StoreError};
+    use super::{Arc, IfMissing, IpAddr, Portable, Rows, StoreError};
 
     pub(super) fn open(
         _written: &str,
@@ -223,6 +232,10 @@ mod postgres {
 
     pub(super) fn set_patches(_url: &str, _are_on: bool) -> Ready<Result<(), StoreError>> {
         ready(Err(missing_feature()))
+    }
+
+    pub(super) fn host_addrs(_url: &str) -> Ready<Vec<IpAddr>> {
+        ready(Vec::new())
     }
 
     fn missing_feature() -> StoreError {

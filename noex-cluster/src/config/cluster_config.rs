@@ -134,7 +134,9 @@ impl ClusterConfig {
     ///
     /// Default: the host to listen on if that is a specific one; otherwise the DNS name of the
     /// Kubernetes pod, if it has one; otherwise the address from which this machine reaches the
-    /// seeds; otherwise that of its default route. The default port is the one to listen on.
+    /// seeds; otherwise that of its default route; otherwise the one from which it reaches the
+    /// database in `NOEX_STORE`; otherwise that in its only network. The default port is the one to
+    /// listen on.
     #[must_use]
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.advertise = Some(address.into());

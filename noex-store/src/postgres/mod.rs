@@ -38,6 +38,7 @@ mod pooler;
 mod lease_thread;
 mod server_clock;
 mod address;
+mod host_addrs;
 mod locate;
 mod first_release;
 mod probe;
@@ -48,6 +49,7 @@ mod verifier;
 mod certificate;
 
 pub(crate) use existing::check_exists;
+pub(crate) use host_addrs::host_addrs;
 pub(crate) use patch_switch::set_patches;
 pub(crate) use postgres_rows::PostgresRows;
 pub(crate) use postgres_store::PostgresStore;
