@@ -72,7 +72,9 @@ pub(super) fn extend_guard(guard: &str, statement: &Statement<'_>) -> String {
     }
     format!(
         "{guard} AND (
-            SELECT count(current_setting(inhparent::regclass || ' has partitions or child tables')) = 0
+            SELECT count(
+                current_setting(inhparent::regclass || ' has partitions or child tables')
+            ) = 0
             FROM pg_inherits WHERE inhparent IN ({})
         )",
         oids.join(", ")

@@ -178,8 +178,8 @@ impl Connection {
         self.script(sql).await.map_err(|error| unavailable(&error))
     }
 
-    /// Runs a script that alters the tables in the database schema `namespace`. If it can't lock them,
-    /// the error names the transactions that have used them for the whole time.
+    /// Runs a script that alters the tables in the database schema `namespace`. If it can't lock
+    /// them, the error names the transactions that have used them for the whole time.
     pub(super) async fn alter_tables(
         &self,
         namespace: &str,

@@ -3,8 +3,8 @@
 //! A restore, or a fail-over to an asynchronous standby, undoes all commits after some moment. So it is
 //! enough to look for the last ones: the last renewal, and one row of the last batch, its *witness*.
 //!
-//! If the lease itself is missing, it has expired, or is younger than the backup. Only an expiry leaves
-//! the rows that were written under it, so two of them are remembered, its *traces*.
+//! If the lease itself is missing, it has expired, or is younger than the backup. Only an expiry
+//! leaves the rows that were written under it, so two of them are remembered, its *traces*.
 
 use noex_durable::backend::{BackendError, Key, Row};
 use tokio_postgres::types::ToSql;

@@ -186,8 +186,8 @@ pub(super) static CHECK: Statement<'_> = Statement {
     types: fenced![],
 };
 
-/// Returns a row for each [`Trace`](super::history::Trace) of lease `$1` that is not stored and has no
-/// successor, unless [`PURGE`] may have removed it.
+/// Returns a row for each [`Trace`](super::history::Trace) of lease `$1` that is not stored and has
+/// no successor, unless [`PURGE`] may have removed it.
 pub(super) static LOST_TRACES: Statement<'_> = Statement {
     text: "
     SELECT FROM unnest($2, $3, $4, $5) trace (kind, key, version, micros)

@@ -24,12 +24,14 @@ pub(super) enum StandbyWait {
 impl StandbyWait {
     /// Returns a true condition that causes the wait.
     ///
-    /// `walproposer` is the storage of Neon. It is no standby: a server only starts with what is there.
+    /// `walproposer` is the storage of Neon. It is no standby: a server only starts with what is
+    /// there.
     pub(super) const fn condition(self) -> &'static str {
         match self {
             Self::Message => {
                 "{guard} AND (SELECT CASE
-                    WHEN current_setting('synchronous_standby_names') IN ('', 'walproposer') THEN true
+                    WHEN current_setting('synchronous_standby_names') IN ('', 'walproposer')
+                    THEN true
                     ELSE pg_logical_emit_message(true, 'noex', ''::text) IS NOT NULL
                 END)"
             }
