@@ -22,7 +22,8 @@ use super::dialer::CONNECT_TIMEOUT;
 use super::errors::{self, unavailable};
 use super::login::{Cause, LoginError};
 use super::sql::{self, Statement};
-use super::{numbers, pooler, row_security, settings};
+use super::standby_wait::{MAY_EMIT, StandbyWait};
+use super::{alterations, locks, numbers, pooler, row_security, settings};
 use crate::schema::Schema;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -43,6 +44,7 @@ pub(super) struct Connection {
     has_caught_up: AtomicBool,
     /// The rights that its statements need.
     rights: &'static [&'static str],
+    standby_wait: StandbyWait,
     /// See [`Self::with_short_waits`].
     has_short_waits: bool,
 }
@@ -89,7 +91,8 @@ impl Connection {
 
     async fn set_up(client: Client, driver: Driver, host: usize) -> Result<Self, BackendError> {
         let identify = format!(
-            "SELECT {}, pg_backend_pid(), current_setting('synchronous_standby_names') <> '', {}",
+            "SELECT {}, pg_backend_pid(), current_setting('synchronous_standby_names') <> '', {}, \
+             {MAY_EMIT}",
             sql::SERVER,
             row_security::IS_ACTIVE
         );
@@ -110,6 +113,11 @@ impl Connection {
             let set = client.batch_execute(&settings::for_session()).await;
             set.map_err(|error| unavailable(&error))?;
         }
+        let standby_wait = if field(&row, 4)? {
+            StandbyWait::Message
+        } else {
+            StandbyWait::RowLock
+        };
         Ok(Self {
             client,
             prepared: Mutex::default(),
@@ -119,14 +127,16 @@ impl Connection {
             has_row_security: field(&row, 3)?,
             has_caught_up: AtomicBool::new(false),
             rights: WRITER,
+            standby_wait,
             has_short_waits: false,
         })
     }
 
-    /// Lets reads [lock no row](Statement::text_without_lock).
-    pub(super) fn without_locks(self) -> Self {
+    /// Lets reads [write nothing](StandbyWait::Never).
+    pub(super) fn read_only(self) -> Self {
         Self {
             rights: READER,
+            standby_wait: StandbyWait::Never,
             ..self
         }
     }
@@ -165,9 +175,38 @@ impl Connection {
 
     /// Runs several statements in one transaction.
     pub(super) async fn run_script(&self, sql: &str) -> Result<(), BackendError> {
-        let script = format!("{} {sql}", settings::for_script());
-        let outcome = self.client.batch_execute(&script).await;
-        outcome.map_err(|error| unavailable(&error))
+        self.script(sql).await.map_err(|error| unavailable(&error))
+    }
+
+    /// Runs a script that alters the tables in the database schema `namespace`. If it can't lock
+    /// them, the error names the transactions that have used them for the whole time.
+    pub(super) async fn alter_tables(
+        &self,
+        namespace: &str,
+        sql: &str,
+    ) -> Result<(), BackendError> {
+        let before = self.list(locks::TRANSACTIONS, namespace).await?;
+        let Err(error) = self.script(sql).await else {
+            return Ok(());
+        };
+
+        let mut clients: Vec<String> = Vec::new();
+        if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) {
+            for row in self.catalog_rows(locks::TRANSACTIONS, namespace).await? {
+                if before.contains(&field(&row, 0)?) {
+                    clients.push(field(&row, 1)?);
+                }
+            }
+        }
+        if clients.is_empty() {
+            return Err(unavailable(&error));
+        }
+        Err(BackendError::Unavailable(format!(
+            "{}: open transactions use the tables, as a backup or a prepared message does, and \
+             must end first: {}",
+            errors::describe(&error),
+            clients.join(", ")
+        )))
     }
 
     /// Returns the name of the database, and its database schema with the tables, if there is one.
@@ -215,16 +254,25 @@ impl Connection {
             let namespace = namespace.into();
             Ok((Tables { id, namespace }, schema))
         };
-        let text = sql::STORE.text(namespace, "true");
+        let text = sql::STORE.text(namespace, "true", StandbyWait::Never);
         let row = self.client.query_typed_one(&text, &[]).await;
         row.and_then(read).map_err(|error| unavailable(&error))
     }
 
-    /// Runs a query of the catalogs, whose parameter is `text`. Returns its first column.
-    pub(super) async fn list(&self, query: &str, text: &str) -> Result<Vec<String>, BackendError> {
+    /// Runs a query of the catalogs, whose parameter is `text`.
+    pub(super) async fn catalog_rows(
+        &self,
+        query: &str,
+        text: &str,
+    ) -> Result<Vec<Row>, BackendError> {
         let parameters: [(&(dyn ToSql + Sync), Type); 1] = [(&text, Type::TEXT)];
         let rows = self.client.query_typed(query, &parameters).await;
-        let rows = rows.map_err(|error| unavailable(&error))?;
+        rows.map_err(|error| unavailable(&error))
+    }
+
+    /// Returns the first column of [`catalog_rows`](Self::catalog_rows).
+    pub(super) async fn list(&self, query: &str, text: &str) -> Result<Vec<String>, BackendError> {
+        let rows = self.catalog_rows(query, text).await?;
         rows.iter().map(|row| field(row, 0)).collect()
     }
 
@@ -234,6 +282,11 @@ impl Connection {
 
     pub(super) fn is_closed(&self) -> bool {
         self.client.is_closed()
+    }
+
+    async fn script(&self, sql: &str) -> Result<(), Error> {
+        let script = format!("{} {sql}", settings::for_script());
+        self.client.batch_execute(&script).await
     }
 
     async fn run(
@@ -335,11 +388,8 @@ impl Connection {
 
     fn text(&self, tables: &Tables, statement: &Statement<'_>, guard: &str) -> String {
         let namespace = &tables.namespace;
-        let text = if self.rights == READER {
-            statement.text_without_lock(namespace, guard)
-        } else {
-            statement.text(namespace, guard)
-        };
+        let guard = alterations::extend_guard(guard, statement);
+        let text = statement.text(namespace, &guard, self.standby_wait);
         row_security::guarded(statement, text, namespace, self.has_row_security)
     }
 }

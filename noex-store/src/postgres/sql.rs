@@ -5,11 +5,14 @@
 
 use tokio_postgres::types::Type;
 
+use super::standby_wait::StandbyWait;
+
 /// A statement, with the types of its parameters. Its text can contain these placeholders:
 ///
 /// - `{schema}`: the database schema of the tables.
-/// - `{guard}`: a true condition, which sets up the transaction if there is a pooler.
-/// - `{replicated}`: [`REPLICATED`], and the guard.
+/// - `{guard}`: a true condition, which sets up the transaction if there is a pooler, and fails
+///   the statement if it would change the wrong rows.
+/// - `{replicated}`: the guard, and the condition of a [`StandbyWait`].
 ///
 /// The server evaluates both conditions once, even if there are no rows.
 #[derive(Debug)]
@@ -36,36 +39,12 @@ impl Statement<'_> {
         self.text.contains("INSERT INTO {schema}.noex_view")
     }
 
-    pub(super) fn text(&self, namespace: &str, guard: &str) -> String {
-        self.with(REPLICATED, namespace, guard)
-    }
-
-    /// Like [`text`](Self::text), but a read locks no row, and so needs no right to write.
-    pub(super) fn text_without_lock(&self, namespace: &str, guard: &str) -> String {
-        self.with("{guard}", namespace, guard)
-    }
-
-    fn with(&self, replicated: &str, namespace: &str, guard: &str) -> String {
-        let text = self.text.replace("{replicated}", replicated);
+    pub(super) fn text(&self, namespace: &str, guard: &str, wait: StandbyWait) -> String {
+        let text = self.text.replace("{replicated}", wait.condition());
         text.replace("{guard}", guard)
             .replace("{schema}", namespace)
     }
 }
-
-/// A true condition, which makes a reading transaction wait for the synchronous standby, if the
-/// server has one: the lock on a row is written to the log, after all that the statement can see.
-///
-/// Otherwise a read could return a commit that the standby lacks, because its wait was cancelled or
-/// the server has restarted. And a former primary would answer with stale states.
-///
-/// `walproposer` is the storage of Neon. It is no standby: a server only starts with what is there.
-const REPLICATED: &str = "{guard} AND (
-    SELECT count(*) >= 0 FROM (
-        SELECT FROM {schema}.noex_store
-        WHERE current_setting('synchronous_standby_names') NOT IN ('', 'walproposer')
-        FOR KEY SHARE
-    ) locked
-)";
 
 /// The rights that a node needs. Those on the sequence are for the target of a copy.
 pub(super) const GRANTS: [&str; 2] = [
@@ -205,6 +184,24 @@ pub(super) static CHECK: Statement<'_> = Statement {
         " FROM {schema}.noex_lease WHERE id = $1 AND {replicated}"
     ),
     types: fenced![],
+};
+
+/// Returns a row for each [`Trace`](super::history::Trace) of lease `$1` that is not stored and has
+/// no successor, unless [`PURGE`] may have removed it.
+pub(super) static LOST_TRACES: Statement<'_> = Statement {
+    text: "
+    SELECT FROM unnest($2, $3, $4, $5) trace (kind, key, version, micros)
+    WHERE to_timestamp(micros / 1e6) > now() - interval '1 day' AND (
+        SELECT (version, lease = $1) >= (trace.version, true) FROM {schema}.noex_state
+        WHERE kind = trace.kind AND key BETWEEN trace.key AND trace.key ORDER BY key
+    ) IS NOT TRUE AND {replicated}",
+    types: &[
+        Type::INT8,
+        Type::TEXT_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::INT8_ARRAY,
+        Type::INT8_ARRAY,
+    ],
 };
 
 /// Writes a batch of states behind a [`Fence`](super::history::Fence). Returns an array with the indexes of the refused
