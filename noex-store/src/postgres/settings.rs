@@ -74,10 +74,13 @@ pub(super) fn for_script() -> String {
 /// Returns what precedes a statement behind a pooler, if it must not wait for locks. A statement locks
 /// its tables before it can change a setting. The server ends the transaction if this node freezes
 /// before it has sent the `COMMIT`.
+///
+/// The estimated cost of a scan is so high that the server would compile it each time, which can
+/// take seconds.
 pub(super) fn for_transaction() -> String {
     format!(
         "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '{LOCK_TIMEOUT}'; \
-         SET LOCAL idle_in_transaction_session_timeout = '2s'"
+         SET LOCAL idle_in_transaction_session_timeout = '2s'; SET LOCAL jit = off"
     )
 }
 
