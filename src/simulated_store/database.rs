@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use noex_core::testing::{Rest, Rng, WallClock};
 use noex_durable::backend::auxiliary::AuxiliaryRows;
-use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, LogPosition, LogRead};
+use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, LogPosition, LogRead, MessageScan};
 use noex_durable::backend::{
-    Answer, Backend, BackendError, Beat, Commit, Key, NO_LEASE, Outcome, Replacement, Row, Scan,
-    StartRead, StartRows, StateInfo, StoredRow,
+    Answer, Backend, BackendError, Beat, Commit, DueRows, Key, NO_LEASE, Outcome, Replacement, Row,
+    Scan, StartRead, StartRows, StateInfo, StoredRow,
 };
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -232,6 +232,22 @@ impl Database {
         rows
     }
 
+    fn is_due(&self, rows: &DueRows, due_by: u64) -> bool {
+        match rows {
+            DueRows::Alarms(kind) => !self.scan(&Scan::first_alarms(kind, due_by, 1)).is_empty(),
+            DueRows::Messages(kind, slots) => {
+                let scan = MessageScan {
+                    kind: Arc::clone(kind),
+                    slots: slots.clone(),
+                    due_by,
+                    after: None,
+                    limit: 1,
+                };
+                !self.auxiliary.scan(&scan).is_empty()
+            }
+        }
+    }
+
     fn scan(&self, scan: &Scan) -> Vec<StateInfo> {
         let order = |state: &StateInfo| (scan.due_by.and(state.due), state.key.clone());
         let after = scan.after.as_ref().map(order);
@@ -399,6 +415,16 @@ impl Backend for Client {
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {
         let scan = scan.clone();
         self.request(move |database| Ok(database.scan(&scan)))
+    }
+
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+        let all = rows.to_vec();
+        self.request(move |database| {
+            Ok(all
+                .iter()
+                .map(|rows| database.is_due(rows, due_by))
+                .collect())
+        })
     }
 
     fn kinds(&self) -> Answer<'_, Vec<String>> {

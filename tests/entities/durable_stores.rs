@@ -10,7 +10,7 @@ use noex_core::EventKind;
 use noex_durable::ClusterName;
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::{
-    Answer, Backend, Beat, Commit, Key, Replacement, Scan, StateInfo, StoredRow,
+    Answer, Backend, Beat, Commit, DueRows, Key, Replacement, Scan, StateInfo, StoredRow,
 };
 use tokio::time::{sleep, timeout};
 
@@ -109,6 +109,10 @@ impl Backend for Database {
 
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {
         self.store.backend().scan(scan)
+    }
+
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+        self.store.backend().are_due(rows, due_by)
     }
 
     fn kinds(&self) -> Answer<'_, Vec<String>> {

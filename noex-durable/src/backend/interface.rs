@@ -127,11 +127,9 @@ pub trait Backend: Debug + Send + Sync + 'static {
     /// Lists states that are not deleted.
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>>;
 
-    /// Returns for each of `rows` whether its scan for the time `due_by` may find something. The answer
-    /// may be a wrong `true`, but never a wrong `false`.
-    fn are_due<'a>(&'a self, rows: &'a [DueRows], _due_by: u64) -> Answer<'a, Vec<bool>> {
-        Box::pin(async { Ok(vec![true; rows.len()]) })
-    }
+    /// Returns for each of `rows` whether its scan for the time `due_by` would find something. This
+    /// takes one request for all alarms, and one for all messages. It does not wait for a standby.
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>>;
 
     /// Returns the distinct values of `Key::kind` among all rows, sorted.
     fn kinds(&self) -> Answer<'_, Vec<String>>;
@@ -403,6 +401,19 @@ pub struct Scan {
     pub limit: usize,
 }
 
+impl Scan {
+    /// Selects the first `limit` states with an alarm that is due by this time.
+    #[must_use]
+    pub fn first_alarms(kind: &Arc<str>, due_by: u64, limit: usize) -> Self {
+        Self {
+            kind: Arc::clone(kind),
+            due_by: Some(due_by),
+            after: None,
+            limit,
+        }
+    }
+}
+
 /// Selects the work of the servers with one protocol name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DueRows {
@@ -410,6 +421,14 @@ pub enum DueRows {
     Alarms(Arc<str>),
     /// The ready messages, timers and jobs in these slots, which are sorted.
     Messages(Arc<str>, Vec<ReceiverSlot>),
+}
+
+impl DueRows {
+    /// Returns `true` for [`Self::Alarms`].
+    #[must_use]
+    pub const fn is_alarms(&self) -> bool {
+        matches!(self, Self::Alarms(_))
+    }
 }
 
 /// An entry in a list of stored states.

@@ -45,12 +45,9 @@ impl<'a> DueScan<'a> {
     /// Begins a pass over `rows`. With `None`, the pass is empty, and sends no request.
     pub(super) fn new(leases: &'a Leases, rows: Option<DueRows>, due_by: u64) -> Self {
         let position = match rows {
-            Some(DueRows::Alarms(kind)) => Position::Alarms(Scan {
-                kind,
-                due_by: Some(due_by),
-                after: None,
-                limit: PAGE_SIZE,
-            }),
+            Some(DueRows::Alarms(kind)) => {
+                Position::Alarms(Scan::first_alarms(&kind, due_by, PAGE_SIZE))
+            }
             Some(DueRows::Messages(kind, slots)) => Position::Messages(MessageScan {
                 kind,
                 slots,

@@ -2,7 +2,7 @@
 //! operator has retried, and messages and jobs whose wake-ups were lost.
 //!
 //! ```text
-//!   each second: Scanner ── one request: which kinds have work? ──► store
+//!   each second: Scanner ── which kinds have alarms? which have messages? ──► store
 //!                   ├── wakes the queues of jobs that have some
 //!                   └── gives each other kind a DueScan, which lists its servers at its own pace
 //! ```

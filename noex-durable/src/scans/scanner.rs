@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{fmt, mem};
 
@@ -23,7 +23,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub struct Scanner {
     leases: Leases,
     /// The passes that wait for the next round. A task waits for one at a time.
-    waiting: Mutex<Vec<Request>>,
+    for_alarms: Mutex<Vec<Request>>,
+    for_messages: Mutex<Vec<Request>>,
     /// The kinds of named servers that have such a task.
     named_kinds: Mutex<BTreeSet<Arc<str>>>,
 }
@@ -44,7 +45,8 @@ pub enum Sought {
 #[derive(Debug)]
 struct Request {
     kind: Arc<str>,
-    sought: Sought,
+    /// The waiting task owns it, because its function can own the node, which owns the scanner.
+    sought: Weak<Sought>,
     /// Dropped if nothing is due.
     found: oneshot::Sender<DueRows>,
 }
@@ -53,7 +55,8 @@ impl Scanner {
     pub(crate) fn new(leases: Leases) -> Self {
         Self {
             leases,
-            waiting: Mutex::default(),
+            for_alarms: Mutex::default(),
+            for_messages: Mutex::default(),
             named_kinds: Mutex::default(),
         }
     }
@@ -61,10 +64,15 @@ impl Scanner {
     /// Waits for the next round, and returns a pass over the servers with the protocol name `kind`.
     /// There is no round after the store is closed.
     pub async fn next_pass(&self, node: &LocalNode, kind: &str, sought: Sought) -> DueScan<'_> {
+        let waiting = match sought {
+            Sought::Alarms => &self.for_alarms,
+            Sought::MessagesOfSlots(_) | Sought::MessagesOfNames => &self.for_messages,
+        };
+        let sought = Arc::new(sought);
         let (found, rows) = oneshot::channel();
-        self.waiting.lock().push(Request {
+        waiting.lock().push(Request {
             kind: kind.into(),
-            sought,
+            sought: Arc::downgrade(&sought),
             found,
         });
 
@@ -90,26 +98,50 @@ impl Scanner {
         }));
     }
 
+    /// Alarms and messages have separate rounds, so that a locked or slow table delays only its own.
     pub(crate) async fn run(&self, node: &LocalNode) -> Infallible {
-        loop {
-            node.sleep_or_rest(INTERVAL).await;
-            self.round(node).await;
+        tokio::select! {
+            biased;
+            never = self.scan_alarms(node) => never,
+            never = self.scan_messages(node) => never,
         }
     }
 
-    async fn round(&self, node: &LocalNode) {
-        let requests = mem::take(&mut *self.waiting.lock());
-        let queues = match self.leases.lease() {
-            Some(lease) => lease.keys_with_prefix(JOB_KINDS),
-            None => Vec::new(),
-        };
-        let mut all = Vec::from_iter(requests.iter().map(Request::rows));
+    async fn scan_alarms(&self, node: &LocalNode) -> Infallible {
+        loop {
+            node.sleep_or_rest(INTERVAL).await;
+            let requests = mem::take(&mut *self.for_alarms.lock());
+            self.round(node, requests, &[]).await;
+        }
+    }
+
+    async fn scan_messages(&self, node: &LocalNode) -> Infallible {
+        loop {
+            node.sleep_or_rest(INTERVAL).await;
+            let requests = mem::take(&mut *self.for_messages.lock());
+            let queues = match self.leases.lease() {
+                Some(lease) => lease.keys_with_prefix(JOB_KINDS),
+                None => Vec::new(),
+            };
+            self.round(node, requests, &queues).await;
+        }
+    }
+
+    async fn round(&self, node: &LocalNode, requests: Vec<Request>, queues: &[Key]) {
+        let mut all = Vec::new();
+        let mut passes = Vec::new();
+        for request in requests {
+            if let Some(rows) = request.rows() {
+                all.push(rows);
+                passes.push(request.found);
+            }
+        }
         all.extend(queues.iter().map(rows_of_queue));
         if all.is_empty() {
             return;
         }
 
-        // After an error, each part reads by itself, so that one locked table delays no other.
+        // After an error, each part reads by itself, because a single kind may be the cause.
         let are_due = self
             .leases
             .backend()
@@ -118,9 +150,9 @@ impl Scanner {
             .unwrap_or_else(|_| vec![true; all.len()]);
         let mut answers = all.into_iter().zip(are_due);
 
-        for (request, (rows, is_due)) in requests.into_iter().zip(&mut answers) {
+        for (pass, (rows, is_due)) in passes.into_iter().zip(&mut answers) {
             if is_due {
-                let _host_has_ended = request.found.send(rows);
+                let _host_has_ended = pass.send(rows);
             }
         }
         for (queue, (_, is_due)) in queues.iter().zip(answers) {
@@ -144,16 +176,18 @@ impl Scanner {
 }
 
 impl Request {
-    fn rows(&self) -> DueRows {
+    /// Returns `None` if the task has ended.
+    fn rows(&self) -> Option<DueRows> {
+        let sought = self.sought.upgrade()?;
         let kind = Arc::clone(&self.kind);
-        match &self.sought {
+        Some(match &*sought {
             Sought::Alarms => DueRows::Alarms(kind),
             Sought::MessagesOfSlots(slots) => DueRows::Messages(
                 kind,
                 slots().into_iter().map(ReceiverSlot::entity).collect(),
             ),
             Sought::MessagesOfNames => DueRows::Messages(kind, vec![ReceiverSlot::NAMED]),
-        }
+        })
     }
 }
 

@@ -13,7 +13,7 @@ use noex_durable::backend::auxiliary_tables::{
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
 use noex_durable::backend::{
-    Answer, Backend, Beat, Blocker, Commit, Key, Replacement, Scan, StartRead, StartRows,
+    Answer, Backend, Beat, Blocker, Commit, DueRows, Key, Replacement, Scan, StartRead, StartRows,
     StateInfo, StoredRow,
 };
 use parking_lot::Mutex;
@@ -107,6 +107,7 @@ impl Backend for Spy {
         read_for_starts(keys: &'a [Key], starts: &'a [StartRead])
             -> (Vec<Option<StoredRow>>, Vec<StartRows>);
         scan(scan: &'a Scan) -> Vec<StateInfo>;
+        are_due(rows: &'a [DueRows], due_by: u64) -> Vec<bool>;
         kinds() -> Vec<String>;
         locked(lease: u64, commits: &'a [Commit]) -> BTreeSet<Key>;
         blockers() -> Vec<Blocker>;

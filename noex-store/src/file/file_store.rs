@@ -1,12 +1,14 @@
 //! `FileStore`: the backend for a file.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
+use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, MessageScan};
 use noex_durable::backend::{
-    Answer, Backend, Beat, Commit, Key, Replacement, Row, Scan, StateInfo, StoreError, StoredRow,
+    Answer, Backend, Beat, Commit, DueRows, Key, Replacement, Row, Scan, StateInfo, StoreError,
+    StoredRow,
 };
 
 use super::access;
@@ -48,6 +50,45 @@ impl FileStore {
             id,
             owner,
             auxiliary,
+        })
+    }
+
+    /// Returns the indexes of the alarms among `all` that are due.
+    fn due_alarms(&self, all: Vec<DueRows>, due_by: u64) -> Answer<'_, Vec<usize>> {
+        self.owner.request(move |tables| {
+            let view = tables.view()?;
+            let mut found = Vec::new();
+            for (index, rows) in all.iter().enumerate() {
+                if let DueRows::Alarms(kind) = rows
+                    && !view.scan(&Scan::first_alarms(kind, due_by, 1))?.is_empty()
+                {
+                    found.push(index);
+                }
+            }
+            Ok(found)
+        })
+    }
+
+    /// The same for messages, whose reads don't wait for the writes.
+    fn due_messages(&self, all: Vec<DueRows>, due_by: u64) -> Answer<'_, Vec<usize>> {
+        self.auxiliary.list(move |view| {
+            let mut found = Vec::new();
+            for (index, rows) in all.iter().enumerate() {
+                let DueRows::Messages(kind, slots) = rows else {
+                    continue;
+                };
+                let scan = MessageScan {
+                    kind: Arc::clone(kind),
+                    slots: slots.clone(),
+                    due_by,
+                    after: None,
+                    limit: 1,
+                };
+                if !view.scan(&scan)?.is_empty() {
+                    found.push(index);
+                }
+            }
+            Ok(found)
         })
     }
 }
@@ -94,6 +135,21 @@ impl Backend for FileStore {
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {
         let scan = scan.clone();
         self.owner.request(move |tables| tables.view()?.scan(&scan))
+    }
+
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+        Box::pin(async move {
+            let mut found = BTreeSet::new();
+            if rows.iter().any(DueRows::is_alarms) {
+                found.extend(self.due_alarms(rows.to_vec(), due_by).await?);
+            }
+            if !rows.iter().all(DueRows::is_alarms) {
+                found.extend(self.due_messages(rows.to_vec(), due_by).await?);
+            }
+            Ok((0..rows.len())
+                .map(|index| found.contains(&index))
+                .collect())
+        })
     }
 
     fn kinds(&self) -> Answer<'_, Vec<String>> {

@@ -70,11 +70,11 @@ impl<S: Session> AuxiliaryClient<S> {
         self.leases.fetch_add(1, Relaxed);
     }
 
-    fn era(&self) -> u64 {
+    pub(super) fn era(&self) -> u64 {
         self.leases.load(Relaxed) + self.lookups.reconnects() + self.scans.reconnects()
     }
 
-    fn cursors_of(&self, era: u64) -> MutexGuard<'_, Cursors> {
+    pub(super) fn cursors_of(&self, era: u64) -> MutexGuard<'_, Cursors> {
         let mut cursors = self.cursors.lock();
         cursors.enter(era);
         cursors
@@ -421,6 +421,6 @@ pub(super) fn bytes_of(row: &Row, index: usize) -> Bytes {
 }
 
 /// Converts a bound. No stored value is above `i64::MAX`.
-fn signed(bound: u64) -> i64 {
+pub(super) fn signed(bound: u64) -> i64 {
     i64::try_from(bound).unwrap_or(i64::MAX)
 }

@@ -173,34 +173,36 @@ pub(super) static MESSAGES: Statement<'_> = Statement {
     ],
 };
 
-/// Returns each slot, `due` and key that has a ready message of kind `$1` in the slots `$2` that is
-/// due by `$3`, after the slot, `due` and key `$4` to `$6`. It takes one step for each of them, and not
-/// for each message. A kind without messages needs one lookup, not one per slot.
-///
-/// `$8` and `$9` are the slots and keys of busy receivers, and `$10` to `$13` their cursors. The steps
-/// jump over their messages, and their lanes are asked instead.
-pub(super) static SCAN: Statement<'_> = Statement {
-    text: concat!(
-        "SELECT place, due, key FROM unnest($2) place, LATERAL (
-            WITH RECURSIVE fronts (kind, due, key, is_ready, low, high) AS (
-                SELECT $1, CASE WHEN place = $4 THEN $5 ELSE -1 END, $6, NULL::boolean, 1, 0
+/// Each `due` and key with a ready message in the slot `place`. `$start` is the kind, and the `due`
+/// and the key after which it begins. `$busy` has the busy receivers of that kind. `$3`, `$8`, `$12`
+/// and `$13` are those of [`SCAN`].
+macro_rules! fronts {
+    ($start:literal, $busy:literal) => {
+        concat!(
+            "WITH RECURSIVE fronts (kind, due, key, is_ready, low, high) AS (
+                SELECT ",
+            $start,
+            ", NULL::boolean, 1, 0
                 UNION ALL
                 SELECT fronts.kind, next.* FROM fronts LEFT JOIN LATERAL (
-                    SELECT * FROM unnest($8, $9, $10, $11) receivers (slot, key, low, high)
+                    SELECT * FROM ",
+            $busy,
+            " receivers (slot, key, low, high)
                     WHERE place = ANY ($8) AND slot = place
                         AND (0, receivers.key) > (fronts.due, fronts.key) LIMIT 1
                 ) busy ON true, LATERAL (
                     (SELECT due, key, ",
-        is_ready!(),
-        ", 1, 0 FROM {schema}.noex_message m
-                        WHERE busy.key IS NULL AND (slot, kind) = (place, $1) AND due <= $3
-                            AND (due, key) > (fronts.due, fronts.key)
+            is_ready!(),
+            ", 1, 0 FROM {schema}.noex_message m
+                        WHERE busy.key IS NULL AND (slot, kind) = (place, fronts.kind)
+                            AND due <= $3 AND (due, key) > (fronts.due, fronts.key)
                         ORDER BY due, key, number LIMIT 1)
                     UNION ALL
                     (SELECT due, key, ",
-        is_ready!(),
-        ", 1, 0 FROM {schema}.noex_message m
-                        WHERE busy.key IS NOT NULL AND (slot, kind, due) = (place, $1, 0)
+            is_ready!(),
+            ", 1, 0 FROM {schema}.noex_message m
+                        WHERE busy.key IS NOT NULL
+                            AND (slot, kind, due) = (place, fronts.kind, 0)
                             AND key < busy.key AND key >= CASE fronts.due
                                 WHEN 0 THEN fronts.key || decode('00', 'hex') ELSE ''
                             END
@@ -213,15 +215,34 @@ pub(super) static SCAN: Statement<'_> = Statement {
             SELECT due, key FROM fronts wanted WHERE CASE
                 WHEN is_ready IS NOT FALSE THEN is_ready
                 WHEN due = 0 THEN (",
-        lanes!("decode('00ff', 'hex')", "$12", "$13"),
-        "SELECT is_free FROM lanes WHERE is_free LIMIT 1)
+            lanes!("decode('00ff', 'hex')", "$12", "$13"),
+            "SELECT is_free FROM lanes WHERE is_free LIMIT 1)
                 ELSE (
                     SELECT true FROM {schema}.noex_message m
-                    WHERE (slot, kind, due, key) = (place, $1, wanted.due, wanted.key) AND ",
-        is_ready!(),
-        " ORDER BY number LIMIT 1
+                    WHERE (slot, kind, due, key) = (place, wanted.kind, wanted.due, wanted.key)
+                        AND ",
+            is_ready!(),
+            " ORDER BY number LIMIT 1
                 )
-            END LIMIT $7
+            END"
+        )
+    };
+}
+
+/// Returns each slot, `due` and key that has a ready message of kind `$1` in the slots `$2` that is
+/// due by `$3`, after the slot, `due` and key `$4` to `$6`. It takes one step for each of them, and not
+/// for each message. A kind without messages needs one lookup, not one per slot.
+///
+/// `$8` and `$9` are the slots and keys of busy receivers, and `$10` to `$13` their cursors. The steps
+/// jump over their messages, and their lanes are asked instead.
+pub(super) static SCAN: Statement<'_> = Statement {
+    text: concat!(
+        "SELECT place, due, key FROM unnest($2) place, LATERAL (",
+        fronts!(
+            "$1, CASE WHEN place = $4 THEN $5 ELSE -1 END, $6",
+            "unnest($8, $9, $10, $11)"
+        ),
+        " LIMIT $7
         ) found
         WHERE {guard} AND (cardinality($8) > 0 OR (
             SELECT key FROM {schema}.noex_message WHERE kind = $1 ORDER BY key LIMIT 1
@@ -236,6 +257,44 @@ pub(super) static SCAN: Statement<'_> = Statement {
         Type::INT8,
         Type::BYTEA,
         Type::INT8,
+        Type::INT2_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::INT4_ARRAY,
+        Type::INT4_ARRAY,
+        Type::BYTEA_ARRAY,
+        Type::INT8_ARRAY,
+    ],
+};
+
+/// Returns the index of each of the kinds `$1` for which [`SCAN`] finds something. A kind has the
+/// elements `$4` to `$5` of the slots, and `$6` to `$7` of the busy receivers.
+///
+/// For a single slot, the lookup of the kind would save nothing, and each queue of jobs would pass
+/// over the removed rows of the other queues.
+pub(super) static DUE_MESSAGES: Statement<'_> = Statement {
+    text: concat!(
+        "SELECT n - 1 FROM unnest($1, $4, $5, $6, $7) WITH ORDINALITY
+            sought (kind, first_slot, last_slot, first_busy, last_busy, n)
+        WHERE {guard} AND CASE WHEN first_slot = last_slot OR first_busy <= last_busy OR (
+            SELECT key FROM {schema}.noex_message WHERE kind = sought.kind ORDER BY key LIMIT 1
+        ) IS NOT NULL THEN (
+            SELECT true FROM unnest($2[first_slot:last_slot]) place, LATERAL (",
+        fronts!(
+            "sought.kind, -1::bigint, ''::bytea",
+            "unnest($8[first_busy:last_busy], $9[first_busy:last_busy],
+                $10[first_busy:last_busy], $11[first_busy:last_busy])"
+        ),
+        " LIMIT 1) found LIMIT 1
+        ) END"
+    ),
+    types: &[
+        Type::TEXT_ARRAY,
+        Type::INT2_ARRAY,
+        Type::INT8,
+        Type::INT4_ARRAY,
+        Type::INT4_ARRAY,
+        Type::INT4_ARRAY,
+        Type::INT4_ARRAY,
         Type::INT2_ARRAY,
         Type::BYTEA_ARRAY,
         Type::INT4_ARRAY,

@@ -10,8 +10,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use noex_core::id::EncodedKey;
+use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary::{
-    JOB_KINDS, Message, MessageNumber, NextAttempt, OUTSIDE_LANE, Receiver,
+    JOB_KINDS, Message, MessageNumber, NextAttempt, OUTSIDE_LANE, Receiver, ReceiverSlot,
 };
 
 /// After how many messages a lane is busy. Passing fewer costs about as much as a cursor.
@@ -115,12 +117,20 @@ impl Cursors {
 
     /// Returns receivers of `kind` that have a busy lane, in the order of their keys.
     pub(super) fn busy_receivers(&self, kind: &str) -> Vec<Receiver> {
+        let first = Receiver {
+            key: Key {
+                kind: kind.into(),
+                key: EncodedKey::default(),
+            },
+            slot: ReceiverSlot::NAMED,
+        };
         let mut busy = Vec::new();
-        for (receiver, lanes) in &self.receivers {
+        for (receiver, lanes) in self.receivers.range(first..) {
+            if *receiver.key.kind != *kind {
+                break;
+            }
             let cursors = lanes.values().filter(|cursor| cursor.is_busy());
-            if *receiver.key.kind == *kind
-                && let Some(front) = cursors.map(|cursor| cursor.front).max()
-            {
+            if let Some(front) = cursors.map(|cursor| cursor.front).max() {
                 busy.push((receiver, front));
             }
         }

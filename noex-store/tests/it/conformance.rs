@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use noex_durable::backend::{Backend, BackendError, Beat, Key, Replacement, Row, Scan, StateInfo};
+use noex_durable::backend::{
+    Backend, BackendError, Beat, DueRows, Key, Replacement, Row, Scan, StateInfo,
+};
 use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 
@@ -272,6 +274,16 @@ async fn scans_are_ordered_and_paged(store: &dyn Backend) {
     assert_eq!(
         list(store, "scan", Some(i64::MAX as u64)).await,
         [5, 1, 2, 0, 4].map(info)
+    );
+
+    let kinds = ["sc", "sca", "scan", "scan\0", "scan2"].map(|kind| DueRows::Alarms(kind.into()));
+    assert_eq!(
+        store.are_due(&kinds, 1).await.unwrap(),
+        [false, false, true, false, false]
+    );
+    assert_eq!(
+        store.are_due(&kinds, 2).await.unwrap(),
+        [false, true, true, false, true]
     );
 }
 

@@ -8,3 +8,4 @@ mod deletions;
 mod views;
 mod tools;
 mod round_trips;
+mod scans;

@@ -1,6 +1,6 @@
 //! `Spy`: a store that counts requests, can be distant, and has an index on its views.
 
-use std::future::ready;
+use std::future::{pending, ready};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -18,8 +18,8 @@ use noex_durable::backend::auxiliary_tables::{
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
 use noex_durable::backend::{
-    Answer, Backend, BackendError, Beat, Commit, Key, Replacement, Scan, StartRead, StartRows,
-    StateInfo, StoredRow,
+    Answer, Backend, BackendError, Beat, Commit, DueRows, Key, Replacement, Scan, StartRead,
+    StartRows, StateInfo, StoredRow,
 };
 use tokio::time::sleep;
 
@@ -34,6 +34,9 @@ pub(super) const TAKEN: &str = "taken";
 pub(super) struct Spy {
     pub(super) lacks_tables: AtomicBool,
     pub(super) is_distant: AtomicBool,
+    /// Requests for due messages get no answer while this is set.
+    pub(super) are_messages_locked: AtomicBool,
+    requests: AtomicUsize,
     log_reads: AtomicUsize,
     view_writes: AtomicUsize,
     store: Store,
@@ -46,6 +49,8 @@ impl Spy {
         Arc::new(Self {
             lacks_tables: false.into(),
             is_distant: false.into(),
+            are_messages_locked: false.into(),
+            requests: 0.into(),
             log_reads: 0.into(),
             view_writes: 0.into(),
             store: owner.open_store("a").await.unwrap(),
@@ -56,6 +61,11 @@ impl Spy {
     pub(super) async fn open(self: &Arc<Self>, net: &TestCluster, node: &str) -> Store {
         let opened = Store::open(net.node(node).local(), Arc::clone(self) as _).await;
         opened.unwrap()
+    }
+
+    /// Returns the number of all requests since the last call.
+    pub(super) fn requests(&self) -> usize {
+        self.requests.swap(0, Relaxed)
     }
 
     /// Returns the number of requests for entries since the last call.
@@ -69,6 +79,7 @@ impl Spy {
     }
 
     fn delayed<'a, T: 'a>(&self, request: Answer<'a, T>) -> Answer<'a, T> {
+        self.requests.fetch_add(1, Relaxed);
         if !self.is_distant.load(Relaxed) {
             return request;
         }
@@ -133,6 +144,13 @@ impl Backend for Spy {
             self.index(all.iter().flat_map(|it| &it.auxiliary))?;
             self.delayed(self.store.backend().replace(lease, all)).await
         })
+    }
+
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+        if self.are_messages_locked.load(Relaxed) && !rows.iter().all(DueRows::is_alarms) {
+            return Box::pin(pending());
+        }
+        self.delayed(self.store.backend().are_due(rows, due_by))
     }
 
     fn auxiliary(&self) -> &dyn AuxiliaryTables {

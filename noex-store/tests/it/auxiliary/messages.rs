@@ -236,6 +236,11 @@ async fn a_scan_finds_each_server_and_due_once(writer: &Writer<'_>) {
     );
     assert_eq!(reader.scan("scanned", &[], FAR).await, []);
     assert_eq!(reader.scan("no rows", &slots, FAR).await, []);
+
+    let kinds = ["scanne", "no rows", "scanned", "scanned\0", "scanned2"];
+    for due_by in [0, 300, 301, FAR] {
+        writer.assert_due_as_scanned(&kinds, due_by).await;
+    }
 }
 
 async fn a_list_is_ordered_by_key_and_id(writer: &Writer<'_>) {

@@ -89,6 +89,7 @@ async fn answers(store: &dyn Backend, seed: u64) -> Vec<String> {
         let page = Vec::from_iter(page.iter().map(|it| (text(it), it.due, it.failures)));
         let parked = Vec::from_iter(reader.list(KIND, true).await.iter().map(|it| text(&it.1)));
         let scan = reader.scan(KIND, &[SLOT], now).await;
+        writer.assert_due_as_scanned(&[KIND], now).await;
         let backlog = reader.backlog(KIND, now).await;
         answers.push(format!(
             "{is_settled} {page:?} {parked:?} {scan:?} {backlog:?}"

@@ -12,7 +12,7 @@ use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
     ViewList,
 };
-use noex_durable::backend::{Backend, BackendError, Commit, Key, Row};
+use noex_durable::backend::{Backend, BackendError, Commit, DueRows, Key, Row};
 
 use crate::conformance::{read, row};
 
@@ -43,6 +43,34 @@ impl<'a> Writer<'a> {
     pub(super) async fn write(&self, mut commits: Vec<Commit>) -> Result<Vec<Key>, BackendError> {
         commits.sort_by(|a, b| a.row.key.cmp(&b.row.key));
         self.store.write(self.lease, commits.into()).await
+    }
+
+    /// Asserts that one call of `are_due` agrees with the scans of all `kinds`, in various slots.
+    pub(super) async fn assert_due_as_scanned(&self, kinds: &[&str], due_by: u64) {
+        let choices = [
+            vec![SLOT],
+            vec![],
+            vec![ReceiverSlot::NAMED],
+            vec![ReceiverSlot::entity(6), ReceiverSlot::entity(8)],
+            vec![ReceiverSlot::entity(6), SLOT],
+        ];
+        let mut rows = vec![DueRows::Alarms("no rows".into())];
+        let mut expected = vec![false];
+        for &kind in kinds {
+            for slots in &choices {
+                let scan = MessageScan {
+                    kind: kind.into(),
+                    slots: slots.clone(),
+                    due_by,
+                    after: None,
+                    limit: 1,
+                };
+                let page = self.store.auxiliary().scan_messages(&scan).await.unwrap();
+                expected.push(!page.is_empty());
+                rows.push(DueRows::Messages(scan.kind, scan.slots));
+            }
+        }
+        assert_eq!(self.store.are_due(&rows, due_by).await, Ok(expected));
     }
 
     /// Returns the next version of a state.

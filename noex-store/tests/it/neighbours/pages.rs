@@ -5,8 +5,8 @@ use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, NextAttempt, Receiver, ReceiverSlot,
 };
 use noex_durable::backend::auxiliary_tables::{LogPosition, LogRead, MessageScan, Verdict};
-use noex_durable::backend::{Commit, Key, Replacement, Row, StartRead};
-use noex_testkit::PostgresServer;
+use noex_durable::backend::{Commit, DueRows, Key, Replacement, Row, StartRead};
+use noex_testkit::{PgBouncer, PostgresServer};
 use rustix::process::Signal;
 
 use crate::conformance::{read, row};
@@ -149,14 +149,33 @@ async fn contract_c79_a_cursor_hides_no_message() {
     .await;
 }
 
+#[tokio::test]
+#[ignore = "needs PostgreSQL and PgBouncer"]
+async fn no_scan_is_compiled_behind_a_pooler() {
+    let server = counting_server().await;
+    let pooler = PgBouncer::start(&server, 2).await;
+    let writer = Writer::open(&pooler.url()).await;
+
+    let rows = vec![DueRows::Messages("inbox".into(), vec![SLOT]); 100];
+    assert_eq!(writer.store.are_due(&rows, 1).await, Ok(vec![false; 100]));
+    let compiled = server
+        .psql("SELECT sum(jit_functions) FROM pg_stat_statements WHERE query LIKE '%first_slot%'");
+    assert_eq!(compiled.trim(), "0");
+}
+
+async fn counting_server() -> PostgresServer {
+    let mut server = PostgresServer::new().await;
+    server.stop(Signal::INT);
+    server
+        .start(&["--shared_preload_libraries=pg_stat_statements"])
+        .await;
+    server.execute("CREATE EXTENSION pg_stat_statements").await;
+    server
+}
+
 impl Scene {
     async fn start() -> Self {
-        let mut server = PostgresServer::new().await;
-        server.stop(Signal::INT);
-        server
-            .start(&["--shared_preload_libraries=pg_stat_statements"])
-            .await;
-        server.execute("CREATE EXTENSION pg_stat_statements").await;
+        let server = counting_server().await;
         let writer = Writer::open(&server.url()).await;
         let scene = Self { server, writer };
         // The first scan opens a connection, which would clear the cursors.
@@ -215,7 +234,7 @@ impl Scene {
         self.writer.write(self.next(key).await, rows).await.unwrap();
     }
 
-    /// Returns the keys that have a message.
+    /// Returns the keys that have a message, and asserts that `are_due` agrees.
     async fn scan(&self, kind: &str) -> Vec<Vec<u8>> {
         let scan = MessageScan {
             kind: kind.into(),
@@ -224,12 +243,19 @@ impl Scene {
             after: None,
             limit: 10,
         };
-        let found = self.writer.store.auxiliary().scan_messages(&scan).await;
-        found
-            .unwrap()
-            .iter()
-            .map(|due| due.key.0.to_vec())
-            .collect()
+        let store = &self.writer.store;
+        let found = store.auxiliary().scan_messages(&scan).await.unwrap();
+
+        let rows = [
+            DueRows::Alarms(kind.into()),
+            DueRows::Messages("no rows".into(), ReceiverSlot::all().collect()),
+            DueRows::Messages(kind.into(), vec![ReceiverSlot::entity(6), SLOT]),
+        ];
+        assert_eq!(
+            store.are_due(&rows, 1).await.unwrap(),
+            [false, false, !found.is_empty()]
+        );
+        found.iter().map(|due| due.key.0.to_vec()).collect()
     }
 
     async fn use_each_lookup(&self, name: &[u8]) {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::{
-    Answer, Backend, Beat, Commit, Key, Replacement, Scan, StartRead, StartRows, StateInfo,
-    StoredRow,
+    Answer, Backend, Beat, Commit, DueRows, Key, Replacement, Scan, StartRead, StartRows,
+    StateInfo, StoredRow,
 };
 use parking_lot::Mutex;
 use rustix::process::{Signal, getpid, kill_process};
@@ -107,6 +107,10 @@ impl Backend for Crashing {
 
     fn scan<'a>(&'a self, scan: &'a Scan) -> Answer<'a, Vec<StateInfo>> {
         self.0.scan(scan)
+    }
+
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+        self.0.are_due(rows, due_by)
     }
 
     fn kinds(&self) -> Answer<'_, Vec<String>> {
