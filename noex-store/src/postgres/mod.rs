@@ -4,6 +4,7 @@ mod postgres_store;
 mod postgres_rows;
 mod reads;
 mod start_reads;
+mod due_rows;
 mod writes;
 mod patch;
 mod bases;

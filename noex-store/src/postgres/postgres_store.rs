@@ -9,8 +9,8 @@ use noex_core::{report, task};
 use noex_durable::backend::auxiliary::Receiver;
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::{
-    Answer, Backend, BackendError, Beat, Blocker, Commit, Insert, Key, Replacement, Row, Scan,
-    StartRead, StartRows, StateInfo, StoreError, StoredRow,
+    Answer, Backend, BackendError, Beat, Blocker, Commit, DueRows, Insert, Key, Replacement, Row,
+    Scan, StartRead, StartRows, StateInfo, StoreError, StoredRow,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -32,7 +32,7 @@ use super::patches::Patches;
 use super::reads::{self, column, number};
 use super::server_clock::ServerClock;
 use super::writes::Writer;
-use super::{alterations, hosts, locks, migrations, settings, sql, start_reads};
+use super::{alterations, due_rows, hosts, locks, migrations, settings, sql, start_reads};
 use crate::schema::NewerSchema;
 
 /// The time-out for opening the initial connections and creating the schema.
@@ -307,6 +307,15 @@ impl Backend for PostgresStore {
 
     fn auxiliary(&self) -> &dyn AuxiliaryTables {
         &self.auxiliary
+    }
+
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+        Box::pin(due_rows::are_due(
+            &self.reads,
+            &self.auxiliary,
+            rows,
+            due_by,
+        ))
     }
 
     fn kinds(&self) -> Answer<'_, Vec<String>> {
