@@ -314,7 +314,7 @@ impl Node {
     /// This takes 20 s at most, in these steps:
     ///
     /// 1. Move entities and the children of [distributed supervisors](crate::DistributedSupervisor)
-    ///    to other nodes (10 s at most), and [hand over](Registry::drain) the node's names (0.5 s).
+    ///    to other nodes (10 s at most), and hand over the node's names (0.5 s).
     /// 2. Refuse new calls from other nodes with
     ///    [`CallError::Draining`](crate::CallError::Draining), run the
     ///    [application's](crate::run_application) `prep_stop`, and wait for calls in flight (5 s).

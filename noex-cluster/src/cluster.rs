@@ -228,6 +228,7 @@ impl Cluster {
     ///
     /// # Panics
     /// If this is called outside a tokio runtime.
+    #[doc(hidden)]
     #[must_use]
     pub fn alone(node: &LocalNode) -> Self {
         let view = Self::view_without_network(node);
@@ -246,6 +247,7 @@ impl Cluster {
     ///
     /// # Panics
     /// If this is called outside a tokio runtime.
+    #[doc(hidden)]
     #[cfg(feature = "testing")]
     #[deprecated = "use `noex::testing::cluster`"]
     #[must_use]
@@ -303,6 +305,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`BindError`] if the configuration is not valid or the port can't be bound.
+    #[doc(hidden)]
     pub fn bind(config: ClusterConfig) -> Result<BoundCluster, BindError> {
         let config = config.validate()?;
         let seeds = SeedRoutes::without_lookup(&config);

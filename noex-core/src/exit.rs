@@ -62,6 +62,7 @@ pub struct Panic {
 
 impl Panic {
     /// Creates a panic with this message, raised at `location`.
+    #[doc(hidden)]
     #[must_use]
     pub const fn new(message: Arc<str>, location: Option<Arc<str>>) -> Self {
         Self { message, location }

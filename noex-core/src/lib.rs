@@ -5,7 +5,7 @@
 //! A [`LocalNode`] is a running node. A [`process`] is a task with a mailbox and an entry in the
 //! node's table. A message to a process of the same node is pushed into its mailbox without being
 //! encoded. Messages to other nodes, links, monitors and exit requests are [`Signal`]s:
-//! [`LocalNode::send`] delivers a signal if its target is on the same node, and passes it to the
+//! `LocalNode::send` delivers a signal if its target is on the same node, and passes it to the
 //! [`Router`] otherwise.
 //!
 //! This crate may know processes, signals, encodings, and which nodes are up. It does not know

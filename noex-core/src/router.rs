@@ -14,7 +14,7 @@ use crate::signal::{Encoded, Signal, Target};
 /// # Delivery
 /// At most once. Signals from one process to another arrive in the order in which they were sent,
 /// until the session is lost. The router reports a lost session with
-/// [`LocalNode::session_lost`](crate::LocalNode::session_lost).
+/// `LocalNode::session_lost`.
 ///
 /// # Examples
 /// A router to one other node of the same program:

@@ -20,6 +20,34 @@ use crate::{GenServer, Request, ServerRef};
 /// The operations that a server can perform as a process: monitors, links, timers and more. Every
 /// callback receives it.
 ///
+/// # Which one?
+///
+/// | to | in memory | stored with the state |
+/// |---|---|---|
+/// | do something later | [`cast_after`] | [`schedule`]; [`alarm_at`] if one time is enough |
+/// | do something regularly | [`cast_interval`] | [`repeat`] |
+/// | cancel a timer | [`cancel_timer`] | [`unschedule`], [`cancel_alarm`] |
+/// | do slow or outside work | [`spawn`] | [`job`], in an entity |
+/// | tell another server | [a cast](ServerRef::cast) | [`deliver`], to a durable server |
+///
+/// The methods in the middle work in every server, and write nothing to the store. Their timers and
+/// tasks end with the process, so also when it moves, and a cast can be lost in a crash.
+///
+/// Those on the right need a durable server. They are a part of the handler's commit, and outlast
+/// crashes, moves and deployments. Use them if the work must not be forgotten.
+///
+/// [`cast_after`]: Self::cast_after
+/// [`schedule`]: Self::schedule
+/// [`alarm_at`]: Self::alarm_at
+/// [`cast_interval`]: Self::cast_interval
+/// [`repeat`]: Self::repeat
+/// [`cancel_timer`]: Self::cancel_timer
+/// [`unschedule`]: Self::unschedule
+/// [`cancel_alarm`]: Self::cancel_alarm
+/// [`spawn`]: Self::spawn
+/// [`job`]: Self::job
+/// [`deliver`]: Self::deliver
+///
 /// # Examples
 /// A server that monitors other processes and stops after the last of them has ended:
 /// ```

@@ -148,6 +148,7 @@ impl<S: GenServer> Start<S> {
     }
 
     /// Like [`name`](Self::name), but registers this name before all others.
+    #[doc(hidden)]
     pub fn first_name(self, name: impl Name) -> Self {
         self.with(|options| options.names.insert(0, Box::new(name)))
     }
@@ -191,6 +192,7 @@ impl<S: GenServer> Start<S> {
 
     /// If the start failed because a name could not be registered, returns that name and the node
     /// that refused it.
+    #[doc(hidden)]
     pub fn take_refused_name(&mut self) -> Option<(LocalNode, Box<dyn Name>)> {
         self.refused_name.take()
     }

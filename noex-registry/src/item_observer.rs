@@ -8,7 +8,7 @@ use noex_core::{LocalNode, Pid};
 use crate::proto::{ItemHolder, parent};
 
 /// Receives notifications when the holder of an item (a name that a distributed supervisor owns
-/// for a server) changes. See [`Registry::observe_items`](crate::Registry::observe_items).
+/// for a server) changes. See `Registry::observe_items`.
 pub trait ItemObserver: Debug + Send + Sync {
     /// Called when the holder of `item` may have changed. The pid in `holder` is the process that
     /// has the item's name. The registry is locked during the call, so this method must neither

@@ -19,6 +19,7 @@ impl Registry {
     /// Subscribes `host`, a process of this node, to the changes of all items. Each change is
     /// posted as an [`ItemEvent`](crate::ItemEvent). Returns all items that currently have a
     /// holder.
+    #[doc(hidden)]
     pub fn watch_items(&self, host: Pid) -> Vec<(Arc<str>, ItemHolder)> {
         self.handle_now(Input::WatchItems {
             host,
@@ -42,6 +43,7 @@ impl Registry {
     /// Claims items for `host`, a process of this node. Returns, for each item, whether this node
     /// now owns it. A claim fails if another node owns the item, or if this node's view of the
     /// cluster's names is currently incomplete. The claims are announced to other nodes together.
+    #[doc(hidden)]
     pub fn claim_items(&self, items: &[Arc<str>], host: Pid) -> Vec<bool> {
         let claimed = items.to_vec();
         self.handle_now(Input::ClaimItems {
@@ -76,6 +78,7 @@ impl Registry {
 
     /// Takes over an item from a host of the node `from`. `history` is the history of the claim, as
     /// sent by that host. Returns `false` if the node `from` does not own the item any more.
+    #[doc(hidden)]
     pub fn take_over_item(
         &self,
         item: &Arc<str>,
@@ -92,6 +95,7 @@ impl Registry {
     }
 
     /// Returns the history of this node's claim to an item.
+    #[doc(hidden)]
     #[must_use]
     pub fn claim_history(&self, item: &str) -> Option<ClaimHistory> {
         self.local_claim(item)
@@ -100,6 +104,7 @@ impl Registry {
     /// Makes calls to these items wait, because their servers are about to move to other nodes.
     /// Completes when all nodes that have a session with this node have confirmed the announcement.
     /// The caller should apply a time-out.
+    #[doc(hidden)]
     pub async fn announce_handover(&self, items: Vec<Arc<str>>) {
         self.confirmed(|asked, request| Input::AnnounceHandover {
             items,
@@ -111,11 +116,13 @@ impl Registry {
 
     /// Waits until all nodes that have a session with this node know its current names and groups.
     /// The caller should apply a time-out.
+    #[doc(hidden)]
     pub async fn announce_entries(&self) {
         self.announce_handover(Vec::new()).await;
     }
 
     /// Records that the server of an item of this node has ended and will not be restarted.
+    #[doc(hidden)]
     pub fn finish_item(&self, item: Arc<str>) {
         self.handle_now(Input::FinishItem { item });
     }
@@ -142,6 +149,7 @@ impl Registry {
     }
 
     /// Releases an item that this node owns.
+    #[doc(hidden)]
     pub fn release_item(&self, item: Arc<str>) {
         self.handle_now(Input::ReleaseItem { item });
     }

@@ -66,6 +66,7 @@ impl Registry {
     ///
     /// # Errors
     /// [`StartError::AlreadyStarted`] if the registry is running.
+    #[doc(hidden)]
     pub async fn start(node: &LocalNode) -> Result<Arc<Self>, StartError> {
         let registry = Self::of(node).unwrap_or_else(|| Arc::new(Self::new(node)));
         RegistryServer::start(Arc::clone(&registry))
@@ -100,6 +101,7 @@ impl Registry {
     /// Call this before the node is connected, and poll the future once the node has found its
     /// cluster. The node counts as starting until the future completes or is dropped. Until then,
     /// other starting nodes do not assume that this node knows all names and groups.
+    #[doc(hidden)]
     pub fn initial_sync(self: Arc<Self>) -> impl Future<Output = ()> + Send + 'static {
         self.handle_now(Input::BeginInitialSync);
         let starting = InitialSyncGuard(self);
@@ -174,6 +176,7 @@ impl Registry {
     ///
     /// # Cancel safety
     /// If the future is dropped, the names are still handed over.
+    #[doc(hidden)]
     pub async fn drain(&self) {
         self.confirmed(|asked, request| Input::Drain { asked, request })
             .await;
@@ -181,6 +184,7 @@ impl Registry {
 
     /// Releases all names of this node's processes, and removes these processes from all groups.
     /// The names of a distributed supervisor's children are only released when the supervisor ends.
+    #[doc(hidden)]
     pub fn unregister_all(&self) {
         self.handle_now(Input::ReleaseAll);
     }
@@ -194,7 +198,7 @@ impl Registry {
     ///
     /// # Delivery
     /// The process is a member on this node at once, and on other nodes when they learn of it.
-    /// While this node is [draining](Self::drain), the call succeeds but adds no member.
+    /// While this node hands over its names in a stop, the call succeeds but adds no member.
     pub fn join(&self, group: &str, pid: Pid) -> Result<(), NameError> {
         let node = self.node_of(group, pid)?;
         let group = group.into();
@@ -250,6 +254,7 @@ impl Registry {
     ///
     /// The observer is called before this node confirms a change to other nodes, and before this
     /// node renews the permit that lets the servers of its items handle messages.
+    #[doc(hidden)]
     pub fn observe_items(&self, prefix: String, observer: Arc<dyn ItemObserver>) {
         if let Some(node) = self.node.upgrade() {
             self.driver.lock().observe_items(&node, prefix, observer);
@@ -316,7 +321,7 @@ impl Registry {
         self.node.upgrade()
     }
 
-    /// Returns the process that owns a name. While the holder's node is [draining](Self::drain),
+    /// Returns the process that owns a name. While the holder's node hands it over in a stop,
     /// other nodes get `None`.
     #[must_use]
     pub fn whereis(&self, name: &str) -> Option<Pid> {

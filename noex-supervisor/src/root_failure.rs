@@ -7,7 +7,7 @@ use tokio::sync::SetOnce;
 /// them, and ended. A root supervisor is one that was started without a link, so no other
 /// supervisor restarts it.
 ///
-/// [Attach](LocalNode::extend) a `RootFailure` to a node to watch that node's root supervisors.
+/// Attach a `RootFailure` to a node to watch that node's root supervisors.
 /// `#[noex::main]` does so, and ends the program when one of them gives up.
 #[derive(Debug, Default)]
 pub struct RootFailure(SetOnce<()>);

@@ -19,6 +19,7 @@ pub struct Awaited {
 impl LocalNode {
     /// Returns the targets of the open calls of `pid`, a process of this node. This is slow: it
     /// scans all open calls, and may scan all processes.
+    #[doc(hidden)]
     #[must_use]
     pub fn awaited_by(&self, pid: Pid) -> Awaited {
         let address = |pid| Some(self.process(pid)?.addr());

@@ -74,6 +74,7 @@ impl LocalNode {
 
 impl<M: Send + 'static> Process<M> {
     /// Counts a call that the process took and skipped.
+    #[doc(hidden)]
     #[cold]
     pub fn count_skipped(&self, why: SkipReason) {
         self.node().skip_counters().count(why);

@@ -38,6 +38,7 @@ pub struct Pid {
 
 impl Pid {
     /// Creates the pid of the process `serial` in the run `creation` of a node.
+    #[doc(hidden)]
     #[must_use]
     pub const fn new(creation: Creation, serial: u64) -> Self {
         Self { creation, serial }
@@ -83,6 +84,7 @@ impl Creation {
     ///
     /// # Panics
     /// If the operating system can't provide random numbers.
+    #[doc(hidden)]
     #[must_use]
     pub fn random() -> Self {
         let bits = getrandom::u64();
@@ -90,12 +92,14 @@ impl Creation {
     }
 
     /// Returns the creation with these bits, as read from the wire.
+    #[doc(hidden)]
     #[must_use]
     pub const fn from_bits(bits: u64) -> Self {
         Self(bits)
     }
 
     /// Returns the bits, as written to the wire.
+    #[doc(hidden)]
     #[must_use]
     pub const fn bits(self) -> u64 {
         self.0
@@ -121,12 +125,14 @@ pub struct MonitorRef(u64);
 
 impl MonitorRef {
     /// Creates a reference from its number, as read from the wire.
+    #[doc(hidden)]
     #[must_use]
     pub const fn from_bits(bits: u64) -> Self {
         Self(bits)
     }
 
     /// Returns the number, as written to the wire.
+    #[doc(hidden)]
     #[must_use]
     pub const fn bits(self) -> u64 {
         self.0
@@ -158,12 +164,14 @@ pub struct TimerRef(u64);
 
 impl TimerRef {
     /// Creates a reference from its number.
+    #[doc(hidden)]
     #[must_use]
     pub const fn from_bits(bits: u64) -> Self {
         Self(bits)
     }
 
     /// Returns the number.
+    #[doc(hidden)]
     #[must_use]
     pub const fn bits(self) -> u64 {
         self.0

@@ -62,6 +62,7 @@ const KINDS: [MessageKind; 14] = [
 
 impl MessageKind {
     /// Returns the kind of a message from another node.
+    #[doc(hidden)]
     #[must_use]
     pub fn of_encoded(message: &Inbound) -> Self {
         if message.is_call() {
@@ -72,6 +73,7 @@ impl MessageKind {
     }
 
     /// Returns the kind of an item that is neither a call nor a cast.
+    #[doc(hidden)]
     #[must_use]
     pub const fn of_info(info: &Info) -> Self {
         match info {

@@ -326,6 +326,7 @@ impl Future for ProcessState {
 /// Inspection data shared by all processes of one type: the server's type name, and functions that
 /// return the kind and the name of a message. It is set when the process is spawned.
 #[derive(Debug, Clone, Copy)]
+#[doc(hidden)]
 pub struct ProcessType {
     server: Option<fn() -> &'static str>,
     kind: fn(&dyn Any) -> MessageKind,
@@ -346,6 +347,7 @@ impl ProcessType {
 
     /// A server with the state `S`. `kind` returns the kind of a message, and `name` its name. They
     /// are only called with messages of the type that the process takes.
+    #[doc(hidden)]
     #[must_use]
     pub const fn server<S>(
         kind: fn(&dyn Any) -> MessageKind,

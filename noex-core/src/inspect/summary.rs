@@ -34,6 +34,7 @@ pub struct ProcessSummary {
 
 impl LocalNode {
     /// Returns a summary of `pid`, a process of this node, or `None` if it is not running.
+    #[doc(hidden)]
     #[must_use]
     pub fn process_summary(&self, pid: Pid) -> Option<ProcessSummary> {
         let process = self.process(pid)?;
@@ -53,6 +54,7 @@ impl LocalNode {
 
     /// Marks the message that `pid` is handling. Returns `true` if an earlier call has marked the
     /// same message. This finds slow handlers without reading the clock for each message.
+    #[doc(hidden)]
     #[must_use]
     pub fn mark_handler(&self, pid: Pid) -> bool {
         self.process(pid)

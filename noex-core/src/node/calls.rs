@@ -19,6 +19,7 @@ impl LocalNode {
     /// [`CallError::NoProcess`] if the node of the process has restarted, otherwise the error that
     /// corresponds to the [`RouteError`]. The calls that are answered by the
     /// reply handles in the message fail with the same error.
+    #[doc(hidden)]
     #[inline]
     pub fn send_message(&self, target: &Target, message: Encoded) -> Result<(), CallError> {
         self.send_or_wait(target, message).map(drop)
@@ -29,6 +30,7 @@ impl LocalNode {
     ///
     /// # Errors
     /// The same as [`send_message`](Self::send_message).
+    #[doc(hidden)]
     #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn send_or_wait(
         &self,
@@ -70,6 +72,7 @@ impl LocalNode {
     }
 
     /// Fails the calls in a message that is not delivered.
+    #[doc(hidden)]
     pub fn fail_calls(&self, calls: Calls, error: &CallError) {
         match calls {
             Calls::Own(address) => self.fail_call(address, error.clone()),
@@ -86,6 +89,7 @@ impl LocalNode {
     ///
     /// # Errors
     /// [`RouteError`] if the message was not sent. Its calls are still open.
+    #[doc(hidden)]
     pub fn redirect_message(
         &self,
         target: &Target,
@@ -124,6 +128,7 @@ impl LocalNode {
 
     /// Returns `true` if `message` is a call that was made on this node, and its caller no longer
     /// waits.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_cancelled(&self, message: &Encoded) -> bool {
         let is_over = |address: ReplyAddress| {
@@ -200,6 +205,7 @@ impl LocalNode {
     }
 
     /// Fails the call at `address`. The caller may be on this node or another one.
+    #[doc(hidden)]
     pub fn fail_call(&self, address: ReplyAddress, error: CallError) {
         let failed = Signal::CallFailed {
             call: address.call,

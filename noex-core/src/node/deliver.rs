@@ -24,7 +24,7 @@ const FIRST_REPORT_DELAY: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Delivers small messages that have arrived together from one node. Faster than
-/// [`LocalNode::deliver`]: it remembers the last receiver, reads the clock only once, and copies
+/// `LocalNode::deliver`: it remembers the last receiver, reads the clock only once, and copies
 /// each payload from the read buffer straight to its place in the mailbox.
 #[derive(Debug)]
 pub struct Delivery<'a> {
@@ -62,6 +62,7 @@ impl<'a> Delivery<'a> {
 
 impl LocalNode {
     /// Delivers a signal from the node `from` to a target on this node. Never blocks.
+    #[doc(hidden)]
     pub fn deliver(&self, from: Creation, to: &Target, signal: Signal) {
         let process = self.process_at(to);
         match signal {

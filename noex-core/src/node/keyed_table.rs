@@ -116,6 +116,7 @@ impl KeyedTables {
 
 impl LocalNode {
     /// Returns the table of this protocol. If there is none, `make` creates it.
+    #[doc(hidden)]
     #[inline]
     pub fn entity_table(
         &self,
@@ -139,6 +140,7 @@ impl LocalNode {
     }
 
     /// Returns the tables of all entity types that this node hosts or has called.
+    #[doc(hidden)]
     pub fn entity_tables(&self) -> impl Iterator<Item = &dyn EntityTable> {
         let entries = self.inner().keyed_tables.entries();
         let entries = entries.filter(|entry| entry.protocol != KeyedId::UNLISTED_PROTOCOL);
@@ -157,6 +159,7 @@ impl LocalNode {
     /// Gives a call that was queued for the node `lost`, but never sent, back to its table.
     /// If its caller sent it again instead, later messages could overtake it. Several calls must be
     /// given back in reverse order. Returns `false` if the call was not taken.
+    #[doc(hidden)]
     pub fn take_back_entity_call(&self, lost: Creation, call: Box<EntityCall>) -> bool {
         let me = self.creation();
         let pending = &self.inner().pending;

@@ -67,6 +67,7 @@ impl LocalNode {
     /// Makes `pid`, a process of this node, take messages only while the node has a
     /// [lease](Self::renew_lease). If the process traps exits, the exit signal for a name conflict
     /// bypasses its queue.
+    #[doc(hidden)]
     pub fn require_lease(&self, pid: Pid) {
         if let Some(process) = self.process(pid) {
             process.require_lease();
@@ -75,6 +76,7 @@ impl LocalNode {
 
     /// Lets the processes that [require a lease](Self::require_lease) take messages until the
     /// [uptime](Self::uptime) of the node is `end`. Before the first call, there is no limit.
+    #[doc(hidden)]
     pub fn renew_lease(&self, end: Duration) {
         let lease = &self.inner().lease;
         lease.end.store(micros(end), Ordering::Release);

@@ -43,7 +43,17 @@ use crate::{report, task};
 /// The serial number in the pid of the node itself. This pid stands for code outside of processes.
 pub(super) const NODE_SERIAL: u64 = 0;
 
-/// A running node. Cheap to clone. A program can run several nodes.
+/// The part of a node that runs its processes. Cheap to clone. A program can run several nodes.
+///
+/// | to | use |
+/// |---|---|
+/// | identify nodes | [`id`](Self::id), [`peers`](Self::peers), [`node_of`](Self::node_of) |
+/// | use local names | [`register`](Self::register), [`whereis`](Self::whereis) |
+/// | look at processes | [`processes`](Self::processes), [`process_info`](Self::process_info) |
+/// | end a process, or wait for that | [`exit`](Self::exit), [`ended`](Self::ended) |
+/// | run a process that is no server | [`spawn`](Self::spawn) |
+///
+/// A server sets its links and monitors through its `Context`.
 ///
 /// # Examples
 /// ```
@@ -111,6 +121,7 @@ impl LocalNode {
     ///
     /// # Panics
     /// Panics outside of a tokio runtime.
+    #[doc(hidden)]
     #[must_use]
     pub fn start(id: NodeId) -> Self {
         Self::start_controlled(id, Creation::random(), TestControl::default())
@@ -168,7 +179,7 @@ impl LocalNode {
     }
 
     /// Returns the current node: the one of the running process, the one that was
-    /// [entered](Self::enter), the one that the thread is [bound](Self::bind_thread) to, or the
+    /// [entered](Self::enter), the one of `#[noex::main]` on the threads of its runtime, or the
     /// only one that was started on the current tokio runtime and has not been stopped.
     #[must_use]
     pub fn current() -> Option<Self> {
@@ -185,6 +196,7 @@ impl LocalNode {
     /// Binds the calling thread to the node in `cell`, which becomes the thread's default
     /// [current](Self::current) node. `cell` may be filled later. Call this on each thread of a
     /// runtime, so that tasks outside of processes have a current node.
+    #[doc(hidden)]
     pub fn bind_thread(cell: Arc<OnceLock<Self>>) {
         bind_thread(cell);
     }
@@ -202,6 +214,7 @@ impl LocalNode {
     }
 
     /// Returns the time since the Unix epoch, by the wall clock, which can jump.
+    #[doc(hidden)]
     #[must_use]
     #[expect(
         clippy::disallowed_methods,
@@ -216,6 +229,7 @@ impl LocalNode {
     }
 
     /// Returns when the node was started.
+    #[doc(hidden)]
     #[must_use]
     pub fn started(&self) -> Instant {
         self.0.started
@@ -255,16 +269,19 @@ impl LocalNode {
 
     /// Sets the router, which sends signals to other nodes. The previous router is only dropped
     /// with the node.
+    #[doc(hidden)]
     pub fn attach(&self, router: Arc<dyn Router>) {
         self.0.routers.replace(router);
     }
 
     /// Removes the router. No other node can be reached then.
+    #[doc(hidden)]
     pub fn detach(&self) {
         self.attach(Arc::new(NoRouter::default()));
     }
 
     /// Returns the router.
+    #[doc(hidden)]
     #[must_use]
     pub fn router(&self) -> Arc<dyn Router> {
         Arc::clone(self.0.routers.current())
@@ -277,6 +294,7 @@ impl LocalNode {
     /// At most once. The payload is dropped if it can't be sent to a node, or if the mailbox of the
     /// process is full. Protocols that use floods must therefore compare their state with other
     /// nodes from time to time.
+    #[doc(hidden)]
     pub fn flood(&self, to: &[Creation], topic: &str, payload: &Bytes) {
         let name: Arc<str> = topic.into();
         for node in to.iter().copied() {
@@ -299,6 +317,7 @@ impl LocalNode {
 
     /// Returns the nodes to which this one sends floods. Floods reach all nodes, because each node
     /// forwards those that it has not seen before.
+    #[doc(hidden)]
     #[must_use]
     pub fn neighbours(&self) -> Vec<Creation> {
         self.router().neighbours()
@@ -310,6 +329,7 @@ impl LocalNode {
     /// [`RouteError`] if the target is on another node and the signal was not sent. It is not an
     /// error if the target does not exist on this node. If the signal is a call, a link or a
     /// monitor, its sender is notified instead.
+    #[doc(hidden)]
     pub fn send(&self, to: &Target, signal: Signal) -> Result<(), RouteError> {
         if to.creation() == self.0.creation {
             self.deliver(self.0.creation, to, signal);
@@ -357,12 +377,14 @@ impl LocalNode {
     }
 
     /// Returns the value of type `T` that was attached to this node, such as a registry.
+    #[doc(hidden)]
     #[must_use]
     pub fn extension<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
         self.0.extensions.find()
     }
 
     /// Attaches a value to this node. Replaces a value of the same type.
+    #[doc(hidden)]
     pub fn extend<T: Any + Send + Sync>(&self, value: Arc<T>) {
         self.0.extensions.insert(value);
     }
@@ -372,6 +394,7 @@ impl LocalNode {
     /// [`ended`](Self::ended) have not reported it yet. The function must not block.
     ///
     /// A node has one exit hook: later calls have no effect.
+    #[doc(hidden)]
     pub fn set_exit_hook(&self, hook: impl Fn(&Self, Pid) + Send + Sync + 'static) {
         self.0.exit_hook.get_or_init(|| Box::new(hook));
     }
@@ -465,6 +488,7 @@ impl LocalNode {
     }
 
     /// Returns a weak handle, which does not keep the node alive.
+    #[doc(hidden)]
     #[must_use]
     pub fn downgrade(&self) -> WeakNode {
         WeakNode(Arc::downgrade(&self.0))

@@ -22,6 +22,7 @@ pub struct Peer {
 
 impl Peer {
     /// Creates a peer from its identity and its creation.
+    #[doc(hidden)]
     #[must_use]
     pub const fn new(id: NodeId, creation: Creation) -> Self {
         Self { id, creation }
@@ -63,7 +64,6 @@ pub enum PeerEvent {
     /// session may be lost. The first session with a node is not reported.
     Reconnected(Peer),
     /// The nodes to which floods are sent have changed.
-    /// [`neighbours`](crate::LocalNode::neighbours) returns them.
     NeighboursChanged,
     /// A node is down. There is exactly one such event for each [`Up`](Self::Up).
     Down {
@@ -160,6 +160,7 @@ impl PeerTable {
 impl LocalNode {
     /// Tells this node that `peer` is up. The router must be able to open a session with it when
     /// one is needed.
+    #[doc(hidden)]
     pub fn peer_up(&self, peer: &Peer) {
         self.inner().peers.lock().up(peer);
         self.notify_watchers(&PeerEvent::Up(peer.clone()));
@@ -169,6 +170,7 @@ impl LocalNode {
     /// that node is still up. Links, monitors and calls between the two nodes break. The calls fail
     /// with `sent: true`, so the router must first [fail](Self::fail_call) those that it has not
     /// sent yet.
+    #[doc(hidden)]
     pub fn session_lost(&self, lost: Creation) {
         self.inner().peer_quotas.lock().forget(lost);
         for table in self.all_tables() {
@@ -194,17 +196,20 @@ impl LocalNode {
     }
 
     /// Tells this node that the session with `peer` was lost and replaced, while `peer` stayed up.
+    #[doc(hidden)]
     pub fn peer_reconnected(&self, peer: &Peer) {
         self.notify_watchers(&PeerEvent::Reconnected(peer.clone()));
     }
 
     /// Tells this node that the [`neighbours`](crate::Router::neighbours) of the router have
     /// changed.
+    #[doc(hidden)]
     pub fn neighbours_changed(&self) {
         self.notify_watchers(&PeerEvent::NeighboursChanged);
     }
 
     /// Tells this node that `peer` is down. Links, monitors and calls between the two nodes break.
+    #[doc(hidden)]
     pub fn peer_down(&self, peer: &Peer, reason: NodeDownReason) {
         // Mark the node as down before failing its calls. If a reply handle is sent there
         // concurrently, either the sender sees that the node is down, or the call is already in the
@@ -272,6 +277,7 @@ impl LocalNode {
     /// direction. These relations would break if the connection was lost.
     ///
     /// This checks every process of the node.
+    #[doc(hidden)]
     #[must_use]
     pub fn dependent_peers(&self) -> BTreeSet<Creation> {
         let mut peers = self.inner().observers.nodes();

@@ -16,11 +16,13 @@ use crate::signal::{Signal, Target};
 impl LocalNode {
     /// How long [`stop_processes`](Self::stop_processes) waits for processes that it has killed. A
     /// killed process ends as soon as its handler yields.
+    #[doc(hidden)]
     pub const KILL_TIMEOUT: Duration = Duration::from_millis(500);
 
     /// Refuses new calls from other nodes from now on, with
     /// [`CallError::Draining`](crate::CallError::Draining). Earlier calls are still answered, and
     /// processes of this node can still make calls.
+    #[doc(hidden)]
     pub fn drain(&self) {
         self.inner().draining.store(true, Ordering::Relaxed);
     }
@@ -36,6 +38,7 @@ impl LocalNode {
     ///
     /// # Cancel safety
     /// Dropping the future has no effect.
+    #[doc(hidden)]
     pub async fn drained(&self) {
         self.inbound_calls().drained().await;
     }
@@ -52,6 +55,7 @@ impl LocalNode {
     /// # Cancel safety
     /// If the future is dropped, no more processes are asked to stop. Those that were already asked
     /// still stop.
+    #[doc(hidden)]
     pub async fn stop_processes(&self, each: Duration, total: Duration) -> usize {
         let killed = self.stop_processes_except(None, each, total).await;
         self.flush_log();
@@ -119,6 +123,7 @@ impl LocalNode {
 
     /// Kills all processes without waiting until they have ended. After that,
     /// [`current`](Self::current) no longer finds this node through its tokio runtime.
+    #[doc(hidden)]
     pub fn kill_processes(&self) {
         runtimes::remove(self.runtime(), self.creation());
         for table in self.all_tables() {

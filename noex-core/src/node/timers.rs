@@ -39,12 +39,14 @@ impl LocalNode {
     /// assert_eq!(local.ended(process.pid()).await, ExitReason::Normal);
     /// # }
     /// ```
+    #[doc(hidden)]
     pub fn start_timer(&self, owner: Pid, delay: Duration) -> TimerRef {
         let at = deadline_after(Instant::now(), delay);
         self.start_owned(owner, at, self.timer_message(owner, None))
     }
 
     /// Starts an earlier timer of `owner` again, with the same number. It is due at `at`.
+    #[doc(hidden)]
     pub fn restart_timer(&self, owner: Pid, timer: TimerRef, at: Instant) {
         let message = self.timer_message(owner, None);
         self.timers().restart(owner, timer, at, message);
@@ -54,6 +56,7 @@ impl LocalNode {
     /// Posts `message` to `to`, a process of this node, after `delay`, unless `owner` or `to` has
     /// ended by then. Does nothing if `to` is on another node, because only calls and casts can be
     /// sent there.
+    #[doc(hidden)]
     pub fn post_after(
         &self,
         owner: Pid,
@@ -75,12 +78,14 @@ impl LocalNode {
 
     /// Cancels a timer of `owner` and returns the remaining time. Returns `None` if the timer was
     /// not running. In this case, its message may already be in the mailbox.
+    #[doc(hidden)]
     pub fn cancel_timer(&self, owner: Pid, timer: TimerRef) -> Option<Duration> {
         let at = self.timers().cancel(owner, timer)?;
         Some(at.saturating_duration_since(Instant::now()))
     }
 
     /// Returns the remaining time of a timer of `owner`, if it is running.
+    #[doc(hidden)]
     #[must_use]
     pub fn read_timer(&self, owner: Pid, timer: TimerRef) -> Option<Duration> {
         let at = self.timers().due_at(owner, timer)?;

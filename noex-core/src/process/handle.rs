@@ -118,6 +118,7 @@ impl<M: Send + 'static> Process<M> {
     }
 
     /// Records the kind of the message that the process handles, for inspection.
+    #[doc(hidden)]
     #[inline]
     pub fn note_kind(&self, kind: MessageKind) {
         self.mailbox.last_kind().set(kind);
@@ -125,6 +126,7 @@ impl<M: Send + 'static> Process<M> {
 
     /// Like [`note_kind`](Self::note_kind), but ignores requests for the state of the process, so
     /// that the kind of the last real message stays visible.
+    #[doc(hidden)]
     pub fn note_info(&self, info: &Info) {
         if !matches!(info, Info::Describe(_)) {
             self.note_kind(MessageKind::of_info(info));
@@ -136,6 +138,7 @@ impl<M: Send + 'static> Process<M> {
     }
 
     /// Returns `true` if the running code belongs to this process.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_current(&self) -> bool {
         is_current(self)

@@ -62,6 +62,7 @@ impl<M: Send + 'static> Receiver<M> {
     }
 
     /// Splits the receiver into the process and its inbox.
+    #[doc(hidden)]
     pub fn into_parts(self) -> (Arc<Process<M>>, Inbox<M>) {
         (self.process, self.inbox)
     }
@@ -167,7 +168,7 @@ impl<M: Send + 'static> Receiver<M> {
 
 impl<M: Send + 'static> Inbox<M> {
     /// Puts the next item for `process` into `place`, which must be empty. The caller must record
-    /// the kind of the item with [`Process::note_kind`].
+    /// the kind of the item with `Process::note_kind`.
     pub fn poll_next(
         &mut self,
         process: &Process<M>,

@@ -31,6 +31,7 @@ pub struct SpawnOptions {
     /// The process that the new one is linked with from the beginning.
     pub link: Option<Pid>,
     /// Describes the process for inspection. [`ProcessType::PLAIN`] by default.
+    #[doc(hidden)]
     pub process_type: &'static ProcessType,
 }
 
@@ -135,6 +136,7 @@ impl LocalNode {
     /// assert_eq!(process.ended().await, ExitReason::Normal);
     /// # }
     /// ```
+    #[doc(hidden)]
     pub fn spawn_with_init<M, I, L, B>(&self, options: SpawnOptions, body: B) -> Arc<Process<M>>
     where
         M: Send + 'static,
@@ -153,6 +155,7 @@ impl LocalNode {
     ///
     /// The process [requires a lease](Self::require_lease). [`SpawnOptions::link`] only sets its
     /// parent, which is responsible for stopping it. There is no link, which saves memory.
+    #[doc(hidden)]
     pub fn create_leased<M: Send + 'static>(&self, options: SpawnOptions) -> Unstarted<M> {
         self.create_keyed(options, None)
     }
@@ -222,7 +225,7 @@ impl LocalNode {
     }
 }
 
-/// A process without a task. Created by [`LocalNode::create_leased`].
+/// A process without a task. Created by `LocalNode::create_leased`.
 #[derive(Debug)]
 #[must_use = "the process never ends unless it is started"]
 pub struct Unstarted<M>(Arc<Process<M>>);
@@ -234,7 +237,7 @@ impl<M: Send + 'static> Unstarted<M> {
         &self.0
     }
 
-    /// Like [`LocalNode::spawn_with_init`], but the initialization is only polled by the new task,
+    /// Like `LocalNode::spawn_with_init`, but the initialization is only polled by the new task,
     /// never by this method.
     pub fn start<I, L>(self, body: impl FnOnce(Receiver<M>) -> I)
     where

@@ -24,7 +24,7 @@ const HOOK_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// The server counts as started once the application's root supervisor and all its children have
 /// started. When the server is asked to stop, it runs `prep_stop`, stops the supervisor, and runs
-/// `stop`. The supervisor can take as long as it needs, unless [`prepare_stop`](Self::prepare_stop)
+/// `stop`. The supervisor can take as long as it needs, unless the stop of its node has
 /// set a limit. If the supervisor ends by itself, the server ends with the same reason.
 ///
 /// If a hook panics or takes longer than 5 s, no other hooks run. The children are still stopped.
@@ -82,6 +82,7 @@ impl ApplicationServer {
     ///
     /// # Errors
     /// [`CallError`] if the server did not reply within 5 s. The hook keeps running.
+    #[doc(hidden)]
     pub async fn prepare_stop(
         server: &ServerRef<Self>,
         shutdown_timeout: Duration,

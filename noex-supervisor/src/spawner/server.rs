@@ -73,6 +73,7 @@ impl Spawner {
     ///
     /// # Errors
     /// [`StartError::AlreadyStarted`] if the node already has one.
+    #[doc(hidden)]
     pub fn start(node: &LocalNode) -> Start<Self> {
         <Self as GenServer>::start(()).on(node).name(NAME)
     }
