@@ -6,4 +6,3 @@ mod code;
 mod layers;
 mod docs;
 mod events;
-mod core_terms;
