@@ -13,9 +13,31 @@
 //! sender has sent `Sync` and received `Synced`. So no message is lost or overtaken, however late a
 //! node learns of a move.
 //!
-//! Any thread can add a message to a queue, but only the courier's worker takes messages out. Locks
-//! are taken in this order: the registry, a route, a slot, the channels, the worker's list. No code
-//! of the user runs under a lock.
+//! Any thread can add a message to a queue, but only the courier's worker takes messages out.
+//!
+//! # The order of locks
+//!
+//! This covers `entity/` too. A thread that has a lock only waits for those in later rows.
+//!
+//! | | lock | an example of what is locked under it |
+//! |---|---|---|
+//! | 1 | `Registry::driver` | `Entities::holder_changed` locks a slot, and afterwards its routes |
+//! | 2 | `Slots::asking` | `ask_and_open` opens slots |
+//! | 3 | `Shard::routes` | `Seats::accept` delivers to a slot, so that no message overtakes |
+//! | 4 | a `Slot` | `Entities::tell` queues a control message |
+//! | 5 | each of the others | no lock of this table |
+//!
+//! The others are `channels`, `work`, `closing` and `baggage` of `Courier`; `host`, `stopping`,
+//! `next_search` and `asked_again` of `Common`; `Keys::shared`; and `Problems::counts`. So:
+//!
+//! - Code that has a slot must not touch a route. It leaves `Courier::adopt` to `Later`, or asks
+//!   the worker for a visit. `Courier::is_clear` and `Common::holder` take no lock.
+//! - No thread waits for a second slot. `Entities::find_idle` skips those that are locked.
+//! - Code that has a route or a slot may read the names and groups that the registry has published,
+//!   but must not change them. Nor may it create a table, which locks the registry.
+//! - No code of the user runs under a lock, because it could send a message. This includes
+//!   `Serialize` and `Drop`. `Flush` and `Later` collect such work, and `Entities::unlock` spawns
+//!   the new entities.
 #![cfg_attr(
     not(feature = "entities"),
     expect(dead_code, unused_imports, reason = "only entities have residents")

@@ -1,5 +1,5 @@
 //! `Entities`: what a table does independently of its type. The next files of this folder add its
-//! methods for each kind of work.
+//! methods for each kind of work. `courier/mod.rs` has the order of the locks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
