@@ -10,6 +10,9 @@ use std::time::Duration;
 use noex_cluster::{BindError, Cluster, ClusterConfig};
 use noex_core::log::Escaped;
 use noex_core::process::EnterGuard;
+use noex_core::stop_budget::{
+    AfterHandover, HELD_TIMEOUT, NAMES_TIMEOUT, PROCESS_TIMEOUT, StopBudget,
+};
 use noex_core::{EventKind, ExitReason, LocalNode, NodeId, report, task};
 use noex_durable::Store;
 #[cfg(feature = "cluster")]
@@ -34,55 +37,11 @@ use crate::store_check::DurableType;
 #[cfg(feature = "cluster")]
 const STORE_SEED_DELAY: Duration = Duration::from_secs(10);
 
-/// How long a stopping node has to move the children of its distributed supervisors to other nodes.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The time from the start of [`Node::stop`] until it kills the entities that are in a callback.
-const ENTITIES_DEADLINE: Duration = Duration::from_secs(15);
-
-/// How long a stopping node waits for the connected nodes to confirm the handover of its names.
-const NAMES_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// How long a stopping node waits for its application's `prep_stop` and for calls in flight.
-const CALLS_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How long a stopping node waits for the children of its application.
-const CHILDREN_TIMEOUT: Duration = Duration::from_secs(9);
-
-/// How long a stopping node waits for its application as a whole.
-const APPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long a stopping node waits for each process that does not belong to its application.
-const PROCESS_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The time from the start of [`Node::stop`] until it kills the remaining processes. If the earlier
-/// steps finish quickly, the processes have more time to end.
-const PROCESSES_DEADLINE: Duration = Duration::from_secs(16);
-
-/// How long a stopping node waits for the casts that durable servers have not released yet.
-const HELD_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// How long a stopping node waits for its registry, which is the last process to end.
-const REGISTRY_TIMEOUT_MIN: Duration = Duration::from_millis(50);
-const REGISTRY_TIMEOUT_MAX: Duration = Duration::from_secs(1);
-
-/// How long a stopping node waits for its last writes to the store: at least, and at most.
-const STORE_TIMEOUT_MIN: Duration = Duration::from_millis(200);
-const STORE_TIMEOUT_MAX: Duration = Duration::from_secs(5);
+/// How often a stopping node checks whether durable servers still hold casts.
+const HELD_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How often a stopping node logs which entities still run.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
-
-/// The maximum duration of [`Node::stop`], until the node begins to leave the cluster.
-pub(crate) const SERVERS_TIMEOUT: Duration = PROCESSES_DEADLINE
-    .saturating_add(LocalNode::KILL_TIMEOUT)
-    .saturating_add(STORE_TIMEOUT_MIN);
-
-// The application must have its full time-out, even if the steps before it use all of theirs.
-const _: () = assert!(
-    NAMES_TIMEOUT.as_millis() + CALLS_TIMEOUT.as_millis() + APPLICATION_TIMEOUT.as_millis()
-        < PROCESSES_DEADLINE.as_millis()
-);
 
 /// A running node: the processes of a program, with their names and supervisors. It can be a member
 /// of a cluster.
@@ -333,15 +292,15 @@ impl Node {
     /// # Cancel safety
     /// Completed steps are not undone. Call this again to continue.
     pub async fn stop(&self) {
-        stop(self, Instant::now()).await;
+        stop(self, StopBudget::DIRECT, Instant::now()).await;
     }
 
-    /// Like [`stop`](Self::stop), with time limits that count from `began`, which may be later.
-    pub(crate) async fn stop_as_of(&self, began: Instant) {
-        stop(self, began).await;
+    /// Like [`stop`](Self::stop), with a `budget` that counts from the time `asked`.
+    pub(crate) async fn stop_within(&self, budget: StopBudget, asked: Instant) {
+        stop(self, budget, asked).await;
     }
 
-    async fn stop_in_steps(&self, began: Instant) {
+    async fn stop_in_steps(&self, budget: StopBudget, asked: Instant) {
         let mut stopped = self.0.stopping.lock().await;
         if *stopped {
             return;
@@ -352,17 +311,14 @@ impl Node {
             registry,
             ..
         } = &*self.0;
+
         tracing::info!(
             node = %self.id(), calls = local.calls_in_flight(),
             "stopping node: handing over its names"
         );
         cluster.prepare_stop();
-        let is_handed_over = hand_over_by(local, began + HANDOVER_TIMEOUT).await;
-        let deadline = began.min(Instant::now()) + PROCESSES_DEADLINE;
-        // Subtract the duration of the handover from the later time-outs, so that the node still
-        // stops in time.
-        let less_for_calls = began.elapsed() * 7 / 20;
-        let less_for_application = began.elapsed() * 3 / 5;
+        let is_handed_over = hand_over_by(local, asked + budget.handover_end()).await;
+        let limits = budget.after_handover(asked.elapsed());
         if timeout(NAMES_TIMEOUT, registry.drain()).await.is_err() {
             // Nothing is lost, and a node that stays silent is reported as down.
             tracing::info!(
@@ -370,23 +326,22 @@ impl Node {
                 "name handover not confirmed by all nodes: calls from the others may be refused"
             );
         }
+
         tracing::info!(node = %self.id(), "refusing new calls, waiting for calls in flight");
         local.drain();
         let application = ApplicationServer::of(local);
         let quiet = async {
             if let Some(application) = &application {
-                let limit = CHILDREN_TIMEOUT.saturating_sub(less_for_application);
-                prepare_application(application, limit).await;
+                prepare_application(application, limits.children_timeout).await;
             }
             local.drained().await;
         };
-        let limit = CALLS_TIMEOUT.saturating_sub(less_for_calls);
         let last_moves = async {
             if !is_handed_over {
-                hand_over_children(local, limit).await;
+                hand_over_children(local, limits.calls_timeout).await;
             }
         };
-        let (waited, ()) = tokio::join!(timeout(limit, quiet), last_moves);
+        let (waited, ()) = tokio::join!(timeout(limits.calls_timeout, quiet), last_moves);
         if waited.is_err() {
             let calls = local.calls_in_flight();
             report!(
@@ -394,20 +349,24 @@ impl Node {
                 "calls still in flight: stopping the servers anyway; unanswered calls will fail"
             );
         }
+
         tracing::info!(node = %self.id(), "releasing names and stopping servers");
         registry.unregister_all();
         if let Some(application) = application {
             let stop = application.stop().reason(ExitReason::Shutdown);
-            let limit = APPLICATION_TIMEOUT.saturating_sub(less_for_application);
-            if let Err(error) = stop.timeout(limit).await {
+            if let Err(error) = stop.timeout(limits.application_timeout).await {
                 report!(
                     warn, local, EventKind::UncleanStop, node = %self.id(), %error,
                     "application did not stop gracefully: stopping the remaining processes"
                 );
             }
         }
-        let killed = stop_processes(local, began, deadline).await;
-        close_store(local, deadline).await;
+
+        let killed = stop_processes(local, budget, asked, limits).await;
+        if let Ok(store) = Store::of(local) {
+            store.close(limits.store_timeout(asked.elapsed())).await;
+        }
+
         tracing::info!(node = %self.id(), killed, "servers stopped: leaving the cluster");
         pass_on_events(self);
         cluster.stop().await;
@@ -482,11 +441,11 @@ fn open_store<'a>(node: &'a LocalNode, url: &'a str) -> Compiled<'a, Result<Stor
 }
 
 #[inline(never)]
-fn stop(node: &Node, began: Instant) -> Compiled<'_, ()> {
+fn stop(node: &Node, budget: StopBudget, asked: Instant) -> Compiled<'_, ()> {
     let steps: Compiled<'_, ()> = Box::pin(async move {
         tokio::select! {
             biased;
-            () = node.stop_in_steps(began) => {}
+            () = node.stop_in_steps(budget, asked) => {}
             () = log_running_entities(node.local()) => {}
         }
     });
@@ -520,22 +479,26 @@ async fn log_running_entities(node: &LocalNode) {
 
 /// Stops the remaining processes, and returns how many were killed. The registry ends last, because
 /// the tables need it.
-async fn stop_processes(node: &LocalNode, began: Instant, deadline: Instant) -> usize {
-    let left = deadline.saturating_duration_since(Instant::now());
+async fn stop_processes(
+    node: &LocalNode,
+    budget: StopBudget,
+    asked: Instant,
+    limits: AfterHandover,
+) -> usize {
+    let left = limits.processes_timeout(asked.elapsed());
     let kept = node.whereis(Registry::SERVER_NAME);
     let killed = node
         .stop_processes_except(kept, PROCESS_TIMEOUT, left)
         .await;
-    close_tables(node, began).await;
-    let left = deadline.saturating_duration_since(Instant::now());
-    let limit = left.clamp(REGISTRY_TIMEOUT_MIN, REGISTRY_TIMEOUT_MAX);
+    close_tables(node, budget, asked).await;
+    let limit = limits.registry_timeout(asked.elapsed());
     killed + node.stop_processes(PROCESS_TIMEOUT, limit).await
 }
 
 /// Passes the remaining entities and the waiting messages to other nodes, and drops the rest.
-async fn close_tables(node: &LocalNode, began: Instant) {
+async fn close_tables(node: &LocalNode, budget: StopBudget, asked: Instant) {
     let close = async || {
-        let kill_at = (began + ENTITIES_DEADLINE).into_std();
+        let kill_at = (asked + budget.entities_end()).into_std();
         let closing = node
             .all_tables()
             .map(|table| task::within(node, table.close(node, kill_at)));
@@ -545,23 +508,14 @@ async fn close_tables(node: &LocalNode, began: Instant) {
         close().await;
         let deadline = Instant::now() + HELD_TIMEOUT;
         while noex_gen_server::durable::has_held_casts(node) && Instant::now() < deadline {
-            sleep(HELD_TIMEOUT / 50).await;
+            sleep(HELD_CHECK_INTERVAL).await;
         }
         // An entity of one type may have sent its last messages to those of another type.
         close().await;
     };
-    let deadline = began + PROCESSES_DEADLINE + LocalNode::KILL_TIMEOUT;
-    let _rest_is_logged = timeout_at(deadline, close_twice).await;
-    node.all_tables().for_each(|table| table.abandon(node));
-}
 
-async fn close_store(node: &LocalNode, deadline: Instant) {
-    if let Ok(store) = Store::of(node) {
-        let left = deadline.saturating_duration_since(Instant::now());
-        store
-            .close(left.clamp(STORE_TIMEOUT_MIN, STORE_TIMEOUT_MAX))
-            .await;
-    }
+    let _rest_is_logged = timeout_at(asked + budget.tables_end(), close_twice).await;
+    node.all_tables().for_each(|table| table.abandon(node));
 }
 
 async fn prepare_application(application: &ServerRef<ApplicationServer>, limit: Duration) {

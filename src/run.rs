@@ -7,10 +7,10 @@ use std::io::Write;
 use std::pin::{Pin, pin};
 use std::process::{ExitCode, Termination};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 #[cfg(feature = "cluster")]
 use noex_cluster::{BindError, ClusterConfig};
+use noex_core::stop_budget::{MAIN_TIMEOUT, RUNTIME_TIMEOUT, StopBudget};
 use noex_core::{EventKind, LocalNode, report, setting, task};
 use noex_supervisor::RootFailure;
 use tokio::runtime::{Builder, Runtime};
@@ -19,29 +19,8 @@ use tokio::time::{Instant, timeout_at};
 
 #[cfg(feature = "logging")]
 use crate::logging::{init as init_logging, log_panics};
-use crate::node::SERVERS_TIMEOUT;
 use crate::stopping::{self, StopSignals};
 use crate::{Node, store_check};
-
-/// How long the body of `main` may take to return after a signal, if the program uses
-/// [`shutdown_signal`](crate::shutdown_signal).
-const BODY_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How long the runtime waits for remaining tasks to yield when it shuts down.
-const RUNTIME_TIMEOUT: Duration = Duration::from_millis(100);
-
-/// How long after a signal the node may still be leaving the cluster, its last step. This limit is
-/// only reached if all earlier steps have used theirs.
-const LEAVE_TIMEOUT: Duration = Duration::from_millis(23_800);
-
-/// The program is forced to exit this long after a signal, or after a supervisor without a parent
-/// gave up. The documented limit is 25 s, and a busy machine needs time to end a process.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(24);
-
-const _: () = assert!(
-    BODY_TIMEOUT.as_millis() + SERVERS_TIMEOUT.as_millis() + 2_000 < LEAVE_TIMEOUT.as_millis()
-        && LEAVE_TIMEOUT.as_millis() + RUNTIME_TIMEOUT.as_millis() < EXIT_TIMEOUT.as_millis()
-);
 
 /// Spawns a task that belongs to the current node.
 ///
@@ -95,7 +74,8 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
         return code;
     }
     let root_failure = Arc::new(RootFailure::default());
-    if let Err(error) = stopping::exit_after(EXIT_TIMEOUT, Arc::clone(&root_failure)) {
+    let budget = StopBudget::AFTER_SIGNAL;
+    if let Err(error) = stopping::exit_after(budget.program_end(), Arc::clone(&root_failure)) {
         return refuse(&format!("cannot start the shutdown timer: {error}"));
     }
     let runtime = match runtime(worker_threads, &node) {
@@ -108,7 +88,7 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
     let code = match logging() {
         Ok(_guard) => {
             let body = Box::pin(async { body().await.report() });
-            run_on(&runtime, &node, root_failure, body)
+            run_on(&runtime, &node, root_failure, budget, body)
         }
         Err(error) => refuse(&format!("cannot set up logging: {error}")),
     };
@@ -127,9 +107,10 @@ fn run_on(
     runtime: &Runtime,
     node: &OnceLock<LocalNode>,
     root_failure: Arc<RootFailure>,
+    budget: StopBudget,
     body: Body<'_>,
 ) -> ExitCode {
-    let code = runtime.block_on(run_node(node, root_failure, body));
+    let code = runtime.block_on(run_node(node, root_failure, budget, body));
     if let Some(node) = node.get() {
         node.flush_log();
     }
@@ -154,6 +135,7 @@ fn runtime(
 async fn run_node(
     bound: &OnceLock<LocalNode>,
     root_failure: Arc<RootFailure>,
+    budget: StopBudget,
     body: Body<'_>,
 ) -> ExitCode {
     let mut signals = match StopSignals::listen() {
@@ -198,14 +180,13 @@ async fn run_node(
             return node.stop().await;
         }
         let asked = Instant::now();
-        let body_ends = asked + BODY_TIMEOUT;
         node.prepare_stop();
         if stopping::request_stop() {
             // The entities and children stay until then. If all nodes stop together, the calls of
             // `main` would otherwise find no host.
-            let _code_is_that_of_the_request = timeout_at(body_ends, body).await;
+            let _code_is_that_of_the_request = timeout_at(asked + MAIN_TIMEOUT, body).await;
         }
-        let stopped = timeout_at(asked + LEAVE_TIMEOUT, node.stop_as_of(body_ends)).await;
+        let stopped = timeout_at(asked + budget.leave_end(), node.stop_within(budget, asked)).await;
         if stopped.is_err() {
             report!(
                 warn,

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use noex_core::report;
+use noex_core::stop_budget::SECOND_SIGNAL_TIMEOUT;
 use noex_supervisor::RootFailure;
 use tokio::runtime::Builder;
 #[cfg(unix)]
@@ -48,9 +49,6 @@ pub(crate) fn request_stop() -> bool {
     stopping().send_replace(true);
     is_used
 }
-
-/// How long the program may take to exit after a second signal.
-const SECOND_SIGNAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A signal is ignored if it arrives within this time after the previous signal.
 const REPEAT_WINDOW: Duration = Duration::from_millis(100);

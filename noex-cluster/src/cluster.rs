@@ -218,10 +218,10 @@ impl BoundCluster {
 }
 
 impl Cluster {
-    /// The maximum time that [`stop`](Self::stop) takes. Normally the cluster's thread ends
+    /// The maximum time that [`stop`](Self::stop) takes, 3 s. Normally the cluster's thread ends
     /// earlier: it waits up to 0.5 s for sessions that are being opened, and then takes up to
     /// 2 s to leave the cluster.
-    pub const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+    pub const STOP_TIMEOUT: Duration = noex_core::stop_budget::CLUSTER_TIMEOUT;
 
     /// Returns the cluster of a node without a network. The node is running, and there are no other
     /// nodes.

@@ -10,7 +10,8 @@
 //!
 //! This crate may know processes, signals, encodings, and which nodes are up. It does not know
 //! sockets, servers, or anything that is built on servers. It reaches other nodes through the
-//! [`Router`], and processes that are addressed by a key through a [`node::EntityTable`].
+//! [`Router`], and processes that are addressed by a key through a [`node::EntityTable`]. The time
+//! limits of a stop are here for all crates, because they must fit together.
 //!
 //! # Terms
 //!
@@ -56,6 +57,8 @@ mod server_name;
 #[doc(hidden)]
 pub mod setting;
 pub mod signal;
+#[doc(hidden)]
+pub mod stop_budget;
 mod sync;
 pub mod task;
 #[cfg(feature = "testing")]

@@ -4,6 +4,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
+use noex_core::stop_budget::{CHILD_BACKLOG_MAX, child_backlog, child_backlog_on_last_host};
 use noex_core::{ExitReason, LocalNode, Pid, Signal, Target};
 use noex_gen_server::moving::stop_request;
 use noex_supervisor::Shutdown;
@@ -12,9 +13,6 @@ use tokio::time::sleep;
 
 /// How long a movable child works off its mailbox before it moves. The rest moves with it.
 const BACKLOG_MOVABLE: Duration = Duration::from_millis(100);
-
-/// The same for a child that can't take its state or its mailbox along, at most.
-const BACKLOG_MAX: Duration = Duration::from_secs(5);
 
 /// Where a child goes.
 #[derive(Debug, Clone, Copy)]
@@ -39,9 +37,11 @@ impl Stopping {
         let is_movable = spec.movable().is_some();
         let (shutdown, backlog) = match (next, shutdown) {
             (Next::Host, _) if is_movable => (Shutdown::Unlimited, BACKLOG_MOVABLE),
-            (Next::Caretaker, Shutdown::After(limit)) => (shutdown, limit / 5 * 4),
-            (_, Shutdown::After(limit)) => (shutdown, limit / 2),
-            _ => (shutdown, BACKLOG_MAX),
+            (Next::Caretaker, Shutdown::After(limit)) => {
+                (shutdown, child_backlog_on_last_host(limit))
+            }
+            (_, Shutdown::After(limit)) => (shutdown, child_backlog(limit)),
+            _ => (shutdown, CHILD_BACKLOG_MAX),
         };
         let reason = match next {
             Next::Host => ExitReason::Moved,
@@ -49,7 +49,7 @@ impl Stopping {
         };
         Self {
             with_state: if is_movable { Some(reason) } else { None },
-            backlog: backlog.min(BACKLOG_MAX),
+            backlog,
             shutdown,
         }
     }

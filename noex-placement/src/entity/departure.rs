@@ -8,12 +8,10 @@ use std::time::{Duration, Instant};
 
 use noex_core::Creation;
 use noex_core::id::EncodedKey;
+use noex_core::stop_budget::ENTITY_BACKLOG_MAX;
 
 /// How long a resident that takes its state along works off its mailbox.
 const MOVE_DELAY: Duration = Duration::from_millis(100);
-
-/// How long the other residents of a stopping node do so, and how long `init` may continue.
-const STOP_DELAY: Duration = Duration::from_secs(10);
 
 /// How the residents were asked to stop.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -106,8 +104,8 @@ impl Departure {
         }
         let since = *self.since.get_or_insert(now);
         let stop_at = match stopping {
-            Some(stopping) => stopping.min(since) + STOP_DELAY,
-            None => since + STOP_DELAY,
+            Some(stopping) => stopping.min(since) + ENTITY_BACKLOG_MAX,
+            None => since + ENTITY_BACKLOG_MAX,
         };
         for urgency in [Urgency::InOrder, Urgency::Now, Urgency::EvenInInit] {
             let at = match urgency {

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
 use noex_core::mailbox::Info;
+use noex_core::stop_budget::HOST_BACKLOG_TIMEOUT;
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_durable::{States, Store};
 use noex_gen_server::moving::stop_request;
@@ -30,11 +31,7 @@ use crate::host::{AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Serve
 use crate::log_target::entity::SLOTS as LOG;
 use crate::plan::ItemId;
 
-/// How long a host that ends waits while its entities work off their mailboxes. If its node stops,
-/// they continue after that.
-const BACKLOG_TIMEOUT: Duration = Duration::from_millis(4_500);
-
-/// How much longer a host that ends waits for handlers, if its node continues.
+/// How long a host that ends waits for handlers after the backlog, if its node continues.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How often a host that has given its slots away checks whether their entities have followed.
@@ -318,7 +315,7 @@ impl Servers for Slots {
                     sleep(LEFT_INTERVAL).await;
                 }
             };
-            if timeout(BACKLOG_TIMEOUT, ended()).await.is_err() && !node.is_draining() {
+            if timeout(HOST_BACKLOG_TIMEOUT, ended()).await.is_err() && !node.is_draining() {
                 for slot in 0..SLOTS {
                     for (_, pid) in entities.locked(slot, |slot, _| slot.running()) {
                         node.post_urgent(pid, last_request(node));

@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use noex_core::stop_budget::{LAST_MOVE, TURN_MAX, turns_timeout};
 use noex_core::{LocalNode, report};
 use noex_gen_server::GenServer;
 use noex_registry::HostName;
@@ -12,15 +13,8 @@ use super::server::Posted;
 use super::{DistributedSupervisor, DistributedSupervisorCall};
 use crate::log_target::HOST as LOG;
 
-/// The time that items get to move, after their servers were killed.
-const LAST_MOVE: Duration = Duration::from_millis(700);
-
 /// How many hosts begin to hand over their items together.
 const HOSTS_PER_TURN: usize = 3;
-
-/// The longest time for which hosts wait for those before them: in one turn, and in all turns.
-const TURN_MAX: Duration = Duration::from_millis(400);
-const TURNS_MAX: Duration = Duration::from_secs(2);
 
 /// Hands over the children of all distributed supervisors of `node` to other nodes. Returns when
 /// this is done, or after `limit`. Children that no other node can run stay on `node`.
@@ -35,7 +29,7 @@ pub async fn hand_over_children(node: &LocalNode, limit: Duration) {
 pub async fn hand_over_by(node: &LocalNode, deadline: Instant) -> bool {
     let left = || deadline.saturating_duration_since(Instant::now());
     let mut handover = pin!(async {
-        let _rest_begins_together = timeout(TURNS_MAX.min(left() / 4), take_turns(node)).await;
+        let _rest_begins_together = timeout(turns_timeout(left()), take_turns(node)).await;
         let is_finished = hand_over(node, left()).await;
         post_to_hosts(node, || Posted::KeepTheRest);
         // A host that has just appeared may have begun to take the rest.

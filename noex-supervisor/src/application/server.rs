@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
+use noex_core::stop_budget::HOOK_TIMEOUT;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, report};
 use noex_gen_server::task::Task;
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, Start, StartError};
@@ -16,9 +17,6 @@ use crate::stop_child::stop_child;
 
 /// The local name of the application server on its node.
 const NAME: &str = "noex.application";
-
-/// The time limit of a hook that runs while the application stops.
-const HOOK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs an [`Application`]. A node can have only one.
 ///
