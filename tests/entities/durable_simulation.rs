@@ -18,7 +18,7 @@ use noex_core::task;
 use noex_gen_server::durable::format_of;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::seeds::seeds;
 use crate::support::{millis, secs};
@@ -174,10 +174,48 @@ fn contract_c65_random_faults_lose_no_answered_change_and_never_run_two_copies()
     });
 }
 
-#[test]
-fn a_host_learns_the_formats_of_a_host_that_returns_from_a_freeze() {
-    run_all(&(355..356));
-    run_all(&(406..407));
+#[tokio::test(start_paused = true)]
+async fn a_host_learns_the_formats_of_a_host_that_returns_from_a_freeze() {
+    let [old, new] = [false, true].map(|is_new| Program {
+        has_entities: false,
+        is_new,
+    });
+    let net = cluster_with_seed(NODES.len(), 0).await;
+    net.set_detection_time(secs(1));
+    for node in NODES {
+        net.open_store(node).await.unwrap();
+    }
+
+    // Only "b" can load these states.
+    net.run_on("b", host::<New>(new)).await.unwrap();
+    net.settle().await;
+    for key in 0..KEYS {
+        net.run_on("b", call(new, key, Step::Append(7), 0))
+            .await
+            .unwrap();
+    }
+    net.run_on("a", host::<Old>(old)).await.unwrap();
+    net.settle().await;
+
+    // "a" takes the children, and forgets the formats of "b" when another host joins.
+    net.freeze("b", secs(8));
+    sleep(secs(6)).await;
+    assert_eq!(net.node("a").local().peers().len(), 1);
+    net.run_on("c", host::<Old>(old)).await.unwrap();
+
+    // "b" has never considered "a" down, so it does not send its formats again unless it is asked.
+    for key in 0..KEYS {
+        let journal = Old::at(Global(format!("s/{key}")));
+        let deadline = Instant::now() + secs(60);
+        let entries = loop {
+            match net.run_on("a", journal.step(Step::Read, 0)).await {
+                Ok(entries) => break entries,
+                Err(error) => assert!(Instant::now() < deadline, "{key}: {error}"),
+            }
+            sleep(millis(100)).await;
+        };
+        assert_eq!(entries, [7]);
+    }
 }
 
 fn run_all(seeds: &Range<u64>) {

@@ -44,6 +44,8 @@ pub(crate) enum Act {
     LargeStep(usize),
     FailAfter(Duration),
     PanicUntil(u32),
+    /// Waits outside of a step.
+    Pause(Duration),
     Hang,
     /// The test kills the node.
     Abort,
@@ -263,6 +265,7 @@ async fn follow(script: Script, job: &Job<Lab>) -> Result<Bytes, Failure> {
             }
             Act::PanicUntil(last) if job.attempt() <= last => resume_unwind(Box::new("on purpose")),
             Act::FailAfter(_) | Act::PanicUntil(_) => {}
+            Act::Pause(time) => sleep(time).await,
             Act::Hang => pending().await,
             Act::Abort => {
                 let node = Node::current().unwrap().id().name().to_owned();

@@ -1,18 +1,21 @@
-//! Random jobs and random faults. `NOEX_TEST_SEEDS=0..10000` runs more of them.
+//! Random jobs and random faults, and two rare schedules that are written out.
+//! `NOEX_TEST_SEEDS=0..10000` runs more of the random ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use noex::job::{JobError, JobId};
 use noex::prelude::*;
+use noex::store::Store;
 use noex::testing::{TestCluster, delivered};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::runtime::Builder;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::lab::{
-    Act, Function, KEYS, LIMIT, Lab, LabClient, Outcome, add_host, attempts, effects, laboratory,
-    millis, run_name, secs, slow_step, store_of, world,
+    Act, Function, KEYS, LIMIT, Lab, LabClient, Outcome, add_host, attempts, done, effects,
+    final_results, laboratory, millis, run_name, secs, slow_step, step, store_of, submit,
+    submit_all, world,
 };
 use crate::seeds::seeds;
 
@@ -47,16 +50,60 @@ fn contract_c77_jobs_end_once_in_many_more_random_schedules() {
     }
 }
 
-/// In this schedule, a node takes over a queue just after the lease of another one has expired.
-#[test]
-fn attempts_under_a_limit_end_before_the_lease_of_their_node_does() {
-    run_seed(2_289);
+/// Another node may take over the queue only 60 ms later.
+#[tokio::test(start_paused = true)]
+async fn attempts_under_a_limit_end_before_the_lease_of_their_node_does() {
+    // The attempts begin at different times between two renewals of the lease.
+    for delay in [0, 70, 140] {
+        let net = laboratory(0, &["b"]).await;
+        sleep(millis(delay)).await;
+        let scripts = vec![vec![slow_step("long", secs(20))]; LIMIT];
+        let jobs = submit_all(&net, Function::Limited, scripts).await;
+        let running = || world(|world| world.limited.len());
+        until(|| running() == LIMIT).await;
+
+        // The node can't hand over its queue, and does not learn that it is taken.
+        net.cut_store("b");
+        net.split(&["b"]);
+        let store = Store::of(&net.node("b")).unwrap();
+        until(|| store.overdue_lease().is_some()).await;
+        assert_eq!(running(), 0, "{delay}");
+
+        add_host(&net, "c").await;
+        net.heal();
+        let results = BTreeMap::from_iter(final_results(&net).await);
+        assert_eq!(results, jobs.into_iter().map(done).collect());
+        assert_eq!(world(|world| world.limited_max), LIMIT);
+    }
 }
 
-/// In this schedule, a node is frozen just before a step, which another node then finishes.
-#[test]
-fn a_node_that_was_frozen_begins_no_step_until_its_lease_is_renewed() {
-    run_seed(6_010);
+#[tokio::test(start_paused = true)]
+async fn a_node_that_was_frozen_begins_no_step_until_its_lease_is_renewed() {
+    let net = laboratory(0, &["b"]).await;
+    let script = vec![Act::Pause(secs(1)), step("charge")];
+    let job = submit(&net, Function::Plain, script).await;
+    until(|| attempts(job).len() == 1).await;
+
+    // The node is frozen just before the step, which another node then finishes.
+    let store = Store::of(&net.node("b")).unwrap();
+    net.freeze("b", secs(30));
+    add_host(&net, "c").await;
+    until(|| effects(job) == ["charge"]).await;
+    assert_eq!(attempts(job).len(), 2);
+    assert!(store.overdue_lease().is_some());
+
+    until(|| store.overdue_lease().is_none()).await;
+    assert_eq!(final_results(&net).await, [done(job)]);
+    assert_eq!(effects(job), ["charge"]);
+}
+
+/// Returns in the millisecond after `condition` has become true.
+async fn until(condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + secs(60);
+    while !condition() {
+        assert!(Instant::now() < deadline, "the condition stays false");
+        sleep(millis(1)).await;
+    }
 }
 
 fn run_seed(seed: u64) {
