@@ -129,9 +129,9 @@ impl StopBudget {
     /// Returns the limits after a handover that has ended `elapsed` after the request.
     #[must_use]
     pub fn after_handover(self, elapsed: Duration) -> AfterHandover {
-        // Names, calls and the application can take 15.5 of the 16 s until the processes are killed.
-        // So a handover of 10 s needs 9.5 s of their time. The calls give 3.5 s, and keep 1.5 s. The
-        // application gives 6 s, and keeps 4 s. A shorter handover takes the same shares.
+        // Names, calls and the application can take 15.5 s, and the processes are killed after
+        // 16 s. So a handover of 10 s needs 9.5 s of their time: the calls give 3.5 s, and the
+        // application gives 6 s. They give the same shares of a shorter handover.
         let handover = elapsed.saturating_sub(self.lead_time);
         let calls_timeout = CALLS_TIMEOUT.saturating_sub(handover * 35 / 100);
         let application_timeout = APPLICATION_TIMEOUT.saturating_sub(handover * 60 / 100);
@@ -145,7 +145,7 @@ impl StopBudget {
         }
     }
 
-    /// Returns when the entities are killed that are in a callback, so that their mailboxes can move.
+    /// Returns when entities in a callback are killed, so that their mailboxes can move.
     #[must_use]
     pub fn entities_end(self) -> Duration {
         self.lead_time + ENTITIES_END
@@ -193,8 +193,8 @@ impl AfterHandover {
     }
 }
 
-/// Returns how long hosts take turns, if this much of the handover is `left`. Turns only shorten the
-/// waits of calls, so the last hosts keep at least three quarters of the time.
+/// Returns how long hosts take turns, if this much of the handover is `left`. Turns only shorten
+/// the waits of calls, so the last hosts keep at least three quarters of the time.
 #[must_use]
 pub fn turns_timeout(left: Duration) -> Duration {
     TURNS_MAX.min(left / 4)
