@@ -4,6 +4,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use noex_core::stop_budget::CLUSTER_TIMEOUT;
 use noex_core::task::spawn_on;
 use noex_core::{CallError, Creation, LocalNode, NodeDownReason, NodeId, Peer, WeakNode, report};
 use parking_lot::RwLock;
@@ -217,11 +218,14 @@ impl BoundCluster {
     }
 }
 
+// The public constant repeats the value, because its documentation would show the hidden path.
+const _: () = assert!(Cluster::STOP_TIMEOUT.as_millis() == CLUSTER_TIMEOUT.as_millis());
+
 impl Cluster {
     /// The maximum time that [`stop`](Self::stop) takes, 3 s. Normally the cluster's thread ends
     /// earlier: it waits up to 0.5 s for sessions that are being opened, and then takes up to
     /// 2 s to leave the cluster.
-    pub const STOP_TIMEOUT: Duration = noex_core::stop_budget::CLUSTER_TIMEOUT;
+    pub const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
     /// Returns the cluster of a node without a network. The node is running, and there are no other
     /// nodes.

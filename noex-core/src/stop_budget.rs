@@ -56,7 +56,7 @@ pub const PROCESS_TIMEOUT: Duration = Duration::from_secs(5);
 pub const HOST_BACKLOG_TIMEOUT: Duration = Duration::from_millis(4_500);
 
 /// How long a killed process has to yield.
-pub const KILL_TIMEOUT: Duration = Duration::from_millis(500);
+const KILL_TIMEOUT: Duration = crate::LocalNode::KILL_TIMEOUT;
 
 /// How long durable servers have to release the casts that they hold.
 pub const HELD_TIMEOUT: Duration = Duration::from_millis(500);

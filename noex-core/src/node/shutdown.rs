@@ -10,14 +10,14 @@ use crate::event::EventKind;
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::process::current_pid;
+use crate::report;
 use crate::signal::{Signal, Target};
-use crate::{report, stop_budget};
 
 impl LocalNode {
     /// How long [`stop_processes`](Self::stop_processes) waits for processes that it has killed. A
     /// killed process ends as soon as its handler yields.
     #[doc(hidden)]
-    pub const KILL_TIMEOUT: Duration = stop_budget::KILL_TIMEOUT;
+    pub const KILL_TIMEOUT: Duration = Duration::from_millis(500);
 
     /// Refuses new calls from other nodes from now on, with
     /// [`CallError::Draining`](crate::CallError::Draining). Earlier calls are still answered, and
