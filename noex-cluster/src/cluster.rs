@@ -4,6 +4,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use noex_core::stop_budget::CLUSTER_TIMEOUT;
 use noex_core::task::spawn_on;
 use noex_core::{CallError, Creation, LocalNode, NodeDownReason, NodeId, Peer, WeakNode, report};
 use parking_lot::RwLock;
@@ -217,8 +218,11 @@ impl BoundCluster {
     }
 }
 
+// The public constant repeats the value, because its documentation would show the hidden path.
+const _: () = assert!(Cluster::STOP_TIMEOUT.as_millis() == CLUSTER_TIMEOUT.as_millis());
+
 impl Cluster {
-    /// The maximum time that [`stop`](Self::stop) takes. Normally the cluster's thread ends
+    /// The maximum time that [`stop`](Self::stop) takes, 3 s. Normally the cluster's thread ends
     /// earlier: it waits up to 0.5 s for sessions that are being opened, and then takes up to
     /// 2 s to leave the cluster.
     pub const STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -228,6 +232,7 @@ impl Cluster {
     ///
     /// # Panics
     /// If this is called outside a tokio runtime.
+    #[doc(hidden)]
     #[must_use]
     pub fn alone(node: &LocalNode) -> Self {
         let view = Self::view_without_network(node);
@@ -246,6 +251,7 @@ impl Cluster {
     ///
     /// # Panics
     /// If this is called outside a tokio runtime.
+    #[doc(hidden)]
     #[cfg(feature = "testing")]
     #[deprecated = "use `noex::testing::cluster`"]
     #[must_use]
@@ -303,6 +309,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`BindError`] if the configuration is not valid or the port can't be bound.
+    #[doc(hidden)]
     pub fn bind(config: ClusterConfig) -> Result<BoundCluster, BindError> {
         let config = config.validate()?;
         let seeds = SeedRoutes::without_lookup(&config);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
+use noex_core::stop_budget::HOOK_TIMEOUT;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, report};
 use noex_gen_server::task::Task;
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, Start, StartError};
@@ -17,14 +18,11 @@ use crate::stop_child::stop_child;
 /// The local name of the application server on its node.
 const NAME: &str = "noex.application";
 
-/// The time limit of a hook that runs while the application stops.
-const HOOK_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// Runs an [`Application`]. A node can have only one.
 ///
 /// The server counts as started once the application's root supervisor and all its children have
 /// started. When the server is asked to stop, it runs `prep_stop`, stops the supervisor, and runs
-/// `stop`. The supervisor can take as long as it needs, unless [`prepare_stop`](Self::prepare_stop)
+/// `stop`. The supervisor can take as long as it needs, unless the stop of its node has
 /// set a limit. If the supervisor ends by itself, the server ends with the same reason.
 ///
 /// If a hook panics or takes longer than 5 s, no other hooks run. The children are still stopped.
@@ -82,6 +80,7 @@ impl ApplicationServer {
     ///
     /// # Errors
     /// [`CallError`] if the server did not reply within 5 s. The hook keeps running.
+    #[doc(hidden)]
     pub async fn prepare_stop(
         server: &ServerRef<Self>,
         shutdown_timeout: Duration,
