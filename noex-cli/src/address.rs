@@ -1,11 +1,12 @@
 //! Pure: `Address`, the HTTP port of a node, or the URL of a proxy in front of it.
 
 use std::fmt;
+use std::net::Ipv6Addr;
 use std::str::FromStr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use noex_core::setting::clean;
+use noex_core::setting::{clean, is_malformed_ipv4};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
 pub(crate) const DEFAULT_PORT: u16 = 9464;
@@ -31,7 +32,8 @@ pub(crate) struct Address {
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the address is not valid: write PORT, HOST:PORT or http[s]://[USER:PASSWORD@]HOST[:PORT]\
-     [/PATH]; in a password, write / ? # % as %2F %3F %23 %25"
+     [/PATH]; a port is at most 65535, and an IP address looks like 10.0.0.1 or [::1]; in a \
+     password, write / ? # % as %2F %3F %23 %25"
 )]
 pub(crate) struct AddressError;
 
@@ -84,11 +86,24 @@ fn split_port(authority: &str) -> Option<(&str, Option<u16>)> {
         "" => None,
         _ => Some(port.strip_prefix(':')?.parse().ok()?),
     };
-    let is_allowed = |symbol: char| symbol.is_ascii_alphanumeric() || ".-_:%".contains(symbol);
-    if host.is_empty() || !host.chars().all(is_allowed) {
+    if !is_host(host) {
         return None;
     }
     Some((host, port))
+}
+
+/// Whether `host` is a name or a plain IP address. Any other number would lead to a machine that the
+/// user has not meant, which would get the token.
+fn is_host(host: &str) -> bool {
+    let is_allowed = |symbol: char| symbol.is_ascii_alphanumeric() || ".-_:%".contains(symbol);
+    if host.is_empty() || !host.chars().all(is_allowed) {
+        return false;
+    }
+    if host.contains([':', '%']) {
+        let (ip, _zone) = host.split_once('%').unwrap_or((host, ""));
+        return ip.parse::<Ipv6Addr>().is_ok();
+    }
+    !is_malformed_ipv4(host)
 }
 
 /// Returns the path in `rest`. The URL of a page can be pasted, so its fragment is ignored.
@@ -108,4 +123,53 @@ fn credentials(user: &str) -> String {
         bytes.push(b':');
     }
     STANDARD.encode(bytes)
+}
+
+// These tests only parse. If they ran the program, a failure would connect to a stranger.
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_numeric_host_that_is_not_a_plain_address_is_refused() {
+        for host in [
+            "99999",
+            "65536",
+            "127.1",
+            "10.0.1",
+            "010.0.0.1",
+            "10.0.0.256",
+            "10.0.0.1.9464",
+            "10.0.0.1.",
+            "0X7f000001",
+            "10.0.0.0xa",
+            "[99999]",
+            "99999%1",
+            "[1:2]",
+        ] {
+            for form in ["HOST", "HOST:9464", "https://ann:secret@HOST/noex"] {
+                let text = form.replace("HOST", host);
+                assert!(text.parse::<Address>().is_err(), "{text}");
+            }
+        }
+        for text in ["9464/", "http://9464", "9464:9464", "::1"] {
+            assert!(text.parse::<Address>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn ports_names_and_plain_addresses_are_accepted() {
+        for (text, host, port) in [
+            ("65535", "127.0.0.1", 65535),
+            ("10.0.0.1", "10.0.0.1", DEFAULT_PORT),
+            ("[::1]:1", "::1", 1),
+            ("[fe80::1%eth0]:1", "fe80::1%eth0", 1),
+            ("3f2a9c:1", "3f2a9c", 1),
+            ("web.1:1", "web.1", 1),
+            ("https://10.0.0.1.example", "10.0.0.1.example", 443),
+        ] {
+            let address: Address = text.parse().unwrap();
+            assert_eq!((&*address.host, address.port), (host, port));
+        }
+    }
 }

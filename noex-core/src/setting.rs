@@ -4,6 +4,7 @@
 //! byte order mark, and quotes that `docker run --env-file` does not remove.
 
 use std::env::{self, VarError};
+use std::net::Ipv4Addr;
 use std::path::Path;
 
 use crate::report;
@@ -95,6 +96,17 @@ pub fn is_blank(character: char) -> bool {
 pub fn is_quote(character: char) -> bool {
     let is_in_pair = |&(open, close): &(char, char)| character == open || character == close;
     QUOTES.iter().any(is_in_pair)
+}
+
+/// Whether `host` consists of numbers, but is not a plain IPv4 address. Resolvers still read most
+/// such texts as one: `99999` as 0.1.134.159, and `010.0.0.1` as 8.0.0.1.
+#[must_use]
+pub fn is_malformed_ipv4(host: &str) -> bool {
+    let is_number = |part: &str| match part.as_bytes() {
+        [b'0', b'x' | b'X', digits @ ..] => digits.iter().all(u8::is_ascii_hexdigit),
+        digits => digits.iter().all(u8::is_ascii_digit),
+    };
+    host.split('.').all(is_number) && host.parse::<Ipv4Addr>().is_err()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
 use noex_core::NodeId;
+use noex_core::setting::is_malformed_ipv4;
 use thiserror::Error;
 
 /// An address at which to look for the cluster: `name@host:port`, `host:port` or `[v6]:port`.
@@ -103,6 +104,9 @@ pub(super) fn is_node_name(name: &str) -> bool {
 /// Whether this is a host name or an IP address, without brackets. A host name must not end in a
 /// number, because resolvers parse a name such as `127.1` as an IPv4 address in a short form.
 pub(super) fn is_host(host: &str) -> bool {
+    if is_malformed_ipv4(host) {
+        return false;
+    }
     let last = host.rsplit('.').next().unwrap_or_default();
     let is_number = !last.is_empty() && last.bytes().all(|byte| byte.is_ascii_digit());
     NodeId::new("name", host, 1).is_ok() && (!is_number || host.parse::<IpAddr>().is_ok())
@@ -159,7 +163,7 @@ mod tests {
             error("tcp://host:4369"),
             SeedError::Host("tcp://host".to_owned())
         );
-        for short in ["127.1", "0", "10.0.0.256", "a.1"] {
+        for short in ["127.1", "0", "10.0.0.256", "a.1", "0x1869f", "10.0xa"] {
             let refused = error(&format!("{short}:4369"));
             assert_eq!(refused, SeedError::Host(short.to_owned()));
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::id::Creation;
+use noex_core::setting::is_malformed_ipv4;
 use noex_core::task;
 use tokio::net::lookup_host;
 use tokio::runtime::Handle;
@@ -264,6 +265,9 @@ fn hosts(keywords: &Keywords) -> Result<Vec<Host>, String> {
             Some(Ok(addr)) => Some(addr),
             Some(Err(_)) => return Err("hostaddr (PGHOSTADDR) must be an IP address".into()),
         };
+        if addr.is_none() && is_mistyped(name) {
+            return Err("host (PGHOST) is a number, but not an IP address such as 10.0.0.1".into());
+        }
         let port = match port_text.map(|text| text.trim().parse::<u16>()) {
             None => DEFAULT_PORT,
             Some(Ok(port @ 1..)) => port,
@@ -278,6 +282,12 @@ fn hosts(keywords: &Keywords) -> Result<Vec<Host>, String> {
         })
     };
     (0..count).map(host).collect()
+}
+
+/// Whether a host such as `5432` would send the password to a machine that the user has not meant.
+/// The short forms for this machine, `0` and `127.1`, are harmless.
+fn is_mistyped(host: &str) -> bool {
+    is_malformed_ipv4(host) && host != "0" && !host.starts_with("127.")
 }
 
 /// Returns an element of a list, unless it is missing or empty.
@@ -341,4 +351,21 @@ fn config(keywords: &Keywords) -> Result<Config, String> {
         config.keepalives_retries(count);
     }
     Ok(config)
+}
+
+// This test only parses. If it opened the store, a failure would connect to a stranger.
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_is_only_a_host_if_it_is_a_plain_address_or_this_machine() {
+        let parse = |host| hosts(&Keywords::parse(&format!("postgres://{host}/shop")).unwrap());
+        for host in ["5432", "10.0.1", "010.0.0.1:5432", "db,5432"] {
+            assert!(parse(host).is_err(), "{host}");
+        }
+        for host in ["10.0.0.1", "[::1]", "db.1", "127.1", "0"] {
+            assert!(parse(host).is_ok(), "{host}");
+        }
+    }
 }
