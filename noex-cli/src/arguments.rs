@@ -4,6 +4,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command};
+use noex_core::setting::{NotText, clean, variable};
 use noex_durable::MessageRef;
 use noex_durable::backend::auxiliary_tables::Verdict;
 
@@ -111,6 +112,17 @@ pub(crate) enum Task {
     },
 }
 
+/// Inserts the value of `NOEX_STORE` if the command takes a `STORE`, and the arguments have none.
+pub(crate) fn add_default_store(arguments: &mut Vec<OsString>) -> Result<(), NotText> {
+    if lacks_store(arguments)
+        && let Some(store) = variable("NOEX_STORE")?
+    {
+        // It follows `noex store COMMAND`.
+        arguments.insert(3, store.into());
+    }
+    Ok(())
+}
+
 /// Parses the arguments, which begin with the name of the program.
 pub(crate) fn parse(arguments: &[OsString]) -> Result<Task, String> {
     let error = match command().try_get_matches_from(arguments) {
@@ -126,9 +138,65 @@ pub(crate) fn parse(arguments: &[OsString]) -> Result<Task, String> {
         (ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand, _) => {
             Err(format!("expected one of these commands\n\n{error}"))
         }
-        // The message of clap would quote the argument, which can contain a password.
-        (kind, Some(usage)) => Err(format!("{kind}\n\n{usage}\n\n`--help` has the details.")),
-        (kind, None) => Err(format!("{kind}\n\n{}", command().render_help())),
+        (_, Some(usage)) => Err(format!(
+            "{}\n\n{usage}\n\n`--help` has the details.",
+            describe(&error)
+        )),
+        (_, None) => Err(format!(
+            "{}\n\n{}",
+            describe(&error),
+            command().render_help()
+        )),
+    }
+}
+
+fn lacks_store(arguments: &[OsString]) -> bool {
+    let Ok(matches) = command()
+        .ignore_errors(true)
+        .try_get_matches_from(arguments)
+    else {
+        return false;
+    };
+    match matches
+        .subcommand_matches("store")
+        .and_then(ArgMatches::subcommand)
+    {
+        None | Some(("copy" | "backup", _)) => false,
+        Some((_, given)) => given
+            .get_one::<String>("STORE")
+            .is_none_or(|first| !is_store(first)),
+    }
+}
+
+/// Whether `text` is meant as a store, valid or not, instead of as a kind.
+fn is_store(text: &str) -> bool {
+    let text = clean(text).to_ascii_lowercase();
+    text.starts_with("file:") || text.contains(":/") || text.contains('=')
+}
+
+/// Says what is wrong, and with which flag or command. The message of clap would also quote values,
+/// which can contain a password.
+fn describe(error: &clap::Error) -> String {
+    let kind = error.kind();
+    let culprit = error
+        .get(ContextKind::InvalidArg)
+        .or_else(|| error.get(ContextKind::InvalidSubcommand));
+    let Some(culprit) = culprit.map(ToString::to_string) else {
+        return kind.to_string();
+    };
+    let is_word = culprit
+        .chars()
+        .all(|letter| letter.is_ascii_alphabetic() || "-_".contains(letter));
+    let is_shown = match kind {
+        ErrorKind::UnknownArgument => is_word && culprit.starts_with('-'),
+        ErrorKind::InvalidSubcommand => is_word,
+        // The other errors name an argument as the help does.
+        _ => true,
+    };
+    if is_shown {
+        format!("{kind}: {culprit}")
+    } else {
+        kind.to_string()
     }
 }
 
@@ -270,10 +338,12 @@ fn store_command() -> Command {
         let command = Command::new(name).about(about);
         command.args([from, to]).after_help(STORE)
     };
+    let store = Arg::new("STORE")
+        .required(true)
+        .help("The store; leave it out to use NOEX_STORE");
     let read = |name: &'static str, about: &'static str| {
-        let store = Arg::new("STORE").required(true).help("The store to read");
         let command = Command::new(name).about(about);
-        command.arg(store).after_help(STATES)
+        command.arg(&store).after_help(STATES)
     };
     let kind = Arg::new("KIND").help("The protocol name of the servers");
     let key = Arg::new("KEY")
@@ -285,10 +355,9 @@ fn store_command() -> Command {
         flag.help(help)
     };
     let change = |name: &'static str, about: &'static str, all: &'static str| {
-        let store = Arg::new("STORE").required(true).help("The store to change");
         let id = Arg::new("ID").help("The `id` of the message, as `messages` prints it");
         let command = Command::new(name).about(about).after_help(CHANGE);
-        let command = command.args([store, one_kind.clone(), id, flag("all", all)]);
+        let command = command.args([store.clone(), one_kind.clone(), id, flag("all", all)]);
         command.args(message_filter::arguments())
     };
     let messages = read(
@@ -319,7 +388,7 @@ fn store_command() -> Command {
     let patches = Command::new("patches")
         .about("Lets PostgreSQL store only the changed bytes of large states")
         .args([
-            Arg::new("STORE").required(true).help("The store to change"),
+            store.clone(),
             Arg::new("SWITCH")
                 .required(true)
                 .value_parser(["on", "off"]),

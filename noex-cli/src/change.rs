@@ -9,6 +9,7 @@ use noex_durable::{MessageFilter, Selection, StoreError, Tally, job_function_of}
 use tokio::runtime::Builder;
 
 use crate::messages::{no_match, now, unknown_kind};
+use crate::output::print_line;
 use crate::states::Outcome;
 use crate::text::harmless;
 
@@ -70,7 +71,7 @@ pub(crate) fn run(store: &str, change: &Change) -> Outcome<ExitCode> {
         Verdict::Retry => "will be tried again",
         Verdict::Discard => "discarded",
     };
-    writeln!(stdout(), "{} {done}", change.amount(count))?;
+    print_line(&format!("{} {done}", change.amount(count)))?;
     if count < tally.count {
         let hint = "noex: the others were handled or changed in the meantime; `noex store messages` \
                     prints what is left";

@@ -9,6 +9,7 @@
 mod arguments;
 mod message_filter;
 mod text;
+mod output;
 mod address;
 mod http;
 mod client;
@@ -28,6 +29,7 @@ mod json;
 
 use std::env;
 use std::error::Error;
+use std::io::{Write, stderr};
 use std::process::ExitCode;
 
 use address::DEFAULT_PORT;
@@ -37,14 +39,17 @@ use noex_core::setting::variable;
 
 fn main() -> ExitCode {
     run().unwrap_or_else(|error| {
-        eprintln!("noex: {}", text::harmless(&error.to_string()));
+        let error = text::harmless(&error.to_string());
+        let _the_exit_code_tells = writeln!(stderr(), "noex: {error}");
         ExitCode::from(2)
     })
 }
 
 fn run() -> Result<ExitCode, Box<dyn Error>> {
-    match arguments::parse(&Vec::from_iter(env::args_os()))? {
-        Task::Print(text) => println!("{}", text.trim_end()),
+    let mut given = Vec::from_iter(env::args_os());
+    arguments::add_default_store(&mut given)?;
+    match arguments::parse(&given)? {
+        Task::Print(text) => output::print_line(text.trim_end())?,
         Task::Top { address } => top::run(client(address)?)?,
         Task::Status { address, is_json } => {
             let render = if is_json { status::json } else { status::text };

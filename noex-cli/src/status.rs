@@ -1,13 +1,13 @@
 //! `noex status`: prints the problems, the nodes and their versions once.
 
 use std::error::Error;
-use std::io::{Write, stdout};
 use std::process::ExitCode;
 
 use crate::client::Client;
 use crate::format;
 use crate::listing::Listing;
 use crate::moment::{Level, Moment};
+use crate::output::print_line;
 
 pub(crate) fn run(
     client: &Client,
@@ -16,7 +16,7 @@ pub(crate) fn run(
     let moment = client
         .fetch::<Option<Moment>>("moment")?
         .ok_or("the node is still starting")?;
-    writeln!(stdout(), "{}", render(&moment))?;
+    print_line(&render(&moment))?;
     let has_failure = moment
         .problems
         .iter()

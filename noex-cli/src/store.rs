@@ -2,10 +2,12 @@
 
 use std::cell::Cell;
 use std::error::Error;
-use std::io::{Write, stderr, stdout};
+use std::io::{Write, stderr};
 
 use noex_store::{CopyError, Progress, Step};
 use tokio::runtime::Builder;
+
+use crate::output::print_line;
 
 /// A line is printed after each tenth of the states, and at least after this many.
 const STATES_PER_LINE_MAX: u64 = 100_000;
@@ -32,7 +34,7 @@ pub(crate) fn run(
     };
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let count = runtime.block_on(Box::pin(copy(&report)))?;
-    writeln!(stdout(), "done: both stores have the same {count} states")?;
+    print_line(&format!("done: both stores have the same {count} states"))?;
     Ok(())
 }
 
@@ -40,6 +42,6 @@ pub(crate) fn set_patches(url: &str, are_on: bool) -> Result<(), Box<dyn Error>>
     let runtime = Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(Box::pin(noex_store::set_patches(url, are_on)))?;
     let switch = if are_on { "on" } else { "off" };
-    writeln!(stdout(), "done: patches are {switch}")?;
+    print_line(&format!("done: patches are {switch}"))?;
     Ok(())
 }

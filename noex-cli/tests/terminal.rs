@@ -226,13 +226,16 @@ async fn contract_c72_status_tells_a_script_what_has_failed() {
             .contains(&format!("■ {SAFE_NAME} has"))
     );
 
-    // `127.1` is a loopback address, but the node does not recognize it as a local host name.
-    let foreign = ["status", &format!("127.1:{port}")];
+    // On all addresses, a port requires the token from local clients too.
+    let observer = node.observer().await;
+    let open = observer.listen_with_token(([0, 0, 0, 0], 0).into(), TOKEN.parse().unwrap());
+    let open = format!("127.0.0.1:{}", open.unwrap().port());
+    let foreign = ["status", &open];
     assert!(exits_with(2, &foreign).await.contains("NOEX_HTTP_TOKEN"));
     let with_token = noex(&foreign).env("NOEX_HTTP_TOKEN", TOKEN).output();
     assert_eq!(with_token.unwrap().status.code(), Some(1));
     let from_env_file = noex(&["status"])
-        .env("NOEX_HTTP", format!("\"127.1:{port}\"\r"))
+        .env("NOEX_HTTP", format!("\"{open}\"\r"))
         .env("NOEX_HTTP_TOKEN", format!("\"{TOKEN}\"\r"))
         .output();
     assert_eq!(from_env_file.unwrap().status.code(), Some(1));
@@ -250,4 +253,73 @@ async fn contract_c72_status_tells_a_script_what_has_failed() {
             .await
             .contains("needs a terminal")
     );
+}
+
+/// Returns the error output of a command that must exit with 2.
+fn error_of(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_closed_pipe_does_not_change_the_exit_code() {
+    let (_node, _till, port) = start().await;
+    let closed = || {
+        let (_reader, writer) = std::io::pipe().unwrap();
+        writer
+    };
+    for (arguments, code) in [
+        (&["--help"][..], 0),
+        (&["status", &port], 0),
+        (&["wrong"], 2),
+    ] {
+        let status = noex(arguments).stdout(closed()).stderr(closed()).status();
+        assert_eq!(status.unwrap().code(), Some(code), "{arguments:?}");
+    }
+}
+
+#[test]
+fn an_error_names_the_wrong_flag_or_command_but_no_value() {
+    for (line, named) in [
+        ("store jobs file:a --parkd", ": --parkd"),
+        ("store jobs file:a --password=hunter", ": --password"),
+        ("store jobs file:a --job hunter", ": --job"),
+        ("store jobs file:a kind hunter", "unexpected argument"),
+        ("store show file:a", ": <KIND>"),
+        ("store lst", ": lst"),
+        ("store password=hunter", "subcommand"),
+    ] {
+        let error = error_of(&mut noex(&Vec::from_iter(line.split(' '))));
+        assert!(
+            error.contains(named) && !error.contains("hunter"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn the_store_is_that_of_the_variable_unless_an_argument_names_one() {
+    // Neither file exists, so the error shows which one the program has tried.
+    for (line, expected) in [
+        ("store list", "variable.redb"),
+        ("store show shop::Cart -5", "variable.redb"),
+        (
+            "store jobs --receiver a=b noex.job:order.pay",
+            "variable.redb",
+        ),
+        ("store retry wallet --all", "variable.redb"),
+        ("store patches on", "only PostgreSQL"),
+        ("store list file:argument.redb", "argument.redb"),
+        (
+            "store retry --all file:argument.redb wallet",
+            "argument.redb",
+        ),
+        ("store show file:argument.redb", ": <KIND>"),
+        ("store copy file:argument.redb", ": <TO>"),
+    ] {
+        let mut command = noex(&Vec::from_iter(line.split(' ')));
+        let error = error_of(command.env("NOEX_STORE", "file:variable.redb"));
+        assert!(error.contains(expected), "{line}: {error}");
+    }
 }
