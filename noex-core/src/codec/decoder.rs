@@ -504,8 +504,12 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
 
     #[inline]
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let start = self.input.position();
         let token = self.typed()?;
-        self.visit(token, visitor)
+        match self.visit(token, visitor) {
+            Err(error) => Err(error.in_map(start)),
+            read => read,
+        }
     }
 
     #[inline]
@@ -733,7 +737,11 @@ impl<'de> EnumAccess<'de> for Variant<'_, 'de> {
 
     #[inline]
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), Error> {
-        Ok((seed.deserialize(&mut *self.decoder)?, self))
+        match seed.deserialize(&mut *self.decoder) {
+            Ok(variant) => Ok((variant, self)),
+            Err(error) if self.message.is_some() => Err(error.about_method()),
+            Err(error) => Err(error),
+        }
     }
 }
 

@@ -6,10 +6,11 @@ use serde::de::{self, Expected, Unexpected};
 use serde::ser;
 
 use super::limits::{DEPTH_MAX, WRAPPERS_MAX};
-use super::path;
+use super::path::{self, Keys};
+use super::redaction::{kind_of, looks_like_field, redact};
 use super::token::{Position, Reader, Token};
 
-/// The maximum size of a cause. It can quote a string of the value.
+/// The maximum size of a cause that is shown.
 const CAUSE_SIZE_MAX: usize = 500;
 
 /// Without details, this is the request to stop early, which needs no allocation.
@@ -23,6 +24,10 @@ struct Details {
     position: Option<Position>,
     culprit: Option<Culprit>,
     is_missing_field: bool,
+    /// Whether a type has written the cause, which can therefore quote the value.
+    may_quote: bool,
+    /// The starts of the maps around the failed value whose keys are data.
+    maps: Vec<Position>,
 }
 
 /// The value that a type has rejected. It finds the field within a buffer of serde, for which the
@@ -40,6 +45,16 @@ impl Error {
     #[cold]
     pub(super) fn new(cause: impl Display) -> Self {
         Self::of_text(cause.to_string())
+    }
+
+    /// An error whose text comes from the `Deserialize` of a type.
+    #[cold]
+    pub(super) fn foreign(cause: impl Display) -> Self {
+        let mut error = Self::new(cause);
+        if let Some(details) = &mut error.0 {
+            details.may_quote = true;
+        }
+        error
     }
 
     #[cold]
@@ -70,6 +85,27 @@ impl Error {
         self
     }
 
+    /// Notes that the error has passed the map at `start`.
+    #[cold]
+    pub(super) fn in_map(mut self, start: Position) -> Self {
+        // Without a position, no entry has failed, but the buffer of a flattened struct.
+        if let Some(details) = &mut self.0
+            && details.position.is_some()
+        {
+            details.maps.push(start);
+        }
+        self
+    }
+
+    /// Notes that the cause quotes the name of a method, which is not data.
+    #[cold]
+    pub(super) fn about_method(mut self) -> Self {
+        if let Some(details) = &mut self.0 {
+            details.may_quote = false;
+        }
+        self
+    }
+
     pub(super) fn is_missing_field(&self) -> bool {
         self.0
             .as_ref()
@@ -79,19 +115,35 @@ impl Error {
     /// Returns the cause, after the path of the field in `input`, which the decoder has read.
     #[cold]
     pub(super) fn describe_decoding(&self, input: Reader<'_>) -> String {
-        let details = self.0.as_deref();
-        let start = details.and_then(|details| details.position);
-        let start = start.unwrap_or_else(|| input.position());
-        let culprit = details.and_then(|details| details.culprit.as_ref());
+        let Some(details) = &self.0 else {
+            return self.to_string();
+        };
+        let start = details.position.unwrap_or_else(|| input.position());
+        let culprit = details.culprit.as_ref();
         let exact =
             culprit.and_then(|culprit| path::only_match(input, start, &|token| culprit.is(token)));
-        self.after(&path::to(input, Some(exact.unwrap_or(start))))
+        let keys = Keys {
+            maps: &details.maps,
+            untyped_from: start,
+        };
+        let path = path::to(input, Some(exact.unwrap_or(start)), keys);
+        if details.may_quote {
+            Self::new(redact(&details.cause, input, start)).after(&path)
+        } else {
+            self.after(&path)
+        }
     }
 
-    /// Returns the cause, after the path of the field at which `output` breaks off.
+    /// Returns the cause, after the path of its position, or else of the field at which `output`
+    /// breaks off.
     #[cold]
     pub(super) fn describe_encoding(&self, output: Reader<'_>) -> String {
-        self.after(&path::to(output, None))
+        let position = self.0.as_ref().and_then(|details| details.position);
+        let keys = Keys {
+            maps: &[],
+            untyped_from: output.position(),
+        };
+        self.after(&path::to(output, position, keys))
     }
 
     fn after(&self, path: &str) -> String {
@@ -101,12 +153,7 @@ impl Error {
         }
     }
 
-    fn of_text(mut cause: String) -> Self {
-        if cause.len() > CAUSE_SIZE_MAX {
-            let start = cause.floor_char_boundary(CAUSE_SIZE_MAX / 2);
-            let end = cause.ceil_char_boundary(cause.len() - CAUSE_SIZE_MAX / 2);
-            cause.replace_range(start..end, "…");
-        }
+    fn of_text(cause: String) -> Self {
         // This is all that serde says about such a number in a buffer.
         let culprit = if cause.ends_with("128 is not supported") {
             Some(Culprit::Wide)
@@ -121,17 +168,16 @@ impl Error {
     }
 
     fn rejected(what: &str, found: Unexpected<'_>, expected: &dyn Expected) -> Self {
-        // An untagged enum drops an error for each variant that it tries, so don't copy much.
-        let found = match found {
-            Unexpected::Str(text) if text.len() > CAUSE_SIZE_MAX => Unexpected::Other("string"),
-            found => found,
-        };
-        let mut error = Self::new(format_args!("{what}: {found}, expected {expected}"));
+        let kind = kind_of(found);
+        let mut error = Self::new(format_args!("{what}: {kind}, expected {expected}"));
         if let Some(details) = &mut error.0 {
             details.culprit = match found {
                 Unexpected::Unsigned(number) => Some(Culprit::Integer(number.into())),
                 Unexpected::Signed(number) => Some(Culprit::Integer(number.into())),
-                Unexpected::Str(text) => Some(Culprit::Text(text.to_owned())),
+                // An untagged enum drops an error for each variant that it tries, so don't copy much.
+                Unexpected::Str(text) if text.len() <= CAUSE_SIZE_MAX => {
+                    Some(Culprit::Text(text.to_owned()))
+                }
                 _ => None,
             };
         }
@@ -154,7 +200,13 @@ impl Display for Error {
         let Some(details) = &self.0 else {
             return f.write_str("stopped early");
         };
-        for letter in details.cause.chars() {
+        let mut cause = details.cause.clone();
+        if cause.len() > CAUSE_SIZE_MAX {
+            let start = cause.floor_char_boundary(CAUSE_SIZE_MAX / 2);
+            let end = cause.ceil_char_boundary(cause.len() - CAUSE_SIZE_MAX / 2);
+            cause.replace_range(start..end, "…");
+        }
+        for letter in cause.chars() {
             if letter.is_control() {
                 letter.escape_debug().fmt(f)?;
             } else {
@@ -178,7 +230,7 @@ impl ser::Error for Error {
 
 impl de::Error for Error {
     fn custom<T: Display>(cause: T) -> Self {
-        Self::new(cause)
+        Self::foreign(cause)
     }
 
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
@@ -187,6 +239,23 @@ impl de::Error for Error {
 
     fn invalid_value(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
         Self::rejected("invalid value", found, expected)
+    }
+
+    fn invalid_length(len: usize, expected: &dyn Expected) -> Self {
+        Self::new(de::value::Error::invalid_length(len, expected))
+    }
+
+    fn unknown_field(field: &str, expected: &'static [&'static str]) -> Self {
+        let shown = if looks_like_field(field) {
+            field
+        } else {
+            "…"
+        };
+        Self::new(de::value::Error::unknown_field(shown, expected))
+    }
+
+    fn duplicate_field(field: &'static str) -> Self {
+        Self::new(de::value::Error::duplicate_field(field))
     }
 
     fn missing_field(field: &'static str) -> Self {

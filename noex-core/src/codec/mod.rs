@@ -24,6 +24,7 @@ mod loss;
 mod repair;
 mod error;
 mod path;
+mod redaction;
 mod untyped;
 mod tree;
 mod partners;

@@ -1,6 +1,7 @@
 //! Pure: finds the path of a field, such as `items[3].count`, from its position in the bytes.
 
 use super::limits::DEPTH_MAX;
+use super::redaction::looks_like_field;
 use super::token::{Position, Reader, Token};
 
 /// A longer path is shown with this many steps from its start and from its end.
@@ -9,21 +10,44 @@ const STEPS_SHOWN: usize = 6;
 /// The maximum number of characters that are shown of a key.
 const KEY_LEN_MAX: usize = 40;
 
+/// What is known about the keys on a path. Structs and maps have the same bytes, but the keys of a
+/// map are data, which a path must not show.
+#[derive(Clone, Copy)]
+pub(super) struct Keys<'a> {
+    /// The starts of the values that were read as maps.
+    pub(super) maps: &'a [Position],
+    /// The start of the value within which no types are known.
+    pub(super) untyped_from: Position,
+}
+
+#[derive(Clone, Copy)]
+enum KeyKind {
+    Field,
+    Data,
+    Unknown,
+}
+
 /// An array or a map that has been read in part.
 struct Level<'de> {
     header: Token<'de>,
     /// The number of complete children. In a map, both keys and values count.
     done: u64,
     key: Token<'de>,
+    key_kind: KeyKind,
 }
 
 /// Returns the path of the value at `target`, or else of the place where the input ends.
-pub(super) fn to(mut input: Reader<'_>, target: Option<Position>) -> String {
+pub(super) fn to(mut input: Reader<'_>, target: Option<Position>, keys: Keys<'_>) -> String {
     let mut levels: Vec<Level<'_>> = Vec::new();
-    while Some(input.position()) != target
-        && levels.len() <= DEPTH_MAX
-        && let Ok(token) = input.token()
-    {
+    let mut usual_kind = KeyKind::Field;
+    while Some(input.position()) != target && levels.len() <= DEPTH_MAX {
+        let start = input.position();
+        let Ok(token) = input.token() else {
+            break;
+        };
+        if start == keys.untyped_from {
+            usual_kind = KeyKind::Unknown;
+        }
         if token == Token::Mark {
             continue;
         }
@@ -32,6 +56,11 @@ pub(super) fn to(mut input: Reader<'_>, target: Option<Position>) -> String {
                 header: token,
                 done: 0,
                 key: Token::Nil,
+                key_kind: if keys.maps.contains(&start) {
+                    KeyKind::Data
+                } else {
+                    usual_kind
+                },
             });
             continue;
         }
@@ -82,18 +111,27 @@ pub(super) fn only_match(
 impl Level<'_> {
     /// Returns the step to the current child, or `None` if that is the key of a map.
     fn step(&self) -> Option<String> {
-        Some(match (self.header, self.key) {
-            (Token::Array(_), _) => format!("[{}]", self.done),
+        Some(match self.header {
+            Token::Array(_) => format!("[{}]", self.done),
             _ if self.done.is_multiple_of(2) => return None,
-            (_, Token::Text(key)) => {
-                let key = String::from_utf8_lossy(key);
-                let shown: String = key.chars().take(KEY_LEN_MAX).collect();
+            _ if let Some(field) = self.field() => {
+                let shown: String = field.chars().take(KEY_LEN_MAX).collect();
                 format!(".{}", shown.escape_debug())
             }
-            (_, key) => match key.integer() {
-                Some(key) => format!("[{key}]"),
-                None => format!("[entry {}]", self.done / 2),
-            },
+            _ => format!("[entry {}]", self.done / 2),
         })
+    }
+
+    /// Returns the current key if it is the name of a field or a variant.
+    fn field(&self) -> Option<&str> {
+        let Token::Text(key) = self.key else {
+            return None;
+        };
+        let key = str::from_utf8(key).ok()?;
+        match self.key_kind {
+            KeyKind::Field => Some(key),
+            KeyKind::Unknown if looks_like_field(key) => Some(key),
+            KeyKind::Unknown | KeyKind::Data => None,
+        }
     }
 }

@@ -210,7 +210,7 @@ pub(super) fn read_with<'de, T: DeserializeOwned>(
     match catch(|| T::deserialize(&mut *decoder)) {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(error)) => Err(undecodable(&error, body)),
-        Err(panic) => Err(undecodable(&Error::new(panic), body)),
+        Err(panic) => Err(undecodable(&Error::foreign(panic), body)),
     }
 }
 

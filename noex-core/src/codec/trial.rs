@@ -86,7 +86,7 @@ pub(super) fn make_copy(
     inspect: Inspect<'_>,
 ) -> Result<(), Error> {
     let copied = on_trial(parts, || discarding(|| catch(|| copy(decoder, inspect))));
-    copied.unwrap_or_else(|panic| Err(Error::new(panic)))
+    copied.unwrap_or_else(|panic| Err(Error::foreign(panic)))
 }
 
 /// Keeps the compact form, which `encoder` has written to `payload`, if the value comes back from
@@ -243,7 +243,7 @@ fn confusion(original: &Payload, copy: Write<'_>) -> Option<String> {
         position = own.position();
     }
     let error = Error::new("it would come back as an earlier variant that has the same text");
-    Some(error.at(position).describe_decoding(original.reader()))
+    Some(error.at(position).describe_encoding(original.reader()))
 }
 
 /// Explains why no form works. Leaves the form in `payload` that another version of the type is

@@ -292,9 +292,9 @@ fn a_wide_number_in_a_buffer_is_refused_with_its_path() {
 fn an_error_has_the_path_of_the_field_and_only_advice_that_fits() {
     let stored = BTreeMap::from([("a\nb".to_owned(), [1, 300].map(|value| Field { value }))]);
     let error = load_error::<BTreeMap<String, Vec<Field<u8>>>>(&stored);
-    let cause = "invalid value: integer `300`, expected u8";
+    let cause = "invalid value: integer, expected u8";
     assert!(
-        error.ends_with(&format!("at `a\\nb[1].value`: {cause}")),
+        error.ends_with(&format!("at `[entry 0][1].value`: {cause}")),
         "{error}"
     );
     let error = load_error::<Tagged<Field<u8>>>(&Tagged::Made {
@@ -306,8 +306,74 @@ fn an_error_has_the_path_of_the_field_and_only_advice_that_fits() {
     );
     let stored = BTreeMap::from([(7, BTreeMap::from([("other".to_owned(), 1)]))]);
     let error = load_error::<BTreeMap<u8, Field<u8>>>(&stored);
-    let expected = "at `[7]`: missing field `value`; give it #[serde(default)]";
+    let expected = "at `[entry 0]`: missing field `value`; give it #[serde(default)]";
     assert!(error.ends_with(expected), "{error}");
+}
+
+#[test]
+fn an_error_quotes_no_stored_value() {
+    let secret = "hunter2".to_owned();
+    let map = BTreeMap::from([(secret.clone(), 4711)]);
+    for (error, expected) in [
+        (
+            load_error::<u64>(&secret),
+            "invalid type: string, expected u64",
+        ),
+        (
+            load_error::<char>(&secret),
+            "invalid value: string, expected a character",
+        ),
+        (
+            load_error::<u64>(&-4711),
+            "invalid value: negative integer, expected u64",
+        ),
+        (
+            load_error::<u64>(&47.11),
+            "invalid type: floating point, expected u64",
+        ),
+        (
+            load_error::<u64>(&true),
+            "invalid type: boolean, expected u64",
+        ),
+        (
+            load_error::<Filter>(&secret),
+            "unknown variant `…`, expected `Not` or `Word`",
+        ),
+        (
+            load_error::<BTreeMap<String, u8>>(&map),
+            "at `[entry 0]`: invalid value: integer, expected u8",
+        ),
+        (
+            load_error::<Flattened<BTreeMap<String, u8>>>(&flattened(map)),
+            "at `value[entry 0]`: invalid value: integer, expected u8",
+        ),
+    ] {
+        assert!(error.ends_with(expected), "{error}");
+    }
+}
+
+#[test]
+fn the_error_of_a_type_loses_the_values_that_it_quotes() {
+    #[derive(Debug, Serialize)]
+    struct Login;
+    impl<'de> Deserialize<'de> for Login {
+        fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+            let (word, pin) = <(String, u32)>::deserialize(input)?;
+            Err(serde::de::Error::custom(format!(
+                "weak: {word}, {word:?}, {pin}"
+            )))
+        }
+    }
+    let error_for = |word: &str| {
+        load_error::<Field<Login>>(&Field {
+            value: (word.to_owned(), 4711),
+        })
+    };
+    for word in ["hunter2", "a", "x\n\"4711\"y", &"hunter2".repeat(100)] {
+        let error = error_for(word);
+        assert!(error.ends_with("at `value`: weak: …, …, …"), "{error}");
+    }
+    assert!(!error_for(&"hunter2".repeat(1_000)).contains("hunter2"));
 }
 
 #[test]

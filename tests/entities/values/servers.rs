@@ -317,7 +317,7 @@ async fn contract_c66_a_load_error_names_the_type_the_key_the_field_and_the_caus
     let (net, store) = baskets().await;
     store_as_released(&store, &serde_json::json!({ "count": 300 })).await;
     let expected = "the state of basket 1 can't be loaded as `entities::values::servers::Basket`: \
-                    at `count`: invalid value: integer `300`, expected u8";
+                    at `count`: invalid value: integer, expected u8";
     let error = net.run_on("a", Basket::of(1).items()).await.unwrap_err();
     assert!(error.to_string().ends_with(expected), "{error}");
     let error = store.read::<Basket>(1).await.err().unwrap();
