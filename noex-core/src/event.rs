@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::log::Repeats;
+use crate::log::{Line, Repeats};
 use crate::node::LocalNode;
 
 /// How many events of each kind are kept. The limit is per kind, so that frequent events don't
@@ -214,12 +214,39 @@ pub struct Event {
     pub text: String,
 }
 
+/// An event with the bounds of its fields. They can't be found in the text, because a value can
+/// look like further fields.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct KeptEvent {
+    pub event: Event,
+    field_starts: Vec<usize>,
+}
+
+impl KeptEvent {
+    /// Returns the message, and the fields by their names.
+    #[must_use]
+    pub fn split(&self) -> (String, BTreeMap<String, String>) {
+        let mut rest = &*self.event.text;
+        let mut fields = BTreeMap::new();
+        for &start in self.field_starts.iter().rev() {
+            // A long text has lost its last fields.
+            let (before, field) = rest.split_at(start.min(rest.len()));
+            if let Some((name, value)) = field.trim_start().split_once('=') {
+                fields.insert(name.to_owned(), value.to_owned());
+            }
+            rest = before;
+        }
+        (rest.to_owned(), fields)
+    }
+}
+
 /// The events of a node.
 #[derive(Debug)]
 pub(crate) struct EventLog {
     counts: [AtomicU64; EventKind::Unknown as usize + 1],
     /// The latest events of each kind. Not set until [`LocalNode::keep_events`] is called.
-    kept: OnceLock<Mutex<BTreeMap<EventKind, VecDeque<Event>>>>,
+    kept: OnceLock<Mutex<BTreeMap<EventKind, VecDeque<KeptEvent>>>>,
     pub(crate) repeats: Mutex<Repeats>,
 }
 
@@ -244,11 +271,21 @@ impl LocalNode {
     /// are added per second.
     #[must_use]
     pub fn events(&self) -> Vec<Event> {
+        self.kept_events()
+            .into_iter()
+            .map(|kept| kept.event)
+            .collect()
+    }
+
+    /// Like [`events`](Self::events), with their fields.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn kept_events(&self) -> Vec<KeptEvent> {
         let Some(kept) = self.event_log().kept.get() else {
             return Vec::new();
         };
-        let mut events: Vec<Event> = kept.lock().values().flatten().cloned().collect();
-        events.sort_by_key(|event| event.time);
+        let mut events: Vec<KeptEvent> = kept.lock().values().flatten().cloned().collect();
+        events.sort_by_key(|kept| kept.event.time);
         events
     }
 
@@ -259,23 +296,24 @@ impl LocalNode {
     }
 
     /// Counts an event, and keeps it for observers.
-    pub(crate) fn record_event(&self, kind: EventKind, text: impl FnOnce() -> String) {
+    pub(crate) fn record_event(&self, line: &Line) {
+        let kind = line.kind();
         let log = self.event_log();
         log.counts[kind as usize].fetch_add(1, Ordering::Relaxed);
         let Some(kept) = log.kept.get() else {
             return;
         };
         let time = SystemTime::UNIX_EPOCH + self.wall_clock();
-        let is_burst = |events: &VecDeque<Event>| {
+        let is_burst = |events: &VecDeque<KeptEvent>| {
             events.len() == KEPT_MAX
                 && time
-                    .duration_since(events[0].time)
+                    .duration_since(events[0].event.time)
                     .is_ok_and(|age| age < BURST_TIME)
         };
         if kept.lock().get(&kind).is_some_and(is_burst) {
             return;
         }
-        let mut text = text();
+        let (mut text, field_starts) = line.text();
         text.truncate(text.floor_char_boundary(TEXT_SIZE_MAX));
         text.shrink_to(TEXT_SIZE_MAX);
         let mut kept = kept.lock();
@@ -283,7 +321,10 @@ impl LocalNode {
         if events.len() == KEPT_MAX {
             events.pop_front();
         }
-        events.push_back(Event { time, kind, text });
+        events.push_back(KeptEvent {
+            event: Event { time, kind, text },
+            field_starts,
+        });
     }
 }
 

@@ -54,7 +54,7 @@ fn origin() -> impl Iterator<Item = (&'static str, String)> {
     let node = log::node().map(|node| ("node", node.id().to_string()));
     let pid = current_pid().map(|pid| ("pid", pid.to_string()));
     let server = current_server().map(|server| ("server", server.to_owned()));
-    let key = current_key().map(|key| ("key", format!("{key:?}")));
+    let key = current_key().map(|key| ("key", log::clip(format!("{key:?}"))));
     [node, pid, server, key].into_iter().flatten()
 }
 

@@ -235,3 +235,12 @@ async fn contract_c74_names_and_reasons_forge_no_line_in_a_subscriber_of_the_pro
         assert!(!is_forged && line.is_ascii() && !line.contains(['\r', '\u{1b}']));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_huge_reason_is_clipped() {
+    let ((log, _guard), net) = (Log::start(), carts().await);
+    fail(&net, 1, |_| "é".repeat(50_000)).await;
+    let [line] = log.lines("éé").try_into().unwrap();
+    assert!(line.len() < 5_000, "{}", line.len());
+    assert!(line.contains("more bytes)") && line.contains("event=entity_failed"));
+}

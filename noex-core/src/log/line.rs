@@ -4,7 +4,7 @@ use std::fmt::{self, Debug, Display, Write};
 
 use tracing::field::{DisplayValue, Empty, display};
 
-use super::{Escaped, is_unsafe};
+use super::{Escaped, clip, is_unsafe};
 use crate::event::EventKind;
 use crate::id::NodeId;
 
@@ -53,11 +53,21 @@ impl Line {
         message: fmt::Arguments<'_>,
         arguments: &[Argument<'_>],
     ) -> Self {
+        let mut values = Vec::new();
+        for (name, argument) in site.names.iter().zip(arguments) {
+            let value = Value::of(argument);
+            // A backtrace, and the statements that an operator has to run, are only useful whole.
+            if matches!(*name, "backtrace" | "sql") || kind == EventKind::StoreNotMigrated {
+                values.push(value);
+            } else {
+                values.push(value.clipped());
+            }
+        }
         Self {
             site,
-            message: text_of(message),
+            message: clip(text_of(message)),
             kind,
-            values: arguments.iter().map(Value::of).collect(),
+            values,
             repeated: None,
             has_mixed_causes: false,
         }
@@ -74,8 +84,8 @@ impl Line {
                 (Value::Number(sum), Some(Value::Number(more))) if SUMS.contains(&name) => {
                     *sum = sum.saturating_add(*more);
                 }
-                (Value::Text(text), _) => *text = clip(text),
-                (Value::Shown(text), _) => *text = display(clip(&text.to_string())),
+                (Value::Text(text), _) => *text = waiting_part(text),
+                (Value::Shown(text), _) => *text = display(waiting_part(&text.to_string())),
                 (Value::Absent | Value::Number(_) | Value::Flag(_), _) => {}
             }
         }
@@ -113,15 +123,17 @@ impl Line {
         fields.filter_map(|(name, value)| Some((*name, value.text()?)))
     }
 
-    /// Returns the text of the [`Event`](crate::Event).
-    pub(super) fn text(&self) -> String {
+    /// Returns the text of the [`Event`](crate::Event), and where each field starts in it.
+    pub(crate) fn text(&self) -> (String, Vec<usize>) {
+        let mut field_starts = Vec::new();
         let mut text = self.message.clone();
         for (name, value) in self.fields() {
             if name != "backtrace" {
+                field_starts.push(text.len());
                 write!(text, " {name}={value}").expect("a string takes any text");
             }
         }
-        text
+        (text, field_starts)
     }
 
     pub(super) fn write(&self) {
@@ -229,6 +241,14 @@ impl Value {
         }
     }
 
+    fn clipped(self) -> Self {
+        match self {
+            Self::Text(text) => Self::Text(clip(text)),
+            Self::Shown(text) => Self::Shown(display(clip(text.to_string()))),
+            Self::Absent | Self::Number(_) | Self::Flag(_) => self,
+        }
+    }
+
     fn for_tracing(&self) -> &dyn tracing::Value {
         match self {
             Self::Absent => &Empty,
@@ -257,6 +277,6 @@ fn text_of(value: fmt::Arguments<'_>) -> String {
     text
 }
 
-fn clip(text: &str) -> String {
+fn waiting_part(text: &str) -> String {
     text[..text.floor_char_boundary(WAITING_SIZE_MAX)].to_owned()
 }

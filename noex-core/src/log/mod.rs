@@ -6,10 +6,13 @@
 mod report;
 mod line;
 mod escaped;
+mod clip;
 mod cause;
 mod repeats;
 mod reporting;
 
+pub use crate::event::KeptEvent;
+pub use clip::clip;
 pub use escaped::{Escaped, is_unsafe};
 pub use line::{Argument, Line, Plain, Site};
 pub use reporting::{node, report, set_main_node};

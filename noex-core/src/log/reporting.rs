@@ -45,7 +45,7 @@ pub fn report(
     if node.test_control().is_killed() {
         return;
     }
-    node.record_event(kind, || line.text());
+    node.record_event(&line);
     let Some(cause) = Cause::of(&line) else {
         return line.write();
     };

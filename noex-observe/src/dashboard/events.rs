@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use noex_core::{Event, EventKind};
+use noex_core::EventKind;
+use noex_core::log::KeptEvent;
 use serde::{Deserialize, Serialize};
 
 use super::problems::Level;
@@ -49,13 +50,11 @@ pub(super) struct EventLog {
 impl EventLog {
     /// Updates the log from `events`, the node's full list of recent events. Returns those that are
     /// new since the previous update.
-    pub(super) fn update(&mut self, events: &[Event]) -> Vec<EventRow> {
-        let is_new = |event: &&Event| self.seen.binary_search(&(event.time, event.kind)).is_err();
+    pub(super) fn update(&mut self, events: &[KeptEvent]) -> Vec<EventRow> {
+        let identity = |kept: &KeptEvent| (kept.event.time, kept.event.kind);
+        let is_new = |kept: &&KeptEvent| self.seen.binary_search(&identity(kept)).is_err();
         let new: Vec<_> = events.iter().filter(is_new).map(EventRow::new).collect();
-        self.seen = events
-            .iter()
-            .map(|event| (event.time, event.kind))
-            .collect();
+        self.seen = events.iter().map(identity).collect();
         self.seen.sort_unstable();
         for row in &new {
             if row.is_restart() {
@@ -100,8 +99,9 @@ impl EventLog {
 }
 
 impl EventRow {
-    fn new(event: &Event) -> Self {
-        let (message, fields) = split(&event.text);
+    fn new(kept: &KeptEvent) -> Self {
+        let event = &kept.event;
+        let (message, fields) = kept.split();
         Self {
             time: since_epoch(event.time),
             kind: event.kind,
@@ -130,29 +130,6 @@ pub(super) fn since_epoch(time: SystemTime) -> Millis {
     )
 }
 
-/// Splits `message name=value name=value` into the message and its fields. Values can contain
-/// spaces. The values of `reason` and `error` are arbitrary text that can also contain `=`, so only
-/// the fields `next` and `restart_in` end them.
-fn split(text: &str) -> (String, BTreeMap<String, String>) {
-    let mut parts = vec![("", Vec::new())];
-    for word in text.split(' ') {
-        let (current, words) = parts.last_mut().expect("the message is the first part");
-        let is_name = |name: &str| match *current {
-            "reason" | "error" => matches!(name, "next" | "restart_in"),
-            _ => !name.is_empty() && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'_')),
-        };
-        match word.split_once('=') {
-            Some((name, value)) if is_name(name) => parts.push((name, vec![value])),
-            Some(_) | None => words.push(word),
-        }
-    }
-    let parts = parts
-        .into_iter()
-        .map(|(name, words)| (name.to_owned(), words.join(" ")));
-    let mut fields: BTreeMap<_, _> = parts.collect();
-    (fields.remove("").unwrap_or_default(), fields)
-}
-
 const fn level(kind: EventKind) -> Option<Level> {
     match kind {
         EventKind::NodeUp
@@ -174,20 +151,5 @@ const fn level(kind: EventKind) -> Option<Level> {
         | EventKind::MessageParked
         | EventKind::SupervisorGaveUp => Some(Level::Failure),
         _ => Some(Level::Warning),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_reason_does_not_replace_other_fields() {
-        let (message, fields) = split("child ended child=my till reason=no child=x restart_in=1s");
-        assert_eq!(message, "child ended");
-        assert_eq!(
-            Vec::from_iter(fields.values()),
-            ["my till", "no child=x", "1s"]
-        );
     }
 }

@@ -206,7 +206,7 @@ impl Recorder {
             return;
         }
         self.event_count = count;
-        for event in recording.events.lock().update(&node.events()) {
+        for event in recording.events.lock().update(&node.kept_events()) {
             if event.kind == EventKind::NodeSuspected
                 && let Ok(id) = event.field("node").parse()
             {
