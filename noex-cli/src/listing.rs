@@ -305,6 +305,8 @@ fn facts(inspection: &Inspection) -> Vec<Row> {
     }
     let missing = if inspection.is_busy {
         "too busy to show it"
+    } else if inspection.is_hidden {
+        "set NOEX_HTTP_TOKEN to see it"
     } else {
         "not shown"
     };

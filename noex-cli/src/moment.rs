@@ -126,6 +126,8 @@ pub(crate) struct Inspection {
     pub(crate) status: String,
     pub(crate) messages: Vec<Message>,
     pub(crate) state: Option<String>,
+    #[serde(default)]
+    pub(crate) is_hidden: bool,
     pub(crate) is_busy: bool,
     pub(crate) called: Relatives,
     pub(crate) called_nodes: Vec<String>,

@@ -319,6 +319,65 @@ async fn contract_c72_only_the_token_allows_actions_and_reading_from_elsewhere()
     );
 }
 
+#[tokio::test]
+async fn the_value_of_a_field_makes_no_other_field_of_an_event() {
+    let a = Observed::start(Plan::new("a"));
+    a.request("/a/forgery").await;
+    let find = || {
+        let moment = get(&a, "moment?view=events");
+        let mut events = moment["events"].as_array()?.iter();
+        events
+            .find(|event| event["kind"] == "entity_failed")
+            .cloned()
+    };
+    eventually("the event is listed", async || find().is_some()).await;
+    let event = find().unwrap();
+    assert_eq!(event["message"], "failed with a=b");
+    assert_eq!(
+        event["fields"],
+        json!({ "key": "x name=Billing", "reason": "no next=y", "count": "1" })
+    );
+}
+
+#[cfg(feature = "store")]
+#[tokio::test]
+async fn no_route_shows_the_contents_of_the_store_without_the_token() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = format!("file:{}/data.redb", folder.path().display());
+    let a = Observed::start(
+        Plan::new("a")
+            .variable("NOEX_STORE", &store)
+            .variable("NOEX_HTTP_TOKEN", TOKEN),
+    );
+    a.request("/a/invoices").await;
+    for route in [
+        "states",
+        "state",
+        "details",
+        "parked",
+        "messages",
+        "messages/count",
+        "messages/outcome",
+    ] {
+        let (status, _) = send(&a, &format!("GET /api/{route}?kind=invoice"), LOCAL, "");
+        assert_eq!(status, 401, "{route}");
+    }
+
+    let route = format!("process?pid={}", pid_of(&a, "invoice/7"));
+    let signed = format!("{LOCAL}\r\nNoex-Token: {TOKEN}");
+    eventually("the token shows the state", async || {
+        let (_, response) = send(&a, &format!("GET /api/{route}"), &signed, "");
+        read_to_string(response).unwrap().contains("<img")
+    })
+    .await;
+    eventually("the process answers without its state", async || {
+        let process = get(&a, &route);
+        assert_eq!(process["state"], Value::Null);
+        process["is_hidden"] == true
+    })
+    .await;
+}
+
 /// `cargo test --workspace` enables the feature.
 #[cfg(feature = "store")]
 #[tokio::test]
@@ -334,20 +393,16 @@ async fn the_page_lists_stored_states_and_alarms_and_shows_a_state_only_with_the
             .variable("NOEX_HTTP_TOKEN", TOKEN),
     );
     a.request("/a/invoices").await;
-    assert_eq!(
-        send(&a, "GET /api/state?kind=invoice&key=7", LOCAL, "").0,
-        401
-    );
     browser.open(&format!("http://localhost:{}/#/store", a.port));
+    browser.click(".stored button", "Sign in");
+    browser.sees("dialog[open]", "Sign in");
+    browser.write(TOKEN);
+    browser.press("Enter");
     browser.click(".stored button", "Next page");
     browser.sees(".stored [data-row]", "59");
     browser.click(".choice button", "Next alarms");
     browser.sees(".stored tbody:only-of-type", "55in 2");
     browser.click(".stored [data-row]", "55");
-    browser.click(".stored button", "Sign in");
-    browser.sees("dialog[open]", "Sign in");
-    browser.write(TOKEN);
-    browser.press("Enter");
     browser.sees(".stored pre", "55: \"<img");
     browser.press("/");
     browser.write("7");

@@ -172,12 +172,12 @@ async fn visit(node: String, customers: u64) -> Result<(), CallError> {
     cart.total().await.map(drop)
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 struct Invoice {
     lines: BTreeMap<u64, String>,
 }
 
-#[noex::server(entity, durable, protocol = "invoice")]
+#[noex::server(entity, durable, debug, protocol = "invoice")]
 impl Invoice {
     fn init(number: u64, cx: &mut Context<Self>) -> Self {
         if number == 55 {
@@ -240,6 +240,14 @@ pub(crate) async fn act(node: &str, action: &str) -> Result<(), Box<dyn Error>> 
                 Invoice::of(number).locate().await?;
             }
         }
+        "forgery" => noex_core::report!(
+            warn,
+            EventKind::EntityFailed,
+            key = "x name=Billing",
+            reason = "no next=y",
+            count = 1_u32,
+            "failed with a=b"
+        ),
         "million" => {
             for customer in 0..1_000_000_u64 {
                 Cart::of(customer).add(1).await?;

@@ -7,7 +7,7 @@ import { useEffect, useState } from '../render.js';
 import { toProcess } from '../route.js';
 import { Actions } from './actions.js';
 import { Bar } from './chart.js';
-import { Empty, Facts, Link, NodeLink } from './common.js';
+import { Empty, Facts, Link, NodeLink, SignInTo } from './common.js';
 
 const STATUSES = {
   Waiting: 'Idle: it waits for a message.',
@@ -98,8 +98,9 @@ function Activity({ status, called, called_nodes }) {
   return html`Waits for a reply from ${commas([...links(called), ...nodes])}.`;
 }
 
-function State({ state, is_busy }) {
+function State({ state, is_hidden, is_busy }) {
   if (state != null) return html`<pre tabindex="0">${state}</pre>`;
+  if (is_hidden) return html`<${SignInTo}>Sign in to read this state<//>`;
   if (is_busy) return html`<p>The process is too busy to show its state.</p>`;
   return html`<p>Not shown. A server shows it with <code>#[noex::server(debug)]</code>.</p>`;
 }

@@ -1,22 +1,19 @@
 // What the store has for one durable server: its state, its view, its log and its messages.
 
-import { usePage, useRefreshed } from '../data.js';
+import { useRefreshed } from '../data.js';
 import { capital, count } from '../format.js';
 import { html } from '../html.js';
 import { useState } from '../render.js';
-import { SignInTo } from './common.js';
 import { Message } from './messages.js';
 
 export function StoredServer({ lookup }) {
-  const isAllowed = usePage().access.right === 'act';
   // The position in the log only applies to the server for which it was chosen.
   const [position, setPosition] = useState({});
   const server = JSON.stringify(lookup);
   const before = position.server === server ? position.before : null;
   const setBefore = (before) => setPosition({ server, before });
-  const state = useRefreshed('state', isAllowed && lookup);
-  const details = useRefreshed('details', isAllowed && { ...lookup, before });
-  if (!isAllowed) return html`<${SignInTo}>Sign in to read states<//>`;
+  const state = useRefreshed('state', lookup);
+  const details = useRefreshed('details', { ...lookup, before });
   const { problem, view, log, waiting = [], has_more_waiting } = details ?? {};
   return html`
     <div class="server">

@@ -5,7 +5,7 @@ import { usePage, useQuery } from '../data.js';
 import { SECOND, capital, count, plural } from '../format.js';
 import { html } from '../html.js';
 import { useEffect, useRef, useState } from '../render.js';
-import { Empty, SignInTo } from './common.js';
+import { Empty } from './common.js';
 import { Job, MAY_REPEAT, isOfJobs, mayRepeat } from './jobs.js';
 import { Message } from './messages.js';
 
@@ -32,16 +32,14 @@ const DONE = { park: 'parked', retry: 'will be tried again', discard: 'discarded
 // `selection` has the conditions that the view has chosen, such as `parked`.
 export function Waiting({ kind, selection }) {
   const noun = nounOf(kind);
-  const { access, now } = usePage();
-  const isAllowed = access.right === 'act';
+  const { now } = usePage();
   const [fields, setFields] = useState({});
   const [after, setAfter] = useState(null);
   const [actions, setActions] = useState(0);
   const [note, setNote] = useState('');
   const filter = { kind, ...selection, ...fields };
   const version = [Math.floor(now / REFRESH_INTERVAL), actions];
-  const { data, error } = useQuery('messages', isAllowed && { ...filter, after }, version);
-  if (!isAllowed) return html`<${SignInTo}>Sign in to see ${noun}s<//>`;
+  const { data, error } = useQuery('messages', { ...filter, after }, version);
 
   const edit = (name, value) => {
     setFields({ ...fields, [name]: value });

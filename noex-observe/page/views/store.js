@@ -5,7 +5,7 @@ import { bytes, capital, count, span } from '../format.js';
 import { html } from '../html.js';
 import { useEffect, useState } from '../render.js';
 import { adjust, go } from '../route.js';
-import { Choice, Empty, Filter } from '../parts/common.js';
+import { Choice, Empty, Filter, SignInTo } from '../parts/common.js';
 import { Functions, functionOf, isOfJobs } from '../parts/jobs.js';
 import { Backlog } from '../parts/messages.js';
 import { StoredServer } from '../parts/stored-server.js';
@@ -26,7 +26,7 @@ const STATUSES = [
 ];
 
 export function Store() {
-  const { route, now } = usePage();
+  const { route, now, access } = usePage();
   const { after, due, filter, at } = route;
   // The node answers this from memory.
   const backlog = useQuery('backlog', {}, now).data?.rows ?? [];
@@ -35,25 +35,30 @@ export function Store() {
   const options = isJobs ? STATUSES : ORDERS;
   const [sort] = options.find(([name]) => name === route.sort) ?? options[0];
   const isMessages = sort !== 'key' && sort !== 'alarm';
-  const list = useRefreshed('states', { kind: chosen, alarms: sort === 'alarm', after, due });
+  const isAllowed = access.right === 'act';
+  const listing = { kind: chosen, alarms: sort === 'alarm', after, due };
+  const list = useRefreshed('states', isAllowed && listing);
   // Keep the kind when its last message is gone, so that no other one takes its place.
   useEffect(() => {
     if (chosen && !route.kind) adjust({ kind: chosen });
   }, [chosen, route.kind]);
+  if (!isAllowed) {
+    return html`
+      <${Counts} kinds=${backlog.map((it) => it.kind)} backlog=${backlog} />
+      <div class="card list stored"><${SignInTo}>Sign in to read the store<//></div>`;
+  }
   if (!list) return null;
   if (list.problem) return html`<${Empty} title="No stored states">${capital(list.problem)}.<//>`;
   const kind = chosen ?? list.kind;
   const kinds = [...new Set([...list.kinds, ...backlog.map((it) => it.kind), kind])].sort();
   const functions = kinds.filter(isOfJobs);
-  const messages = backlog.filter((it) => !isOfJobs(it.kind));
   const option = (name, text) => html`<option key=${name} value=${name}>${text}</option>`;
   const status = sort === 'messages' ? {} : { [sort]: true };
   // A job that is selected by its id stays on the page when its status changes.
   const selection = filter ? { job: filter } : status;
   const isServer = filter && !isJobs;
   return html`
-    ${messages.length > 0 && html`<${Backlog} rows=${messages} />`}
-    ${functions.length > 0 && html`<${Functions} kinds=${functions} backlog=${backlog} />`}
+    <${Counts} kinds=${kinds} backlog=${backlog} />
     <div class="toolbar">
       <select aria-label="Kind" value=${kind}
         onChange=${({ target }) => go({ kind: target.value, ...FIRST_PAGE })}>
@@ -74,6 +79,15 @@ export function Store() {
       }
       ${!filter && !isMessages && html`<${List} ...${list} />`}
     </div>`;
+}
+
+// The numbers of messages and jobs, which need no token.
+function Counts({ kinds, backlog }) {
+  const functions = kinds.filter(isOfJobs);
+  const messages = backlog.filter((it) => !isOfJobs(it.kind));
+  return html`
+    ${messages.length > 0 && html`<${Backlog} rows=${messages} />`}
+    ${functions.length > 0 && html`<${Functions} kinds=${functions} backlog=${backlog} />`}`;
 }
 
 // Returns the kind that a list of messages or jobs opens with.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use noex_core::inspect::{ProcessInfo, Status};
 use noex_core::{LocalNode, NodeId, Pid};
+use noex_gen_server::versions::Catalog;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -35,6 +36,12 @@ pub(crate) struct Inspection {
     is_traced: bool,
     messages: Vec<Message>,
     state: Option<String>,
+    /// Whether the state is of a type that can't be stored. Nodes of earlier releases don't tell.
+    #[serde(default)]
+    is_never_stored: bool,
+    /// Whether the state was left out, because the request lacks the token.
+    #[serde(default)]
+    is_hidden: bool,
     /// Whether the process was too busy to answer the request for its state.
     is_busy: bool,
     /// The processes and nodes from which this process is waiting for a reply.
@@ -47,6 +54,16 @@ pub(crate) struct Inspection {
     /// How long a client should wait before it requests this process again. The more expensive the
     /// inspection was, the longer the delay.
     refresh: Millis,
+}
+
+impl Inspection {
+    /// Removes the state if it may be one that the store has.
+    pub(super) fn hide_stored_state(&mut self) {
+        if self.state.is_some() && !self.is_never_stored {
+            self.state = None;
+            self.is_hidden = true;
+        }
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -141,6 +158,9 @@ struct Scan<'a> {
 impl Scan<'_> {
     fn inspect(&self, pid: Pid) -> Option<Inspection> {
         let info = self.node.process_info(pid)?;
+        let can_be_stored = Catalog::entries(self.node)
+            .iter()
+            .any(|entry| entry.format.is_some() && info.server == Some(entry.server));
         let awaited = self.node.awaited_by(pid);
         let ProcessInfo {
             links,
@@ -181,6 +201,8 @@ impl Scan<'_> {
             is_traced: info.traced,
             messages: messages.collect(),
             state: None,
+            is_never_stored: !can_be_stored,
+            is_hidden: false,
             is_busy: true,
             called,
             called_nodes: awaited.nodes,

@@ -50,21 +50,15 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
 
-/// The routes that read stored values. They always require the token, because a state, a log, a
-/// view or a message can contain secrets.
-const STATE_ROUTE: &str = "/api/state";
-const DETAILS_ROUTE: &str = "/api/details";
-const PARKED_ROUTE: &str = "/api/parked";
-const MESSAGES_ROUTE: &str = "/api/messages";
-const COUNT_ROUTE: &str = "/api/messages/count";
-const OUTCOME_ROUTE: &str = "/api/messages/outcome";
-const VALUE_ROUTES: [&str; 6] = [
-    STATE_ROUTE,
-    DETAILS_ROUTE,
-    PARKED_ROUTE,
-    MESSAGES_ROUTE,
-    COUNT_ROUTE,
-    OUTCOME_ROUTE,
+/// The routes that show nothing of the store but counts. All others always require the token,
+/// because a key, a state, a log, a view or a message can contain secrets.
+const READ_ROUTES: [&str; 6] = [
+    "/api/live",
+    "/api/moment",
+    "/api/timeline",
+    "/api/search",
+    "/api/process",
+    "/api/backlog",
 ];
 
 struct Port {
@@ -94,13 +88,13 @@ pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
         .route("/api/search", get(search))
         .route("/api/process", get(process))
         .route("/api/states", get(states))
-        .route(STATE_ROUTE, get(state))
-        .route(DETAILS_ROUTE, get(details))
+        .route("/api/state", get(state))
+        .route("/api/details", get(details))
         .route("/api/backlog", get(backlog))
-        .route(PARKED_ROUTE, get(parked).post(settle))
-        .route(MESSAGES_ROUTE, get(list_messages).post(change_messages))
-        .route(COUNT_ROUTE, get(count_messages))
-        .route(OUTCOME_ROUTE, get(change_outcome))
+        .route("/api/parked", get(parked).post(settle))
+        .route("/api/messages", get(list_messages).post(change_messages))
+        .route("/api/messages/count", get(count_messages))
+        .route("/api/messages/outcome", get(change_outcome))
         .route("/api/act", post(act))
         .route_layer(from_fn_with_state(Arc::clone(&port), authorize))
         // The routes after this line are public.
@@ -111,8 +105,7 @@ pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
 }
 
 async fn authorize(port: State<Arc<Port>>, request: Request, next: Next) -> Response {
-    let has_values = VALUE_ROUTES.contains(&request.uri().path());
-    let needed = if request.method() == Method::GET && !has_values {
+    let needed = if request.method() == Method::GET && READ_ROUTES.contains(&request.uri().path()) {
         Right::Read
     } else {
         Right::Act
@@ -216,8 +209,18 @@ struct Target {
     pid: String,
 }
 
-async fn process(port: State<Arc<Port>>, target: Query<Target>) -> impl IntoResponse {
-    Json(gather::process(&port.recording, &target.pid).await)
+async fn process(
+    port: State<Arc<Port>>,
+    target: Query<Target>,
+    headers: HeaderMap,
+) -> impl IntoResponse {
+    let mut lookup = gather::process(&port.recording, &target.pid).await;
+    if let gather::Lookup::Running(inspection) = &mut lookup
+        && port.access.right(&headers) < Right::Act
+    {
+        inspection.hide_stored_state();
+    }
+    Json(lookup)
 }
 
 async fn act(
