@@ -13,7 +13,7 @@ use noex::job::{Failure, Job, JobError, JobId};
 use noex::observe::{TraceContext, TraceParent};
 use noex::prelude::*;
 use noex::testing::{TestCluster, cluster, delivered};
-use opentelemetry::trace::Status;
+use opentelemetry::trace::{SpanKind, Status};
 use opentelemetry::{SpanId, Value};
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
@@ -194,6 +194,24 @@ async fn contract_c75_a_call_in_a_span_of_the_user_is_its_child_on_any_node() {
     }
     let untraced = net.run_on("a", Till::of(1).headers()).await;
     assert_eq!(untraced.unwrap(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_span_of_a_call_is_a_server_and_that_of_a_cast_a_consumer() {
+    let net = hosted_on_b().await;
+    let work = async {
+        Till::of(1).rest().unwrap();
+        Till::of(1).sell().await.unwrap();
+    };
+    let spans = trace_of(&net, "a", work).await;
+    assert_eq!(
+        Vec::from_iter(spans.iter().map(|span| (&*span.name, &span.span_kind))),
+        [
+            ("own", &SpanKind::Internal),
+            ("till.rest", &SpanKind::Consumer),
+            ("till.sell", &SpanKind::Server)
+        ]
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,6 +9,7 @@ use tracing::{Id, Span};
 use super::propagator::Propagator;
 use super::{Step, TraceContext, TraceParent, current};
 use crate::effects;
+use crate::log::clip;
 use crate::process::{current_key, current_server};
 
 /// A span, and the context of the code in it.
@@ -130,6 +131,7 @@ fn new_span(
     handler: Option<Handler<'_>>,
     name: Option<&str>,
 ) -> Span {
+    let exported = if name.is_some() { handler } else { None };
     let handler = if trace.is_sampled() { handler } else { None };
     // Use the level `error`, so that the span is enabled whenever any log line is.
     tracing::error_span!(
@@ -137,6 +139,7 @@ fn new_span(
         trace_id = trace.trace_id().map(field::display),
         baggage = trace.baggage_text().map(field::display),
         otel.name = name,
+        otel.kind = exported.map(|handler| handler.step.exported_kind()),
         server = handler.and_then(|_| current_server()),
         key = handler.and_then(|_| current_key()).map(field::debug),
         kind = handler.map(|handler| handler.step.name()),
@@ -162,7 +165,7 @@ fn micros_since(start: Instant) -> i64 {
 }
 
 fn fail(span: &Span, reason: &dyn Display) {
-    span.record("otel.status_description", reason.to_string());
+    span.record("otel.status_description", clip(reason.to_string()));
 }
 
 /// Fails a span when it is dropped, unless it was emptied.

@@ -40,6 +40,15 @@ impl Step {
         steps.checked_add(count).filter(|sum| *sum <= STEPS_MAX)
     }
 
+    /// Returns the kind that OpenTelemetry gives the span.
+    pub(super) const fn exported_kind(self) -> &'static str {
+        match self {
+            Self::Call => "server",
+            Self::Cast | Self::Delivery | Self::Job => "consumer",
+            Self::Timer | Self::Continue | Self::Task | Self::JobStep => "internal",
+        }
+    }
+
     /// Returns the value of the field `kind` of a span.
     pub(super) const fn name(self) -> &'static str {
         match self {
