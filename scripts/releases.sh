@@ -7,6 +7,8 @@
 #   scripts/releases.sh programs              # builds and runs its examples and its guide
 #   scripts/releases.sh fixtures COMMIT URL   # for a new release; URL is an empty database
 #
+# With RELEASES=COMMIT, the steps only run for this release.
+#
 # The results are in target/releases. The dependencies are those that `cargo test --workspace` builds,
 # so this is fastest after that command. docs/design/releases.md explains the checks.
 set -euo pipefail
@@ -29,7 +31,7 @@ main() {
     (($# > 0)) || set -- node items programs
     rm -f "$place/items"
     local release step
-    for release in $(<tests/releases/list.txt); do
+    for release in ${RELEASES-$(<tests/releases/list.txt)}; do
         prepare "$release"
         for step in "$@"; do
             echo "== $release: $step (after ${SECONDS}s)"
@@ -59,12 +61,19 @@ prepare() {
     fi
     make_package "$1" "$folder/old" "$folder/source"
     make_package "$1" "$folder/new" "$tree"
+    # With the same features for all releases, the working tree is built and listed only once.
+    cat >>"$folder/new/Cargo.toml" <<TOML
+
+[target.'cfg(all())'.dependencies.noex]
+path = "$tree"
+features = [$(list_features "$tree" | sed 's/.*/"&",/')]
+TOML
 }
 
 make_package() {
     local release=$1 package=$2 noex=$3
     mkdir -p "$package/src"
-    sed "s|\"NOEX\"|\"$noex\"|" "tests/releases/$release/manifest.toml" tests/releases/shared.toml \
+    sed "s|\"NOEX|\"$noex|" "tests/releases/$release/manifest.toml" tests/releases/shared.toml \
         >"$package/Cargo.toml"
     merge_lock_files "$noex/Cargo.lock" "$tree/Cargo.lock" >"$package/Cargo.lock"
     echo 'pub use noex; #[cfg(doctest)] mod guide; #[cfg(doctest)] mod readme;' \
@@ -82,8 +91,11 @@ build_node() (
     cd "$place/$1/old"
     mkdir -p src/bin/node
     cp "$tree"/tests/releases/node/* src/bin/node
-    # A release replaces the files that use features which it lacks.
-    [[ ! -d $tree/tests/releases/$1/node ]] || cp "$tree/tests/releases/$1"/node/* src/bin/node
+    # A release replaces the files that use features which it lacks. Earlier ones lack these too.
+    tac "$tree/tests/releases/list.txt" | sed -n "0,/^$1/p" | while read -r release; do
+        replacements=$tree/tests/releases/$release/node
+        [[ ! -d $replacements ]] || cp "$replacements"/* src/bin/node
+    done
     cargo build --quiet --bin node
     mv "$built/node" ../node
 )
@@ -91,7 +103,7 @@ build_node() (
 compare_items() {
     local folder=$place/$1
     list_items "$folder/old" >"$folder/items"
-    [[ -e $place/items ]] || list_items "$folder/new" >"$place/items"
+    [[ -e $place/items ]] || list_current_items "$folder/new" >"$place/items"
     grep -qF 'struct.Node: pub async fn start_local() -> Node' "$folder/items" ||
         fail "can't read the pages of this rustdoc"
     local missing
@@ -102,17 +114,27 @@ compare_items() {
     echo "all $(wc -l <"$folder/items") lines of its API are there"
 }
 
+# A released item may have been hidden since. The list with hidden items is not enough by itself: its
+# lines for exhaustive types and for traits also have the members that were hidden in the release.
+list_current_items() {
+    {
+        list_items "$1"
+        list_items "$1" -Z unstable-options --document-hidden-items
+    } | sort -u
+}
+
 list_features() {
     sed -n '/^\[features\]/,/^$/s/ = .*//p' "$1/Cargo.toml" | sort
 }
 
 # Prints each documented item, member and trait implementation, without the names of parameters.
+# The arguments after the package are for rustdoc.
 list_items() (
     cd "$1"
     cargo build --quiet --lib
     rm -rf doc
-    echo 'pub use programs::noex::*;' | rustdoc - --crate-name api --edition 2024 \
-        --cap-lints allow --extern "programs=$built/libprograms.rlib" \
+    echo 'pub use programs::noex::*;' | RUSTC_BOOTSTRAP=api rustdoc - --crate-name api "${@:2}" \
+        --edition 2024 --cap-lints allow --extern "programs=$built/libprograms.rlib" \
         -L "$CARGO_BUILD_BUILD_DIR/debug/deps"
     cd doc/api
     # shellcheck disable=SC2016 # The variables are those of Perl.
@@ -134,6 +156,7 @@ list_items() (
             if $page =~ /\btrait\./;
         for (@items) {
             s/<div class="where">/ /g; s/<[^>]*>//g; s/ⓘ//; s/\b([a-z_]+::)+//g;
+            s/#\[doc\(hidden\)\]\s*//g;
             s/&lt;/</g; s/&gt;/>/g; s/&amp;/&/g; s/&#39;/\x27/g;
             s/\s+/ /g; s/\( /(/g; s/,? \)/)/g;
             s/\b[a-z_]\w*: //g if /\bfn /;
@@ -149,11 +172,33 @@ run_programs() (
     cd "$place/$1/source"
     tar -c -T "$tree/tests/releases/$1/programs.txt" | tar -x -C ../new
     cd ../new
+    remove_unchanged_examples "$place/$1/source"
     cargo test --quiet
     "$built/examples/million" 10000
     "$built/examples/soak" 0.05
     "$built/examples/cluster" </dev/null
 )
+
+# `cargo test --workspace` has already built the examples that are the same in the working tree.
+remove_unchanged_examples() {
+    local example
+    for example in examples/*; do
+        # These are also run.
+        [[ ! $example =~ /(million.rs|soak|cluster)$ ]] || continue
+        is_unchanged "$1" "$example" || continue
+        # The other files of a folder stay, because another example may include them.
+        [[ -f $example ]] || example+=/main.rs
+        rm "$example"
+    done
+}
+
+# Compares an example of a release, and the folders that it includes, with the working tree.
+is_unchanged() {
+    local source=$1 example=$2 part
+    for part in "$example" $(grep -rohP '"(\.\./)+\K[\w.]+' "$source/$example" | sed 's|^|examples/|'); do
+        diff -r "$source/$part" "$tree/$part" &>/dev/null || return 1
+    done
+}
 
 # Each time in a fixture is years in the past, or a century ahead, so its tests pass on any day.
 write_fixtures() {
@@ -165,10 +210,12 @@ write_fixtures() {
         (exec_node "$node" "$url" '+100y' write-receipts)
         (exec_node "$node" "$url" '-11y x1000' write-parked)
         (exec_node "$node" "$url" '-10y' write-failed)
+        (exec_node "$node" "$url" '-10y' write-diaries)
+        write_and_kill "$node" "$url" 'write-from-outside write-jobs'
     done
     (exec_node "$node" "file:$files/closed.redb" '-10y' 'write-rows write')
-    write_and_kill "$node" "file:$files/killed.redb"
-    write_and_kill "$node" "$2"
+    write_and_kill "$node" "file:$files/killed.redb" 'write-rows write'
+    write_and_kill "$node" "$2" 'write-rows write'
     gzip -9 -n "$files"/*.redb
     mv "$files"/*.gz "$fixtures"
     psql -q "$2" -c 'DROP FUNCTION public.clock_timestamp'
@@ -200,7 +247,7 @@ SQL
 
 write_and_kill() {
     local line
-    coproc writer { exec_node "$1" "$2" '-10y' 'write-rows write stay'; }
+    coproc writer { exec_node "$1" "$2" '-10y' "$3 stay"; }
     local pid=$!
     read -r line <&"${writer[0]}"
     kill -9 "$pid"

@@ -61,7 +61,7 @@ async fn contract_c72_a_node_of_the_latest_release_shows_its_version_and_reads_t
     let port = free_port();
     let folder = tempfile::tempdir().unwrap();
     assert_eq!(new.request("/new/odd-texts").await, "Ok(())");
-    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/releases/18fe8c94/node");
+    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/releases/814feb72/node");
     assert!(program.exists(), "run `scripts/releases.sh node` first");
     let _old = NodeCommand::new(program, "old")
         .clear_variables()
@@ -83,8 +83,7 @@ async fn contract_c72_a_node_of_the_latest_release_shows_its_version_and_reads_t
     .await;
     let lines = status_lines(new.port);
     let has = |lines: &[String], start: &str| lines.iter().any(|it| it.starts_with(start));
-    // Release 0.1.1 calls itself 0.1.0.
-    assert!(has(&lines, "old 0.1.0 programs"), "{lines:#?}");
+    assert!(has(&lines, "old 0.1.2 programs"), "{lines:#?}");
     assert!(has(&lines, &format!("new {VERSION} noex")), "{lines:#?}");
 
     eventually("the old node shows a problem of the new one", async || {

@@ -279,7 +279,9 @@ async fn values_of(store: &Store, inbox: &str) -> Result<Vec<Value>, Box<dyn Err
     }
 }
 
-async fn wait_until(mut is_done: impl AsyncFnMut() -> Result<bool, Box<dyn Error>>) -> Outcome {
+pub(crate) async fn wait_until(
+    mut is_done: impl AsyncFnMut() -> Result<bool, Box<dyn Error>>,
+) -> Outcome {
     let polls = async {
         while !is_done().await? {
             sleep(Duration::from_millis(20)).await;

@@ -1,7 +1,7 @@
 //! A program that is built against each release, and against the working tree. It runs the tasks in
 //! `RELEASE_TASK`, one after the other.
 //!
-//! It may only use what 0.1.0 offers, except in the files that `../afe9743/node` replaces.
+//! It may only use what 0.1.0 offers, except in the files that the folder of a release replaces.
 
 use std::error::Error;
 
@@ -11,10 +11,16 @@ mod value;
 mod stored;
 #[path = "auxiliary.rs"]
 mod auxiliary;
+#[path = "jobs.rs"]
+mod jobs;
+#[path = "diaries.rs"]
+mod diaries;
 #[path = "load.rs"]
 mod load;
 #[path = "exactly_once.rs"]
 mod exactly_once;
+#[path = "job_load.rs"]
+mod job_load;
 
 #[noex::main(worker_threads = 2)]
 pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
@@ -31,6 +37,11 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
                 stored::check_servers().await?;
             }
             "read-again" => stored::check_servers().await?,
+            "write-jobs" => jobs::write().await?,
+            "use-jobs" => jobs::check().await?,
+            "write-diaries" => diaries::write().await?,
+            "write-from-outside" => diaries::write_from_outside().await?,
+            "use-diaries" => diaries::check().await?,
             "serve" => load::serve().await?,
             other => auxiliary::run(other).await?,
         }

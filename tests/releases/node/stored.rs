@@ -186,10 +186,10 @@ pub(crate) async fn write() -> Outcome {
 /// Reads everything through the store. No server may have run since `write`.
 pub(crate) async fn check_store() -> Outcome {
     let store = Store::current()?;
-    // The kinds of `auxiliary.rs` have checks of their own.
+    // The kinds of the other files have checks of their own.
     let kinds = "array bytes enum newtype number reminder struct text till tuple";
     let mut stored_kinds = store.kinds().await?;
-    stored_kinds.retain(|kind| !kind.starts_with("release-"));
+    stored_kinds.retain(|kind| !kind.contains("release-"));
     assert_eq!(stored_kinds.join(" "), kinds);
     check_values(&store).await?;
     check_keys(&store, "till", &[String::from("till")]).await?;

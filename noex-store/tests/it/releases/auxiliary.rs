@@ -27,14 +27,14 @@ async fn the_first_release_keeps_the_auxiliary_rows_of_a_file() {
 
 #[tokio::test]
 #[ignore = "needs `scripts/releases.sh node`"]
-async fn jobs_keep_their_steps_while_the_latest_release_uses_their_store() {
+async fn jobs_keep_their_steps_while_a_release_without_jobs_uses_their_store() {
     let folder = TempDir::new().unwrap();
     let server = PostgresServer::new().await;
     for url in [file_url(&folder, "data"), server.url()] {
         let mut old = start(&url, "hang");
         eventually("all jobs hang", async || printed(&old, "second").len() == 4).await;
         old.kill();
-        let release = Release::latest().program();
+        let release = Release::second().program();
         release.run("write", &url).unwrap();
         release.run("read-again", &url).unwrap();
 

@@ -17,6 +17,9 @@ const SERVERS: usize = 37;
 /// The senders and recipients of durable messages, which only a release with auxiliary rows has.
 const MESSAGE_SERVERS: usize = 12;
 
+/// The tallies of the steps and the results of jobs, which only a release with jobs has.
+const JOB_TALLIES: usize = 8;
+
 /// A line that a node has printed.
 #[derive(Debug, Deserialize)]
 pub(super) struct Outcome {
@@ -117,6 +120,9 @@ impl Cluster {
             let mut expected = SERVERS + 2 * self.running.len();
             if self.runs[run].program.has_auxiliary_rows {
                 expected += MESSAGE_SERVERS;
+            }
+            if self.runs[run].program.has_jobs {
+                expected += JOB_TALLIES;
             }
             let mut seen = BTreeSet::new();
             self.new_outcomes(run);

@@ -5,8 +5,10 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use noex_testkit::{NodeCommand, PostgresServer, example, run};
+use noex_testkit::{NodeCommand, PostgresServer, Process, example, run};
 use tempfile::TempDir;
+
+use crate::support::TIMEOUT;
 
 fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -14,6 +16,9 @@ fn repository() -> &'static Path {
 
 /// The commit of release 0.1.0.
 const FIRST: &str = "afe9743";
+
+/// The commit of release 0.1.1.
+const SECOND: &str = "18fe8c94";
 
 /// An entry of `tests/releases/list.txt`.
 #[derive(Debug)]
@@ -42,6 +47,13 @@ impl Release {
         }
     }
 
+    /// Returns release 0.1.1.
+    pub(super) fn second() -> Self {
+        Self {
+            commit: SECOND.into(),
+        }
+    }
+
     pub(super) fn latest() -> Self {
         Self::all().pop().unwrap()
     }
@@ -49,6 +61,11 @@ impl Release {
     /// Whether the release has receipts, messages, timers, logs and views.
     pub(super) fn has_auxiliary_rows(&self) -> bool {
         self.commit != FIRST
+    }
+
+    /// Whether the release has jobs, recurring timers, messages from outside and patches.
+    pub(super) fn has_jobs(&self) -> bool {
+        self.commit != FIRST && self.commit != SECOND
     }
 
     pub(super) fn fixture(&self, name: &str) -> PathBuf {
@@ -80,6 +97,7 @@ impl Release {
         Program {
             path,
             has_auxiliary_rows: self.has_auxiliary_rows(),
+            has_jobs: self.has_jobs(),
         }
     }
 }
@@ -88,6 +106,7 @@ impl Release {
 pub(super) struct Program {
     path: PathBuf,
     pub(super) has_auxiliary_rows: bool,
+    pub(super) has_jobs: bool,
 }
 
 impl Program {
@@ -95,6 +114,7 @@ impl Program {
         Self {
             path: example("test_store_node"),
             has_auxiliary_rows: true,
+            has_jobs: true,
         }
     }
 
@@ -110,6 +130,14 @@ impl Program {
         command.env_clear().env("RELEASE_TASK", task);
         command.stdin(Stdio::null());
         command
+    }
+
+    /// Runs a task on the store at `url`, and returns the node, which keeps running.
+    pub(super) fn run_and_stay(&self, task: &str, url: &str) -> Process {
+        let mut command = self.command(&format!("{task} stay"));
+        let node = Process::spawn(command.env("NOEX_PORT", "0").env("NOEX_STORE", url));
+        assert_eq!(node.read_line(TIMEOUT).unwrap(), "written");
+        node
     }
 
     /// Runs a task on the store at `url`. Returns the log, as an error if the task has failed.

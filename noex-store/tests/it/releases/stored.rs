@@ -27,6 +27,9 @@ pub(super) async fn check_whole(release: &Release, url: &str) {
 
     current.run("read-rows use-rows", url).unwrap();
     current.run("settle-parked", url).unwrap();
+    if release.has_jobs() {
+        current.run("use-diaries use-jobs", url).unwrap();
+    }
 
     let timers = waiting(url, "release-account", "timers").await;
     assert_eq!(timers.len(), 1, "{timers:?}");
@@ -77,6 +80,9 @@ async fn contract_c80_each_release_reads_what_was_migrated_and_written_since() {
                 old.run("use-rows", &url).unwrap();
                 old.run("settle-parked", &url).unwrap();
             }
+            if release.has_jobs() {
+                old.run("use-diaries use-jobs", &url).unwrap();
+            }
         }
 
         server.execute("CREATE SCHEMA new").await;
@@ -102,5 +108,19 @@ async fn contract_c80_the_latest_release_uses_the_auxiliary_rows_of_the_current_
     }
     for url in &urls {
         old.run("read-rows use-rows", url).unwrap();
+    }
+}
+
+/// Unlike the jobs of a fixture, these are recent, so they continue without an operator.
+#[test]
+#[ignore = "needs `scripts/releases.sh node`"]
+fn the_latest_release_and_the_current_code_continue_the_jobs_of_each_other() {
+    let old = Release::latest().program();
+    let new = Program::current();
+    for (writer, reader) in [(&old, &new), (&new, &old)] {
+        let folder = TempDir::new().unwrap();
+        let url = file_url(&folder, "jobs.redb");
+        writer.run_and_stay("write-jobs", &url).kill();
+        reader.run("use-jobs", &url).unwrap();
     }
 }

@@ -48,6 +48,12 @@ async fn contract_c80_each_release_reads_a_backup() {
             release.program().run("read-rows use-rows", &saved).unwrap();
             release.program().run("settle-parked", &saved).unwrap();
         }
+        if release.has_jobs() {
+            release
+                .program()
+                .run("use-diaries use-jobs", &saved)
+                .unwrap();
+        }
     }
 }
 

@@ -33,7 +33,7 @@ async fn contract_c80_an_upgrade_and_the_way_back_fail_no_call_and_lose_no_state
             }
         }
     }
-    for kind in "movable durable once delivered child named member news".split(' ') {
+    for kind in "movable durable once delivered step job child named member news".split(' ') {
         for from_new in [false, true] {
             assert!(crossings.contains(&(kind, from_new)), "{crossings:?}");
         }
@@ -69,7 +69,8 @@ async fn contract_c78_a_node_of_the_latest_release_is_found_before_or_after_a_cu
     }
 }
 
-/// Checks that each server has counted each call and each message once, and still has the counts of the ended runs.
+/// Checks that each server has counted each call, message, step and result once, and still has the
+/// counts of the ended runs.
 fn check_counts(outcomes: &[Vec<Outcome>], running: [usize; 3]) {
     let mut answered = BTreeMap::<_, BTreeMap<usize, u64>>::new();
     let mut latest = BTreeMap::new();

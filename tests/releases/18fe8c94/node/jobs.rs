@@ -1,0 +1,9 @@
+//! Release 0.1.1 has no jobs.
+
+use std::error::Error;
+
+pub(crate) use {refuse as check, refuse as write};
+
+pub(crate) async fn refuse() -> Result<(), Box<dyn Error>> {
+    Err("this release lacks the task".into())
+}
