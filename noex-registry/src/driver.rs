@@ -322,7 +322,6 @@ fn send(node: &LocalNode, to: Creation, message: Message, clocks: Clocks) {
     let envelope = Envelope {
         from: node.creation(),
         message,
-        is_current: true,
         clocks: Some(clocks),
     };
     // Send at once. This code can run within a handler of a durable server, where a cast would

@@ -59,7 +59,6 @@ impl GenServer for RegistryServer {
         let Envelope {
             from,
             message,
-            is_current: _,
             clocks,
         } = envelope;
         if let Some(clocks) = clocks {

@@ -19,7 +19,6 @@ use super::driver_event::{DriverEvent, Greeting};
 use super::handshake_limiter::{HandshakeLimiter, HandshakePermit};
 use super::identity::Identity;
 use super::rate_limiter::RateLimiter;
-use super::release_check::{Finding, ReleaseCheck};
 use super::stream::{Origin, PlainStream, SecureStream, StreamError};
 use crate::proto::handshake::{Accepted, Accepting, HandshakeError, Purpose, version_refusal};
 use crate::proto::handshake_limits::Network;
@@ -40,7 +39,6 @@ pub(super) struct Acceptor {
     pub(super) unauthenticated: RateLimiter<Network>,
     /// Rate-limits warnings about sessions that broke. Shared with the dialer.
     pub(super) broken: Arc<RateLimiter<NodeId>>,
-    pub(super) release_check: Arc<ReleaseCheck>,
     /// The time-out of a handshake.
     pub(super) handshake_timeout: Duration,
     /// The maximum size of a frame on a lane, in bytes.
@@ -141,16 +139,14 @@ impl Acceptor {
                  before you remove the previous one"
             );
         }
-        let needs_release_check = peer.purpose == Purpose::Session && peer.needs_release_check();
         let origin = Origin {
             node: peer.node.clone(),
             address,
             versions: peer.versions,
             warnings: Arc::clone(&self.broken),
         };
-        let dialler = Peer::new(peer.node, peer.creation);
         let greeting = Greeting {
-            peer: dialler.clone(),
+            peer: Peer::new(peer.node, peer.creation),
             key: peer_key,
             incarnation: peer.incarnation,
             stats: NodeStats {
@@ -164,10 +160,6 @@ impl Acceptor {
         };
         let frames = FrameReader::new(frame_size_max, self.identity.ends(peer.creation));
         let mut stream = stream.secure(channel, frames, origin);
-        if let Some(refusal) = self.release_check.refusal(&dialler, address) {
-            let verdict = Verdict::Refused(refusal);
-            return self.write_verdict(&mut stream, &verdict).await;
-        }
         let (verdict, answer) = oneshot::channel();
         self.report(match peer.purpose {
             Purpose::Session => DriverEvent::Asked { greeting, verdict },
@@ -191,12 +183,6 @@ impl Acceptor {
         };
         let session = SessionId(session);
         let stream = Box::new(stream);
-        if needs_release_check {
-            drop(room);
-            let event = self.check_release(session, stream, &dialler, address).await;
-            self.report(event).await;
-            return Ok(());
-        }
         room.send(match peer.purpose {
             Purpose::Session => DriverEvent::Accepted {
                 session,
@@ -208,29 +194,6 @@ impl Acceptor {
             },
         });
         Ok(())
-    }
-
-    /// Checks the release of a peer whose session is accepted. Returns the event for the driver.
-    async fn check_release(
-        &self,
-        session: SessionId,
-        mut control: Box<SecureStream>,
-        peer: &Peer,
-        address: SocketAddr,
-    ) -> DriverEvent {
-        let ends = self.identity.ends(peer.creation);
-        match self
-            .release_check
-            .ask(&mut control, ends, peer, address)
-            .await
-        {
-            Ok(Finding::Supported) => DriverEvent::Accepted { session, control },
-            Ok(Finding::TooOld) => DriverEvent::AcceptFailed { session },
-            Err(error) => {
-                tracing::debug!(%address, %error, "connection failed before it was accepted");
-                DriverEvent::AcceptFailed { session }
-            }
-        }
     }
 
     async fn write_verdict(

@@ -177,9 +177,8 @@ async fn read_all(
     session: SessionId,
     events: &mpsc::Sender<DriverEvent>,
 ) -> Result<(), StreamError> {
-    let mut early_frames = std::mem::take(&mut reader.early_frames).into_iter();
     loop {
-        while let Some(frame) = next_frame(&mut early_frames, reader)? {
+        while let Some(frame) = reader.take()? {
             let Some(event) = event_of(session, frame)? else {
                 continue;
             };
@@ -197,17 +196,6 @@ async fn read_all(
         if !reader.fill().await? || events.send(DriverEvent::Heard { session }).await.is_err() {
             return Ok(());
         }
-    }
-}
-
-/// Takes the next frame that has been read, if there is one.
-fn next_frame(
-    early_frames: &mut impl Iterator<Item = Frame>,
-    reader: &mut SecureReader,
-) -> Result<Option<Frame>, StreamError> {
-    match early_frames.next() {
-        Some(frame) => Ok(Some(frame)),
-        None => reader.take(),
     }
 }
 

@@ -18,7 +18,6 @@ use super::happy_eyeballs::first_success;
 use super::identity::Identity;
 use super::key_memory::KeyMemory;
 use super::rate_limiter::RateLimiter;
-use super::release_check::{Finding, ReleaseCheck};
 use super::stream::{Origin, PlainStream, SecureStream, StreamError};
 use crate::proto::handshake::{
     Dialled, Dialling, HandshakeError, InvalidSecondMessage, Purpose, SupportedVersions,
@@ -43,7 +42,6 @@ pub(super) struct Dialer {
     /// Rate-limits warnings about sessions that broke. Shared with the acceptor.
     pub(super) broken: Arc<RateLimiter<NodeId>>,
     pub(super) key_memory: KeyMemory,
-    pub(super) release_check: Arc<ReleaseCheck>,
     /// The time-out for the answer to the first handshake message.
     pub(super) answer_timeout: Duration,
     /// The time-out for the rest of a handshake.
@@ -142,15 +140,7 @@ impl Dialer {
         };
         let answered = self.first_answer(&addresses).await?;
         let greeting = greeting_of(&answered.dialled);
-        let address = answered.address;
-        self.seed_outages.lock().handle_success(address);
-        if self
-            .release_check
-            .refusal(&greeting.peer, address)
-            .is_some()
-        {
-            return Err(DialFailure::Reset);
-        }
+        self.seed_outages.lock().handle_success(answered.address);
         let (proceed, may_proceed) = oneshot::channel();
         self.report(DriverEvent::Identified {
             dial,
@@ -161,14 +151,10 @@ impl Dialer {
         if may_proceed.await.is_err() {
             return Ok(None);
         }
-        let needs_release_check = answered.dialled.peer.needs_release_check();
+        let address = answered.address;
         let rest = async {
-            let (mut control, session) = self.ask(answered, CONTROL_FRAME_SIZE_MAX).await?;
+            let (control, session) = self.ask(answered, CONTROL_FRAME_SIZE_MAX).await?;
             let lane = self.open_lane(address, session, &greeting).await?;
-            if needs_release_check {
-                self.check_release(&mut control, &greeting.peer, address)
-                    .await?;
-            }
             Ok::<_, DialFailure>((control, lane))
         };
         let (control, lane) = match timeout(self.handshake_timeout, Box::pin(rest)).await {
@@ -376,23 +362,6 @@ impl Dialer {
         }
         let (lane, _session) = self.ask(answered, self.frame_size_max).await?;
         Ok(lane)
-    }
-
-    async fn check_release(
-        &self,
-        control: &mut SecureStream,
-        peer: &Peer,
-        address: SocketAddr,
-    ) -> Result<(), DialFailure> {
-        let ends = self.identity.ends(peer.creation);
-        match self.release_check.ask(control, ends, peer, address).await {
-            Ok(Finding::Supported) => Ok(()),
-            Ok(Finding::TooOld) => Err(DialFailure::Reset),
-            Err(error) => {
-                tracing::debug!(%address, %error, "handshake failed");
-                Err(DialFailure::Lost)
-            }
-        }
     }
 
     fn failure_of(&self, address: SocketAddr, error: &StreamError) -> DialFailure {

@@ -258,10 +258,12 @@ impl Driver {
                 self.lane_asked(session, &greeting, verdict);
             }
             DriverEvent::LaneAccepted { session, lane } => self.lane_accepted(session, lane),
-            DriverEvent::AcceptFailed { session } => {
+            DriverEvent::LaneOverdue { session } => {
                 // The lane may have arrived at the same moment as the time-out.
-                if let Some(streams) = self.sessions.get(&session)
-                    && !streams.is_complete()
+                if self
+                    .sessions
+                    .get(&session)
+                    .is_some_and(Session::awaits_lane)
                 {
                     self.close(session);
                     self.feed(Input::AcceptFailed { session });
@@ -420,7 +422,7 @@ impl Driver {
                 streams.task = Some(AbortOnDrop(spawn_on(&Handle::current(), async move {
                     tokio::time::sleep(timeout).await;
                     // This fails only if the driver has ended. Then the event no longer matters.
-                    drop(events.send(DriverEvent::AcceptFailed { session }).await);
+                    drop(events.send(DriverEvent::LaneOverdue { session }).await);
                 })));
                 self.sessions.insert(session, streams);
                 Verdict::Accepted { session: session.0 }
@@ -446,7 +448,6 @@ impl Driver {
         let control = self.start_control(session, control, &greeting);
         if let Some(streams) = self.sessions.get_mut(&session) {
             streams.control = Some(control);
-            self.open_if_complete(session);
         }
     }
 
@@ -459,7 +460,7 @@ impl Driver {
         verdict: oneshot::Sender<Verdict>,
     ) {
         let waiting = self.sessions.get(&session);
-        let waiting = waiting.filter(|streams| streams.awaits_lane());
+        let waiting = waiting.filter(|streams| streams.control.is_some() && streams.awaits_lane());
         let answer = match waiting {
             Some(streams) if streams.greeting.is_of(greeting) => {
                 Verdict::Accepted { session: session.0 }
@@ -471,21 +472,12 @@ impl Driver {
         drop(verdict.send(answer));
     }
 
-    /// Attaches the lane to its session. If the peer has opened two lanes at once, the second one is
-    /// dropped.
+    /// Attaches the lane to its session, and reports the session as open. If the peer has opened
+    /// two lanes at once, the second one is dropped.
     pub(super) fn lane_accepted(&mut self, session: SessionId, lane: Box<SecureStream>) {
         let waiting = self.sessions.get_mut(&session);
         if let Some(streams) = waiting.filter(|streams| streams.awaits_lane()) {
             streams.lane_stream = Some(lane);
-            self.open_if_complete(session);
-        }
-    }
-
-    /// Reports an accepted session as open if it has both connections.
-    fn open_if_complete(&mut self, session: SessionId) {
-        if let Some(streams) = self.sessions.get_mut(&session)
-            && streams.is_complete()
-        {
             streams.task = None;
             self.opened(session, Via::Accept);
         }

@@ -38,8 +38,7 @@ pub(super) enum DriverEvent {
         greeting: Greeting,
         verdict: oneshot::Sender<Verdict>,
     },
-    /// The peer was told that its session is accepted, and has passed the release check. If that
-    /// took a round trip, the lane is accepted first.
+    /// The peer was told that its session is accepted.
     Accepted {
         session: SessionId,
         control: Box<SecureStream>,
@@ -55,8 +54,8 @@ pub(super) enum DriverEvent {
         session: SessionId,
         lane: Box<SecureStream>,
     },
-    /// An accepted session did not get both connections in time, or has failed the release check.
-    AcceptFailed { session: SessionId },
+    /// The peer did not open the lane of an accepted session in time.
+    LaneOverdue { session: SessionId },
     /// A session has been unused for the idle time-out, and no local process depends on the peer.
     Idle { session: SessionId },
     /// Authenticated bytes arrived on a control connection.

@@ -15,7 +15,6 @@ mod control;
 mod session;
 mod key_memory;
 mod happy_eyeballs;
-mod release_check;
 mod dialer;
 mod accept;
 mod clock;

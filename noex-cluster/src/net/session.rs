@@ -86,11 +86,6 @@ impl Session {
         self.lane_stream.is_none() && self.lane.is_none()
     }
 
-    /// Whether the session has both of its connections.
-    pub(super) const fn is_complete(&self) -> bool {
-        self.control.is_some() && !self.awaits_lane()
-    }
-
     /// Stops the lane: no more signals are delivered or queued.
     pub(super) fn shut(&self) {
         if let Some((lane, queue)) = &self.lane {

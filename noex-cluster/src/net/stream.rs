@@ -60,9 +60,6 @@ pub(super) struct SecureReader {
     plain: BytesMut,
     /// The number of bytes that were decrypted so far.
     pub(super) received_bytes: u64,
-    /// The frames that the release check has read from a control connection. They come before all
-    /// others.
-    pub(super) early_frames: Vec<Frame>,
     frames: FrameReader,
     origin: Origin,
     ending: Ending,
@@ -221,7 +218,6 @@ impl PlainStream {
                 wire: self.wire,
                 plain: BytesMut::new(),
                 received_bytes: 0,
-                early_frames: Vec::new(),
                 frames,
                 origin,
                 ending: ending.clone(),

@@ -188,7 +188,6 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         seed_outages: Outages::new(config.join_timeout).into(),
         broken: Arc::default(),
         key_memory: KeyMemory::default(),
-        release_check: Arc::default(),
         answer_timeout: (detection / 2).clamp(ANSWER_TIMEOUT_MIN, HANDSHAKE_TIMEOUT),
         handshake_timeout: HANDSHAKE_TIMEOUT,
         frame_size_max: frame_size_max(config.message_size_max),
@@ -199,7 +198,6 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         handshake_limiter: HandshakeLimiter::default(),
         unauthenticated: RateLimiter::default(),
         broken: Arc::clone(&dialer.broken),
-        release_check: Arc::clone(&dialer.release_check),
         handshake_timeout: HANDSHAKE_TIMEOUT,
         frame_size_max: frame_size_max(config.message_size_max),
     });

@@ -47,7 +47,7 @@ impl DistributedSupervisor {
             from,
             host,
             stalled_lease,
-            is_current,
+            is_current: _,
             all_slots,
             content,
         } = message;
@@ -64,9 +64,6 @@ impl DistributedSupervisor {
             }
             self.hosts.set_all_items(from);
             self.update_host(from, cx);
-        } else if !is_current && matches!(content, Content::Introduce) {
-            // A caller of release 0.1.1 asks for the store of this host, and only reads the lists.
-            self.send_lists(from, cx);
         } else {
             self.handle_content(from, content, cx);
         }

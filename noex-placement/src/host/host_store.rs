@@ -11,16 +11,15 @@ use crate::plan::ItemId;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct HostStore {
     pub(super) id: u64,
-    /// This field and `since` have no meaning, but release 0.1.1 can't decode a store without them.
+    /// This field and `since` have no meaning, but release 0.1.2 can't decode a store without them.
+    #[serde(default)]
     is_shared: bool,
+    #[serde(default)]
     since: Duration,
     formats: BTreeMap<ItemId, u32>,
     /// The format number of all items, instead of `formats`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     format_of_all: Option<u32>,
-    /// Always `true`. Otherwise a host of release 0.1.1 would not compare its store with this one.
-    #[serde(default)]
-    can_compare: bool,
 }
 
 impl HostStore {
@@ -35,7 +34,6 @@ impl HostStore {
             since: Duration::MAX,
             formats,
             format_of_all: None,
-            can_compare: true,
         })
     }
 

@@ -20,8 +20,7 @@ pub struct HostMessage {
     /// content, because older releases ignore unknown fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) stalled_lease: Option<u64>,
-    /// Always sent as `true`, because release 0.1.1 otherwise takes the sender for one of 0.1.0.
-    /// It is `false` in the `Introduce` with which a caller of 0.1.1 asks a host for its store.
+    /// Always `true`. A host of release 0.1.2 otherwise answers `Introduce` with a list of all slots.
     #[serde(default)]
     pub(super) is_current: bool,
     /// Replaces `Store` and `Items` for a host of entities. The content is then an empty `Pull`.

@@ -15,9 +15,6 @@ use super::slots::SlotRecord;
 pub(crate) struct Envelope {
     pub(crate) from: Creation,
     pub(crate) message: Message,
-    /// Always `true`. Release 0.1.1 otherwise takes the sender for a node of 0.1.0.
-    #[serde(default)]
-    pub(crate) is_current: bool,
     /// Missing in the casts of older releases.
     #[serde(default)]
     pub(crate) clocks: Option<Clocks>,

@@ -90,7 +90,7 @@ impl Accepting {
     /// * [`HandshakeError::BadMessage`] if the message does not belong to this handshake.
     /// * [`HandshakeError::Incompatible`] if there is no common version of the wire format.
     /// * [`HandshakeError::Downgraded`] if both nodes support a later version of the handshake.
-    /// * [`HandshakeError::TooOld`] if the peer has no flow control.
+    /// * [`HandshakeError::TooOld`] if the peer lacks a required capability.
     pub(crate) fn read_third(mut self, message: &[u8]) -> Result<Accepted, HandshakeError> {
         noise::check_size(message)?;
         let payload = noise::read(&mut self.state, message)

@@ -93,7 +93,7 @@ impl Dialling {
     /// * [`HandshakeError::BadMessage`] if this is not an answer to the first message.
     /// * [`HandshakeError::Incompatible`] if there is no common version of the wire format.
     /// * [`HandshakeError::Downgraded`] if both nodes support a later version of the handshake.
-    /// * [`HandshakeError::TooOld`] if the peer has no flow control.
+    /// * [`HandshakeError::TooOld`] if the peer lacks a required capability.
     pub(crate) fn read_second(mut self, message: &[u8]) -> Result<Dialled, InvalidSecondMessage> {
         noise::check_size(message)?;
         let payload = noise::read(&mut self.state, message)

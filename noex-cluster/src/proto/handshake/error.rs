@@ -55,11 +55,11 @@ pub(crate) enum HandshakeError {
         /// The peer's lowest and highest version.
         theirs: (u16, u16),
     },
-    /// The peer has no flow control. Versions of noex without it also identify protocols and claim
-    /// names in another way, although they announce the same version of the wire format.
+    /// The peer is older than the previous release, although it announces the same version of the
+    /// wire format.
     #[error(
-        "the peer runs a version of noex that is too old, without flow control; upgrade it; the \
-         two versions can't be in one cluster"
+        "the peer runs noex 0.1.1 or older, which is too old for this node; upgrade all nodes to \
+         0.1.2 first, one release at a time"
     )]
     TooOld,
 }

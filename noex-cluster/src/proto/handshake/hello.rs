@@ -7,7 +7,7 @@ use rmp_serde::Deserializer;
 use serde::{Deserialize, Serialize};
 
 use super::error::HandshakeError;
-use super::supported_versions::{FLOW_CONTROL, SINCE_0_1_2, SupportedVersions};
+use super::supported_versions::{REQUIRED, SupportedVersions};
 
 /// The maximum nesting depth of a hello. This version needs less, but later ones may add fields
 /// that are nested more deeply.
@@ -78,24 +78,19 @@ impl Hello {
         Self::deserialize(&mut decoder).map_err(|_details_are_noise| HandshakeError::BadMessage)
     }
 
-    /// Returns `true` if the node may run release 0.1.0, whose hello is the same as that of 0.1.1.
-    pub(crate) const fn needs_release_check(&self) -> bool {
-        self.capabilities & SINCE_0_1_2 == 0
-    }
-
     /// The version of the wire format to use with `peer`, after a handshake of version `handshake`.
     ///
     /// # Errors
     /// * [`HandshakeError::Incompatible`] if there is no common version.
     /// * [`HandshakeError::Downgraded`] if both nodes support a later handshake. An attacker on the
     ///   network may have forced them to use the older version.
-    /// * [`HandshakeError::TooOld`] if the peer has no flow control.
+    /// * [`HandshakeError::TooOld`] if the peer lacks a required capability.
     pub(super) fn agree(&self, peer: &Self, handshake: u8) -> Result<u16, HandshakeError> {
         if SupportedVersions::common_handshake(self.handshakes, peer.handshakes)? != handshake {
             return Err(HandshakeError::Downgraded);
         }
         let version = SupportedVersions::common_wire(self.versions, peer.versions)?;
-        if peer.capabilities & FLOW_CONTROL == 0 {
+        if peer.capabilities & REQUIRED != REQUIRED {
             return Err(HandshakeError::TooOld);
         }
         Ok(version)
@@ -119,7 +114,7 @@ mod tests {
             purpose: Purpose::Lane { session: 3 },
             versions,
             handshakes: (1, 1),
-            capabilities: 5,
+            capabilities: 7,
             uptime: Duration::from_millis(1500),
             process_count: 7,
         }
@@ -153,6 +148,19 @@ mod tests {
             (read.purpose, read.uptime, read.handshakes),
             (Purpose::Session, Duration::ZERO, (1, 1))
         );
+    }
+
+    #[test]
+    fn only_a_peer_from_before_the_previous_release_is_too_old() {
+        let agree = |capabilities| {
+            let peer = Hello {
+                capabilities,
+                ..hello((1, 1))
+            };
+            hello((1, 1)).agree(&peer, 1)
+        };
+        assert_eq!(agree(1), Err(HandshakeError::TooOld));
+        assert_eq!(agree(3), Ok(1));
     }
 
     #[test]
