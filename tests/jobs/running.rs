@@ -299,3 +299,17 @@ async fn contract_c77_the_crash_test_finds_a_request_that_is_not_safe_to_repeat(
         ["charge", "reserve", "ship"]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn queues_that_fail_to_start_are_reported_once_and_start_when_they_can() {
+    let net = laboratory(0, &[]).await;
+    let start = async { DistributedSupervisor::builder("noex.job:lab").start().await };
+    let namesake = net.run_on("a", start).await.unwrap();
+    net.run_on("a", Lab::host(())).await.unwrap();
+    let id = submit(&net, Plain, vec![step("1")]).await;
+    sleep(secs(30)).await;
+    assert_eq!(events(&net, "a", EventKind::ChildFailed), 1);
+
+    net.run_on("a", namesake.stop()).await.unwrap();
+    assert_eq!(final_results(&net).await, [done(id)]);
+}

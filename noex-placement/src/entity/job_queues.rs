@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
-use noex_core::{ExitReason, LocalNode, Pid, Signal, Target};
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, Signal, Target, report};
 use noex_durable::{JobFunction, JobQueue, Store, job_host_name, job_queue_name};
 use noex_gen_server::durable::{JOB_QUEUES, WokenUp};
 use noex_gen_server::{Context, Flow, GenServer};
@@ -15,6 +15,9 @@ use crate::DistributedSupervisor;
 
 /// The pause before the supervisor is started again. The one of an earlier host may still be stopping.
 const RESTART_DELAY: Duration = Duration::from_millis(200);
+
+/// The failed start in a row that is reported. An earlier supervisor has had its 5 s to stop by then.
+const REPORTED_FAILURE: u64 = 30;
 
 /// The process of a queue.
 struct QueueServer(JobQueue);
@@ -27,6 +30,7 @@ pub(super) async fn run_queues(
     owner: &'static str,
     functions: &'static [JobFunction],
 ) {
+    let mut failures = 0;
     while node.is_alive(host) && !node.is_draining() {
         let mut builder = DistributedSupervisor::builder(job_host_name(owner)).rebalance();
         for function in functions {
@@ -36,14 +40,27 @@ pub(super) async fn run_queues(
                 builder = builder.child(ChildSpec::new(name, start));
             }
         }
-        if let Ok(supervisor) = builder.start().await {
-            let pid = supervisor.pid();
-            tokio::select! {
-                biased;
-                _reason = node.ended(pid) => {}
-                _reason = node.ended(host) => {
-                    let reason = ExitReason::Shutdown;
-                    let _is_local = node.send(&Target::Process(pid), Signal::Stop { reason });
+
+        match builder.start().await {
+            Ok(supervisor) => {
+                failures = 0;
+                let pid = supervisor.pid();
+                tokio::select! {
+                    biased;
+                    _reason = node.ended(pid) => {}
+                    _reason = node.ended(host) => {
+                        let reason = ExitReason::Shutdown;
+                        let _is_local = node.send(&Target::Process(pid), Signal::Stop { reason });
+                    }
+                }
+            }
+            Err(error) => {
+                failures += 1;
+                if failures == REPORTED_FAILURE {
+                    report!(
+                        error, node, EventKind::ChildFailed, kind = owner, %error,
+                        "job queues failed to start: retrying; this node runs no jobs of this type"
+                    );
                 }
             }
         }
