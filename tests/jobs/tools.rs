@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use crate::lab::Function::{Limited, Plain};
 use crate::lab::{Act, LIMIT, all_of, attempts, done, final_results, laboratory, millis, secs};
-use crate::lab::{slow_step, step, store_of, submit, submit_all};
+use crate::lab::{slow_step, step, store_of, submit, submit_all, world};
 
 async fn listed(store: &Store, filter: MessageFilter) -> Vec<WaitingMessage> {
     store.messages(&filter, None).await.unwrap()
@@ -104,4 +104,49 @@ async fn a_job_that_is_started_during_a_discard_stays() {
     let (discarded, later) = tokio::join!(store.discard_messages(&all), later);
     assert_eq!(discarded, Ok(1));
     assert_eq!(final_results(&net).await, [done(later)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_that_are_selected_by_their_status_are_parked_or_discarded_and_counted() {
+    let net = laboratory(0, &["b"]).await;
+    let store = store_of(&net);
+    let all = || all_of("limited");
+    let failing = vec![vec![Act::FailAfter(secs(600))]; 2];
+
+    let mut parked = submit_all(&net, Limited, failing.clone()).await;
+    sleep(secs(2)).await;
+    assert_eq!(store.park_messages(&all().retried()).await, Ok(2));
+    submit_all(&net, Limited, failing).await;
+    sleep(secs(2)).await;
+    assert_eq!(store.discard_messages(&all().retried()).await, Ok(2));
+    assert_eq!(ids_of(&listed(&store, all()).await), parked);
+
+    // The jobs that take the places of the selected ones stay.
+    let hung = submit_all(&net, Limited, vec![vec![Act::Hang]; 3 * LIMIT]).await;
+    sleep(secs(2)).await;
+    let running = all().running();
+    assert_eq!(store.park_messages(&running).await, Ok(LIMIT as u64));
+    assert_eq!(store.discard_messages(&running).await, Ok(LIMIT as u64));
+    assert_eq!(ids_of(&listed(&store, running).await), hung[2 * LIMIT..]);
+    parked.splice(..0, hung[..LIMIT].iter().copied());
+    assert_eq!(ids_of(&listed(&store, all().parked()).await), parked);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_job_that_keeps_failing_escapes_being_parked() {
+    for (function, name, count, delay) in [
+        (Plain, "plain", 300, secs(1)),
+        (Plain, "plain", 10, secs(0)),
+        (Limited, "limited", 30, secs(0)),
+    ] {
+        let net = laboratory(0, &["b"]).await;
+        let scripts = (0..count).map(|time| vec![Act::KeepFailing(millis(20 + time), delay)]);
+        submit_all(&net, function, scripts.collect()).await;
+        sleep(secs(3)).await;
+
+        assert_eq!(store_of(&net).park_messages(&all_of(name)).await, Ok(count));
+        world(|world| world.attempts.clear());
+        sleep(secs(10)).await;
+        assert_eq!(world(|world| world.attempts.len()), 0);
+    }
 }

@@ -173,6 +173,7 @@ impl QueueRows {
         &mut self,
         mut changes: Vec<Change>,
     ) -> Result<(Vec<Change>, Vec<Change>), BackendError> {
+        self.keep_parked(&mut changes).await;
         let mut dropped = Vec::new();
         while let Err(cause) = self.write(&changes).await? {
             let old = changes.iter().map(|change| change.old.clone());
@@ -189,6 +190,31 @@ impl QueueRows {
             report_change(&self.lease().node, self.key(), change);
         }
         Ok((changes, dropped))
+    }
+
+    /// Parks the failed jobs that an operator has parked during their attempts. The store does not,
+    /// because they get other rows.
+    async fn keep_parked(&self, changes: &mut [Change]) {
+        let mut failed = BTreeMap::new();
+        for Change { old, effect } in changes {
+            if let Effect::Keep {
+                job,
+                has_failed: true,
+            } = effect
+            {
+                failed.insert(old.clone(), job);
+            }
+        }
+
+        // After an error, the operator's tool parks them again.
+        let Ok(found) = self.try_look_up(failed.keys().cloned().collect()).await else {
+            return;
+        };
+        for (old, job) in failed {
+            if found.get(&old).is_some_and(|due| due.is_parked()) {
+                job.due = NextAttempt::PARKED;
+            }
+        }
     }
 
     /// Returns the cause if the store refuses the commit.

@@ -46,7 +46,7 @@ pub struct MessageFilter {
     cast: Option<String>,
     pub(super) is_parked_only: bool,
     is_running_only: bool,
-    is_retried_only: bool,
+    pub(super) is_retried_only: bool,
     pub(super) only: Option<MessageRef>,
     pub(super) job: Option<JobId>,
     /// The highest [`order_of`] a row. It leaves out the messages that are sent after a count.
@@ -164,7 +164,11 @@ impl MessageFilter {
     /// Returns `true` if no later row of the receiver of `row` can match.
     pub(super) fn ends_at(&self, row: &Message) -> bool {
         let is_new = JobLane::parse(&row.id.lane).is_some_and(|lane| lane.stage == Stage::New);
-        is_new && (self.is_running_only || self.is_retried_only)
+        is_new && self.excludes_parked()
+    }
+
+    pub(super) const fn excludes_parked(&self) -> bool {
+        self.is_running_only || self.is_retried_only
     }
 
     pub(super) fn matches(&self, receiver: &EncodedKey, message: &Message) -> bool {

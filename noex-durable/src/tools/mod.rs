@@ -14,6 +14,7 @@ mod cast_name;
 mod key_pattern;
 mod message_filter;
 mod selection;
+mod picked;
 mod job_search;
 mod job_info;
 mod waiting;

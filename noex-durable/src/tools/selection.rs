@@ -8,21 +8,30 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::id::EncodedKey;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::job_search::find_job;
 use super::key_pattern::KeyPattern;
 use super::message_filter::{MessageFilter, order_of};
 use super::message_ref::MessageRef;
+use super::picked::{Identity, Picked};
 use crate::StoreError;
 use crate::backend::Key;
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, PARK_DELAY, Verdict};
-use crate::jobs::JobRow;
+use crate::jobs::{JobRow, job_function_of};
 
 /// How often a message is parked at most. A commit can lock its row, or replace it with a failure or
 /// with the next timer.
 const ROUNDS_MAX: usize = 3;
+
+/// The pause between two passes that park jobs.
+const PASS_PAUSE: Duration = Duration::from_millis(200);
+
+/// How many of these passes may find jobs that are not parked.
+const PASSES_MAX: usize = 100;
+
+const ESCAPING: &str = "some jobs keep beginning again while they are parked; try again";
 
 /// The messages that a filter selects in a store.
 #[expect(missing_debug_implementations, reason = "the tables have none")]
@@ -32,6 +41,7 @@ pub struct Selection<'a> {
     /// The only receiver that can have selected messages, if it is known.
     receiver: Option<EncodedKey>,
     park_delay: Duration,
+    picked: Picked,
 }
 
 /// A position in a [`Selection`]. It only advances, so no message is returned twice.
@@ -81,6 +91,7 @@ struct Pass {
     /// The number of messages that needed the verdict, and of those that it has changed.
     found: u64,
     changed: u64,
+    has_found_jobs: bool,
 }
 
 impl<'a> Selection<'a> {
@@ -105,6 +116,7 @@ impl<'a> Selection<'a> {
             filter: filter.clone(),
             receiver,
             park_delay: PARK_DELAY,
+            picked: Picked::default(),
         })
     }
 
@@ -116,7 +128,8 @@ impl<'a> Selection<'a> {
     /// Parks the messages, and returns how many of them are parked in the end.
     ///
     /// # Errors
-    /// Those of the tables. Some of the messages may have been parked.
+    /// Those of the tables, or [`StoreError::Unavailable`] if jobs keep escaping. Some of the
+    /// messages may have been parked.
     pub async fn park(mut self) -> Result<u64, StoreError> {
         self.leave_out_later_messages().await?;
         for _round in 0..ROUNDS_MAX {
@@ -139,7 +152,7 @@ impl<'a> Selection<'a> {
     /// Removes the messages, and returns how many it has removed.
     ///
     /// # Errors
-    /// Those of the tables. Some of the messages may have been removed, and others parked.
+    /// As for [`park`](Self::park). Some of the messages may have been removed, and others parked.
     pub async fn discard(mut self) -> Result<u64, StoreError> {
         if self.filter.is_parked_only {
             return Ok(self.apply(Verdict::Discard).await?.changed);
@@ -188,28 +201,68 @@ impl<'a> Selection<'a> {
     /// Without this, a busy sender would always have messages that are not parked yet.
     async fn leave_out_later_messages(&mut self) -> Result<(), StoreError> {
         if self.filter.up_to.is_none() {
-            let newest = self.count().await?.newest;
+            let mut newest = self.count().await?.newest;
+            if self.has_moving_jobs() {
+                newest = newest.max(self.count().await?.newest);
+            }
             self.filter = self.filter.clone().up_to(newest);
         }
         Ok(())
     }
 
     /// Returns the number of messages that were not parked before.
-    async fn park_and_wait(&self) -> Result<u64, StoreError> {
+    async fn park_and_wait(&mut self) -> Result<u64, StoreError> {
         let found = self.apply(Verdict::Park).await?.found;
+        if self.has_moving_jobs() {
+            return self.keep_jobs_parked(found).await;
+        }
+        self.picked.is_complete = true;
         if found > 0 {
             sleep(self.park_delay).await;
         }
         Ok(found)
     }
 
-    async fn apply(&self, verdict: Verdict) -> Result<Pass, StoreError> {
+    /// Goes on after a pass that has `found` some jobs, until none has escaped for the whole delay. A
+    /// job that begins or fails gets a new row, which is not parked.
+    async fn keep_jobs_parked(&mut self, mut found: u64) -> Result<u64, StoreError> {
+        let began = Instant::now();
+        let mut parked_at = began;
+        let mut passes = 0;
+        while passes < PASSES_MAX {
+            // A job that keeps failing may have been in an attempt at first. But a job that runs only
+            // later has taken the place of a parked one.
+            if !self.filter.is_retried_only || began.elapsed() >= self.park_delay {
+                self.picked.is_complete = true;
+            }
+
+            let has_waited = found == 0 || parked_at.elapsed() >= self.park_delay;
+            let pass = self.apply(Verdict::Park).await?;
+            if pass.has_found_jobs {
+                found += pass.found;
+                parked_at = Instant::now();
+                passes += 1;
+            } else if has_waited {
+                self.picked.is_complete = true;
+                return Ok(found);
+            }
+            sleep(PASS_PAUSE).await;
+        }
+        Err(StoreError::Unavailable(ESCAPING.into()))
+    }
+
+    async fn apply(&mut self, verdict: Verdict) -> Result<Pass, StoreError> {
         let mut pass = Pass::default();
+        let mut picked = Vec::new();
         let mut pages = self.pages(None);
         while let Some(page) = pages.next().await? {
             let mut rows = Vec::new();
             for (receiver, message) in page {
+                if self.filter.excludes_parked() {
+                    picked.push(Identity::of(&receiver, &message.id));
+                }
                 if verdict != Verdict::Park || !message.due.is_parked() {
+                    pass.has_found_jobs |= message.id.is_job();
                     rows.push((receiver, message.id));
                 }
             }
@@ -218,7 +271,25 @@ impl<'a> Selection<'a> {
                 pass.changed += self.tables.settle(&rows, verdict).await?;
             }
         }
+        self.picked.rows.extend(picked);
         Ok(pass)
+    }
+
+    /// Returns `true` if one pass can miss a job, because it moves to a page that was read already.
+    fn has_moving_jobs(&self) -> bool {
+        job_function_of(&self.filter.kind).is_some() && !self.park_delay.is_zero()
+    }
+
+    fn selects(&self, receiver: &Key, row: &Message) -> bool {
+        if self.filter.excludes_parked() {
+            if self.picked.rows.contains(&Identity::of(receiver, &row.id)) {
+                return true;
+            }
+            if self.picked.is_complete {
+                return false;
+            }
+        }
+        self.filter.matches(&receiver.key, row)
     }
 
     fn start(&self) -> Option<MessageRef> {
@@ -251,7 +322,7 @@ impl SelectedPages<'_> {
         if let Some(id) = filter.job {
             let found = find_job(*tables, &filter.kind, id).await?;
             self.is_finished = true;
-            let found = found.filter(|(queue, row)| filter.matches(&queue.key, row));
+            let found = found.filter(|(queue, row)| self.selection.selects(queue, row));
             return Ok(Some(Vec::from_iter(found)));
         }
         let list = MessageList {
@@ -273,7 +344,7 @@ impl SelectedPages<'_> {
             } else {
                 Some(position)
             };
-            if filter.matches(&to.key.key, &message) {
+            if self.selection.selects(&to.key, &message) {
                 page.push((to.key, message));
             }
         }

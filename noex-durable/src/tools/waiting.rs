@@ -140,7 +140,8 @@ impl Store {
     /// is not undone.
     ///
     /// # Errors
-    /// As for [`messages`](Self::messages). Some of the messages may have been parked.
+    /// As for [`messages`](Self::messages), and [`StoreError::Unavailable`] if jobs keep beginning
+    /// again. Some of the messages may have been parked.
     pub async fn park_messages(&self, filter: &MessageFilter) -> Result<u64, StoreError> {
         self.select(filter).await?.park().await
     }

@@ -1,0 +1,34 @@
+//! Pure: `Picked`, the rows that a change has selected by their status. They no longer match its filter
+//! once they are parked.
+
+use std::collections::BTreeSet;
+
+use noex_gen_server::durable::JobId;
+
+use super::message_ref::MessageRef;
+use crate::backend::Key;
+use crate::backend::auxiliary::MessageId;
+use crate::jobs::JobLane;
+
+#[derive(Default)]
+pub(super) struct Picked {
+    pub(super) rows: BTreeSet<Identity>,
+    /// Whether the rows that get the status from now on are left out.
+    pub(super) is_complete: bool,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Identity {
+    /// A job gets another row when it begins or fails.
+    Job(JobId),
+    Message(MessageRef),
+}
+
+impl Identity {
+    pub(super) fn of(receiver: &Key, row: &MessageId) -> Self {
+        match JobLane::parse(&row.lane) {
+            Some(lane) => Self::Job(lane.id),
+            None => Self::Message(MessageRef(receiver.key.clone(), row.clone())),
+        }
+    }
+}
