@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use noex_core::LocalNode;
+use noex_durable::backend::auxiliary::{JOB_KINDS, NextAttempt};
 use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, Backlog, MessageList};
 use noex_durable::backend::{BackendError, due_of};
 use noex_gen_server::durable::store_time;
@@ -19,7 +20,7 @@ const INTERVAL: Duration = Duration::from_millis(20);
 const LISTED_MAX: usize = 10;
 
 /// Waits until all durable messages, and all timers that are due, are handled and committed. This
-/// includes the messages that their handlers send.
+/// includes the messages that their handlers send, and all jobs with their results.
 ///
 /// It waits for a message that has failed and is tried again, but not for a parked one, nor for a
 /// timer that is not due yet. It asks the store of the current node, so call it in the scenario of
@@ -36,13 +37,12 @@ pub async fn delivered() {
     let tables = store.backend().auxiliary();
     let began = Instant::now();
     loop {
-        let now = due_of(store_time(&node));
-        let backlog = tables.backlog(now).await;
-        if matches!(&backlog, Ok(kinds) if kinds.iter().all(|backlog| backlog.waiting == 0)) {
+        if is_delivered(tables, &node).await == Ok(true) {
             return;
         }
         if began.elapsed() >= TIMEOUT {
-            let left = describe(tables, backlog, now).await;
+            let now = due_of(store_time(&node));
+            let left = describe(tables, now).await;
             let left = left.unwrap_or_else(|error| format!(" the store has failed: {error}"));
             panic!("messages are not delivered after {TIMEOUT:?}:{left}");
         }
@@ -50,14 +50,38 @@ pub async fn delivered() {
     }
 }
 
-async fn describe(
+async fn is_delivered(
     tables: &dyn AuxiliaryTables,
-    backlog: Result<Vec<Backlog>, BackendError>,
-    now: u64,
-) -> Result<String, BackendError> {
+    node: &LocalNode,
+) -> Result<bool, BackendError> {
+    // A job or a timer that is stored during a request is due after the time in that request. So
+    // this one asks for all rows, and the clock is read afterwards.
+    let all = tables.backlog(NextAttempt::LATEST.time()).await?;
+    let now = due_of(store_time(node));
+    if all.iter().all(|backlog| backlog.waiting == 0) {
+        return Ok(true);
+    }
+    for backlog in &all {
+        if let Some(oldest) = backlog.oldest
+            && (oldest <= now || backlog.kind.starts_with(JOB_KINDS))
+        {
+            return Ok(false);
+        }
+    }
+
+    // The rest are later timers, or messages from a node whose clock is ahead. Such a message is
+    // either still due, or its handler has changed the rows.
+    let due = tables.backlog(now).await?;
+    if due.iter().any(|backlog| backlog.waiting > 0) {
+        return Ok(false);
+    }
+    Ok(tables.backlog(NextAttempt::LATEST.time()).await? == all)
+}
+
+async fn describe(tables: &dyn AuxiliaryTables, now: u64) -> Result<String, BackendError> {
     let mut text = String::new();
-    for Backlog { kind, waiting, .. } in backlog?.into_iter().filter(|backlog| backlog.waiting > 0)
-    {
+    let backlog = tables.backlog(now).await?;
+    for Backlog { kind, waiting, .. } in backlog.into_iter().filter(|backlog| backlog.waiting > 0) {
         let _infallible = write!(text, "\n  {waiting} for `{kind}`");
         let list = MessageList {
             kind,
