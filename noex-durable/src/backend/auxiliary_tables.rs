@@ -89,6 +89,12 @@ pub trait AuxiliaryTables: Send + Sync {
     fn passed_time(&self, _now: u64) -> Answer<'_, Option<u64>> {
         Box::pin(async { Ok(None) })
     }
+
+    /// Gives failed rows and jobs their [rewound](Message::rewound) times. Only a store without a
+    /// [clock](super::Backend::clock) needs to do this.
+    fn rewind(&self, _now: u64) -> Answer<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
 }
 
 /// Selects the ready messages of one kind.

@@ -11,6 +11,7 @@ mod message_number;
 mod next_attempt;
 mod receiver_slot;
 mod remnant;
+mod rewinding;
 mod start_read;
 pub mod auxiliary_tables;
 pub mod message_page;

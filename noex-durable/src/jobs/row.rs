@@ -85,6 +85,9 @@ pub(crate) struct JobData {
     /// When the job has begun, or has last stored a step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     advanced: Option<u64>,
+    /// The delay after the last attempt, if that has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    delay: Option<u64>,
 }
 
 /// How a job runs that may be what crashes the program.
@@ -203,6 +206,18 @@ impl JobRow {
         Some(self.data.advanced?.saturating_add(STANDSTILL_MAX))
     }
 
+    /// Returns when the job would be due if its wait began `now`, if that is known.
+    pub(crate) fn rewound(&self, now: u64) -> Option<u64> {
+        if let Some(delay) = self.data.delay {
+            return Some(now.saturating_add(delay));
+        }
+        // Release 0.1.2 does not store its delay, which can be this long.
+        let may_be_delayed = self.stage == Stage::Again
+            && self.due.time() != self.since
+            && self.due.is_due_by(now.saturating_add(STANDSTILL_MAX + 1));
+        if may_be_delayed { None } else { Some(now) }
+    }
+
     /// Returns the cause if the job must be parked instead of beginning.
     pub(super) fn obstacle(&self, now: u64) -> Option<&'static str> {
         let advanced = self.data.advanced?;
@@ -230,6 +245,7 @@ impl JobRow {
         self.failures = self.failures.saturating_add(1);
         self.data.attempt = self.data.attempt.saturating_add(1);
         self.data.advanced.get_or_insert(now);
+        self.data.delay = None;
         self
     }
 
@@ -294,6 +310,7 @@ impl JobRow {
         } else {
             // A longer delay would only hide that the job is parked when it ends.
             let delay = due_of(delay).min(STANDSTILL_MAX + 1);
+            self.data.delay = Some(delay);
             Setback::Kept(self.again_at(NextAttempt::at(now + delay)))
         }
     }

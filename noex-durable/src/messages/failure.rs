@@ -10,7 +10,7 @@ use crate::backend::auxiliary::{Message, NextAttempt};
 
 /// The limits of the delay before the next attempt, in milliseconds.
 const BACKOFF_MIN: u64 = 1_000;
-const BACKOFF_MAX: u64 = 300_000;
+pub(crate) const BACKOFF_MAX: u64 = 300_000;
 
 /// A message is parked after this many failures, which takes about an hour.
 pub(crate) const FAILURES_MAX: u32 = 20;

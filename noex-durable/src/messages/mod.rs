@@ -30,7 +30,7 @@ mod outbox;
 pub use outside::PreparedMessage;
 
 pub(crate) use aftermath::Aftermath;
-pub(crate) use failure::{Company, FAILURES_MAX, backoff, stored_cause};
+pub(crate) use failure::{BACKOFF_MAX, Company, FAILURES_MAX, backoff, stored_cause};
 pub(crate) use lanes::{Lane, lane_of_sender};
 pub(crate) use named_scan::scan_for_names;
 pub(crate) use outbox::{Outbox, write_outbox};

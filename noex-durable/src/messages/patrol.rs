@@ -1,5 +1,5 @@
 //! Reports the messages that nothing takes, and large backlogs. No server can do that: the receiver may
-//! not exist, not start, or hang.
+//! not exist, not start, or hang. Each round also corrects the retries from a clock that was ahead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -53,6 +53,7 @@ pub(crate) async fn patrol(lease: &Lease) -> Infallible {
         backlogs: BTreeMap::new(),
     };
     loop {
+        let _repeated_in_the_next_round = lease.auxiliary().rewind(due_of(lease.now())).await;
         lease.node.sleep_or_rest(INTERVAL).await;
         if patrol.round().await.is_err() {
             // The store logs its own outages, and they are not the fault of a receiver.

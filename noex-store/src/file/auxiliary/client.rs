@@ -6,8 +6,8 @@ use std::sync::Arc;
 use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{Message, MessageId, Receipt, Receiver, RequestHash, View};
 use noex_durable::backend::auxiliary_tables::{
-    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Verdict,
-    ViewList,
+    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, PAGE_ROWS,
+    Verdict, ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
 use noex_durable::backend::{Answer, BackendError, Key};
@@ -148,5 +148,16 @@ impl AuxiliaryTables for Client {
 
     fn passed_time(&self, now: u64) -> Answer<'_, Option<u64>> {
         self.read(Purpose::Lookup, move |view| view.passed_time(now))
+    }
+
+    fn rewind(&self, now: u64) -> Answer<'_, ()> {
+        Box::pin(async move {
+            let rows = self.list(move |view| view.to_rewind(now)).await?;
+            for page in rows.chunks(PAGE_ROWS) {
+                let page = page.to_vec();
+                self.edit(move |editor| editor.rewind(&page, now)).await?;
+            }
+            Ok(())
+        })
     }
 }

@@ -9,6 +9,7 @@ mod queries;
 mod editor;
 mod queues;
 mod reindexing;
+mod rewinding;
 mod export;
 mod client;
 mod readers;

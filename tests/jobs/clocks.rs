@@ -1,0 +1,126 @@
+//! Work that is stored with a time which the reader's clock has not reached.
+
+use std::cell::Cell;
+use std::panic::resume_unwind;
+use std::time::Duration;
+
+use noex::job::{Failure, Job, JobError, JobId};
+use noex::prelude::*;
+use noex::store::{MessageFilter, MessageStatus};
+use noex::testing::{TestCluster, cluster, delivered};
+use noex_testkit::eventually_within;
+
+use crate::lab::{millis, secs, store_of};
+
+// All nodes of a test run on one thread.
+thread_local! {
+    static IS_BROKEN: Cell<bool> = const { Cell::new(false) };
+    static FINISHED: Cell<u32> = const { Cell::new(0) };
+}
+
+#[derive(Serialize, Deserialize)]
+struct Relay;
+
+#[noex::server(entity, durable, protocol = "relay")]
+impl Relay {
+    fn init(_key: u64) -> Self {
+        Self
+    }
+
+    #[call]
+    fn send(&self, cx: &mut Context<Self>) {
+        cx.deliver(Self::of(1)).receive();
+    }
+
+    /// Starts a job, which `rest` others follow. It waits for `delay` after a failure.
+    #[call]
+    fn begin(&self, rest: u32, delay: Duration, cx: &mut Context<Self>) {
+        cx.job().pass(rest, delay);
+    }
+
+    #[cast]
+    fn receive(&self) {
+        if IS_BROKEN.get() {
+            resume_unwind(Box::new("on purpose"));
+        }
+        FINISHED.set(FINISHED.get() + 1);
+    }
+
+    #[job(then = passed, timeout = secs(30), limit = 1)]
+    async fn pass(rest: u32, delay: Duration, job: Job<Self>) -> Result<u32, Failure> {
+        if IS_BROKEN.get() {
+            return Err(Failure::after(delay, "busy"));
+        }
+        job.step("pass", async |_id| Ok::<_, Failure>(rest)).await
+    }
+
+    #[cast]
+    fn passed(&self, _id: JobId, rest: Result<u32, JobError>, cx: &mut Context<Self>) {
+        match rest.unwrap() {
+            0 => self.receive(),
+            rest => self.begin(rest - 1, Duration::ZERO, cx),
+        }
+    }
+}
+
+async fn start_on_file(net: &TestCluster, url: &str, ahead: Duration) {
+    net.set_clock_offset("a", ahead);
+    net.start("a").await.open_store(url).await.unwrap();
+    net.run_on("a", Relay::host(())).await.unwrap();
+}
+
+#[tokio::test]
+async fn on_a_file_what_has_failed_under_a_clock_that_was_ahead_keeps_its_delay() {
+    let folder = tempfile::tempdir().unwrap();
+    let url = format!("file:{}", folder.path().join("store").display());
+    let hour = Duration::from_hours(1);
+    let net = cluster(0).await;
+
+    IS_BROKEN.set(true);
+    start_on_file(&net, &url, 24 * hour).await;
+    let relay = Relay::of(0);
+    for delay in [secs(1), hour] {
+        let begin = relay.begin(0, delay).timeout(secs(60));
+        net.run_on("a", begin).await.unwrap();
+    }
+    net.run_on("a", relay.send()).await.unwrap();
+    eventually_within(secs(60), "all three have failed", async || {
+        let backlog = store_of(&net).backlog().await.unwrap();
+        backlog.iter().map(|kind| kind.retried).sum::<u64>() == 3
+    })
+    .await;
+    net.stop("a").await;
+
+    IS_BROKEN.set(false);
+    start_on_file(&net, &url, Duration::ZERO).await;
+    eventually_within(secs(60), "two are retried", async || FINISHED.get() == 2).await;
+
+    let jobs = MessageFilter::jobs("relay", "pass");
+    let jobs = store_of(&net).messages(&jobs, None).await.unwrap();
+    let MessageStatus::RetryAt(time) = jobs[0].status else {
+        panic!("{jobs:?}");
+    };
+    let now = std::time::UNIX_EPOCH + net.node("a").local().wall_clock();
+    let delay = time.duration_since(now).unwrap();
+    assert!(delay.abs_diff(hour) < secs(120), "{delay:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn delivered_waits_for_a_job_that_the_result_of_another_one_starts() {
+    let net = cluster(2).await;
+    for name in ["a", "b"] {
+        net.open_store(name).await.unwrap();
+    }
+    net.run_on("b", Relay::host(())).await.unwrap();
+    net.settle().await;
+
+    for ahead in [Duration::ZERO, millis(300)] {
+        net.set_clock_offset("b", ahead);
+        for _chain in 0..50 {
+            let relay = Relay::of(0);
+            net.run_on("a", relay.begin(5, secs(1))).await.unwrap();
+            net.run_on("a", delivered()).await;
+            assert_eq!(FINISHED.take(), 1, "{ahead:?}");
+        }
+    }
+}
