@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use noex::job::{Every, EveryError, Failure, Job};
+use noex::job::{Every, Failure, Job};
 use noex::prelude::*;
 
 use super::mail;
@@ -18,11 +18,15 @@ pub(crate) struct Sales {
 
 #[noex::server(entity, durable, protocol = "sales")]
 impl Sales {
-    /// Runs once, and the timer is stored. To change its time later, call `repeat` in a handler.
-    fn init(_shop: String, cx: &mut Context<Self>) -> Result<Self, EveryError> {
-        cx.repeat("night", Every::cron("0 3 * * *", "Europe/Prague")?)
-            .report();
-        Ok(Self { cents: 0 })
+    fn init(_shop: String) -> Self {
+        Self { cents: 0 }
+    }
+
+    /// Unlike `init`, this runs at each start, so a new version can change the time.
+    #[continue_]
+    fn set_schedule(&self, cx: &mut Context<Self>) {
+        let night = Every::cron("0 3 * * *", "Europe/Prague").expect("the schedule is valid");
+        cx.repeat("night", night).report();
     }
 
     #[cast]

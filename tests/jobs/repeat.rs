@@ -9,6 +9,7 @@ use noex::job::Every;
 use noex::prelude::*;
 use noex::store::{MessageFilter, MessageStatus, Store, WaitingMessage};
 use noex::testing::{TestCluster, cluster, crash_at_each_commit};
+use noex_core::EventKind;
 use noex_core::codec::{decode_value, encode_value};
 use noex_durable::backend::auxiliary_tables::MessageList;
 use serde_json::json;
@@ -367,5 +368,27 @@ async fn the_stored_form_has_the_schedule_and_the_cast_as_bytes() {
         assert_eq!(data.every, expected);
         let cast = json!({ "cast": { "Ring": { "tone": 0 } } });
         assert_eq!(data.stored[..], encode_value(&cast).unwrap()[..]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_that_is_longer_than_its_field_is_reported_once() {
+    let net = tower().await;
+    let warnings = || net.node("b").local().event_count(EventKind::BadSetting);
+    let expressions = [
+        ("*/90 * * * *", 1),
+        ("*/90 * * * *", 0),
+        ("0 5,0-23/36 * * *", 1),
+        ("0 0 */45 * *", 1),
+        ("0 0 1 */18 *", 1),
+        ("0 0 * * */14", 1),
+        ("*/60 */24 * */12 *", 0),
+        ("@daily", 0),
+    ];
+    for (key, (expression, expected)) in (0_u64..).zip(expressions) {
+        let before = warnings();
+        AT_START.set(Some(Every::cron(expression, "UTC").unwrap()));
+        net.run_on("a", Bell::of(key).time()).await.unwrap();
+        assert_eq!(warnings() - before, expected, "{expression}");
     }
 }

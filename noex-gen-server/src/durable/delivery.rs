@@ -8,6 +8,7 @@ use bytes::Bytes;
 use noex_core::{CallError, TraceContext};
 use parking_lot::Mutex;
 
+use super::every::warn_of_long_step;
 use super::location::key_of_name;
 use super::stored_cast::{encode_cast, encode_if_exists};
 use super::stored_series::encode_series;
@@ -231,6 +232,7 @@ impl<S: GenServer> Context<S> {
         S: Durable,
     {
         let name = name.as_ref().into();
+        warn_of_long_step(self.node(), S::protocol(), &every);
         let now = u64::try_from(store_time(self.node()).as_millis()).unwrap_or(u64::MAX);
         self.casts::<S>(Target::Series { name, every, now })
     }

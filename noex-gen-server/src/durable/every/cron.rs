@@ -18,6 +18,9 @@ impl Every {
     /// The five fields are minute, hour, day of the month, month and day of the week. If both days
     /// are restricted, either one matches. `@daily` and the like are accepted too.
     ///
+    /// A step begins again with its field: as minutes, `*/45` rings at 0 and 45, and `*/90` rings
+    /// hourly. `repeat` logs a warning for a step that is longer than its field.
+    ///
     /// Daylight saving time neither skips nor doubles a fixed hour: a missing time rings at the end
     /// of the gap, and a repeated one rings the first time. An expression with `*` in its hour rings
     /// whenever the clock shows a time that matches.

@@ -1,6 +1,7 @@
 //! The schedules of recurring timers.
 
 mod schedule;
+mod long_step;
 #[cfg(feature = "cron")]
 mod cron;
 #[cfg(not(feature = "cron"))]
@@ -8,6 +9,7 @@ mod no_cron;
 
 pub use schedule::{Every, EveryError};
 
+pub(super) use long_step::warn_of_long_step;
 pub(super) use schedule::Schedule;
 
 #[cfg(feature = "cron")]
