@@ -12,6 +12,7 @@ mod lab;
 mod running;
 mod failing;
 mod schedules;
+mod step_ids;
 mod clocks;
 mod tools;
 mod every;

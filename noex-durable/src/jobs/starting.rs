@@ -4,12 +4,12 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use noex_core::codec::{decode_value, encode_value};
-use noex_gen_server::durable::{JobId, JobOptions};
+use noex_gen_server::durable::{CastDigest, JobId, JobOptions};
 use serde::{Deserialize, Serialize};
 
 use super::address::QueueAddress;
 use super::row::JobRow;
-use crate::backend::auxiliary::Message;
+use crate::backend::auxiliary::{Message, NextAttempt};
 use crate::messages::{PostShell, lane_of_sender};
 use crate::records::Record;
 
@@ -29,13 +29,23 @@ pub(crate) fn add_job(
     owner: &Record,
     function: &JobOptions,
     arguments: Result<Bytes, String>,
+    digest: &CastDigest,
 ) -> JobId {
     let now = owner.now();
-    let count = owner.lease().job_count.fetch_add(1, Ordering::Relaxed);
-    let id = JobId::new(function, now, count, owner.node().creation().bits());
+    let seed = owner.with_post(|post| post.lineage.next_job(function.name, digest));
+    let id = if let Some(seed) = seed {
+        JobId::derived(function, seed.0)
+    } else {
+        let count = owner.lease().job_count.fetch_add(1, Ordering::Relaxed);
+        JobId::new(function, now, count, owner.node().creation().bits())
+    };
+
     match arguments {
         Ok(arguments) => {
-            let row = JobRow::new(id, owner.key(), arguments, now);
+            let mut row = JobRow::new(id, owner.key(), arguments, now);
+            if function.limit.is_some() {
+                row.due = NextAttempt::at(owner.with_post(|post| post.job_order.next_due(id, now)));
+            }
             send(owner, function, id, "a job", row.encode());
         }
         Err(cause) => owner.with_collected(|collected| collected.refuse(cause)),
@@ -63,5 +73,11 @@ fn send(owner: &Record, function: &JobOptions, id: JobId, what: &str, row: Messa
         function: function.name,
         number: id.queue(),
     };
-    PostShell(owner).send_row(what, queue.receiver(), row, queue.wake_up(owner.node()));
+    PostShell(owner).send_row(
+        what,
+        row.data.len(),
+        queue.receiver(),
+        row,
+        queue.wake_up(owner.node()),
+    );
 }

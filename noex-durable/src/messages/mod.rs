@@ -15,6 +15,8 @@ mod page;
 mod new_data;
 mod intake;
 mod series;
+mod seed;
+mod lineage;
 mod failure;
 mod quarantine;
 mod post;

@@ -6,14 +6,18 @@ use std::time::Duration;
 use noex_gen_server::durable::WakeUp;
 
 use super::intake::Intake;
+use super::lineage::Lineage;
 use super::outflow::Outflow;
 use super::quarantine::Permit;
 use crate::backend::auxiliary::{AuxiliaryRows, MessageId};
+use crate::jobs::StartOrder;
 
 /// A server has this from its first message, timer or wake-up on.
 pub(crate) struct Post {
     pub(super) intake: Intake,
     pub(super) outflow: Outflow<WakeUp>,
+    pub(crate) lineage: Lineage,
+    pub(crate) job_order: StartOrder,
     /// Wakes the server at the end of its pause.
     pub(super) paused: Option<Waker>,
     /// Whether the server was started for rows that are due.
@@ -40,6 +44,8 @@ impl Post {
         Self {
             intake: Intake::new(queued, stored),
             outflow: Outflow::new(),
+            lineage: Lineage::NONE,
+            job_order: StartOrder::NONE,
             paused: None,
             is_summoned: false,
             begun: Duration::ZERO,
@@ -70,6 +76,7 @@ impl Post {
 
     pub(crate) fn end_handler(&mut self) {
         self.outflow.end_handler();
+        self.lineage.end_handler();
     }
 
     /// Records that the running handler has queued a commit with these `rows`.

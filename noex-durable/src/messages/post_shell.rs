@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{effects, task};
-use noex_gen_server::durable::{Destination, Home, Prompted, WakeUp};
+use noex_gen_server::durable::{CastDigest, Destination, Home, Prompted, WakeUp};
 
 use super::Post;
 use super::aftermath::report_failure;
@@ -144,18 +144,25 @@ impl PostShell<'_> {
         } else {
             Prompted::Message
         };
+        record.with_post(|post| post.lineage.begin_handler(record.key(), &row));
         // The first commit of the handler deletes the row, or stores the next run of its series.
         self.change_stored(row.id, next);
         prompted
     }
 
     /// Adds a message to the commit of the running handler.
-    pub(crate) fn send(self, to: Destination, cast: Bytes) {
+    pub(crate) fn send(self, to: Destination, mut cast: Bytes, digest: &CastDigest) {
         let Self(record) = self;
         let receiver = receiver_of(&to);
         let key = receiver.key.clone();
+        // A seed does not count towards the limits of the handler.
+        let size = cast.len();
+        if let Some(seed) = record.with_post(|post| post.lineage.next_message(&key, digest)) {
+            cast = seed.add_to(cast);
+        }
+
         let message = Message::new(lane_of_sender(record.key()), cast, record.now());
-        self.send_row("a message", receiver, message, to.wake_up);
+        self.send_row("a message", size, receiver, message, to.wake_up);
         // A server that pauses for itself would only delay its backlog.
         if key != *record.key() {
             record.with_post(|post| post.outflow.count(&key));
@@ -163,8 +170,15 @@ impl PostShell<'_> {
     }
 
     /// Adds a row for another server to the commit of the running handler. `what` names it in errors.
-    pub(crate) fn send_row(self, what: &str, to: Receiver, row: Message, wake_up: WakeUp) {
-        let size = row.data.len();
+    /// It counts as `size` bytes.
+    pub(crate) fn send_row(
+        self,
+        what: &str,
+        size: usize,
+        to: Receiver,
+        row: Message,
+        wake_up: WakeUp,
+    ) {
         let row = (to.clone(), row);
         self.0.with_collected(|collected| {
             collected.add(what, size, |rows| rows.sent.push(row));
@@ -200,10 +214,21 @@ impl PostShell<'_> {
     }
 
     /// Lets the commit of the running handler set the timer `name`.
-    pub(crate) fn set_timer(self, name: &str, due: Duration, cast: Bytes) {
+    pub(crate) fn set_timer(self, name: &str, due: Duration, cast: Bytes, digest: &CastDigest) {
+        let Self(record) = self;
         let due = NextAttempt::at(due_of(due));
+        let seed = record.with_post(|post| {
+            let derived = post.lineage.next_timer(name, due.time(), digest);
+            derived.unwrap_or_else(|| {
+                let creation = record.node().creation().bits();
+                post.lineage
+                    .next_fresh(&format!("{creation} {}", record.pid()))
+            })
+        });
+
+        self.set_backdated(name, due.is_due_by(record.now()));
         self.change_timer(name, cast.len(), |rows, id| {
-            rows.set_own(id.clone(), Some(Message::timer(id, due, cast)));
+            rows.set_own(id.clone(), Some(Message::timer(id, due, seed.add_to(cast))));
         });
     }
 
@@ -217,6 +242,7 @@ impl PostShell<'_> {
 
     /// Lets the commit of the running handler remove the timer `name`.
     pub(crate) fn cancel_timer(self, name: &str) {
+        self.set_backdated(name, false);
         self.change_timer(name, 0, |rows, id| rows.set_own(id, None));
     }
 
@@ -237,6 +263,14 @@ impl PostShell<'_> {
             if !runs_here {
                 wake_up.send(record.node(), &to.key.key);
             }
+        }
+    }
+
+    fn set_backdated(self, name: &str, is_backdated: bool) {
+        // An invalid name fails the commit.
+        if let Ok(id) = timer_id(name) {
+            self.0
+                .with_post(|post| post.lineage.set_backdated(&id, is_backdated));
         }
     }
 

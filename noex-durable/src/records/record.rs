@@ -14,7 +14,8 @@ use noex_core::effects::{self, Effects};
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, TimerRef, report, task};
 use noex_gen_server::Flow;
 use noex_gen_server::durable::{
-    BoxFuture, Change, Destination, Home, JobId, JobOptions, Keeper, LogSource, Prompted, RequestId,
+    BoxFuture, CastDigest, Change, Destination, Home, JobId, JobOptions, Keeper, LogSource,
+    Prompted, RequestId,
 };
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{EncodedState, Loaded, Storable, check_size};
@@ -363,8 +364,13 @@ impl Keeper for Record {
                 self.state.lock().set_alarm(due);
                 self.start_alarm_timer(due);
             }
-            Change::Message(to, cast) => PostShell(self).send(to, cast),
-            Change::Timer { name, due, cast } => PostShell(self).set_timer(name, due, cast),
+            Change::Message(to, cast, digest) => PostShell(self).send(to, cast, &digest),
+            Change::Timer {
+                name,
+                due,
+                cast,
+                digest,
+            } => PostShell(self).set_timer(name, due, cast, &digest),
             Change::Series { name, due, data } => PostShell(self).set_series(name, due, data),
             Change::CancelTimer(name) => PostShell(self).cancel_timer(name),
             Change::CancelJob(function, id) => cancel_job(self, function, id),
@@ -381,8 +387,13 @@ impl Keeper for Record {
         }
     }
 
-    fn add_job(&self, function: &JobOptions, arguments: Result<Bytes, String>) -> JobId {
-        add_job(self, function, arguments)
+    fn add_job(
+        &self,
+        function: &JobOptions,
+        arguments: Result<Bytes, String>,
+        digest: CastDigest,
+    ) -> JobId {
+        add_job(self, function, arguments, &digest)
     }
 
     fn append(&self, entry: Result<Bytes, String>) -> u64 {

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use noex_core::{CallError, TraceContext};
 use parking_lot::Mutex;
 
+use super::cast_digest::{CastDigest, digest_of};
 use super::every::warn_of_long_step;
 use super::location::key_of_name;
 use super::stored_cast::{encode_cast, encode_if_exists};
@@ -193,6 +194,9 @@ impl<S: GenServer> Context<S> {
     /// time if that is earlier. So a server can call this at each start, or in each handler, without
     /// skipping a run. A parked timer stays parked. To begin again from now, call `unschedule` first.
     ///
+    /// `init` does not run for a stored state. So call this in the `#[continue_]` method, which runs at
+    /// each start, and a new version of the program can change the schedule.
+    ///
     /// # Delivery
     /// Each run starts its entity, and changes the state exactly once. Runs that were missed become
     /// one. If the handler fails, it is retried like a [message](Self::deliver), but no later than at
@@ -206,7 +210,7 @@ impl<S: GenServer> Context<S> {
     /// ```
     /// use std::time::Duration;
     ///
-    /// use noex::job::{Every, EveryError};
+    /// use noex::job::Every;
     /// use noex::prelude::*;
     ///
     /// #[derive(Serialize, Deserialize)]
@@ -216,9 +220,14 @@ impl<S: GenServer> Context<S> {
     ///
     /// #[noex::server(entity, durable, protocol = "quota")]
     /// impl Quota {
-    ///     fn init(_user: String, cx: &mut Context<Self>) -> Result<Self, EveryError> {
-    ///         cx.repeat("reset", Every::period(Duration::from_hours(1))?).reset();
-    ///         Ok(Self { used: 0 })
+    ///     fn init(_user: String) -> Self {
+    ///         Self { used: 0 }
+    ///     }
+    ///
+    ///     #[continue_]
+    ///     fn set_schedule(&self, cx: &mut Context<Self>) {
+    ///         let hourly = Every::period(Duration::from_hours(1)).expect("it is not zero");
+    ///         cx.repeat("reset", hourly).reset();
     ///     }
     ///
     ///     #[cast]
@@ -231,8 +240,8 @@ impl<S: GenServer> Context<S> {
     where
         S: Durable,
     {
-        let name = name.as_ref().into();
         warn_of_long_step(self.node(), S::protocol(), &every);
+        let name = name.as_ref().into();
         let now = u64::try_from(store_time(self.node()).as_millis()).unwrap_or(u64::MAX);
         self.casts::<S>(Target::Series { name, every, now })
     }
@@ -393,7 +402,7 @@ impl Sink<'_> {
     fn change(self, change: Change<'_>) {
         match (self, change) {
             (Self::Commit(keeper), change) => keeper.change(change),
-            (Self::Caller(result), Change::Message(to, data)) => *result.lock() = Ok((to, data)),
+            (Self::Caller(result), Change::Message(to, data, _)) => *result.lock() = Ok((to, data)),
             (Self::Caller(result), Change::Invalid(cause)) => *result.lock() = Err(cause),
             (Self::Caller(_), _) => unreachable!("only a handler sets timers"),
         }
@@ -442,23 +451,24 @@ impl<'a, S: GenServer> Delivery<'a, S> {
             // Its trace would never end.
             Target::Series { .. } => None,
         };
+        let digest = digest_of(&cast);
         let mut encoded = encode_cast::<S>(cast, trace.as_ref());
         if self.if_exists {
             encoded = encoded.and_then(encode_if_exists);
         }
-        self.target.send(&self.sink, S::protocol(), encoded);
+        self.target.send(&self.sink, S::protocol(), encoded, digest);
     }
 }
 
 impl Target {
-    fn send(self, sink: &Sink<'_>, kind: &str, encoded: Result<Bytes, String>) {
+    fn send(self, sink: &Sink<'_>, kind: &str, encoded: Result<Bytes, String>, digest: CastDigest) {
         let invalid_timer = |cause| Change::Invalid(format!("a timer can't be stored: {cause}"));
         let invalid_message = |cause: String| {
             Change::Invalid(format!("a message for {kind} can't be stored: {cause}"))
         };
         match self {
             Self::Server(destination) => sink.change(match (destination, encoded) {
-                (Ok(destination), Ok(cast)) => Change::Message(destination, cast),
+                (Ok(destination), Ok(cast)) => Change::Message(destination, cast, digest),
                 (Ok(_), Err(cause)) => invalid_message(cause),
                 (Err(error), _) => invalid_message(cause_of(&error)),
             }),
@@ -467,6 +477,7 @@ impl Target {
                     name: &name,
                     due,
                     cast,
+                    digest,
                 },
                 Err(cause) => invalid_timer(cause),
             }),

@@ -13,6 +13,9 @@ use crate::request::protocol_id;
 /// The number of queues of each function. It never changes.
 pub const JOB_QUEUES: u8 = 8;
 
+/// The bit in the byte of the queue that marks a [derived](JobId::derived) id.
+const DERIVED: u8 = 0x80;
+
 /// Identifies a job. It is written as 32 hexadecimal digits, and is not a secret.
 ///
 /// # Examples
@@ -24,6 +27,7 @@ pub const JOB_QUEUES: u8 = 8;
 /// ```
 // The bits, from the highest: 16 of the function's name, 8 for the queue, 44 for the time in
 // milliseconds, 20 of a counter, and 40 of the node's random creation.
+// A derived id has a hash instead of the last three.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JobId(u128);
 
@@ -65,6 +69,19 @@ impl JobId {
             id = (id << bits) | (u128::from(value) % (1 << bits));
         }
         Self(id)
+    }
+
+    /// Returns the id of the job with this `hash`. It differs from each id of [`new`](Self::new).
+    #[must_use]
+    pub fn derived(function: &JobOptions, hash: [u8; 16]) -> Self {
+        let queue = match function.limit {
+            Some(_) => 0,
+            None => hash[2] % JOB_QUEUES,
+        };
+        let mut bytes = hash;
+        bytes[..2].copy_from_slice(&(protocol_id(function.name) as u16).to_be_bytes());
+        bytes[2] = DERIVED | queue;
+        Self::from_bytes(bytes)
     }
 
     /// Returns `false` if the job is certainly not one of this function.

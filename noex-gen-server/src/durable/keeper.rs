@@ -14,7 +14,7 @@ use noex_core::ExitReason;
 use noex_core::call::{Inbound, ReplyAddress};
 use noex_core::effects::Effects;
 
-use super::{Destination, JobId, JobOptions, LogSource, StoreError};
+use super::{CastDigest, Destination, JobId, JobOptions, LogSource, StoreError};
 use crate::Flow;
 use crate::versions::Storable;
 use crate::wrapped::RequestId;
@@ -60,7 +60,12 @@ pub trait Keeper: Send + Sync {
     fn change(&self, change: Change<'_>);
 
     /// Adds a job with these encoded arguments to the next commit, or fails that commit with a cause.
-    fn add_job(&self, function: &JobOptions, arguments: Result<Bytes, String>) -> JobId;
+    fn add_job(
+        &self,
+        function: &JobOptions,
+        arguments: Result<Bytes, String>,
+        digest: CastDigest,
+    ) -> JobId;
 
     /// Adds an entry of the log to the next commit, or fails that commit with a cause. Returns the
     /// number of the entry.
@@ -125,7 +130,7 @@ pub enum Change<'a> {
     /// Sets or removes the alarm.
     Alarm(Option<Duration>),
     /// Sends an encoded cast.
-    Message(Destination, Bytes),
+    Message(Destination, Bytes, CastDigest),
     /// Sets a timer.
     Timer {
         /// The name of the timer.
@@ -134,6 +139,8 @@ pub enum Change<'a> {
         due: Duration,
         /// The encoded cast.
         cast: Bytes,
+        /// The digest of the cast.
+        digest: CastDigest,
     },
     /// Sets a recurring timer. If one with this name is due no later or is parked, only its data
     /// changes.

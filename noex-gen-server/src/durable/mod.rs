@@ -23,6 +23,7 @@ mod delivery;
 mod every;
 mod job_id;
 mod new_job;
+mod cast_digest;
 mod stored_cast;
 mod stored_series;
 mod wake_up;
@@ -30,6 +31,7 @@ mod log;
 mod view;
 mod store_error;
 
+pub use cast_digest::CastDigest;
 pub use context::Alarm;
 pub use delivery::{Delivery, Due, Durable, Recipient, encode_message};
 pub use durability::{BoxFuture, Durability, Opened, Registration, StartingServer};

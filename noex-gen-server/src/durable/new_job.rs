@@ -4,6 +4,7 @@ use std::fmt;
 
 use noex_core::{TraceContext, Wire};
 
+use super::cast_digest::digest_of;
 use super::stored_cast::encode_stored;
 use super::{Change, JobId, JobOptions, Keeper};
 use crate::{Context, GenServer};
@@ -76,9 +77,10 @@ impl NewJob<'_> {
     /// Adds the job to the commit of the running handler.
     pub fn start(self, function: &JobOptions, arguments: impl Wire) -> JobId {
         let name = function.name;
+        let digest = digest_of(&arguments);
         let encoded = encode_stored(arguments, TraceContext::current().as_ref());
         let encoded = encoded.map_err(|cause| format!("the job `{name}` can't be stored: {cause}"));
-        self.0.add_job(function, encoded)
+        self.0.add_job(function, encoded, digest)
     }
 }
 

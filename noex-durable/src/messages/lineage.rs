@@ -1,0 +1,112 @@
+//! Pure: `Lineage`, which derives the seeds of what a handler stores from the row that it handles.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use noex_gen_server::durable::CastDigest;
+
+use super::seed::Seed;
+use crate::backend::Key;
+use crate::backend::auxiliary::{Message, MessageId};
+
+#[derive(Debug)]
+pub(crate) struct Lineage {
+    /// The seed of the row whose handler runs.
+    parent: Option<Seed>,
+    /// How often that handler has stored each thing. Only equal things are numbered, so their order
+    /// among the others does not count.
+    counts: BTreeMap<Seed, u64>,
+    /// The timers that were set for a time in the past, and have not rung. If `repeat` turns one into
+    /// a series, it loses its seed, and keeps a time for which it may have rung before.
+    backdated: BTreeSet<MessageId>,
+    fresh_count: u64,
+}
+
+impl Lineage {
+    pub(super) const NONE: Self = Self {
+        parent: None,
+        counts: BTreeMap::new(),
+        backdated: BTreeSet::new(),
+        fresh_count: 0,
+    };
+
+    pub(super) fn begin_handler(&mut self, receiver: &Key, row: &Message) {
+        let is_backdated = self.backdated.remove(&row.id);
+        self.parent = Seed::stored_in(&row.data);
+        if self.parent.is_none() && !is_backdated {
+            self.parent = Seed::implied_by(receiver, row);
+        }
+    }
+
+    pub(super) fn end_handler(&mut self) {
+        self.parent = None;
+        self.counts.clear();
+    }
+
+    pub(super) fn set_backdated(&mut self, timer: &MessageId, is_backdated: bool) {
+        if is_backdated {
+            self.backdated.insert(timer.clone());
+        } else {
+            self.backdated.remove(timer);
+        }
+    }
+
+    /// Returns the seed of a new job, if the handler of a row starts it.
+    pub(crate) fn next_job(&mut self, function: &str, arguments: &CastDigest) -> Option<Seed> {
+        self.next(&[b"job", function.as_bytes(), arguments])
+    }
+
+    pub(super) fn next_message(&mut self, to: &Key, cast: &CastDigest) -> Option<Seed> {
+        self.next(&[b"message", to.kind.as_bytes(), &to.key.0, cast])
+    }
+
+    pub(super) fn next_timer(&mut self, name: &str, due: u64, cast: &CastDigest) -> Option<Seed> {
+        self.next(&[b"timer", name.as_bytes(), &due.to_be_bytes(), cast])
+    }
+
+    /// Returns a seed without a parent. No other run of a server has the text `process`.
+    pub(super) fn next_fresh(&mut self, process: &str) -> Seed {
+        self.fresh_count += 1;
+        Seed::hash(&[
+            b"fresh",
+            process.as_bytes(),
+            &self.fresh_count.to_be_bytes(),
+        ])
+    }
+
+    fn next(&mut self, parts: &[&[u8]]) -> Option<Seed> {
+        let parent = self.parent?;
+        let content = Seed::hash(parts);
+        let count = self.counts.entry(content).or_default();
+        *count += 1;
+        Some(Seed::hash(&[&parent.0, &content.0, &count.to_be_bytes()]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::intake::tests::row;
+    use super::*;
+
+    #[test]
+    fn derived_seeds_never_change() {
+        let key = Key {
+            kind: "plan".into(),
+            key: [1][..].into(),
+        };
+        let mut lineage = Lineage::NONE;
+        lineage.begin_handler(&key, &row(1, 5, 0));
+        let seeds = [
+            lineage.next_job("charge", &[7; 32]),
+            lineage.next_message(&key, &[7; 32]),
+            lineage.next_timer("bill", 9, &[7; 32]),
+        ];
+        assert_eq!(
+            seeds.map(|seed| format!("{:032x}", u128::from_be_bytes(seed.unwrap().0))),
+            [
+                "a7512915060ddc0172af0ce13d0392c0",
+                "426511c85252758e11f4122ddb19e66b",
+                "52fb7903df8263a8e15322b09aeffe23"
+            ]
+        );
+    }
+}
