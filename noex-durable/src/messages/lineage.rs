@@ -15,8 +15,8 @@ pub(crate) struct Lineage {
     /// How often that handler has stored each thing. Only equal things are numbered, so their order
     /// among the others does not count.
     counts: BTreeMap<Seed, u64>,
-    /// The timers that were set for a time in the past, and have not rung. If `repeat` turns one into
-    /// a series, it loses its seed, and keeps a time for which it may have rung before.
+    /// The timers that were set for a time in the past, and have not rung. If `repeat` turns one
+    /// into a series, it loses its seed, and keeps a time for which it may have rung before.
     backdated: BTreeSet<MessageId>,
     fresh_count: u64,
 }

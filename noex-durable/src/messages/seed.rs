@@ -1,5 +1,5 @@
-//! Pure: `Seed`, which identifies a message, a timer or a job, and is the same after a restore. This
-//! is a stored format: `docs/design/jobs.md` has the rules.
+//! Pure: `Seed`, which identifies a message, a timer or a job, and is the same after a restore.
+//! This is a stored format: `docs/design/jobs.md` has the rules.
 
 use bytes::Bytes;
 use noex_core::codec::encode_value;
@@ -47,7 +47,8 @@ impl Seed {
         rest.first_chunk().copied().map(Self)
     }
 
-    /// Returns the seed of a `row` that has none in its data, from the parts that no failure changes.
+    /// Returns the seed of a `row` that has none in its data, from the parts that no failure
+    /// changes.
     pub(super) fn implied_by(receiver: &Key, row: &Message) -> Option<Self> {
         if is_result(row) {
             // Its lane has the id of its job, which ends at another time after a restore.

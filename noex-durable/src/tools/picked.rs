@@ -1,5 +1,5 @@
-//! Pure: `Picked`, the rows that a change has selected by their status. They no longer match its filter
-//! once they are parked.
+//! Pure: `Picked`, the rows that a change has selected by their status. They no longer match its
+//! filter once they are parked.
 
 use std::collections::BTreeSet;
 

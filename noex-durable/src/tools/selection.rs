@@ -223,15 +223,15 @@ impl<'a> Selection<'a> {
         Ok(found)
     }
 
-    /// Goes on after a pass that has `found` some jobs, until none has escaped for the whole delay. A
-    /// job that begins or fails gets a new row, which is not parked.
+    /// Goes on after a pass that has `found` some jobs, until none has escaped for the whole delay.
+    /// A job that begins or fails gets a new row, which is not parked.
     async fn keep_jobs_parked(&mut self, mut found: u64) -> Result<u64, StoreError> {
         let began = Instant::now();
         let mut parked_at = began;
         let mut passes = 0;
         while passes < PASSES_MAX {
-            // A job that keeps failing may have been in an attempt at first. But a job that runs only
-            // later has taken the place of a parked one.
+            // A job that keeps failing may have been in an attempt at first. But a job that runs
+            // only later has taken the place of a parked one.
             if !self.filter.is_retried_only || began.elapsed() >= self.park_delay {
                 self.picked.is_complete = true;
             }

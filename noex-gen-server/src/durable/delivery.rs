@@ -194,8 +194,8 @@ impl<S: GenServer> Context<S> {
     /// time if that is earlier. So a server can call this at each start, or in each handler, without
     /// skipping a run. A parked timer stays parked. To begin again from now, call `unschedule` first.
     ///
-    /// `init` does not run for a stored state. So call this in the `#[continue_]` method, which runs at
-    /// each start, and a new version of the program can change the schedule.
+    /// `init` does not run for a stored state. So call this in the `#[continue_]` method, which
+    /// runs at each start, and a new version of the program can change the schedule.
     ///
     /// # Delivery
     /// Each run starts its entity, and changes the state exactly once. Runs that were missed become

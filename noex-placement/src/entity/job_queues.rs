@@ -16,7 +16,8 @@ use crate::DistributedSupervisor;
 /// The pause before the supervisor is started again. The one of an earlier host may still be stopping.
 const RESTART_DELAY: Duration = Duration::from_millis(200);
 
-/// The failed start in a row that is reported. An earlier supervisor has had its 5 s to stop by then.
+/// The failed start in a row that is reported. An earlier supervisor has had its 5 s to stop by
+/// then.
 const REPORTED_FAILURE: u64 = 30;
 
 /// The process of a queue.
