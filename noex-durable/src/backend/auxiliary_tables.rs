@@ -6,7 +6,7 @@
     reason = "only noex-store uses them"
 )]
 
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -88,6 +88,29 @@ pub trait AuxiliaryTables: Send + Sync {
     /// [clock](super::Backend::clock) needs to answer this.
     fn passed_time(&self, _now: u64) -> Answer<'_, Option<u64>> {
         Box::pin(async { Ok(None) })
+    }
+
+    /// Gives failed rows and jobs their [earlier](Rewind::due_of) times. Only a store without a
+    /// [clock](super::Backend::clock) needs to do this.
+    fn rewind(&self, _rewind: Rewind) -> Answer<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// Selects the rows whose next attempt was set by a clock that was ahead.
+#[derive(Debug, Clone)]
+pub struct Rewind {
+    /// The times that such rows can have.
+    pub suspects: Range<NextAttempt>,
+    pub(crate) now: u64,
+    pub(crate) rule: fn(&Message, u64) -> Option<NextAttempt>,
+}
+
+impl Rewind {
+    /// Returns the earlier attempt of `row`, if it is such a row.
+    #[must_use]
+    pub fn due_of(&self, row: &Message) -> Option<NextAttempt> {
+        (self.rule)(row, self.now)
     }
 }
 

@@ -9,7 +9,7 @@
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
 
-use super::auxiliary::{MessageId, MessageNumber};
+use super::auxiliary::{JOB_KINDS, Message, MessageId, MessageNumber};
 use super::{JobLane, Key};
 
 /// The first byte of a lane.
@@ -72,4 +72,12 @@ pub(crate) fn lane_of_sender(sender: &Key) -> Bytes {
     [&[SENDER], kind, &[SEPARATOR], &sender.key.0[..]]
         .concat()
         .into()
+}
+
+/// Returns `true` if `row` is the result of a job.
+pub(crate) fn is_result(row: &Message) -> bool {
+    match Lane::parse(&row.id.lane) {
+        Lane::Sender { kind, .. } => kind.starts_with(JOB_KINDS.as_bytes()),
+        Lane::Timer { .. } => false,
+    }
 }

@@ -28,5 +28,5 @@ pub use start_read::{StartRead, StartRows};
 
 pub(crate) use interface::{CLAIMS, time_of};
 pub(crate) use job_lane::{JobLane, Stage};
-pub(crate) use lane::{Lane, lane_of_sender, timer_id};
+pub(crate) use lane::{Lane, is_result, lane_of_sender, timer_id};
 pub(crate) use replacing::{Replaced, replace_all};

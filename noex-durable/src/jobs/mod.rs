@@ -13,6 +13,7 @@ mod failure;
 mod address;
 mod row;
 mod request;
+mod start_order;
 mod queue;
 mod changes;
 mod queue_shell;
@@ -27,6 +28,7 @@ pub use function::JobFunction;
 pub use queue_shell::{JobQueue, Jobs};
 
 pub(crate) use address::{QueueAddress, has_queue};
-pub(crate) use reporting::{is_result, report_dropped_result};
+pub(crate) use reporting::report_dropped_result;
 pub(crate) use request::request_to_cancel;
 pub(crate) use row::JobRow;
+pub(crate) use start_order::StartOrder;

@@ -12,14 +12,6 @@ use crate::messages::MessageSource;
 /// The log target, beside the released ones.
 pub(super) const LOG: &str = "noex_gen_server::durable::jobs";
 
-/// Returns `true` if `row` is the result of a job.
-pub(crate) fn is_result(row: &Message) -> bool {
-    match Lane::parse(&row.id.lane) {
-        Lane::Sender { kind, .. } => kind.starts_with(JOB_KINDS.as_bytes()),
-        Lane::Timer { .. } => false,
-    }
-}
-
 pub(crate) fn report_dropped_result(node: &LocalNode, owner: &Key, result: &Message) {
     let Key { kind, key } = owner;
     let from = MessageSource::of_lane(&result.id.lane);

@@ -16,6 +16,8 @@ mod page;
 mod new_data;
 mod intake;
 mod series;
+mod seed;
+mod lineage;
 mod failure;
 mod quarantine;
 mod outbox;
@@ -25,9 +27,11 @@ pub use source::{MessageSource, ServerId};
 pub(crate) use address::{receiver_of, slot_of};
 pub(crate) use cast_name::{cast_name, has_cast};
 pub(crate) use failure::{
-    Company, FAILURES_MAX, after_crashes, after_failure, backoff, before_attempt, stored_cause,
+    BACKOFF_MAX, Company, FAILURES_MAX, after_crashes, after_failure, backoff, before_attempt,
+    stored_cause,
 };
 pub(crate) use intake::{Intake, Output, Task};
+pub(crate) use lineage::Lineage;
 pub(crate) use outbox::Outbox;
 pub(crate) use outflow::{LANE_MAX, Outflow};
 pub(crate) use page::has_reached_a_limit;

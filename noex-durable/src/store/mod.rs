@@ -5,6 +5,7 @@ mod state_key;
 mod views;
 mod outside;
 mod patrol;
+mod rewinding;
 mod purge;
 
 pub use handle::Store;

@@ -1,5 +1,5 @@
 //! Reports the messages that nothing takes, and large backlogs. No server can do that: the receiver may
-//! not exist, not start, or hang.
+//! not exist, not start, or hang. Each round also corrects the retries from a clock that was ahead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -10,6 +10,7 @@ use std::time::Duration;
 use noex_core::{EventKind, report};
 use tokio::time::Instant;
 
+use super::rewinding::rewind_at;
 use crate::backend::auxiliary::{Message, MessageId, Receiver, ReceiverSlot};
 use crate::backend::auxiliary_tables::{Backlog, DueMessage, MessageScan};
 use crate::backend::{BackendError, Key, NO_LEASE, due_of};
@@ -52,6 +53,10 @@ pub(crate) async fn patrol(lease: &Lease) -> Infallible {
         backlogs: BTreeMap::new(),
     };
     loop {
+        let _repeated_in_the_next_round = lease
+            .auxiliary()
+            .rewind(rewind_at(due_of(lease.now())))
+            .await;
         lease.node.sleep_or_rest(INTERVAL).await;
         if patrol.round().await.is_err() {
             // The store logs its own outages, and they are not the fault of a receiver.

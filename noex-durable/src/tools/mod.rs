@@ -13,6 +13,7 @@ mod message_ref;
 mod key_pattern;
 mod message_filter;
 mod selection;
+mod picked;
 mod job_search;
 mod job_info;
 mod waiting;

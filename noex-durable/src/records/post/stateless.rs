@@ -6,10 +6,10 @@ use std::sync::Arc;
 use noex_gen_server::durable::has_if_exists;
 
 use super::PostShell;
-use crate::backend::BackendError;
 use crate::backend::auxiliary::{Message, MessageId, MessageNumber};
 use crate::backend::auxiliary_tables::MessageList;
-use crate::jobs::{is_result, report_dropped_result};
+use crate::backend::{BackendError, is_result};
+use crate::jobs::report_dropped_result;
 use crate::messages::has_reached_a_limit;
 use crate::records::Record;
 

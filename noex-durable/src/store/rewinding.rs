@@ -1,0 +1,44 @@
+//! Pure: which rows wait for too long because the clock has gone back. Times are in milliseconds
+//! since 1970.
+
+use std::ops::Range;
+
+use crate::backend::auxiliary::{Message, NextAttempt};
+use crate::backend::auxiliary_tables::Rewind;
+use crate::jobs::JobRow;
+use crate::messages::BACKOFF_MAX;
+
+pub(super) fn rewind_at(now: u64) -> Rewind {
+    Rewind {
+        now,
+        suspects: beyond_backoff(now),
+        rule: rewound,
+    }
+}
+
+/// Returns the times that are further from `now` than any back-off.
+fn beyond_backoff(now: u64) -> Range<NextAttempt> {
+    // A row may have failed since the caller has read its clock.
+    let margin = 10_000;
+    NextAttempt::at(now.saturating_add(BACKOFF_MAX + margin))..NextAttempt::LATEST
+}
+
+fn rewound(row: &Message, now: u64) -> Option<NextAttempt> {
+    if !beyond_backoff(now).contains(&row.due) {
+        return None;
+    }
+
+    let time = if row.id.is_job() {
+        // Its queue parks a damaged job.
+        JobRow::decode(row).ok()?.rewound(now)?
+    } else if row.id.is_timer() {
+        now.max(row.since)
+    } else {
+        now
+    };
+    if beyond_backoff(time).contains(&row.due) {
+        Some(NextAttempt::at(time))
+    } else {
+        None
+    }
+}
