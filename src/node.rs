@@ -136,7 +136,7 @@ impl Node {
     /// [`BindError`] if the configuration is not valid or the port can't be bound.
     #[cfg(feature = "cluster")]
     pub async fn start(config: ClusterConfig) -> Result<Self, BindError> {
-        let bound = Cluster::bind_after_lookup(config).await?;
+        let bound = Cluster::bind_after_lookup(config, store_addrs()).await?;
         let local = LocalNode::start(bound.node_id().clone());
         local.extend(Arc::new(ClusterName(bound.cluster_name().into())));
         let registry = start_servers(&local).await;
@@ -433,6 +433,24 @@ fn pass_on_events(node: &Node) {
 
 #[cfg(not(feature = "observe"))]
 const fn pass_on_events(_node: &Node) {}
+
+/// Looks up the database in `NOEX_STORE`. A node needs its own address before it opens its store.
+#[cfg(all(feature = "cluster", feature = "store"))]
+#[inline(never)]
+fn store_addrs() -> Compiled<'static, Vec<std::net::IpAddr>> {
+    Box::pin(async {
+        match noex_core::setting::variable("NOEX_STORE") {
+            Ok(Some(url)) => noex_store::host_addrs(&url).await,
+            // Opening the store reports the error.
+            Ok(None) | Err(_) => Vec::new(),
+        }
+    })
+}
+
+#[cfg(all(feature = "cluster", not(feature = "store")))]
+fn store_addrs() -> std::future::Ready<Vec<std::net::IpAddr>> {
+    std::future::ready(Vec::new())
+}
 
 #[cfg(feature = "store")]
 #[inline(never)]

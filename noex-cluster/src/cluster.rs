@@ -1,6 +1,6 @@
 //! `Cluster`: the membership of a node in a cluster.
 
-use std::net::TcpListener;
+use std::net::{IpAddr, TcpListener};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -317,19 +317,24 @@ impl Cluster {
     }
 
     /// Like [`bind`](Self::bind), but looks up the seeds first if the advertised address depends on
-    /// them. Up to half of `join_timeout` is spent on that.
+    /// them. Up to half of `join_timeout` is spent on that. `other_hosts` is only awaited if there
+    /// is neither a route to a seed nor a default route.
     ///
     /// # Errors
     /// Like [`bind`](Self::bind).
     #[doc(hidden)]
-    pub async fn bind_after_lookup(config: ClusterConfig) -> Result<BoundCluster, BindError> {
+    pub async fn bind_after_lookup(
+        config: ClusterConfig,
+        other_hosts: impl Future<Output = Vec<IpAddr>>,
+    ) -> Result<BoundCluster, BindError> {
         let mut config = config.validate()?;
         if config.advertise.is_some() || address::pod_host().is_some() {
             return Self::bind_for(config, &SeedRoutes::default());
         }
         let began = now();
         let patience = LOOKUP_TIME_MAX.min(config.join_timeout / 2);
-        let seeds = SeedRoutes::look_up(&config, patience).await;
+        let mut seeds = SeedRoutes::look_up(&config, patience).await;
+        seeds.fall_back_on(other_hosts, &config.listen).await;
         config.join_timeout -= patience.min(now().duration_since(began));
         Self::bind_for(config, &seeds)
     }

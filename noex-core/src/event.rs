@@ -263,12 +263,14 @@ impl Default for EventLog {
 impl LocalNode {
     /// Makes the node keep its latest [events](Self::events). Until then, they are only logged and
     /// counted.
+    #[doc(hidden)]
     pub fn keep_events(&self) {
         self.event_log().kept.get_or_init(Mutex::default);
     }
 
     /// Returns the latest 64 events of each kind, the oldest first. At most 64 events of a kind
     /// are added per second.
+    #[doc(hidden)]
     #[must_use]
     pub fn events(&self) -> Vec<Event> {
         self.kept_events()

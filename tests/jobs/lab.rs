@@ -43,6 +43,8 @@ pub(crate) enum Act {
     ChangeType,
     LargeStep(usize),
     FailAfter(Duration),
+    /// Each attempt stores a step that takes the first time, fails, and waits for the second one.
+    KeepFailing(Duration, Duration),
     PanicUntil(u32),
     /// Waits outside of a step.
     Pause(Duration),
@@ -261,6 +263,10 @@ async fn follow(script: Script, job: &Job<Lab>) -> Result<Bytes, Failure> {
                 );
             }
             Act::FailAfter(delay) if job.attempt() == 1 => {
+                return Err(Failure::after(delay, "busy"));
+            }
+            Act::KeepFailing(time, delay) => {
+                perform(job, job.attempt().to_string(), time, 0).await?;
                 return Err(Failure::after(delay, "busy"));
             }
             Act::PanicUntil(last) if job.attempt() <= last => resume_unwind(Box::new("on purpose")),

@@ -17,7 +17,7 @@ use crate::secret::{Secret, SecretFile};
 /// the methods below. A method overrides the environment, which overrides the file.
 ///
 /// Most values are not checked until [`validate`](Self::validate) is called, which
-/// [`Cluster::bind`](crate::Cluster::bind) does first.
+/// `Node::start` does first.
 ///
 /// # Examples
 /// ```

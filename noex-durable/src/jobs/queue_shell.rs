@@ -6,6 +6,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::stop_budget::{JOB_GRACE_TIME, JOB_INTERRUPT_TIME};
 use noex_core::{ExitReason, LocalNode, Pid, task};
 use noex_gen_server::durable::JobId;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -21,12 +22,6 @@ use super::row::Turn;
 use crate::backend::BackendError;
 use crate::conflicts::Conflicts;
 use crate::messages::{Company, Permit, Quarantine};
-
-/// How long a queue that stops waits for its attempts. A process has 5 s to stop.
-const GRACE_TIME: Duration = Duration::from_secs(4);
-
-/// How long it then waits for those that it has interrupted. They may block their threads.
-const INTERRUPT_TIME: Duration = Duration::from_millis(500);
 
 /// How often the rows of running attempts are looked up. A shorter attempt costs no request.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -197,7 +192,7 @@ impl Shell {
     async fn work(&mut self) -> Result<bool, BackendError> {
         if self
             .stopping
-            .is_some_and(|since| since.elapsed() >= GRACE_TIME)
+            .is_some_and(|since| since.elapsed() >= JOB_GRACE_TIME)
         {
             for task in self.tasks.values_mut() {
                 task.interrupt = None;
@@ -362,7 +357,7 @@ impl Shell {
 
     fn has_stopped(&self) -> bool {
         self.stopping.is_some_and(|since| {
-            self.tasks.is_empty() || since.elapsed() >= GRACE_TIME + INTERRUPT_TIME
+            self.tasks.is_empty() || since.elapsed() >= JOB_GRACE_TIME + JOB_INTERRUPT_TIME
         })
     }
 
@@ -375,7 +370,10 @@ impl Shell {
             deadlines.push(self.looked_at + LOOK_INTERVAL);
         }
         if let Some(since) = self.stopping {
-            let ends = [since + GRACE_TIME, since + GRACE_TIME + INTERRUPT_TIME];
+            let ends = [
+                since + JOB_GRACE_TIME,
+                since + JOB_GRACE_TIME + JOB_INTERRUPT_TIME,
+            ];
             deadlines.extend(ends.into_iter().filter(|end| *end > Instant::now()));
         }
         if let Some(delay) = delay {

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use noex_core::id::EncodedKey;
+use noex_core::stop_budget::LEASE_REMOVAL_TIMEOUT;
 use noex_core::{EventKind, ExitReason, LocalNode, report};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -22,9 +23,6 @@ const LOG: &str = "noex_gen_server::store::handle";
 
 /// The delay before a failed probe is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-
-/// How long a node that stops waits for the removal of its lease. Without it, other nodes wait 3 s.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The leases of a node, of which it has one at a time. This handle is cheap to clone.
 #[derive(Debug, Clone)]
@@ -307,7 +305,7 @@ impl Leases {
         if !lease.is_shared() {
             return matches!(timeout(left, removed).await, Ok(Ok(())));
         }
-        let left = left.min(REMOVAL_TIMEOUT);
+        let left = left.min(LEASE_REMOVAL_TIMEOUT);
         if !matches!(timeout(left, removed).await, Ok(Ok(()))) {
             tracing::info!(
                 target: LOG, "lease not removed from the store: it expires; nothing is lost"
