@@ -216,7 +216,8 @@ impl PartialOrd for Key {
 
 impl Key {
     /// Returns the key of a row that a copied store has. The version of this row is the highest
-    /// epoch of the original, and all epochs in the copy are higher.
+    /// epoch of the original, and all epochs in the copy are higher. Its data is the
+    /// [`Origin`](super::Origin).
     #[must_use]
     pub fn epoch_floor() -> Self {
         // This is not UTF-8, so it is not the name of an item.

@@ -13,6 +13,7 @@ mod message_number;
 mod next_attempt;
 mod receiver_slot;
 mod remnant;
+mod origin;
 mod start_read;
 pub mod auxiliary_tables;
 pub mod message_page;
@@ -24,6 +25,7 @@ pub use interface::{
     Replacement, Row, Scan, StateInfo, StoredRow, due_of, encode_key, is_state,
 };
 pub use noex_gen_server::StoreError;
+pub use origin::Origin;
 pub use start_read::{StartRead, StartRows};
 
 pub(crate) use interface::{CLAIMS, time_of};

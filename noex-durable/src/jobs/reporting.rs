@@ -5,8 +5,8 @@ use noex_gen_server::durable::{JobId, trace_of};
 
 use super::JobError;
 use super::changes::{Change, Effect};
-use crate::backend::auxiliary::{JOB_KINDS, Message};
-use crate::backend::{JobLane, Key, Lane};
+use crate::backend::auxiliary::Message;
+use crate::backend::{JobLane, Key};
 use crate::messages::MessageSource;
 
 /// The log target, beside the released ones.

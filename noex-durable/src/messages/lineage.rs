@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use noex_gen_server::durable::CastDigest;
 
 use super::seed::Seed;
-use crate::backend::Key;
 use crate::backend::auxiliary::{Message, MessageId};
+use crate::backend::{Key, Origin};
 
 #[derive(Debug)]
 pub(crate) struct Lineage {
@@ -29,11 +29,11 @@ impl Lineage {
         fresh_count: 0,
     };
 
-    pub(crate) fn begin_handler(&mut self, receiver: &Key, row: &Message) {
+    pub(crate) fn begin_handler(&mut self, origin: Origin, receiver: &Key, row: &Message) {
         let is_backdated = self.backdated.remove(&row.id);
         self.parent = Seed::stored_in(&row.data);
         if self.parent.is_none() && !is_backdated {
-            self.parent = Seed::implied_by(receiver, row);
+            self.parent = Seed::implied_by(origin, receiver, row);
         }
     }
 
@@ -94,7 +94,7 @@ mod tests {
             key: [1][..].into(),
         };
         let mut lineage = Lineage::NONE;
-        lineage.begin_handler(&key, &row(1, 5, 0));
+        lineage.begin_handler(Origin::of(1, None), &key, &row(1, 5, 0));
         let seeds = [
             lineage.next_job("charge", &[7; 32]),
             lineage.next_message(&key, &[7; 32]),
@@ -103,9 +103,9 @@ mod tests {
         assert_eq!(
             seeds.map(|seed| format!("{:032x}", u128::from_be_bytes(seed.unwrap().0))),
             [
-                "a7512915060ddc0172af0ce13d0392c0",
-                "426511c85252758e11f4122ddb19e66b",
-                "52fb7903df8263a8e15322b09aeffe23"
+                "2c322bc68b28faee3e71eefac3095f52",
+                "82cb72e1c10de0d721ca300ec383da56",
+                "2662c24dd7504b542010fc4f6ab12037"
             ]
         );
     }

@@ -7,7 +7,7 @@ use noex_gen_server::durable::{has_if_exists, stored_cast_of};
 use serde::Serialize;
 
 use crate::backend::auxiliary::{Message, ROW_BYTES_MAX};
-use crate::backend::{Key, is_result};
+use crate::backend::{Key, Origin, is_result};
 
 /// What precedes the seed in [`Seeded`], after the header of the map.
 const FIELD: &[u8] = b"\xa4seed\xc4\x10";
@@ -47,7 +47,7 @@ impl Seed {
 
     /// Returns the seed of a `row` that has none in its data, from the parts that no failure
     /// changes.
-    pub(super) fn implied_by(receiver: &Key, row: &Message) -> Option<Self> {
+    pub(super) fn implied_by(origin: Origin, receiver: &Key, row: &Message) -> Option<Self> {
         if is_result(row) {
             // Its lane has the id of its job, which ends at another time after a restore.
             return Some(Self::hash(&[b"result", &row.id.lane]));
@@ -58,6 +58,8 @@ impl Seed {
         }
         Some(Self::hash(&[
             b"row",
+            // Two installations can have equal timers, and one account at a provider.
+            origin.as_bytes(),
             receiver.kind.as_bytes(),
             &receiver.key.0,
             &row.id.lane,
@@ -103,6 +105,16 @@ mod tests {
     }
 
     #[test]
+    fn equal_timers_of_two_installations_have_other_seeds() {
+        let receiver = Key {
+            kind: "plan".into(),
+            key: [1][..].into(),
+        };
+        let seed = |store| Seed::implied_by(Origin::of(store, None), &receiver, &row(0, 0, 9));
+        assert_ne!(seed(1), seed(2));
+    }
+
+    #[test]
     fn a_later_message_with_the_same_number_has_another_seed() {
         let receiver = Key {
             kind: "plan".into(),
@@ -110,6 +122,7 @@ mod tests {
         };
         let seed = |since| {
             Seed::implied_by(
+                Origin::of(1, None),
                 &receiver,
                 &Message {
                     since,

@@ -14,7 +14,7 @@ use noex_gen_server::{Name, durable};
 
 use super::opening::open;
 use super::{DueWork, Record, WorkStatus, names};
-use crate::backend::Key;
+use crate::backend::{Key, Origin};
 use crate::conflicts::Conflicts;
 use crate::leases::Leases;
 use crate::log::{Followers, StoredLog};
@@ -24,6 +24,7 @@ use crate::scans::Scanner;
 #[derive(Debug)]
 pub(crate) struct Records {
     pub(super) leases: Leases,
+    pub(super) origin: Origin,
     pub(crate) conflicts: Conflicts,
     pub(crate) scanner: Arc<Scanner>,
     pub(crate) followers: Arc<Followers>,
@@ -36,10 +37,11 @@ pub(crate) struct Records {
 struct Opener(Arc<Records>);
 
 impl Records {
-    pub(crate) fn new(leases: Leases, conflicts: Conflicts) -> Self {
+    pub(crate) fn new(leases: Leases, conflicts: Conflicts, origin: Origin) -> Self {
         Self {
             scanner: Arc::new(Scanner::new(leases.clone())),
             leases,
+            origin,
             conflicts,
             followers: Arc::new(Followers::new()),
             quarantine: Arc::default(),

@@ -18,7 +18,9 @@ use super::StateKey;
 use super::patrol::patrol;
 use super::purge::purge;
 use crate::backend::pages::BackendRows;
-use crate::backend::{Backend, BackendError, CLAIMS, Key, Scan, StateInfo, StoreError, due_of};
+use crate::backend::{
+    Backend, BackendError, CLAIMS, Key, Origin, Scan, StateInfo, StoreError, due_of,
+};
 use crate::conflicts::{Conflicts, HOLDER_CHECK, Joiner, StoreServer};
 use crate::jobs::Jobs;
 use crate::leases::{Claim, Connection, Lease, Leases, StoreStats, Until};
@@ -282,8 +284,18 @@ impl Store {
     }
 
     async fn assemble(node: &LocalNode, leases: Leases) -> Result<Self, StoreError> {
+        let floor = leases
+            .backend()
+            .read(&[Key::epoch_floor()])
+            .await?
+            .pop()
+            .flatten();
+        let origin = Origin::of(
+            leases.backend().id(),
+            floor.as_ref().map(|floor| &floor.row),
+        );
         let conflicts = Conflicts::new(node, &leases).await?;
-        let records = Arc::new(Records::new(leases.clone(), conflicts.clone()));
+        let records = Arc::new(Records::new(leases.clone(), conflicts.clone(), origin));
 
         let followers = Arc::clone(&records.followers);
         StoreServer {

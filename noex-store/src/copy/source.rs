@@ -1,7 +1,7 @@
 //! `Source`: the store that is copied. It is never created, and its states are only read.
 
 use noex_durable::backend::pages::Rows;
-use noex_durable::backend::{Answer, BackendError, StoreError};
+use noex_durable::backend::{Answer, BackendError, Key, Origin, StoreError};
 
 use super::auxiliary_rows::{AuxiliaryPages, Export};
 use super::error::CopyError;
@@ -54,6 +54,11 @@ impl Source {
                 .map_err(CopyError::Source),
             Self::Database(lease) => Ok(lease.backend.id()),
         }
+    }
+
+    pub(super) async fn origin(&self) -> Result<Origin, CopyError> {
+        let floor = self.reader().read_existing(&[Key::epoch_floor()]).await?;
+        Ok(Origin::of(self.id()?, floor.first()))
     }
 
     pub(super) fn reader(&self) -> Reader<'_> {

@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use noex_durable::backend::pages::Rows;
-use noex_durable::backend::{Key, Row, StoreError, is_state};
+use noex_durable::backend::{Key, Origin, Row, StoreError, is_state};
 
 use super::auxiliary_rows::AuxiliaryPages;
 use super::error::CopyError;
@@ -88,8 +87,8 @@ impl Target {
         self.put(vec![deleted(mark)]).await
     }
 
-    /// Makes all later epochs higher than `highest`.
-    pub(super) async fn raise_epochs(&self, highest: u64) -> Result<(), CopyError> {
+    /// Makes all later epochs higher than `highest`, and records the `origin` of the source.
+    pub(super) async fn raise_epochs(&self, highest: u64, origin: Origin) -> Result<(), CopyError> {
         let mut claims = self.reader().claims();
         while let Some(mut rows) = claims.next().await? {
             // The keys of the other rows of this kind are not UTF-8.
@@ -102,7 +101,7 @@ impl Target {
             version: highest.max(1),
             format: 0,
             due: None,
-            data: Some(Bytes::from_static(&[0; 8])),
+            data: Some(origin.to_stored()),
         };
         self.put(vec![floor]).await
     }

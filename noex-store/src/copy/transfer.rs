@@ -99,7 +99,9 @@ async fn transfer(
         transfer.run(epochs).await?;
     } else if transfer.are_equal().await? {
         // An earlier run may have been killed after its last write.
-        target.raise_epochs(epochs.highest).await?;
+        target
+            .raise_epochs(epochs.highest, source.origin().await?)
+            .await?;
     } else {
         return Err(CopyError::TargetHasStates);
     }
@@ -121,7 +123,9 @@ impl Transfer<'_> {
         self.delete_surplus().await?;
         self.copy_states().await?;
         self.copy_auxiliary().await?;
-        target.raise_epochs(epochs.highest).await?;
+        target
+            .raise_epochs(epochs.highest, source.origin().await?)
+            .await?;
         if !self.are_equal().await? {
             return Err(CopyError::Different);
         }

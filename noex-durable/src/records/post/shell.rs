@@ -140,7 +140,10 @@ impl PostShell<'_> {
         } else {
             Prompted::Message
         };
-        record.with_post(|post| post.lineage.begin_handler(record.key(), &row));
+        record.with_post(|post| {
+            post.lineage
+                .begin_handler(record.shared.origin, record.key(), &row)
+        });
         // The first commit of the handler deletes the row, or stores the next run of its series.
         self.change_stored(row.id, next);
         prompted

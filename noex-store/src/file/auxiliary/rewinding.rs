@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use noex_durable::backend::Key;
-use noex_durable::backend::auxiliary::{JOB_KINDS, Message, MessageId, NextAttempt};
+use noex_durable::backend::auxiliary::{JOB_KINDS, Message, MessageId};
 use noex_durable::backend::auxiliary_tables::Rewind;
 use redb::Error;
 
