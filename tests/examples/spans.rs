@@ -208,7 +208,7 @@ async fn the_span_of_a_call_is_a_server_and_that_of_a_cast_a_consumer() {
         Vec::from_iter(spans.iter().map(|span| (&*span.name, &span.span_kind))),
         [
             ("own", &SpanKind::Internal),
-            ("till.rest", &SpanKind::Consumer),
+            ("till.Rest", &SpanKind::Consumer),
             ("till.sell", &SpanKind::Server)
         ]
     );
