@@ -12,8 +12,8 @@ use noex::prelude::*;
 use serde_json::json;
 use tokio::time::timeout;
 
+use super::exactly_once;
 use super::value::Value;
-use super::{exactly_once, job_load};
 
 /// The number of keys of each entity type, and the number of distributed children.
 const ITEMS: u32 = 12;
@@ -95,7 +95,6 @@ pub(crate) async fn serve() -> Result<(), Box<dyn Error>> {
     Movable::host(()).min_hosts(3).await?;
     Durable::host(()).min_hosts(3).await?;
     exactly_once::host().await?;
-    job_load::host().await?;
     let child = |number: u32| ChildSpec::new(number.to_string(), || Child::start(()));
     let children = DistributedSupervisor::builder("children").children((0..ITEMS).map(child));
     children.min_hosts(3).start().await?;
@@ -147,16 +146,8 @@ pub(crate) async fn serve() -> Result<(), Box<dyn Error>> {
             println!("{}", json!({ "kind": "news", "item": by, "by": by }));
         }
     };
-    let calls = async {
-        tokio::join!(
-            join_all(items),
-            exactly_once::call(),
-            job_load::call(),
-            others
-        )
-    };
     tokio::select! {
-        _ended = calls => Ok(()),
+        _ended = async { tokio::join!(join_all(items), exactly_once::call(), others) } => Ok(()),
         () = listen => Err("the subscription has ended".into()),
     }
 }

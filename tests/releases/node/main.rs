@@ -19,8 +19,6 @@ mod diaries;
 mod load;
 #[path = "exactly_once.rs"]
 mod exactly_once;
-#[path = "job_load.rs"]
-mod job_load;
 
 #[noex::main(worker_threads = 2)]
 pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
