@@ -102,7 +102,7 @@ impl AuxiliaryData {
         if state.data.is_none() {
             let timers = self
                 .messages_of(key)
-                .filter(|message| message.id.is_timer());
+                .filter(|message| !message.id.has_number());
             let timers = timers
                 .map(|message| (key.clone(), message.id.clone()))
                 .collect();

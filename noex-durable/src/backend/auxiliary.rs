@@ -10,7 +10,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::interface::Key;
-use super::{JobLane, Stage};
 
 pub use noex_gen_server::durable::View;
 
@@ -127,9 +126,9 @@ impl AuxiliaryRows {
 
     /// Drops what goes with a deleted state.
     pub fn delete_state(&mut self) {
-        self.own.retain(|id, _| !id.is_timer());
+        self.own.retain(|id, _| id.has_number());
         self.kept.clear();
-        for id in self.expected.iter().filter(|id| id.is_timer()) {
+        for id in self.expected.iter().filter(|id| !id.has_number()) {
             self.own.insert(id.clone(), None);
         }
         self.view = None;
@@ -220,28 +219,9 @@ impl MessageId {
         lane: Bytes::new(),
         number: MessageNumber::TIMER,
     };
-
-    /// Returns `true` if this stored row is a timer.
-    #[must_use]
-    pub const fn is_timer(&self) -> bool {
-        self.number.is_timer()
-    }
-
-    /// Returns `true` if this row is a job, which a store treats like a timer.
-    #[must_use]
-    pub fn is_job(&self) -> bool {
-        JobLane::parse(&self.lane).is_some()
-    }
-
-    /// Returns `true` if this row, with this `due`, is a job whose attempt is running.
-    #[must_use]
-    pub fn is_running_job(&self, due: NextAttempt) -> bool {
-        let lane = JobLane::parse(&self.lane);
-        due == NextAttempt::LATEST && lane.is_some_and(|lane| lane.stage == Stage::Running)
-    }
 }
 
-/// A durable message or a timer.
+/// A durable message, a timer or a job: see [`MessageId::kind`].
 ///
 /// It is *ready* unless an earlier message of its lane has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]

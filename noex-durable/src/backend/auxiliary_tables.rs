@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use noex_core::id::EncodedKey;
 
+use super::JobState;
 use super::auxiliary::{
     Message, MessageId, NextAttempt, Receipt, Receiver, ReceiverSlot, RequestHash, View,
 };
@@ -178,8 +179,8 @@ impl Verdict {
     pub fn apply(self, message: Message) -> Option<Message> {
         let (due, failures) = match self {
             Self::Park => (NextAttempt::PARKED, message.failures.max(1)),
-            Self::Retry if message.error.is_some() => (NextAttempt::EARLIEST, 1),
-            Self::Retry if message.id.is_timer() => (NextAttempt::at(message.since), 0),
+            Self::Retry if message.error.is_some() => (NextAttempt::RETRIED, 1),
+            Self::Retry if !message.id.has_number() => (NextAttempt::at(message.since), 0),
             Self::Retry => (NextAttempt::AT_ONCE, 0),
             Self::Discard => return None,
         };
@@ -198,7 +199,7 @@ pub struct Backlog {
     pub kind: Arc<str>,
     /// The number of those that are not parked.
     pub waiting: u64,
-    /// How many of these are [running jobs](MessageId::is_running_job).
+    /// How many of these are running jobs.
     pub running: u64,
     /// How many of the others have failed.
     pub retried: u64,
@@ -222,7 +223,7 @@ impl Backlog {
             return;
         }
         self.add_waiting(since);
-        if id.is_running_job(due) {
+        if JobState::of(id, due) == Some(JobState::Running) {
             self.running += 1;
         } else if has_failed {
             self.retried += 1;

@@ -3,6 +3,7 @@
 use noex_gen_server::durable::JobId;
 
 use super::auxiliary::{MessageId, MessageNumber};
+use super::lane::TIMER;
 
 /// The second byte of a job's lane. The first byte is that of a timer. These values are not valid
 /// UTF-8, so no timer has such a lane.
@@ -30,7 +31,7 @@ impl Stage {
     /// Returns an id that sorts just before the jobs in this stage.
     pub(crate) fn start(self) -> MessageId {
         MessageId {
-            lane: vec![0, self as u8].into(),
+            lane: vec![TIMER, self as u8].into(),
             number: MessageNumber::TIMER,
         }
     }
@@ -39,7 +40,7 @@ impl Stage {
 impl<'a> JobLane<'a> {
     /// Returns `None` for the lane of a message or a timer.
     pub(crate) fn parse(lane: &'a [u8]) -> Option<Self> {
-        let [0, stage, rest @ ..] = lane else {
+        let [TIMER, stage, rest @ ..] = lane else {
             return None;
         };
         let (id, owner) = rest.split_first_chunk()?;
@@ -53,7 +54,7 @@ impl<'a> JobLane<'a> {
     }
 
     pub(crate) fn row_id(self) -> MessageId {
-        let parts: [&[u8]; 3] = [&[0, self.stage as u8], &self.id.to_bytes(), self.owner];
+        let parts: [&[u8]; 3] = [&[TIMER, self.stage as u8], &self.id.to_bytes(), self.owner];
         MessageId {
             lane: parts.concat().into(),
             number: MessageNumber::TIMER,

@@ -13,7 +13,7 @@ use super::auxiliary::{JOB_KINDS, Message, MessageId, MessageNumber};
 use super::{JobLane, Key};
 
 /// The first byte of a lane.
-const TIMER: u8 = 0;
+pub(super) const TIMER: u8 = 0;
 const SENDER: u8 = 1;
 
 /// Ends the kind of a sender. No UTF-8 text has this byte.

@@ -5,8 +5,8 @@
 pub struct MessageNumber(u64);
 
 impl MessageNumber {
-    /// The number of each timer. A timer is alone in its lane.
-    pub const TIMER: Self = Self(0);
+    /// The number of each timer and job. These are alone in their lanes.
+    pub const TIMER: Self = Self(stored!(no_number));
 
     /// The number of a new message, until the store gives it one. It is never stored, so it can
     /// have the same value as [`TIMER`](Self::TIMER).
@@ -24,9 +24,9 @@ impl MessageNumber {
         self.0
     }
 
-    /// Returns `true` if a stored row with this number is a timer.
+    /// Returns `true` if a store has given this number to a message.
     #[must_use]
-    pub const fn is_timer(self) -> bool {
-        self.0 == Self::TIMER.0
+    pub const fn is_assigned(self) -> bool {
+        self.0 != Self::TIMER.0
     }
 }

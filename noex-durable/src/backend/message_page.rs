@@ -12,7 +12,7 @@ use super::auxiliary_tables::PAGE_ROWS;
 use super::interface::Key;
 
 /// Sorts after the lanes of all timers, and before those of all senders.
-const BEFORE_SENDERS: &[u8] = &[0, 0xff];
+pub(super) const BEFORE_SENDERS: &[u8] = &[0, 0xff];
 
 /// Selects a page of ready messages and timers, which has two parts. The limits of a page hold for
 /// each of them.

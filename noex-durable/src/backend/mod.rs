@@ -9,6 +9,8 @@ mod interface;
 pub mod auxiliary;
 mod lane;
 mod job_lane;
+#[macro_use]
+mod row_kind;
 mod message_number;
 mod next_attempt;
 mod receiver_slot;
@@ -26,9 +28,11 @@ pub use interface::{
 };
 pub use noex_gen_server::StoreError;
 pub use origin::Origin;
+pub use row_kind::RowKind;
 pub use start_read::{StartRead, StartRows};
 
 pub(crate) use interface::{CLAIMS, time_of};
 pub(crate) use job_lane::{JobLane, Stage};
 pub(crate) use lane::{Lane, is_result, lane_of_sender, timer_id};
 pub(crate) use replacing::{Replaced, replace_all};
+pub(crate) use row_kind::JobState;

@@ -8,16 +8,22 @@ pub struct NextAttempt(u64);
 
 impl NextAttempt {
     /// A message that has not failed is tried as soon as it is ready.
-    pub const AT_ONCE: Self = Self(0);
+    pub const AT_ONCE: Self = Self(stored!(due_at_once));
 
     /// The earliest time. It has always passed.
-    pub const EARLIEST: Self = Self(1);
+    pub const EARLIEST: Self = Self(stored!(due_earliest));
 
     /// The latest time.
-    pub const LATEST: Self = Self(Self::PARKED.0 - 1);
+    pub const LATEST: Self = Self(stored!(due_latest));
+
+    /// An operator has retried the row after it had failed.
+    pub(super) const RETRIED: Self = Self(stored!(due_retried));
+
+    /// An attempt of the job is running, so no scan finds it.
+    pub(crate) const RUNNING: Self = Self(stored!(due_running));
 
     /// The row is not tried again until an operator says so.
-    pub const PARKED: Self = Self(i64::MAX.unsigned_abs());
+    pub const PARKED: Self = Self(stored!(due_parked));
 
     /// Returns an attempt at `time`, which is clamped to the range from
     /// [`EARLIEST`](Self::EARLIEST) to [`LATEST`](Self::LATEST).

@@ -142,7 +142,7 @@ impl Queue {
         rows: Vec<Message>,
         now: u64,
     ) -> (Vec<JobId>, Vec<Cancellation>) {
-        let is_request = |row: &&Message| JobLane::parse(&row.id.lane).is_none();
+        let is_request = |row: &&Message| !row.id.is_job();
         let requests = Vec::from_iter(rows.iter().filter(is_request).cloned());
         let mut due = Vec::new();
         let mut aborted = Vec::new();

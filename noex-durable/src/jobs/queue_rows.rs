@@ -18,7 +18,7 @@ use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, Recei
 use crate::backend::auxiliary_tables::MessageList;
 use crate::backend::message_page::LaneRead;
 use crate::backend::{
-    BackendError, Commit, JobLane, Key, Lane, Row, Stage, encode_key, lane_of_sender,
+    BackendError, Commit, JobLane, JobState, Key, Lane, Row, Stage, encode_key, lane_of_sender,
 };
 use crate::conflicts::Conflicts;
 use crate::leases::{Lease, OpenKey, Writer};
@@ -128,7 +128,7 @@ impl QueueRows {
             }
             *after = Some(row.id.clone());
             // An operator has changed the others.
-            if row.due == NextAttempt::LATEST {
+            if row.job_state() == Some(JobState::Running) {
                 page.push(row);
             }
         }

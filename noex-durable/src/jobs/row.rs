@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::failure::{Failure, Next};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
-use crate::backend::{JobLane, Key, Stage, due_of, lane_of_sender};
+use crate::backend::{JobLane, JobState, Key, Stage, due_of, lane_of_sender};
 use crate::messages::{FAILURES_MAX, backoff, stored_cause};
 
 /// The limit for the arguments and the steps together, and that for the result.
@@ -107,8 +107,7 @@ impl JobRow {
         let lane = JobLane::parse(&row.id.lane).ok_or("it is not a job")?;
         let data = decode_value(&row.data).map_err(|error| cause_of(&error));
         let mut data: JobData = data.map_err(|cause| format!("it is damaged: {cause}"))?;
-        // Only an operator's retry sets this time.
-        if row.due == NextAttempt::EARLIEST {
+        if row.job_state() == Some(JobState::Retried) {
             data.crashes = 0;
             data.advanced = None;
         }
@@ -184,7 +183,7 @@ impl JobRow {
 
     pub(super) fn begun(mut self, now: u64) -> Self {
         self.stage = Stage::Running;
-        self.due = NextAttempt::LATEST;
+        self.due = NextAttempt::RUNNING;
         self.failures = self.failures.saturating_add(1);
         self.data.attempt = self.data.attempt.saturating_add(1);
         self.data.advanced.get_or_insert(now);

@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use crate::backend::RowKind;
 use crate::backend::auxiliary::{Message, NextAttempt};
 use crate::backend::auxiliary_tables::Rewind;
 use crate::jobs::JobRow;
@@ -20,7 +21,7 @@ pub(super) fn rewind_at(now: u64) -> Rewind {
 fn beyond_backoff(now: u64) -> Range<NextAttempt> {
     // A row may have failed since the caller has read its clock.
     let margin = 10_000;
-    NextAttempt::at(now.saturating_add(BACKOFF_MAX + margin))..NextAttempt::LATEST
+    NextAttempt::at(now.saturating_add(BACKOFF_MAX + margin))..NextAttempt::RUNNING
 }
 
 fn rewound(row: &Message, now: u64) -> Option<NextAttempt> {
@@ -28,13 +29,11 @@ fn rewound(row: &Message, now: u64) -> Option<NextAttempt> {
         return None;
     }
 
-    let time = if row.id.is_job() {
+    let time = match row.id.kind() {
         // Its queue parks a damaged job.
-        JobRow::decode(row).ok()?.rewound(now)?
-    } else if row.id.is_timer() {
-        now.max(row.since)
-    } else {
-        now
+        RowKind::Job => JobRow::decode(row).ok()?.rewound(now)?,
+        RowKind::Timer => now.max(row.since),
+        RowKind::Message => now,
     };
     if beyond_backoff(time).contains(&row.due) {
         Some(NextAttempt::at(time))

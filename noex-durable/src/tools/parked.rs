@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::shown::Shown;
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::{MessageList, Verdict};
-use crate::backend::{JobLane, Key, Stage, StoreError, time_of};
+use crate::backend::{Key, StoreError, time_of};
 use crate::messages::{MessageSource, ServerId};
 use crate::store::Store;
 
@@ -139,8 +139,7 @@ impl ParkedMessage {
 /// Returns how often the handling of a row has really failed.
 pub(super) fn failures_of(row: &Message) -> u32 {
     // The attempt of a job is stored as a failure when it begins. An operator may have parked it since.
-    let lane = JobLane::parse(&row.id.lane);
-    if lane.is_some_and(|lane| lane.stage == Stage::Running) && row.due >= NextAttempt::LATEST {
+    if row.has_open_attempt() {
         return row.failures.saturating_sub(1);
     }
     // A parked row is stored with at least one failure, but only a real one has an error.

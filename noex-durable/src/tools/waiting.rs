@@ -10,7 +10,7 @@ use super::message_ref::MessageRef;
 use super::parked::{ParkedMessage, failures_of};
 use super::selection::Selection;
 use crate::backend::auxiliary::{Message, MessageId};
-use crate::backend::{Key, StoreError, time_of};
+use crate::backend::{JobState, Key, StoreError, time_of};
 use crate::messages::{MessageSource, ServerId, cast_name};
 use crate::store::Store;
 
@@ -63,7 +63,7 @@ impl MessageStatus {
     pub(super) fn of(row: &Message) -> Self {
         if row.due.is_parked() {
             Self::Parked
-        } else if row.id.is_running_job(row.due) {
+        } else if row.job_state() == Some(JobState::Running) {
             Self::Running
         } else if failures_of(row) > 0
             && let Some(time) = time_of(row.due.time())

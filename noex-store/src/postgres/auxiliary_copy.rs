@@ -87,7 +87,7 @@ impl Portable for PostgresStore {
             }
             let highest = all.put.values().map(|row| row.id.number).max();
             let frame = match highest {
-                Some(number) if !number.is_timer() => &sql::IMPORT_MESSAGES,
+                Some(number) if number.is_assigned() => &sql::IMPORT_MESSAGES,
                 Some(_) | None => &sql::IMPORT,
             };
             let highest = highest.map(|number| number.to_stored().cast_signed());

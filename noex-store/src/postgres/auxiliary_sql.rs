@@ -7,6 +7,7 @@
 //! `{replicated}` among the columns, instead of in the condition, makes only a read that finds rows
 //! wait for the standby.
 
+use noex_durable::stored;
 use tokio_postgres::types::Type;
 
 use super::row_security::hides;
@@ -31,14 +32,18 @@ macro_rules! is_ready {
 /// [cursors](super::cursors). A step ends before the lane of the next one, or enters it at its number.
 /// If that lane is empty, it is listed as not free.
 macro_rules! lanes {
-    ($after:literal, $lanes:literal, $numbers:literal) => {
+    ($after:expr, $lanes:literal, $numbers:literal) => {
         concat!(
             "WITH RECURSIVE lanes (lane, front, is_free, count) AS (
                 SELECT ",
             $after,
             ", 0::bigint, false, 0
                 UNION ALL
-                SELECT next.lane, next.number, next.due = 0, count + (next.due = 0)::int
+                SELECT next.lane, next.number, next.due = ",
+            stored!(due_at_once),
+            ", count + (next.due = ",
+            stored!(due_at_once),
+            ")::int
                 FROM lanes LEFT JOIN LATERAL (
                     SELECT * FROM unnest(",
             $lanes,
@@ -214,8 +219,14 @@ macro_rules! fronts {
             )
             SELECT due, key FROM fronts wanted WHERE CASE
                 WHEN is_ready IS NOT FALSE THEN is_ready
-                WHEN due = 0 THEN (",
-            lanes!("decode('00ff', 'hex')", "$12", "$13"),
+                WHEN due = ",
+            stored!(due_at_once),
+            " THEN (",
+            lanes!(
+                concat!("decode('", stored!(hex_before_senders), "', 'hex')"),
+                "$12",
+                "$13"
+            ),
             "SELECT is_free FROM lanes WHERE is_free LIMIT 1)
                 ELSE (
                     SELECT true FROM {schema}.noex_message m
@@ -327,7 +338,7 @@ pub(super) static LANES: Statement<'_> = Statement {
 
 /// Lists the messages of kind `$1` after the key, lane and number `$2` to `$4`.
 macro_rules! list {
-    ($condition:literal) => {
+    ($condition:expr) => {
         Statement {
             text: concat!(
                 "SELECT lane, number, due, since, failures, error, data, slot, key FROM ",
@@ -346,12 +357,13 @@ macro_rules! list {
 }
 
 pub(super) static LIST: Statement<'_> = list!("true");
-pub(super) static LIST_PARKED: Statement<'_> = list!("failures > 0 AND due = 9223372036854775807");
+pub(super) static LIST_PARKED: Statement<'_> =
+    list!(concat!("failures > 0 AND due = ", stored!(due_parked)));
 
 /// Changes the messages with the kinds, keys, lanes and numbers `$1` to `$4`, if their `due` has this
 /// `$relation` to that of a parked one. It waits for no commit, so it can't deadlock with one.
 macro_rules! settle {
-    ($change:literal, $relation:literal) => {
+    ($change:expr, $relation:literal) => {
         Statement {
             text: concat!(
                 $change,
@@ -361,7 +373,9 @@ macro_rules! settle {
                         WHERE (kind, key, lane) = (r.kind, r.key, r.lane)
                             AND number BETWEEN r.number AND r.number AND due ",
                 $relation,
-                " 9223372036854775807 ORDER BY number FOR UPDATE SKIP LOCKED
+                " ",
+                stored!(due_parked),
+                " ORDER BY number FOR UPDATE SKIP LOCKED
                     ) FROM unnest($1, $2, $3, $4) r (kind, key, lane, number)
                 )) AND {guard} RETURNING 1"
             ),
@@ -376,12 +390,26 @@ macro_rules! settle {
 }
 
 pub(super) static PARK: Statement<'_> = settle!(
-    "UPDATE {schema}.noex_message SET due = 9223372036854775807, failures = greatest(failures, 1)",
+    concat!(
+        "UPDATE {schema}.noex_message SET due = ",
+        stored!(due_parked),
+        ", failures = greatest(failures, 1)"
+    ),
     "<>"
 );
 pub(super) static RETRY: Statement<'_> = settle!(
-    "UPDATE {schema}.noex_message SET failures = (error IS NOT NULL)::int,
-        due = CASE WHEN error IS NOT NULL THEN 1 WHEN number = 0 THEN greatest(since, 1) ELSE 0 END",
+    concat!(
+        "UPDATE {schema}.noex_message SET failures = (error IS NOT NULL)::int,
+        due = CASE WHEN error IS NOT NULL THEN ",
+        stored!(due_retried),
+        " WHEN number = ",
+        stored!(no_number),
+        " THEN greatest(since, ",
+        stored!(due_earliest),
+        ") ELSE ",
+        stored!(due_at_once),
+        " END"
+    ),
     "="
 );
 pub(super) static DISCARD: Statement<'_> = settle!("DELETE FROM {schema}.noex_message", "=");
@@ -389,7 +417,8 @@ pub(super) static DISCARD: Statement<'_> = settle!("DELETE FROM {schema}.noex_me
 /// Sums up the messages that are due by `$1`, or have failed. It jumps from each slot and kind to
 /// the next, over the timers that are due later.
 pub(super) static BACKLOG: Statement<'_> = Statement {
-    text: "
+    text: concat!(
+        "
     WITH RECURSIVE queues (slot, kind) AS (
         (SELECT slot, kind FROM {schema}.noex_message WHERE slot IS NOT NULL
             ORDER BY slot, kind LIMIT 1)
@@ -411,11 +440,18 @@ pub(super) static BACKLOG: Statement<'_> = Statement {
             ORDER BY due OFFSET 0
         ) found
         UNION ALL
-        SELECT kind, since, true, due = 9223372036854775807,
-            due = 9223372036854775806 AND substr(lane, 1, 2) = decode('00fc', 'hex')
+        SELECT kind, since, true, due = ",
+        stored!(due_parked),
+        ",
+            due = ",
+        stored!(due_running),
+        " AND substr(lane, 1, 2) = decode('",
+        stored!(hex_running_lanes),
+        "', 'hex')
         FROM {schema}.noex_message WHERE failures > 0
     ) backlog
-    WHERE {guard} GROUP BY kind",
+    WHERE {guard} GROUP BY kind"
+    ),
     types: &[Type::INT8],
 };
 

@@ -8,6 +8,7 @@ use noex_durable::backend::auxiliary::{
     AuxiliaryRows, DISCARDED, Message, MessageId, Receipt, ReceiverSlot, View,
 };
 use noex_durable::backend::{Key, Row, is_state};
+use noex_durable::stored;
 use tokio_postgres::types::{ToSql, Type};
 
 use super::sql::Frame;
@@ -52,7 +53,8 @@ const REMOVED: Part = concat!(
 );
 
 /// This is [`Message::over`]. The highest `due` is that of a parked row.
-const KEPT: Part = "kept AS (
+const KEPT: Part = concat!(
+    "kept AS (
     INSERT INTO {schema}.noex_message AS stored
         (kind, key, lane, number, due, since, failures, slot, error, data)
     SELECT kind, key, lane, number, due, since, failures, slot, error, data FROM {rows}
@@ -62,21 +64,30 @@ const KEPT: Part = "kept AS (
             (true, stored.due, stored.since, stored.failures, stored.error),
             (false, excluded.due, excluded.since, excluded.failures, excluded.error)
         ) both_rows (is_stored, due, since, failures, error)
-        WHERE is_stored = (stored.due <= excluded.due OR stored.due = 9223372036854775807)
+        WHERE is_stored = (stored.due <= excluded.due OR stored.due = ",
+    stored!(due_parked),
+    ")
     )
-)";
+)"
+);
 
 /// These two count the rows that they have not found. A row that is inserted has no `xmax`.
-const REPLACED: Part = "replaced AS (
+const REPLACED: Part = concat!(
+    "replaced AS (
     INSERT INTO {schema}.noex_message AS stored
         (kind, key, lane, number, due, since, failures, slot, error, data)
     SELECT kind, key, lane, number, due, since, failures, slot, error, data FROM {rows}
     ON CONFLICT (kind, key, lane, number) DO UPDATE
-    SET due = CASE stored.due WHEN 9223372036854775807 THEN stored.due ELSE excluded.due END,
-        failures = greatest(excluded.failures, (stored.due = 9223372036854775807)::int),
+    SET due = CASE stored.due WHEN ",
+    stored!(due_parked),
+    " THEN stored.due ELSE excluded.due END,
+        failures = greatest(excluded.failures, (stored.due = ",
+    stored!(due_parked),
+    ")::int),
         since = excluded.since, slot = excluded.slot, error = excluded.error, data = excluded.data
     RETURNING xmax::text = '0' is_new
-), not_replaced AS (SELECT count(*) FROM replaced WHERE is_new)";
+), not_replaced AS (SELECT count(*) FROM replaced WHERE is_new)"
+);
 const TAKEN: Part = concat!(
     "taken AS (DELETE FROM {schema}.noex_message WHERE ctid = ANY (ARRAY(SELECT ",
     place!(),

@@ -55,8 +55,8 @@ impl Editor<'_> {
             None => self.remove(name)?,
         };
         let old = old.map(|row| row.message());
-        let is_ready = id.is_timer() || self.is_ready(&to.key, id)?;
-        let is_unfinished = !id.is_timer() && self.is_unfinished(&to.key, id)?;
+        let is_ready = !id.has_number() || self.is_ready(&to.key, id)?;
+        let is_unfinished = id.has_number() && self.is_unfinished(&to.key, id)?;
         if let Some((to, old)) = &old {
             self.unindex(to, old, is_ready)?;
             if is_unfinished {
@@ -68,7 +68,7 @@ impl Editor<'_> {
         }
         let was_blocking = old.as_ref().is_some_and(|(_, old)| has_failed(old));
         let is_blocking = new.is_some_and(has_failed);
-        if was_blocking != is_blocking && is_ready && !is_unfinished && !id.is_timer() {
+        if was_blocking != is_blocking && is_ready && !is_unfinished && id.has_number() {
             self.reindex_after(&to.key, id)?;
         }
         Ok(old.is_some())
@@ -79,7 +79,7 @@ impl Editor<'_> {
         let end = start.clone().end();
         while let Some(row) = self.rows.first(&start, &end)? {
             let (to, Message { id, .. }) = row.message();
-            if id.is_timer() {
+            if !id.has_number() {
                 self.set_message(&to, &id, None)?;
             }
             start = Section::Messages.of(key).text(&id.lane).end();

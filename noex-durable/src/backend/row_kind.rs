@@ -1,0 +1,171 @@
+//! Pure: what a row in the table of messages is, and what state a job is in.
+#![expect(clippy::exhaustive_enums, reason = "only noex uses them")]
+
+use super::auxiliary::{Message, MessageId, NextAttempt};
+use super::{JobLane, Stage};
+
+/// Expands to a stored value that has a meaning. It is a literal, so that `concat!` can put it into SQL.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! stored {
+    (due_at_once) => {
+        0
+    };
+    (due_earliest) => {
+        1
+    };
+    (due_latest) => {
+        9_223_372_036_854_775_806_u64
+    };
+    (due_parked) => {
+        9_223_372_036_854_775_807_u64
+    };
+    (due_retried) => {
+        $crate::stored!(due_earliest)
+    };
+    (due_running) => {
+        $crate::stored!(due_latest)
+    };
+    (no_number) => {
+        0
+    };
+    (hex_running_lanes) => {
+        "00fc"
+    };
+    (hex_before_senders) => {
+        "00ff"
+    };
+}
+
+/// What a stored row is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RowKind {
+    /// It has a number, and waits for the earlier messages of its lane.
+    Message,
+    /// It is alone in the lane of its name.
+    Timer,
+    /// It is alone in its lane, which changes when an attempt begins or ends.
+    Job,
+}
+
+/// The state of a stored job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum JobState {
+    /// It waits for its first attempt.
+    New,
+    /// It waits for another attempt, or for its turn.
+    Waiting,
+    /// An attempt has begun, and has not ended.
+    Running,
+    /// It has failed and was parked, and an operator has retried it.
+    Retried,
+    Parked,
+}
+
+impl MessageId {
+    /// Returns what the stored row with this id is.
+    #[must_use]
+    #[inline]
+    pub fn kind(&self) -> RowKind {
+        if JobLane::parse(&self.lane).is_some() {
+            RowKind::Job
+        } else if self.has_number() {
+            RowKind::Message
+        } else {
+            RowKind::Timer
+        }
+    }
+
+    /// Returns `true` if the store has given this row a number. Timers and jobs get none.
+    #[must_use]
+    #[inline]
+    pub const fn has_number(&self) -> bool {
+        self.number.is_assigned()
+    }
+
+    /// Returns `true` for [`RowKind::Timer`].
+    #[must_use]
+    #[inline]
+    pub fn is_timer(&self) -> bool {
+        self.kind() == RowKind::Timer
+    }
+
+    /// Returns `true` for [`RowKind::Job`]. The row need not be stored yet.
+    #[must_use]
+    #[inline]
+    pub fn is_job(&self) -> bool {
+        self.kind() == RowKind::Job
+    }
+}
+
+impl JobState {
+    /// Returns `None` for a message or a timer.
+    pub(super) fn of(id: &MessageId, due: NextAttempt) -> Option<Self> {
+        // An operator changes only `due`, so that counts before the stage.
+        Some(match (due, JobLane::parse(&id.lane)?.stage) {
+            (NextAttempt::PARKED, _) => Self::Parked,
+            (NextAttempt::RETRIED, _) => Self::Retried,
+            (NextAttempt::RUNNING, Stage::Running) => Self::Running,
+            (_, Stage::New) => Self::New,
+            (_, Stage::Running | Stage::Again) => Self::Waiting,
+        })
+    }
+}
+
+impl Message {
+    /// Returns `None` for a message or a timer.
+    pub(crate) fn job_state(&self) -> Option<JobState> {
+        JobState::of(&self.id, self.due)
+    }
+
+    /// Returns `true` for a job that is running, or that an operator has parked while it was.
+    pub(crate) fn has_open_attempt(&self) -> bool {
+        self.due >= NextAttempt::RUNNING
+            && JobLane::parse(&self.id.lane).is_some_and(|lane| lane.stage == Stage::Running)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use noex_gen_server::durable::JobId;
+
+    use super::super::message_page::BEFORE_SENDERS;
+    use super::super::timer_id;
+    use super::*;
+
+    #[test]
+    fn a_job_is_no_timer_and_its_row_tells_its_state() {
+        for (stage, due, state) in [
+            (Stage::New, 500, JobState::New),
+            (Stage::Again, 500, JobState::Waiting),
+            (Stage::Again, 1, JobState::Retried),
+            (Stage::Running, (1 << 63) - 2, JobState::Running),
+            (Stage::Running, (1 << 63) - 1, JobState::Parked),
+        ] {
+            let id = JobId::from_bytes([1; 16]);
+            let job = JobLane {
+                stage,
+                id,
+                owner: b"",
+            }
+            .row_id();
+            assert_eq!(job.kind(), RowKind::Job);
+            assert_eq!(
+                JobState::of(&job, NextAttempt::from_stored(due)),
+                Some(state)
+            );
+        }
+        assert_eq!(timer_id("fee").unwrap().kind(), RowKind::Timer);
+    }
+
+    #[test]
+    fn the_literals_for_sql_are_the_stored_values() {
+        let bytes = |hex| u16::from_str_radix(hex, 16).unwrap().to_be_bytes();
+        assert_eq!(
+            Stage::Running.start().lane[..],
+            bytes(stored!(hex_running_lanes))
+        );
+        assert_eq!(BEFORE_SENDERS, bytes(stored!(hex_before_senders)));
+        assert_eq!(concat!("= ", stored!(due_parked)), "= 9223372036854775807");
+    }
+}
