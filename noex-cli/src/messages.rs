@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use noex_durable::backend::auxiliary::Message;
 use noex_durable::backend::pages::Rows;
-use noex_durable::backend::{Key, due_of};
+use noex_durable::backend::{Key, StoredTime};
 use noex_durable::{MessageFilter, MessageRef, MessageSource, MessageStatus};
 use noex_durable::{Selection, Tally, WaitingMessage, steps_of, stored_cast_of};
 use serde::Serialize;
@@ -53,7 +53,7 @@ pub(crate) fn parked(store: &str, kind: Option<&str>) -> Outcome<ExitCode> {
                    STORE` prints the parked messages of all kinds";
     run(store, missing, async |rows, out| {
         // A time of 0 leaves out the timers that have not failed.
-        let mut kinds = rows.auxiliary().backlog(0).await?;
+        let mut kinds = rows.auxiliary().backlog(StoredTime::ZERO).await?;
         kinds.retain(|backlog| kind.is_none_or(|wanted| *wanted == *backlog.kind));
         for backlog in kinds.iter().filter(|backlog| backlog.parked > 0) {
             print_lines(rows, out, &MessageFilter::new(&backlog.kind).parked()).await?;
@@ -86,14 +86,14 @@ pub(crate) fn no_match(filter: &MessageFilter) -> String {
     )
 }
 
-/// Returns the time in milliseconds since 1970.
+/// Returns the time of this machine.
 #[expect(
     clippy::disallowed_methods,
     reason = "the stored times are those of wall clocks"
 )]
-pub(crate) fn now() -> u64 {
+pub(crate) fn now() -> StoredTime {
     let time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    due_of(time.unwrap_or_default())
+    StoredTime::ceil(time.unwrap_or_default())
 }
 
 /// Returns the kinds that have a state, a message or a job.
@@ -191,10 +191,10 @@ impl<'a> Line<'a> {
                 _of_a_later_release => json!({}),
             },
             every: waiting.every.map(|every| every.to_string()),
-            since: message.since,
+            since: message.since.as_millis(),
             parked: message.due.is_parked(),
             retry_at: if is_retried {
-                Some(message.due.time())
+                Some(message.due.time().as_millis())
             } else {
                 None
             },

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use noex_core::codec::encode_value;
 use noex_durable::backend::pages::{Pages, Rows};
-use noex_durable::backend::{Key, Row, StateInfo};
+use noex_durable::backend::{Key, Row, StateInfo, StoredTime};
 use noex_durable::job_function_of;
 use serde::Serialize;
 use serde_json::Value;
@@ -173,7 +173,7 @@ impl<'a> Line<'a> {
             format: state.format,
             version: state.version,
             size: state.size,
-            alarm: state.due,
+            alarm: state.due.map(StoredTime::as_millis),
             state: None,
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use noex_durable::backend::auxiliary::{Message, Receipt, Receiver, View};
-use noex_durable::backend::{Answer, Backend, Key};
+use noex_durable::backend::{Answer, Backend, Key, LeaseId};
 
 /// A backend that can be the source and the target of a copy. No node uses it meanwhile.
 ///
@@ -23,11 +23,11 @@ pub(crate) trait Portable: Backend {
 
     /// Stores a page of `export` in one transaction. The store has none of its rows yet. Messages keep
     /// their numbers, and those that are sent later get higher ones.
-    fn import(&self, lease: u64, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()>;
+    fn import(&self, lease: LeaseId, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()>;
 
     /// Removes some auxiliary rows of any table, including trimmed entries. Returns `true` if more may be
     /// left. Missing tables count as empty.
-    fn clear(&self, lease: u64) -> Answer<'_, bool>;
+    fn clear(&self, lease: LeaseId) -> Answer<'_, bool>;
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use noex_durable::backend::auxiliary_tables::{
     ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
-use noex_durable::backend::{Answer, Key, NO_LEASE};
+use noex_durable::backend::{Answer, Key, LeaseId, NO_LEASE, StoredTime};
 
 use super::auxiliary_rows::AuxiliaryData;
 use super::database::Client;
@@ -18,7 +18,7 @@ impl Client {
     /// Answers each of the `questions` in one request.
     fn answer_each<Q: Clone + Send + 'static, A: Send + 'static>(
         &self,
-        lease: u64,
+        lease: LeaseId,
         questions: &[Q],
         answer: impl Fn(&AuxiliaryData, &Q) -> A + Send + 'static,
     ) -> Answer<'_, Vec<A>> {
@@ -47,9 +47,9 @@ impl AuxiliaryTables for Client {
 
     fn messages<'a>(
         &'a self,
-        lease: u64,
+        lease: LeaseId,
         reads: &'a [MessageRead],
-        due_by: u64,
+        due_by: StoredTime,
     ) -> Answer<'a, Vec<Vec<Message>>> {
         self.answer_each(lease, reads, move |rows, read| rows.messages(read, due_by))
     }
@@ -74,11 +74,11 @@ impl AuxiliaryTables for Client {
         self.request(move |database| Ok(database.auxiliary.settle(rows, verdict)))
     }
 
-    fn backlog(&self, now: u64) -> Answer<'_, Vec<Backlog>> {
+    fn backlog(&self, now: StoredTime) -> Answer<'_, Vec<Backlog>> {
         self.request(move |database| Ok(database.auxiliary.backlog(now)))
     }
 
-    fn entries<'a>(&'a self, lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
+    fn entries<'a>(&'a self, lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
         self.answer_each(lease, reads, AuxiliaryData::entries)
     }
 
@@ -93,7 +93,7 @@ impl AuxiliaryTables for Client {
         self.request(move |database| Ok(database.auxiliary.views(&list)))
     }
 
-    fn purge(&self, now: u64) -> Answer<'_, bool> {
+    fn purge(&self, now: StoredTime) -> Answer<'_, bool> {
         self.store.database().auxiliary.purge(now);
         Box::pin(ready(Ok(false)))
     }

@@ -16,7 +16,7 @@ use noex_durable::backend::auxiliary_tables::{
     Verdict, ViewList, page_of,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, in_turns};
-use noex_durable::backend::{BackendError, Key, Row};
+use noex_durable::backend::{BackendError, Key, Row, StoredTime};
 
 use super::table::Table;
 
@@ -132,7 +132,7 @@ impl AuxiliaryData {
         count
     }
 
-    pub(super) fn purge(&mut self, now: u64) {
+    pub(super) fn purge(&mut self, now: StoredTime) {
         let expired = self
             .receipts
             .iter()
@@ -156,7 +156,7 @@ impl AuxiliaryData {
     }
 
     /// Returns the earliest time at which a message or a timer is due, or a receipt expires.
-    pub(super) fn next_due(&self) -> Option<u64> {
+    pub(super) fn next_due(&self) -> Option<StoredTime> {
         let receivers: BTreeSet<_> = self.messages.keys().map(|(key, _)| key).collect();
         let ready = receivers.into_iter().flat_map(|key| self.ready(key));
         let attempts = ready.map(|message| message.due.time());
@@ -171,7 +171,7 @@ impl AuxiliaryData {
         parts.map(|(_, receipt)| receipt.clone()).collect()
     }
 
-    pub(super) fn messages(&self, read: &MessageRead, due_by: u64) -> Vec<Message> {
+    pub(super) fn messages(&self, read: &MessageRead, due_by: StoredTime) -> Vec<Message> {
         let ready = self
             .ready(&read.receiver.key)
             .filter(|message| message.due.is_due_by(due_by));
@@ -248,7 +248,7 @@ impl AuxiliaryData {
         page_of(rows, |(_, message)| message.data.len())
     }
 
-    pub(super) fn backlog(&self, now: u64) -> Vec<Backlog> {
+    pub(super) fn backlog(&self, now: StoredTime) -> Vec<Backlog> {
         let mut kinds = BTreeMap::new();
         for ((key, _), (_, message)) in self.messages.iter() {
             if !message.due.is_due_by(now) && message.failures == 0 {

@@ -10,8 +10,8 @@ use noex_core::testing::{Rest, Rng, WallClock};
 use noex_durable::backend::auxiliary::AuxiliaryRows;
 use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, LogPosition, LogRead, MessageScan};
 use noex_durable::backend::{
-    Answer, Backend, BackendError, Beat, Commit, DueRows, Key, NO_LEASE, Outcome, Replacement, Row,
-    Scan, StartRead, StartRows, StateInfo, StoredRow,
+    Answer, Backend, BackendError, Beat, Commit, DueRows, Key, LeaseId, NO_LEASE, Outcome,
+    Replacement, Row, Scan, StartRead, StartRows, StateInfo, StoredRow, StoredTime,
 };
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -48,9 +48,9 @@ pub(crate) struct Database {
     pub(crate) failure_rate: f64,
     pub(crate) interceptor: Option<Box<dyn Interceptor>>,
     /// The stored rows, each with the lease under which it was written.
-    rows: Table<Key, (Row, u64)>,
+    rows: Table<Key, (Row, LeaseId)>,
     pub(super) auxiliary: AuxiliaryData,
-    beats: BTreeMap<u64, u64>,
+    beats: BTreeMap<LeaseId, u64>,
     last_lease: u64,
     /// The requests in flight, by arrival time. They arrive even if their node is killed meanwhile.
     in_flight: BTreeMap<Instant, Vec<Request>>,
@@ -125,13 +125,13 @@ impl Database {
     }
 
     /// Returns the earliest time at which a periodic loop finds a row, in milliseconds since 1970.
-    pub(crate) fn next_due(&self) -> Option<u64> {
+    pub(crate) fn next_due(&self) -> Option<StoredTime> {
         let states = self.rows.values().filter(|(row, _)| row.data.is_some());
         let alarms = states.filter_map(|(row, _)| row.due);
         alarms.chain(self.auxiliary.next_due()).min()
     }
 
-    pub(super) fn check_lease(&self, lease: u64) -> Result<(), BackendError> {
+    pub(super) fn check_lease(&self, lease: LeaseId) -> Result<(), BackendError> {
         if self.beats.contains_key(&lease) {
             Ok(())
         } else {
@@ -139,7 +139,7 @@ impl Database {
         }
     }
 
-    fn write(&mut self, lease: u64, commits: &[Commit]) -> Result<Vec<Key>, BackendError> {
+    fn write(&mut self, lease: LeaseId, commits: &[Commit]) -> Result<Vec<Key>, BackendError> {
         self.check_lease(lease)?;
         let mut written = Vec::new();
         let mut refused = Vec::new();
@@ -171,7 +171,7 @@ impl Database {
         Ok(refused)
     }
 
-    fn replace(&mut self, lease: u64, all: &[Replacement]) -> Result<Vec<Key>, BackendError> {
+    fn replace(&mut self, lease: LeaseId, all: &[Replacement]) -> Result<Vec<Key>, BackendError> {
         self.check_lease(lease)?;
         let mut refused = Vec::new();
         for replacement in all {
@@ -195,7 +195,7 @@ impl Database {
         Ok(refused)
     }
 
-    fn put(&mut self, row: &Row, auxiliary: Option<&AuxiliaryRows>, lease: u64) {
+    fn put(&mut self, row: &Row, auxiliary: Option<&AuxiliaryRows>, lease: LeaseId) {
         self.rows.set(row.key.clone(), Some((row.clone(), lease)));
         if let Some(auxiliary) = auxiliary {
             self.auxiliary.write(row, auxiliary);
@@ -232,7 +232,7 @@ impl Database {
         rows
     }
 
-    fn is_due(&self, rows: &DueRows, due_by: u64) -> bool {
+    fn is_due(&self, rows: &DueRows, due_by: StoredTime) -> bool {
         match rows {
             DueRows::Alarms(kind) => !self.scan(&Scan::first_alarms(kind, due_by, 1)).is_empty(),
             DueRows::Messages(kind, slots) => {
@@ -350,16 +350,17 @@ impl Backend for Client {
         Some(clock.now())
     }
 
-    fn begin_lease(&self) -> Answer<'_, u64> {
+    fn begin_lease(&self) -> Answer<'_, LeaseId> {
         self.store.rest.interrupt();
         self.request(|database| {
             database.last_lease += 1;
-            database.beats.insert(database.last_lease, 0);
-            Ok(database.last_lease)
+            let lease = LeaseId::new(database.last_lease);
+            database.beats.insert(lease, 0);
+            Ok(lease)
         })
     }
 
-    fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
+    fn renew<'a>(&'a self, lease: LeaseId, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
         let expired = expired.to_vec();
         self.request(move |Database { beats, .. }| {
             *beats.get_mut(&lease).ok_or(BackendError::LeaseLost)? += 1;
@@ -371,7 +372,7 @@ impl Backend for Client {
         })
     }
 
-    fn close(&self, lease: u64) -> Answer<'_, ()> {
+    fn close(&self, lease: LeaseId) -> Answer<'_, ()> {
         self.store.rest.interrupt();
         self.request(move |database| {
             database.beats.remove(&lease);
@@ -379,7 +380,7 @@ impl Backend for Client {
         })
     }
 
-    fn write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
+    fn write(&self, lease: LeaseId, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         self.store.rest.interrupt();
         Box::pin(async move {
             let fate = self.fate_of(&commits);
@@ -388,7 +389,7 @@ impl Backend for Client {
         })
     }
 
-    fn replace(&self, lease: u64, replacements: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
+    fn replace(&self, lease: LeaseId, replacements: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
         self.store.rest.interrupt();
         self.request(move |database| database.replace(lease, &replacements))
     }
@@ -417,7 +418,7 @@ impl Backend for Client {
         self.request(move |database| Ok(database.scan(&scan)))
     }
 
-    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: StoredTime) -> Answer<'a, Vec<bool>> {
         let all = rows.to_vec();
         self.request(move |database| {
             Ok(all

@@ -6,7 +6,7 @@ use std::time::Duration;
 use noex_core::LocalNode;
 use noex_durable::backend::auxiliary::{JOB_KINDS, NextAttempt};
 use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, Backlog, MessageList};
-use noex_durable::backend::{BackendError, due_of};
+use noex_durable::backend::{BackendError, StoredTime};
 use noex_gen_server::durable::store_time;
 use tokio::time::{Instant, sleep};
 
@@ -41,7 +41,7 @@ pub async fn delivered() {
             return;
         }
         if began.elapsed() >= TIMEOUT {
-            let now = due_of(store_time(&node));
+            let now = StoredTime::ceil(store_time(&node));
             let left = describe(tables, now).await;
             let left = left.unwrap_or_else(|error| format!(" the store has failed: {error}"));
             panic!("messages are not delivered after {TIMEOUT:?}:{left}");
@@ -57,7 +57,7 @@ async fn is_delivered(
     // A job or a timer that is stored during a request is due after the time in that request. So
     // this one asks for all rows, and the clock is read afterwards.
     let all = tables.backlog(NextAttempt::LATEST.time()).await?;
-    let now = due_of(store_time(node));
+    let now = StoredTime::ceil(store_time(node));
     if all.iter().all(|backlog| backlog.waiting == 0) {
         return Ok(true);
     }
@@ -78,7 +78,7 @@ async fn is_delivered(
     Ok(tables.backlog(NextAttempt::LATEST.time()).await? == all)
 }
 
-async fn describe(tables: &dyn AuxiliaryTables, now: u64) -> Result<String, BackendError> {
+async fn describe(tables: &dyn AuxiliaryTables, now: StoredTime) -> Result<String, BackendError> {
     let mut text = String::new();
     let backlog = tables.backlog(now).await?;
     for Backlog { kind, waiting, .. } in backlog.into_iter().filter(|backlog| backlog.waiting > 0) {

@@ -88,7 +88,7 @@ fn idle_time(network: &Network, store: &SimulatedStore) -> Duration {
     if let Some(now) = latest
         && let Some(due) = database.next_due()
     {
-        Duration::from_millis(due).saturating_sub(now).min(FOREVER)
+        due.to_duration().saturating_sub(now).min(FOREVER)
     } else {
         FOREVER
     }

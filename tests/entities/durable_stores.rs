@@ -10,7 +10,8 @@ use noex_core::EventKind;
 use noex_durable::ClusterName;
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::{
-    Answer, Backend, Beat, Commit, DueRows, Key, Replacement, Scan, StateInfo, StoredRow,
+    Answer, Backend, Beat, Commit, DueRows, Key, LeaseId, Replacement, Scan, StateInfo, StoredRow,
+    StoredTime,
 };
 use tokio::time::{sleep, timeout};
 
@@ -83,23 +84,23 @@ impl Backend for Database {
         true
     }
 
-    fn begin_lease(&self) -> Answer<'_, u64> {
+    fn begin_lease(&self) -> Answer<'_, LeaseId> {
         self.store.backend().begin_lease()
     }
 
-    fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
+    fn renew<'a>(&'a self, lease: LeaseId, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
         self.store.backend().renew(lease, expired)
     }
 
-    fn close(&self, lease: u64) -> Answer<'_, ()> {
+    fn close(&self, lease: LeaseId) -> Answer<'_, ()> {
         self.store.backend().close(lease)
     }
 
-    fn write(&self, lease: u64, rows: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
+    fn write(&self, lease: LeaseId, rows: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         self.store.backend().write(lease, rows)
     }
 
-    fn replace(&self, lease: u64, replacements: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
+    fn replace(&self, lease: LeaseId, replacements: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
         self.store.backend().replace(lease, replacements)
     }
 
@@ -111,7 +112,7 @@ impl Backend for Database {
         self.store.backend().scan(scan)
     }
 
-    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: StoredTime) -> Answer<'a, Vec<bool>> {
         self.store.backend().are_due(rows, due_by)
     }
 

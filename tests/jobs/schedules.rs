@@ -66,7 +66,7 @@ async fn attempts_under_a_limit_end_before_the_lease_of_their_node_does() {
         net.cut_store("b");
         net.split(&["b"]);
         let store = Store::of(&net.node("b")).unwrap();
-        until(|| store.overdue_lease().is_some()).await;
+        until(|| store.leases().overdue_lease().is_some()).await;
         assert_eq!(running(), 0, "{delay}");
 
         add_host(&net, "c").await;
@@ -90,9 +90,9 @@ async fn a_node_that_was_frozen_begins_no_step_until_its_lease_is_renewed() {
     add_host(&net, "c").await;
     until(|| effects(job) == ["charge"]).await;
     assert_eq!(attempts(job).len(), 2);
-    assert!(store.overdue_lease().is_some());
+    assert!(store.leases().overdue_lease().is_some());
 
-    until(|| store.overdue_lease().is_none()).await;
+    until(|| store.leases().overdue_lease().is_none()).await;
     assert_eq!(final_results(&net).await, [done(job)]);
     assert_eq!(effects(job), ["charge"]);
 }

@@ -4,7 +4,7 @@ use noex_core::codec::encode_value;
 use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt, View,
 };
-use noex_durable::backend::{Commit, Key, Row};
+use noex_durable::backend::{Commit, Key, Row, StoredTime, Version};
 use noex_durable::encode_key;
 use noex_testkit::Browser;
 use serde_json::json;
@@ -25,7 +25,7 @@ pub(crate) async fn write(url: &str) {
             number: MessageNumber::from_stored(number),
         },
         due: NextAttempt::PARKED,
-        since: 1,
+        since: StoredTime::from_millis(1),
         failures: 20,
         error: Some(format!("panicked: {MARKUP}").into()),
         data: value.clone(),
@@ -45,7 +45,7 @@ pub(crate) async fn write(url: &str) {
             kind: "ledger".into(),
             key: encode_key(&1).unwrap(),
         },
-        version: 1,
+        version: Version::FIRST,
         format: 0,
         due: None,
         data: Some(encode_value(&json!({ "cents": 5 })).unwrap()),

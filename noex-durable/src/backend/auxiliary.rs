@@ -1,7 +1,7 @@
 //! Pure: `AuxiliaryRows`, the rows that a commit stores together with a state: receipts, messages, entries
 //! of the log, and the view. This is not part of the public API.
 //!
-//! All times are in milliseconds since 1970, and at most `i64::MAX`.
+//! All times are at most [`StoredTime::MAX`].
 #![expect(clippy::exhaustive_structs, reason = "only noex-store uses them")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::StoredTime;
 use super::interface::Key;
 
 pub use noex_gen_server::durable::View;
@@ -192,7 +193,7 @@ pub struct Receipt {
     /// The encoded reply.
     pub reply: Option<Bytes>,
     /// From when the receipt may be purged. It counts until it is.
-    pub expires: u64,
+    pub expires: StoredTime,
 }
 
 /// The server that a message is for.
@@ -231,7 +232,7 @@ pub struct Message {
     /// When it is tried next. Only a message that has not failed is tried at once.
     pub due: NextAttempt,
     /// When the message was sent, or the time for which the timer was set.
-    pub since: u64,
+    pub since: StoredTime,
     /// How often its handling has failed.
     pub failures: u32,
     /// The cause of the last failure.
@@ -242,7 +243,7 @@ pub struct Message {
 
 impl Message {
     /// Returns a message that is sent at the time `now`.
-    pub(crate) const fn new(lane: Bytes, data: Bytes, now: u64) -> Self {
+    pub(crate) const fn new(lane: Bytes, data: Bytes, now: StoredTime) -> Self {
         Self {
             id: MessageId {
                 lane,

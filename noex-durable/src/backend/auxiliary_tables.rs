@@ -12,12 +12,12 @@ use std::time::Duration;
 
 use noex_core::id::EncodedKey;
 
-use super::JobState;
 use super::auxiliary::{
     Message, MessageId, NextAttempt, Receipt, Receiver, ReceiverSlot, RequestHash, View,
 };
 use super::interface::{Answer, Key};
 use super::message_page::{LaneFront, LaneRead, MessageRead};
+use super::{JobState, LeaseId, StoredTime};
 
 pub use noex_gen_server::durable::{LogPage, LogPosition};
 
@@ -47,9 +47,9 @@ pub trait AuxiliaryTables: Send + Sync {
     /// Returns a page for each of the `reads`, without the rows that are due after `due_by`.
     fn messages<'a>(
         &'a self,
-        lease: u64,
+        lease: LeaseId,
         reads: &'a [MessageRead],
-        due_by: u64,
+        due_by: StoredTime,
     ) -> Answer<'a, Vec<Vec<Message>>>;
 
     /// Finds the servers that have ready messages. The result is sorted, and has no duplicates. An
@@ -68,11 +68,11 @@ pub trait AuxiliaryTables: Send + Sync {
 
     /// Returns the backlog of each kind that has one, sorted by kind. Timers that are due after `now`
     /// do not add to the cost.
-    fn backlog(&self, now: u64) -> Answer<'_, Vec<Backlog>>;
+    fn backlog(&self, now: StoredTime) -> Answer<'_, Vec<Backlog>>;
 
     /// Reads pages of logs. Each page is consistent in itself. A log without entries goes on at its
     /// trim or at its [remnant](Key::remnant), whichever is higher.
-    fn entries<'a>(&'a self, lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>>;
+    fn entries<'a>(&'a self, lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>>;
 
     /// Returns the digest of each key's view.
     fn view_digests<'a>(&'a self, keys: &'a [Key]) -> Answer<'a, Vec<Option<u64>>>;
@@ -82,12 +82,12 @@ pub trait AuxiliaryTables: Send + Sync {
 
     /// Removes some receipts that have expired by `now`, and some trimmed entries. Returns `true` if
     /// more may be left. Several nodes can do this at once.
-    fn purge(&self, now: u64) -> Answer<'_, bool>;
+    fn purge(&self, now: StoredTime) -> Answer<'_, bool>;
 
     /// Returns a time that has passed even if `now` is ahead: when the row was written that has
     /// expired last by `now`. It is at most `now`. Only a store without a
     /// [clock](super::Backend::clock) needs to answer this.
-    fn passed_time(&self, _now: u64) -> Answer<'_, Option<u64>> {
+    fn passed_time(&self, _now: StoredTime) -> Answer<'_, Option<StoredTime>> {
         Box::pin(async { Ok(None) })
     }
 
@@ -103,8 +103,8 @@ pub trait AuxiliaryTables: Send + Sync {
 pub struct Rewind {
     /// The times that such rows can have.
     pub suspects: Range<NextAttempt>,
-    pub(crate) now: u64,
-    pub(crate) rule: fn(&Message, u64) -> Option<NextAttempt>,
+    pub(crate) now: StoredTime,
+    pub(crate) rule: fn(&Message, StoredTime) -> Option<NextAttempt>,
 }
 
 impl Rewind {
@@ -123,7 +123,7 @@ pub struct MessageScan {
     /// Their slots, sorted.
     pub slots: Vec<ReceiverSlot>,
     /// The time by which the messages are due.
-    pub due_by: u64,
+    pub due_by: StoredTime,
     /// The last entry of the previous page.
     pub after: Option<DueMessage>,
     /// The maximum number of entries.
@@ -204,20 +204,20 @@ pub struct Backlog {
     /// How many of the others have failed.
     pub retried: u64,
     /// The lowest `since` among those that are not parked.
-    pub oldest: Option<u64>,
+    pub oldest: Option<StoredTime>,
     /// The number of parked ones.
     pub parked: u64,
 }
 
 impl Backlog {
     /// Counts a row that is not parked.
-    pub fn add_waiting(&mut self, since: u64) {
+    pub fn add_waiting(&mut self, since: StoredTime) {
         self.waiting += 1;
         self.oldest = Some(self.oldest.unwrap_or(since).min(since));
     }
 
     /// Counts any row.
-    pub fn add(&mut self, id: &MessageId, due: NextAttempt, since: u64, has_failed: bool) {
+    pub fn add(&mut self, id: &MessageId, due: NextAttempt, since: StoredTime, has_failed: bool) {
         if due.is_parked() {
             self.parked += 1;
             return;

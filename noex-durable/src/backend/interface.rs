@@ -26,6 +26,7 @@ use tokio::runtime::Handle;
 use super::auxiliary::{AuxiliaryRows, Receiver, ReceiverSlot};
 use super::auxiliary_tables::AuxiliaryTables;
 use super::start_read::{StartRead, StartRows};
+use super::{LeaseId, StoredTime, Version};
 
 /// The `Key::kind` of the rows that store claims.
 pub(crate) const CLAIMS: &str = "noex.claim";
@@ -61,36 +62,36 @@ pub trait Backend: Debug + Send + Sync + 'static {
     }
 
     /// Creates a lease with a number that was never used before.
-    fn begin_lease(&self) -> Answer<'_, u64>;
+    fn begin_lease(&self) -> Answer<'_, LeaseId>;
 
     /// Increments the beat (renewal counter) of `lease`, and removes the `expired` leases unless
     /// they have been renewed in the meantime. Returns all leases that are left. This must not wait
     /// for reads or writes.
     ///
     /// Like `write`, it fails with [`BackendError::LeaseLost`] if `lease` does not exist.
-    fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>>;
+    fn renew<'a>(&'a self, lease: LeaseId, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>>;
 
     /// Returns `true` if `lease` counts as lost because the store lacks commits that it has confirmed.
-    fn has_gone_back(&self, _lease: u64) -> bool {
+    fn has_gone_back(&self, _lease: LeaseId) -> bool {
         false
     }
 
     /// Removes `lease`, and closes the file or the connections. Closing a file a second time is
     /// allowed.
-    fn close(&self, lease: u64) -> Answer<'_, ()>;
+    fn close(&self, lease: LeaseId) -> Answer<'_, ()>;
 
     /// Writes commits in one transaction, provided that `lease` exists for its whole duration. The
     /// keys are distinct and sorted. Returns the keys of the commits that are
     /// [refused](Commit::outcome).
-    fn write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>>;
+    fn write(&self, lease: LeaseId, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>>;
 
     /// Like `write`, but soon fails with [`BackendError::Locked`] instead of waiting for a lock.
-    fn try_write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
+    fn try_write(&self, lease: LeaseId, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         self.write(lease, commits)
     }
 
     /// Returns the keys of commits that would wait for a lock now. It may miss some.
-    fn locked<'a>(&'a self, _lease: u64, _commits: &'a [Commit]) -> Answer<'a, BTreeSet<Key>> {
+    fn locked<'a>(&'a self, _lease: LeaseId, _commits: &'a [Commit]) -> Answer<'a, BTreeSet<Key>> {
         Box::pin(async { Ok(BTreeSet::new()) })
     }
 
@@ -108,7 +109,7 @@ pub trait Backend: Debug + Send + Sync + 'static {
     /// Replaces the rows that are still as they were read, in one transaction, provided that `lease`
     /// exists for its whole duration. The keys are distinct. Returns the keys of the other rows, and
     /// of those that another transaction is writing.
-    fn replace(&self, lease: u64, replacements: Arc<[Replacement]>) -> Answer<'_, Vec<Key>>;
+    fn replace(&self, lease: LeaseId, replacements: Arc<[Replacement]>) -> Answer<'_, Vec<Key>>;
 
     /// Returns the row of each key. A deleted state is returned either as `None` or as a row
     /// without data.
@@ -129,7 +130,7 @@ pub trait Backend: Debug + Send + Sync + 'static {
 
     /// Returns for each of `rows` whether its scan for the time `due_by` would find something. This
     /// takes one request for all alarms, and one for all messages. It does not wait for a standby.
-    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>>;
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: StoredTime) -> Answer<'a, Vec<bool>>;
 
     /// Returns the distinct values of `Key::kind` among all rows, sorted.
     fn kinds(&self) -> Answer<'_, Vec<String>>;
@@ -252,7 +253,7 @@ pub fn is_state(kind: &str) -> bool {
 }
 
 /// The number that no lease has.
-pub const NO_LEASE: u64 = 0;
+pub const NO_LEASE: LeaseId = LeaseId::new(0);
 
 /// A row of the store. It contains the state of a server, or a node's claim on an item.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -260,11 +261,11 @@ pub struct Row {
     /// Identifies the row.
     pub key: Key,
     /// Counts the writes of the row.
-    pub version: u64,
+    pub version: Version,
     /// The state's format number, as set by the program that wrote it.
     pub format: u32,
-    /// The time of the alarm, in milliseconds since 1970. At most `i64::MAX`.
-    pub due: Option<u64>,
+    /// The time of the alarm. At most [`StoredTime::MAX`].
+    pub due: Option<StoredTime>,
     /// The encoded state, or `None` if the state is deleted. A shared store keeps such a row for a
     /// day, so that a delayed copy of an earlier write does not create the state again.
     pub data: Option<Bytes>,
@@ -273,7 +274,7 @@ pub struct Row {
 impl Row {
     /// Returns the row of a state that is deleted.
     #[must_use]
-    pub const fn deleted(key: Key, version: u64) -> Self {
+    pub const fn deleted(key: Key, version: Version) -> Self {
         Self {
             key,
             version,
@@ -288,7 +289,7 @@ impl Row {
     pub fn info(&self) -> StateInfo {
         StateInfo {
             key: self.key.key.clone(),
-            version: self.version,
+            version: self.version.get(),
             format: self.format,
             size: self.data.as_ref().map_or(0, Bytes::len),
             due: self.due,
@@ -299,8 +300,8 @@ impl Row {
     /// both were written under the same lease and this row is not older. Any row may replace a
     /// missing one.
     #[must_use]
-    pub const fn replaces(&self, stored_version: u64, is_same_lease: bool) -> bool {
-        self.version == stored_version + 1 || is_same_lease && self.version >= stored_version
+    pub fn replaces(&self, stored_version: Version, is_same_lease: bool) -> bool {
+        self.version == stored_version.next() || is_same_lease && self.version >= stored_version
     }
 }
 
@@ -317,13 +318,13 @@ pub struct Commit {
 impl Commit {
     /// Returns what a store does with this commit, if its key has a row with the `stored` version.
     #[must_use]
-    pub const fn outcome(&self, stored: Option<u64>, is_same_lease: bool) -> Outcome {
+    pub fn outcome(&self, stored: Option<Version>, is_same_lease: bool) -> Outcome {
         let Some(stored) = stored else {
             return Outcome::Written;
         };
         match self.auxiliary {
             None if self.row.replaces(stored, is_same_lease) => Outcome::Written,
-            Some(_) if self.row.version == stored + 1 => Outcome::Written,
+            Some(_) if self.row.version == stored.next() => Outcome::Written,
             Some(_) if self.row.version == stored && is_same_lease => Outcome::Repeated,
             None | Some(_) => Outcome::Refused,
         }
@@ -365,7 +366,7 @@ impl Replacement {
     /// Returns `true` if the row keeps its version and its lease, so that a running server can go on
     /// writing it. Otherwise it belongs to no lease, and the next write of that server is refused.
     #[must_use]
-    pub const fn is_unnoticed(&self) -> bool {
+    pub fn is_unnoticed(&self) -> bool {
         self.new.version == self.old.version
     }
 }
@@ -376,14 +377,14 @@ pub struct StoredRow {
     /// The row.
     pub row: Row,
     /// The lease that has written the row, if it still existed when the row was read.
-    pub lease: Option<u64>,
+    pub lease: Option<LeaseId>,
 }
 
 /// A lease, and how often it was renewed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Beat {
     /// The number of the lease.
-    pub lease: u64,
+    pub lease: LeaseId,
     /// The number of its renewals.
     pub beat: u64,
 }
@@ -395,7 +396,7 @@ pub struct Scan {
     pub kind: Arc<str>,
     /// Only states with an alarm at or before this time, ordered by alarm and key. If this is
     /// `None`, all states, ordered by key.
-    pub due_by: Option<u64>,
+    pub due_by: Option<StoredTime>,
     /// The last state of the previous page.
     pub after: Option<StateInfo>,
     /// The maximum number of states.
@@ -405,7 +406,7 @@ pub struct Scan {
 impl Scan {
     /// Selects the first `limit` states with an alarm that is due by this time.
     #[must_use]
-    pub fn first_alarms(kind: &Arc<str>, due_by: u64, limit: usize) -> Self {
+    pub fn first_alarms(kind: &Arc<str>, due_by: StoredTime, limit: usize) -> Self {
         Self {
             kind: Arc::clone(kind),
             due_by: Some(due_by),
@@ -444,7 +445,7 @@ pub struct StateInfo {
     /// The size of the encoded state, in bytes.
     pub size: usize,
     #[doc(hidden)]
-    pub due: Option<u64>,
+    pub due: Option<StoredTime>,
 }
 
 impl StateInfo {
@@ -459,17 +460,6 @@ impl StateInfo {
     /// Returns the time of the alarm, if one is set.
     #[must_use]
     pub fn alarm(&self) -> Option<SystemTime> {
-        self.due.and_then(time_of)
+        self.due.and_then(StoredTime::to_system_time)
     }
-}
-
-/// Converts a time since 1970 to the unit of [`Row::due`]. Rounds up, so that no alarm is early.
-#[must_use]
-pub fn due_of(time: Duration) -> u64 {
-    let millis = time.as_nanos().div_ceil(1_000_000);
-    i64::try_from(millis).unwrap_or(i64::MAX).unsigned_abs()
-}
-
-pub(crate) fn time_of(due: u64) -> Option<SystemTime> {
-    SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(due))
 }

@@ -5,6 +5,7 @@
 //! [`Commit`] writes together with a state. It only executes requests: batches, retries and the
 //! expiry of leases are not its business.
 
+mod numbers;
 mod interface;
 pub mod auxiliary;
 mod lane;
@@ -24,15 +25,17 @@ mod replacing;
 
 pub use interface::{
     Answer, Backend, BackendError, Beat, Blocker, Commit, DueRows, Insert, Key, NO_LEASE, Outcome,
-    Replacement, Row, Scan, StateInfo, StoredRow, due_of, encode_key, is_state,
+    Replacement, Row, Scan, StateInfo, StoredRow, encode_key, is_state,
 };
 pub use noex_gen_server::StoreError;
+pub use numbers::{LeaseId, StoredTime, Version};
 pub use origin::Origin;
 pub use row_kind::RowKind;
 pub use start_read::{StartRead, StartRows};
 
-pub(crate) use interface::{CLAIMS, time_of};
+pub(crate) use interface::CLAIMS;
 pub(crate) use job_lane::{JobLane, Stage};
 pub(crate) use lane::{Lane, is_result, lane_of_sender, timer_id};
+pub(crate) use numbers::ceil_millis;
 pub(crate) use replacing::{Replaced, replace_all};
 pub(crate) use row_kind::JobState;

@@ -1,8 +1,10 @@
 //! Pure: `NextAttempt`, which says when a message or a timer is tried next.
 
+use super::StoredTime;
+
 /// When a message or a timer is tried next: at once, at a time, or never because it is parked.
 ///
-/// Values sort in this order, like their stored form. Times are in milliseconds since 1970.
+/// Values sort in this order, like their stored form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NextAttempt(u64);
 
@@ -28,8 +30,8 @@ impl NextAttempt {
     /// Returns an attempt at `time`, which is clamped to the range from
     /// [`EARLIEST`](Self::EARLIEST) to [`LATEST`](Self::LATEST).
     #[must_use]
-    pub fn at(time: u64) -> Self {
-        Self(time).clamp(Self::EARLIEST, Self::LATEST)
+    pub fn at(time: StoredTime) -> Self {
+        Self(time.as_millis()).clamp(Self::EARLIEST, Self::LATEST)
     }
 
     /// Converts from the stored form. A value above that of [`PARKED`](Self::PARKED), which only a
@@ -47,14 +49,14 @@ impl NextAttempt {
 
     /// Returns the time from which the row is due. No clock reaches that of a parked row.
     #[must_use]
-    pub const fn time(self) -> u64 {
-        self.0
+    pub const fn time(self) -> StoredTime {
+        StoredTime::from_millis(self.0)
     }
 
     /// Returns `true` if the row may be tried at `time`.
     #[must_use]
-    pub const fn is_due_by(self, time: u64) -> bool {
-        self.0 <= time
+    pub const fn is_due_by(self, time: StoredTime) -> bool {
+        self.0 <= time.as_millis()
     }
 
     /// Returns `true` for [`AT_ONCE`](Self::AT_ONCE).
@@ -76,8 +78,11 @@ mod tests {
 
     #[test]
     fn no_time_is_taken_for_at_once_or_for_parked() {
-        assert_eq!(NextAttempt::at(0).to_stored(), 1);
-        assert_eq!(NextAttempt::at(u64::MAX).to_stored(), (1 << 63) - 2);
+        assert_eq!(NextAttempt::at(StoredTime::ZERO).to_stored(), 1);
+        assert_eq!(
+            NextAttempt::at(StoredTime::from_millis(u64::MAX)).to_stored(),
+            (1 << 63) - 2
+        );
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::auxiliary::{AuxiliaryRows, View};
-use super::{Backend, BackendError, Replacement, Row};
+use super::{Backend, BackendError, LeaseId, Replacement, Row};
 
 /// What became of a [`Replacement`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Replacement {
 /// Like [`Backend::replace`], with an outcome for each row. It does not fail with `BadData`.
 pub(crate) async fn replace_all(
     backend: &dyn Backend,
-    lease: u64,
+    lease: LeaseId,
     all: &[Replacement],
 ) -> Result<Vec<Replaced>, BackendError> {
     let mut parts = vec![all];

@@ -21,10 +21,10 @@ macro_rules! stored {
         9_223_372_036_854_775_807_u64
     };
     (due_retried) => {
-        $crate::stored!(due_earliest)
+        stored!(due_earliest)
     };
     (due_running) => {
-        $crate::stored!(due_latest)
+        stored!(due_latest)
     };
     (no_number) => {
         0

@@ -22,7 +22,7 @@ use super::own_hosts::OwnHosts;
 use super::roster::{self, Entry};
 use super::strangers::{ListedNode, Listing, Output, Strangers};
 use super::subjects::States;
-use crate::backend::{BackendError, Key};
+use crate::backend::{BackendError, Key, LeaseId};
 use crate::leases::Lease;
 
 /// The released log target, on which users filter.
@@ -120,7 +120,7 @@ impl Joiner {
     }
 
     /// Joins the node with the lease `other` in the background, if it is a stranger.
-    pub(crate) fn add_rival(node: &LocalNode, other: u64) {
+    pub(crate) fn add_rival(node: &LocalNode, other: LeaseId) {
         if let Some(joiner) = node.extension::<Self>()
             && joiner.strangers.lock().handle_rival(other)
         {
@@ -247,7 +247,7 @@ impl Conflicts {
     }
 
     /// Returns the leases that have the claims of these items, or none if this node has no lease.
-    async fn holders_of(&self, items: &[Arc<str>]) -> BTreeSet<u64> {
+    async fn holders_of(&self, items: &[Arc<str>]) -> BTreeSet<LeaseId> {
         let mut holders = BTreeSet::new();
         let Some(lease) = self.leases.lease() else {
             return holders;
@@ -293,7 +293,7 @@ async fn with_same_hosts(
     lease: &Lease,
     listing: &Listing,
     hosts: &OwnHosts,
-) -> Result<Vec<u64>, BackendError> {
+) -> Result<Vec<LeaseId>, BackendError> {
     let mut rivals = Vec::new();
     for name in hosts.names() {
         let own = hosts.states(&name).unwrap_or_default();

@@ -20,7 +20,7 @@ use super::joiner::Joiner;
 use super::roster::Entry;
 use super::side::{LeaseStarts, Side};
 use super::{Conflicts, roster};
-use crate::backend::{BackendError, Key};
+use crate::backend::{BackendError, Key, LeaseId, Version};
 use crate::blame::Eviction;
 use crate::leases::Lease;
 
@@ -98,7 +98,7 @@ impl Partition {
             nodes: [(lease.number, own.clone())].into(),
             own,
             written: None,
-            version: 0,
+            version: Version::NONE,
         };
         loop {
             lease.node.sleep_or_rest(CHECK_INTERVAL).await;
@@ -185,9 +185,9 @@ struct Rows<'a> {
     lease: &'a Lease,
     own: Entry,
     /// The node of each lease.
-    nodes: BTreeMap<u64, Entry>,
+    nodes: BTreeMap<LeaseId, Entry>,
     written: Option<Side>,
-    version: u64,
+    version: Version,
 }
 
 impl Rows<'_> {
@@ -240,7 +240,7 @@ impl Rows<'_> {
             return Ok(());
         };
         self.nodes.retain(|number, _| beats.contains_key(number));
-        let new: Vec<u64> = beats
+        let new: Vec<LeaseId> = beats
             .into_keys()
             .filter(|number| !self.nodes.contains_key(number))
             .collect();
@@ -261,7 +261,7 @@ impl Rows<'_> {
         if self.written.as_ref() == side {
             return;
         }
-        self.version += 1;
+        self.version = self.version.next();
         let key = side_key(self.lease.number);
         let row = roster::row(key, self.version, side.and_then(roster::encode));
         if self.lease.write_and_wait(row).await == Some(true) {
@@ -272,6 +272,6 @@ impl Rows<'_> {
 
 /// The key begins with that of the node's row in the roster, so it is removed with that row. Its
 /// last byte is not valid UTF-8, so it is not the name of a host.
-fn side_key(lease: u64) -> Key {
+fn side_key(lease: LeaseId) -> Key {
     roster::key_below(lease, &[0xff])
 }

@@ -4,7 +4,7 @@ use noex_core::{EventKind, report};
 
 use super::joiner::Joiner;
 use super::roster::{Relation, Renewals};
-use crate::backend::{BackendError, StoreError};
+use crate::backend::{BackendError, LeaseId, StoreError};
 use crate::leases::{Lease, Rivalry};
 
 /// The released log target, on which users filter.
@@ -21,7 +21,7 @@ impl Rivalry for Rival {
         &mut self,
         lease: &Lease,
         item: &str,
-        other: u64,
+        other: LeaseId,
     ) -> Result<Option<StoreError>, BackendError> {
         Joiner::add_rival(&lease.node, other);
 

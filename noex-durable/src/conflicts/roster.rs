@@ -21,7 +21,9 @@ use tokio::time::sleep;
 use super::joiner::Joiner;
 use super::own_hosts::OwnHosts;
 use super::subjects::States;
-use crate::backend::{BackendError, CLAIMS, Key, Row, Scan, StateInfo, StoreError, StoredRow};
+use crate::backend::{
+    BackendError, CLAIMS, Key, LeaseId, Row, Scan, StateInfo, StoreError, StoredRow, Version,
+};
 use crate::leases::{Lease, ROSTER, reserved_key};
 
 /// The released log target, on which users filter.
@@ -70,7 +72,7 @@ pub(crate) enum Relation {
 
 /// Tells a running node from one that has crashed, but still has a lease.
 #[derive(Debug, Default)]
-pub(crate) struct Renewals(BTreeMap<u64, u64>);
+pub(crate) struct Renewals(BTreeMap<LeaseId, u64>);
 
 impl Entry {
     /// Returns the entry of this node, if it needs one.
@@ -108,7 +110,7 @@ impl Entry {
 }
 
 impl Relation {
-    pub(crate) async fn to(other: u64, lease: &Lease) -> Result<Self, BackendError> {
+    pub(crate) async fn to(other: LeaseId, lease: &Lease) -> Result<Self, BackendError> {
         let Some(own) = Entry::own(lease) else {
             return Ok(Self::Unknown);
         };
@@ -124,7 +126,7 @@ impl Relation {
 
 impl Renewals {
     /// Returns `true` if the lease `other` was renewed since the previous call.
-    pub(crate) fn is_renewed(&mut self, other: u64, lease: &Lease) -> bool {
+    pub(crate) fn is_renewed(&mut self, other: LeaseId, lease: &Lease) -> bool {
         let Some(beats) = lease.beats() else {
             return false;
         };
@@ -243,7 +245,7 @@ pub(super) async fn remove_ended(lease: &Lease) -> Result<(), BackendError> {
         // The row of the node goes last, because the rows of its hosts are found by it.
         for StateInfo { key, version, .. } in rows.iter().rev() {
             if node.lease.is_none() && key.0.starts_with(&node.row.key.key.0) {
-                let deleted = row(Key::claim(&key.0), version + 1, None);
+                let deleted = row(Key::claim(&key.0), Version::new(*version).next(), None);
                 let _maybe_by_another_node = lease.write_and_wait(deleted).await;
             }
         }
@@ -325,7 +327,7 @@ pub(super) async fn nodes(
     lease: &Lease,
     rows: &[StateInfo],
 ) -> Result<Vec<StoredRow>, BackendError> {
-    let size = reserved_key(ROSTER, 0).key.0.len();
+    let size = reserved_key(ROSTER, LeaseId::new(0)).key.0.len();
     let rows = rows.iter().filter(|row| row.key.0.len() == size);
     let keys: Vec<_> = rows.map(|row| Key::claim(&row.key.0)).collect();
     if keys.is_empty() {
@@ -337,13 +339,13 @@ pub(super) async fn nodes(
 
 /// Writes a row of this lease. It needs no new version, because no other lease writes it.
 async fn write(lease: &Lease, key: Key, data: Option<Bytes>) -> Result<(), BackendError> {
-    match lease.write_and_wait(row(key, 1, data)).await {
+    match lease.write_and_wait(row(key, Version::FIRST, data)).await {
         Some(true) => Ok(()),
         Some(false) | None => Err(BackendError::Unavailable("not written".into())),
     }
 }
 
-pub(crate) const fn row(key: Key, version: u64, data: Option<Bytes>) -> Row {
+pub(crate) const fn row(key: Key, version: Version, data: Option<Bytes>) -> Row {
     Row {
         key,
         version,
@@ -353,12 +355,12 @@ pub(crate) const fn row(key: Key, version: u64, data: Option<Bytes>) -> Row {
     }
 }
 
-pub(super) fn host_key(lease: u64, name: &str) -> Key {
+pub(super) fn host_key(lease: LeaseId, name: &str) -> Key {
     key_below(lease, name.as_bytes())
 }
 
 /// Returns the key of the row of the node with this lease, followed by `suffix`.
-pub(crate) fn key_below(lease: u64, suffix: &[u8]) -> Key {
+pub(crate) fn key_below(lease: LeaseId, suffix: &[u8]) -> Key {
     Key::claim(&[&reserved_key(ROSTER, lease).key.0[..], suffix].concat())
 }
 

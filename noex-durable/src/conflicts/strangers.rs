@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use noex_core::Creation;
 
+use crate::backend::LeaseId;
+
 /// How often a rival renews its lease before it counts as unreachable. This takes 5 s. So a node
 /// that has crashed never counts as unreachable, and an outage of the store is not counted.
 const RENEWALS_MAX: u64 = 10;
@@ -24,9 +26,9 @@ pub(super) struct ListedNode {
 /// The nodes that have a lease, by the numbers of their leases.
 #[derive(Debug, Default)]
 pub(super) struct Listing {
-    pub(super) strangers: BTreeMap<u64, ListedNode>,
+    pub(super) strangers: BTreeMap<LeaseId, ListedNode>,
     /// This node, present and former members, and the nodes of other clusters.
-    pub(super) others: BTreeSet<u64>,
+    pub(super) others: BTreeSet<LeaseId>,
 }
 
 /// What the shell must do.
@@ -39,7 +41,7 @@ pub(super) enum Output {
 #[derive(Debug, Default)]
 pub(super) struct Strangers {
     listing: Listing,
-    rivals: BTreeMap<u64, Rival>,
+    rivals: BTreeMap<LeaseId, Rival>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -58,7 +60,7 @@ impl Strangers {
 
     /// Records that the node with this lease has to be joined, if it is a stranger. Returns `true`
     /// if that is new.
-    pub(super) fn handle_rival(&mut self, lease: u64) -> bool {
+    pub(super) fn handle_rival(&mut self, lease: LeaseId) -> bool {
         if self.listing.others.contains(&lease) || self.rivals.contains_key(&lease) {
             return false;
         }
@@ -67,7 +69,7 @@ impl Strangers {
     }
 
     /// Begins the next attempt to join the rivals. `beats` are the renewal counters of the leases.
-    pub(super) fn handle_beats(&mut self, beats: &BTreeMap<u64, u64>) -> Vec<Output> {
+    pub(super) fn handle_beats(&mut self, beats: &BTreeMap<LeaseId, u64>) -> Vec<Output> {
         let mut outputs = Vec::new();
         for (lease, rival) in &mut self.rivals {
             let Some(node) = self.listing.strangers.get(lease) else {
@@ -95,7 +97,7 @@ impl Strangers {
     }
 
     /// Returns `true` if the roster can't have changed in a way that matters.
-    pub(super) fn is_current(&self, beats: &BTreeMap<u64, u64>) -> bool {
+    pub(super) fn is_current(&self, beats: &BTreeMap<LeaseId, u64>) -> bool {
         self.is_empty() && self.rivals.is_empty() && beats.keys().eq(&self.listing.others)
     }
 
@@ -123,6 +125,9 @@ impl Strangers {
 mod tests {
     use super::*;
 
+    const OWN: LeaseId = LeaseId::new(1);
+    const STRANGER: LeaseId = LeaseId::new(2);
+
     fn node() -> ListedNode {
         ListedNode {
             id: "b@h:1".into(),
@@ -130,28 +135,27 @@ mod tests {
         }
     }
 
-    /// This node has the lease 1, and a stranger has the lease 2.
     fn strangers() -> Strangers {
         let mut strangers = Strangers::default();
         strangers.handle_listing(Listing {
-            strangers: [(2, node())].into(),
-            others: [1].into(),
+            strangers: [(STRANGER, node())].into(),
+            others: [OWN].into(),
         });
         strangers
     }
 
     fn at_beat(strangers: &mut Strangers, beat: u64) -> Vec<Output> {
-        strangers.handle_beats(&[(1, beat), (2, beat)].into())
+        strangers.handle_beats(&[(OWN, beat), (STRANGER, beat)].into())
     }
 
     #[test]
     fn contract_c78_only_a_rival_is_dialled_and_awaited() {
         let mut strangers = strangers();
-        assert!(!strangers.handle_rival(1));
+        assert!(!strangers.handle_rival(OWN));
         assert_eq!(at_beat(&mut strangers, 0), []);
         assert_eq!(strangers.awaited("a@h:1"), []);
-        assert!(strangers.handle_rival(2));
-        assert!(!strangers.handle_rival(2));
+        assert!(strangers.handle_rival(STRANGER));
+        assert!(!strangers.handle_rival(STRANGER));
         assert_eq!(at_beat(&mut strangers, 1), [Output::Dial(node())]);
         assert_eq!(strangers.awaited("a@h:1"), [node().creation]);
         assert_eq!(strangers.awaited("b@h:1"), []);
@@ -160,7 +164,7 @@ mod tests {
     #[test]
     fn contract_c78_only_a_rival_that_keeps_renewing_is_reported_and_only_once() {
         let mut strangers = strangers();
-        strangers.handle_rival(2);
+        strangers.handle_rival(STRANGER);
         for _ in 0..100 {
             assert_eq!(at_beat(&mut strangers, 50), [Output::Dial(node())]);
         }
@@ -174,14 +178,14 @@ mod tests {
     #[test]
     fn a_rival_is_forgotten_with_its_lease_and_then_only_a_new_lease_needs_a_listing() {
         let mut strangers = strangers();
-        strangers.handle_rival(2);
-        assert!(!strangers.is_current(&[(1, 0)].into()));
+        strangers.handle_rival(STRANGER);
+        assert!(!strangers.is_current(&[(OWN, 0)].into()));
         strangers.handle_listing(Listing {
             strangers: BTreeMap::new(),
-            others: [1].into(),
+            others: [OWN].into(),
         });
         assert_eq!(strangers.awaited("a@h:1"), []);
-        assert!(strangers.is_current(&[(1, 0)].into()));
-        assert!(!strangers.is_current(&[(1, 0), (3, 0)].into()));
+        assert!(strangers.is_current(&[(OWN, 0)].into()));
+        assert!(!strangers.is_current(&[(OWN, 0), (LeaseId::new(3), 0)].into()));
     }
 }

@@ -178,6 +178,7 @@ fn children<'a>(
 mod tests {
     use super::*;
     use crate::backend::Key;
+    use crate::backend::Version;
 
     fn host() -> (Subject, Arc<[States]>) {
         let kind = "k".into();
@@ -202,7 +203,7 @@ mod tests {
     fn a_change_with_the_first_version_is_not_the_initial_state() {
         let row = |data: &'static str| Row {
             key: Key::claim(b"x"),
-            version: 1,
+            version: Version::FIRST,
             format: 0,
             due: None,
             data: Some(data.into()),

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
+use std::time::Duration;
 
 use bytes::Bytes;
 use noex_gen_server::durable::{JobId, JobOptions};
@@ -15,14 +16,14 @@ use super::request::cancelled_by;
 use super::row::{JobRow, Setback, Turn};
 use super::{Failure, JobError};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
-use crate::backend::{JobLane, Stage};
+use crate::backend::{JobLane, Stage, StoredTime};
 use crate::messages::{has_reached_a_limit, stored_cause};
 
 /// How many attempts a queue runs if its function has no limit.
 const RUNNING_MAX: usize = 1_024;
 
 /// For how long the rows of a page are used. An operator may have parked them since.
-const PAGE_TIME: u64 = 1_000;
+const PAGE_TIME: Duration = Duration::from_secs(1);
 
 /// How an attempt has ended.
 #[derive(Debug)]
@@ -49,13 +50,13 @@ pub(super) struct Queue {
     is_forwarding: bool,
     /// The due jobs of the last page, the oldest first.
     page: VecDeque<Message>,
-    read_at: u64,
+    read_at: StoredTime,
     /// Whether the store may have rows that the last page has not.
     has_more: bool,
     /// Whether more jobs may be due after those of the last page.
     may_have_rest: bool,
     /// When the first job is due that this queue knows of, and has not in its page.
-    next_due: Option<u64>,
+    next_due: Option<StoredTime>,
     /// The attempts that take a place. `None` if an operator has taken the row away.
     running: BTreeMap<JobId, Option<JobRow>>,
     /// The next commit, by the row that each change replaces.
@@ -78,7 +79,7 @@ impl Queue {
             is_forwarding: options.limit.is_some() && number != 0,
             options,
             page: VecDeque::new(),
-            read_at: 0,
+            read_at: StoredTime::ZERO,
             has_more: true,
             may_have_rest: false,
             next_due: None,
@@ -107,7 +108,7 @@ impl Queue {
     }
 
     /// Returns `true` if a page must be read now.
-    pub(super) fn poll_read(&mut self, now: u64) -> bool {
+    pub(super) fn poll_read(&mut self, now: StoredTime) -> bool {
         let is_stale = now.abs_diff(self.read_at) >= PAGE_TIME;
         if is_stale && !self.page.is_empty() {
             self.page.clear();
@@ -125,12 +126,12 @@ impl Queue {
     }
 
     /// Returns the time by which [`poll_read`](Self::poll_read) must be called again.
-    pub(super) const fn poll_timeout(&self) -> Option<u64> {
+    pub(super) const fn poll_timeout(&self) -> Option<StoredTime> {
         self.next_due
     }
 
     /// Records that a read begins. Later wake-ups cause another one.
-    pub(super) const fn handle_read_begun(&mut self, now: u64) {
+    pub(super) const fn handle_read_begun(&mut self, now: StoredTime) {
         self.has_more = false;
         self.read_at = now;
     }
@@ -140,7 +141,7 @@ impl Queue {
     pub(super) fn handle_page(
         &mut self,
         rows: Vec<Message>,
-        now: u64,
+        now: StoredTime,
     ) -> (Vec<JobId>, Vec<Cancellation>) {
         let is_request = |row: &&Message| !row.id.is_job();
         let requests = Vec::from_iter(rows.iter().filter(is_request).cloned());
@@ -201,7 +202,11 @@ impl Queue {
 
     /// Begins as many jobs of the page as there is room for. `admit` returns whether a job that may
     /// crash the program can run now.
-    pub(super) fn begin_jobs(&mut self, now: u64, mut admit: impl FnMut(JobId, Turn) -> bool) {
+    pub(super) fn begin_jobs(
+        &mut self,
+        now: StoredTime,
+        mut admit: impl FnMut(JobId, Turn) -> bool,
+    ) {
         while self.has_room()
             && !self.is_stopping
             && let Some(row) = self.page.pop_front()
@@ -231,7 +236,7 @@ impl Queue {
         attempt: u32,
         name: String,
         value: Bytes,
-        now: u64,
+        now: StoredTime,
     ) -> bool {
         let Some(Some(job)) = self.running.get_mut(&id) else {
             return false;
@@ -245,7 +250,7 @@ impl Queue {
         true
     }
 
-    pub(super) fn handle_ended(&mut self, id: JobId, outcome: Outcome, now: u64) {
+    pub(super) fn handle_ended(&mut self, id: JobId, outcome: Outcome, now: StoredTime) {
         let Some(Some(job)) = self.running.remove(&id) else {
             return;
         };
@@ -358,7 +363,7 @@ impl Queue {
     }
 
     fn expect(&mut self, due: NextAttempt) {
-        self.next_due = Some(due.time().min(self.next_due.unwrap_or(u64::MAX)));
+        self.next_due = Some(due.time().min(self.next_due.unwrap_or(due.time())));
     }
 
     fn change(&mut self, old: MessageId, effect: Effect) {

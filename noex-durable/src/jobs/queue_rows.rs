@@ -18,7 +18,8 @@ use crate::backend::auxiliary::{Message, MessageId, NextAttempt, Receiver, Recei
 use crate::backend::auxiliary_tables::MessageList;
 use crate::backend::message_page::LaneRead;
 use crate::backend::{
-    BackendError, Commit, JobLane, JobState, Key, Lane, Row, Stage, encode_key, lane_of_sender,
+    BackendError, Commit, JobLane, JobState, Key, Lane, Row, Stage, StoredTime, Version,
+    encode_key, lane_of_sender,
 };
 use crate::conflicts::Conflicts;
 use crate::leases::{Lease, OpenKey, Writer};
@@ -30,7 +31,7 @@ pub(super) struct QueueRows {
     function: JobFunction,
     receiver: Receiver,
     /// The version of the last commit, or 0.
-    version: u64,
+    version: Version,
     handle: Arc<Handle>,
     outcomes: mpsc::Receiver<Result<(), String>>,
 }
@@ -68,7 +69,7 @@ impl QueueRows {
         let rows = Self {
             function,
             receiver,
-            version: stored.row.map_or(0, |row| row.version),
+            version: stored.row.map_or(Version::NONE, |row| row.version),
             handle: Arc::new(Handle {
                 open,
                 woken,
@@ -89,8 +90,8 @@ impl QueueRows {
         &self.receiver.key
     }
 
-    pub(super) fn now(&self) -> u64 {
-        u64::try_from(self.lease().now().as_millis()).unwrap_or(u64::MAX)
+    pub(super) fn now(&self) -> StoredTime {
+        StoredTime::floor(self.lease().now())
     }
 
     /// Returns `true` if the queue was woken since it last asked.
@@ -109,7 +110,7 @@ impl QueueRows {
         &self,
         after: &mut Option<MessageId>,
     ) -> Result<Option<Vec<Message>>, BackendError> {
-        if self.version == 0 {
+        if self.version == Version::NONE {
             return Ok(None);
         }
         let start = after.take().unwrap_or_else(|| Stage::Running.start());
@@ -226,7 +227,7 @@ impl QueueRows {
         }
         let row = Row {
             data: Some(Bytes::from_static(STATE)),
-            ..Row::deleted(self.key().clone(), self.version + 1)
+            ..Row::deleted(self.key().clone(), self.version.next())
         };
         let auxiliary = Some(Arc::new(rows_of(changes, sent, self.receiver.slot)));
         let lease = Arc::clone(self.lease());
@@ -306,7 +307,7 @@ fn key_of(id: JobId) -> EncodedKey {
 }
 
 impl Writer for Handle {
-    fn stored(&self, _version: u64) {
+    fn stored(&self, _version: Version) {
         let _queue_has_ended = self.outcomes.try_send(Ok(()));
     }
 

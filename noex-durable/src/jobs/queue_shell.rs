@@ -364,7 +364,7 @@ impl Shell {
     /// Returns a future that completes when something is due without an event.
     fn pause(&self) -> impl Future<Output = ()> + use<> {
         let now = self.rows.now();
-        let delay = self.queue.poll_timeout().map(|due| due.saturating_sub(now));
+        let delay = self.queue.poll_timeout().map(|due| due.duration_since(now));
         let mut deadlines = Vec::new();
         if !self.tasks.is_empty() {
             deadlines.push(self.looked_at + LOOK_INTERVAL);
@@ -377,7 +377,7 @@ impl Shell {
             deadlines.extend(ends.into_iter().filter(|end| *end > Instant::now()));
         }
         if let Some(delay) = delay {
-            deadlines.push(Instant::now() + Duration::from_millis(delay));
+            deadlines.push(Instant::now() + delay);
         }
         async {
             match deadlines.into_iter().min() {

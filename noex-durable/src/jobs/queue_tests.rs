@@ -4,7 +4,7 @@ use super::*;
 use crate::jobs::request_to_cancel;
 use crate::jobs::row::tests::{OPTIONS, job};
 
-const NOW: u64 = 1_000;
+const NOW: StoredTime = StoredTime::from_millis(1_000);
 
 const LIMITED: JobOptions = JobOptions {
     limit: Some(2),

@@ -1,4 +1,4 @@
-//! Pure: `JobRow`, a job as it is stored, and what becomes of it. Times are in milliseconds since 1970.
+//! Pure: `JobRow`, a job as it is stored, and what becomes of it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +11,17 @@ use serde::{Deserialize, Serialize};
 
 use super::failure::{Failure, Next};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
-use crate::backend::{JobLane, JobState, Key, Stage, due_of, lane_of_sender};
+use crate::backend::{JobLane, JobState, Key, Stage, StoredTime, ceil_millis, lane_of_sender};
 use crate::messages::{FAILURES_MAX, backoff, stored_cause};
 
 /// The limit for the arguments and the steps together, and that for the result.
 pub(super) const BYTES_MAX: usize = 256 << 10;
 
 /// The receipts of calls with an id are kept for an hour more.
-const STANDSTILL_MAX: u64 = 23 * 60 * 60 * 1_000;
+const STANDSTILL_MAX: Duration = Duration::from_hours(23);
+
+/// A longer delay would only hide that the job is parked when it ends.
+const DELAY_MAX: Duration = STANDSTILL_MAX.saturating_add(Duration::from_millis(1));
 
 /// After these numbers of crashes without a new step, a job runs in a group, runs alone, and is parked.
 const CRASHES_IN_GROUP: u32 = 3;
@@ -43,7 +46,7 @@ pub(crate) struct JobRow {
     pub(crate) owner: Bytes,
     pub(crate) stage: Stage,
     pub(crate) due: NextAttempt,
-    pub(crate) since: u64,
+    pub(crate) since: StoredTime,
     /// The attempts since the last new step, with the running one and those that have crashed.
     pub(crate) failures: u32,
     pub(crate) error: Option<Arc<str>>,
@@ -64,8 +67,8 @@ pub(crate) struct JobData {
     crashes: u32,
     /// When the job has begun, or has last stored a step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    advanced: Option<u64>,
-    /// The delay after the last attempt, if that has failed.
+    advanced: Option<StoredTime>,
+    /// The delay after the last attempt in milliseconds, if that has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     delay: Option<u64>,
 }
@@ -87,7 +90,7 @@ pub(super) enum Setback {
 }
 
 impl JobRow {
-    pub(crate) fn new(id: JobId, owner: &Key, stored: Bytes, now: u64) -> Self {
+    pub(crate) fn new(id: JobId, owner: &Key, stored: Bytes, now: StoredTime) -> Self {
         Self {
             id,
             owner: lane_of_sender(owner),
@@ -144,26 +147,26 @@ impl JobRow {
     }
 
     /// Returns the time after which the ids of its steps may have expired, if it has begun.
-    pub(crate) fn safe_until(&self) -> Option<u64> {
-        Some(self.data.advanced?.saturating_add(STANDSTILL_MAX))
+    pub(crate) fn safe_until(&self) -> Option<StoredTime> {
+        Some(self.data.advanced? + STANDSTILL_MAX)
     }
 
     /// Returns when the job would be due if its wait began `now`, if that is known.
-    pub(crate) fn rewound(&self, now: u64) -> Option<u64> {
+    pub(crate) fn rewound(&self, now: StoredTime) -> Option<StoredTime> {
         if let Some(delay) = self.data.delay {
-            return Some(now.saturating_add(delay));
+            return Some(now + Duration::from_millis(delay));
         }
         // Release 0.1.2 does not store its delay, which can be this long.
         let may_be_delayed = self.stage == Stage::Again
             && self.due.time() != self.since
-            && self.due.is_due_by(now.saturating_add(STANDSTILL_MAX + 1));
+            && self.due.is_due_by(now + DELAY_MAX);
         if may_be_delayed { None } else { Some(now) }
     }
 
     /// Returns the cause if the job must be parked instead of beginning.
-    pub(super) fn obstacle(&self, now: u64) -> Option<&'static str> {
+    pub(super) fn obstacle(&self, now: StoredTime) -> Option<&'static str> {
         let advanced = self.data.advanced?;
-        if now.saturating_sub(advanced) > STANDSTILL_MAX {
+        if now.duration_since(advanced) > STANDSTILL_MAX {
             Some(STOOD_STILL)
         } else {
             None
@@ -181,7 +184,7 @@ impl JobRow {
         }
     }
 
-    pub(super) fn begun(mut self, now: u64) -> Self {
+    pub(super) fn begun(mut self, now: StoredTime) -> Self {
         self.stage = Stage::Running;
         self.due = NextAttempt::RUNNING;
         self.failures = self.failures.saturating_add(1);
@@ -191,7 +194,7 @@ impl JobRow {
         self
     }
 
-    pub(super) fn add_step(&mut self, name: String, value: Bytes, now: u64) {
+    pub(super) fn add_step(&mut self, name: String, value: Bytes, now: StoredTime) {
         self.failures = 1;
         self.data.crashes = 0;
         self.data.advanced = Some(now);
@@ -206,8 +209,8 @@ impl JobRow {
     }
 
     /// Returns the job that waits for its turn.
-    pub(super) fn postponed(self, now: u64) -> Self {
-        let delay = 250 + self.jitter(1_750);
+    pub(super) fn postponed(self, now: StoredTime) -> Self {
+        let delay = Duration::from_millis(250 + self.jitter(1_750));
         self.again_at(NextAttempt::at(now + delay))
     }
 
@@ -234,14 +237,19 @@ impl JobRow {
         }
     }
 
-    pub(super) fn failed(mut self, failure: &Failure, options: &JobOptions, now: u64) -> Setback {
+    pub(super) fn failed(
+        mut self,
+        failure: &Failure,
+        options: &JobOptions,
+        now: StoredTime,
+    ) -> Setback {
         self.error = Some(stored_cause(&failure.cause));
         let failures = self.failures.saturating_sub(self.data.crashes);
         let delay = match failure.next {
             Next::Park => return Setback::Kept(self.parked(&failure.cause)),
             Next::After(delay) => delay,
             Next::BackOff => {
-                let millis = backoff(failures.saturating_sub(1));
+                let millis = ceil_millis(backoff(failures.saturating_sub(1)));
                 Duration::from_millis(millis - self.jitter(millis / 4))
             }
         };
@@ -250,9 +258,8 @@ impl JobRow {
         } else if options.attempts.is_none() && failures >= FAILURES_MAX {
             Setback::Kept(self.parked(&failure.cause))
         } else {
-            // A longer delay would only hide that the job is parked when it ends.
-            let delay = due_of(delay).min(STANDSTILL_MAX + 1);
-            self.data.delay = Some(delay);
+            let delay = delay.min(DELAY_MAX);
+            self.data.delay = Some(ceil_millis(delay));
             Setback::Kept(self.again_at(NextAttempt::at(now + delay)))
         }
     }

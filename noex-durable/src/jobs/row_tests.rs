@@ -21,19 +21,19 @@ pub(in super::super) fn job(number: u8) -> JobRow {
         JobId::from_bytes([number; 16]),
         &owner,
         "args".into(),
-        100 + u64::from(number),
+        StoredTime::from_millis(100 + u64::from(number)),
     )
 }
 
 /// Lets an attempt begin and fail at the time 1,000.
 fn attempt(job: JobRow, failure: impl Into<Failure>, attempts: Option<u32>) -> Setback {
-    job.begun(1_000).failed(
+    job.begun(StoredTime::from_millis(1_000)).failed(
         &failure.into(),
         &JobOptions {
             attempts,
             ..OPTIONS
         },
-        1_000,
+        StoredTime::from_millis(1_000),
     )
 }
 
@@ -55,7 +55,7 @@ fn the_stored_form_of_a_job_never_changes() {
     assert_eq!(new.due.to_stored(), 101);
     assert_eq!(new.data, b"\x81\xa6stored\xc4\x04args"[..]);
 
-    let running = job(1).begun(200).encode();
+    let running = job(1).begun(StoredTime::from_millis(200)).encode();
     assert_eq!(running.id.lane, lane(0xfc));
     assert_eq!(running.due.to_stored(), (1 << 63) - 2);
 
@@ -91,7 +91,11 @@ fn a_failure_can_choose_its_delay_or_park_at_once() {
 
 #[test]
 fn crashes_and_interruptions_use_up_no_attempts() {
-    let job = job(1).begun(200).crashed().begun(300).interrupted();
+    let job = job(1)
+        .begun(StoredTime::from_millis(200))
+        .crashed()
+        .begun(StoredTime::from_millis(300))
+        .interrupted();
     assert_eq!(job.due.to_stored(), 101, "it keeps its place");
 
     let job = kept(attempt(job, "down", Some(2)));
@@ -100,8 +104,12 @@ fn crashes_and_interruptions_use_up_no_attempts() {
 
 #[test]
 fn a_new_step_forgets_the_earlier_failures() {
-    let mut job = kept(attempt(job(1), "down", Some(2))).begun(2_000);
-    job.add_step("reserve".into(), Bytes::new(), 2_000);
+    let mut job = kept(attempt(job(1), "down", Some(2))).begun(StoredTime::from_millis(2_000));
+    job.add_step(
+        "reserve".into(),
+        Bytes::new(),
+        StoredTime::from_millis(2_000),
+    );
 
     let job = kept(attempt(job.interrupted(), "down", Some(2)));
     assert_eq!(job.failures, 1);
@@ -109,7 +117,11 @@ fn a_new_step_forgets_the_earlier_failures() {
 
 #[test]
 fn a_job_that_keeps_crashing_runs_in_a_group_then_alone_and_is_then_parked() {
-    let after = |crashes| (0..crashes).fold(job(1), |job, _| job.begun(200).crashed());
+    let after = |crashes| {
+        (0..crashes).fold(job(1), |job, _| {
+            job.begun(StoredTime::from_millis(200)).crashed()
+        })
+    };
     assert!(after(2).turn().is_none());
     assert!(matches!(after(3).turn(), Some(Turn::Group(_))));
     assert!(matches!(after(4).turn(), Some(Turn::Alone)));
@@ -120,14 +132,26 @@ fn a_job_that_keeps_crashing_runs_in_a_group_then_alone_and_is_then_parked() {
 #[test]
 fn only_a_job_that_has_begun_can_stand_still_for_too_long() {
     let limit = 200 + 23 * 3_600_000;
-    assert_eq!(job(1).obstacle(limit + 1), None);
-    assert_eq!(job(1).begun(200).obstacle(limit), None);
-    assert_eq!(job(1).begun(200).obstacle(limit + 1), Some(STOOD_STILL));
+    assert_eq!(job(1).obstacle(StoredTime::from_millis(limit + 1)), None);
+    assert_eq!(
+        job(1)
+            .begun(StoredTime::from_millis(200))
+            .obstacle(StoredTime::from_millis(limit)),
+        None
+    );
+    assert_eq!(
+        job(1)
+            .begun(StoredTime::from_millis(200))
+            .obstacle(StoredTime::from_millis(limit + 1)),
+        Some(STOOD_STILL)
+    );
 }
 
 #[test]
 fn the_retry_of_an_operator_forgets_crashes_and_the_standstill() {
-    let parked = (0..5).fold(job(1), |job, _| job.begun(200).crashed());
+    let parked = (0..5).fold(job(1), |job, _| {
+        job.begun(StoredTime::from_millis(200)).crashed()
+    });
     let job = JobRow::decode(&Verdict::Retry.apply(parked.encode()).unwrap()).unwrap();
     assert!(job.turn().is_none());
     assert_eq!(job.safe_until(), None);

@@ -14,7 +14,7 @@ use crate::backend::auxiliary::{Message, Receipt, RequestHash};
 use crate::backend::auxiliary_tables::{LogPage, LogRead};
 use crate::backend::message_page::{LaneFront, LaneRead, MessageRead};
 use crate::backend::{
-    Answer, BackendError, Commit, Key, Replaced, Replacement, due_of, replace_all,
+    Answer, BackendError, Commit, Key, Replaced, Replacement, StoredTime, replace_all,
 };
 
 /// How far ahead timers are read.
@@ -40,7 +40,7 @@ pub(crate) struct AuxiliaryReads {
 impl AuxiliaryReads {
     /// Answers the questions. Returns when the lease is lost.
     pub(crate) async fn run(&self, lease: &Arc<Lease>) {
-        let due_by = |lease: &Lease| due_of(lease.now() + LEAD_TIME);
+        let due_by = |lease: &Lease| StoredTime::ceil(lease.now() + LEAD_TIME);
         let receipts = self.receipts.serve(lease, ROWS_MAX, |lease, all| {
             lease.auxiliary().receipts(all)
         });

@@ -21,7 +21,9 @@ use super::claim_wait::ClaimWait;
 use super::key_claim;
 use super::key_claim::{KeyClaimant, TakenKey};
 use super::lease::{Lease, State, Writer};
-use crate::backend::{BackendError, CLAIMS, Key, Row, StartRead, StartRows, StoreError, StoredRow};
+use crate::backend::{
+    BackendError, CLAIMS, Key, LeaseId, Row, StartRead, StartRows, StoreError, StoredRow, Version,
+};
 use crate::blame::Eviction;
 
 /// The first bytes of the keys of other rows of the kind of claims. No name of an item starts with them,
@@ -44,15 +46,15 @@ pub(crate) fn retry_delay(since: Instant) -> Duration {
 }
 
 /// Returns the key of a row that belongs to a lease. `prefix` is [`PROBE`] or [`ROSTER`].
-pub(crate) fn reserved_key(prefix: u8, lease: u64) -> Key {
+pub(crate) fn reserved_key(prefix: u8, lease: LeaseId) -> Key {
     Key {
         kind: CLAIMS.into(),
-        key: [&[prefix][..], &lease.to_be_bytes()].concat()[..].into(),
+        key: [&[prefix][..], &lease.get().to_be_bytes()].concat()[..].into(),
     }
 }
 
 /// The epoch of a claim that this node has, or the error if another cluster has the claim.
-type ClaimOutcome = Result<u64, StoreError>;
+type ClaimOutcome = Result<Version, StoreError>;
 
 /// How far the node has come with a claim: `Waiting ⇄ Writing ─► Known ─► Waiting`. An error is known
 /// without a write.
@@ -61,7 +63,7 @@ pub(crate) enum Progress {
     Waiting,
     /// The claim was seen free, and is being written with this epoch. If the store accepts that, no
     /// other node has had the claim since. So a state that is read from now on is then up to date.
-    Writing(u64),
+    Writing(Version),
     Known(ClaimOutcome),
 }
 
@@ -82,7 +84,7 @@ pub(crate) trait Rivalry: Default + Send + 'static {
         &mut self,
         lease: &Lease,
         item: &str,
-        other: u64,
+        other: LeaseId,
     ) -> impl Future<Output = Result<Option<StoreError>, BackendError>> + Send;
 
     /// Logs that the node with the name `owner` has had the claim for long.
@@ -106,7 +108,7 @@ pub(crate) struct ItemClaim {
 #[derive(Debug, Clone)]
 pub struct Claim {
     pub(crate) lease: Arc<Lease>,
-    pub(crate) epoch: u64,
+    pub(crate) epoch: Version,
     /// `None` in a store that is not shared.
     item: Option<Arc<str>>,
     wanted: Option<Wanted>,
@@ -123,7 +125,7 @@ impl Claim {
     ) -> Option<Result<Self, StoreError>> {
         if !lease.is_shared() {
             // A file store has only one lease, which covers all items, so no claim row is needed.
-            let epoch = lease.number;
+            let epoch = Version::new(lease.number.get());
             return Some(Ok(Self {
                 lease,
                 epoch,
@@ -311,7 +313,7 @@ pub(crate) enum Taken {
 }
 
 /// Waits for the outcome of the write with which the node takes a claim.
-async fn is_stored(wanted: &mut Wanted, epoch: u64) -> Result<bool, BackendError> {
+async fn is_stored(wanted: &mut Wanted, epoch: Version) -> Result<bool, BackendError> {
     loop {
         match *wanted.borrow_and_update() {
             Progress::Writing(written) if written == epoch => {}
@@ -397,7 +399,7 @@ impl Claimant {
                     self.lease.handle_crash_of_other();
                 }
                 self.publish(Ok(epoch)).await?;
-                self.release(epoch + 1).await?;
+                self.release(epoch.next()).await?;
                 since = Instant::now();
                 wait = ClaimWait::default();
             }
@@ -406,22 +408,22 @@ impl Claimant {
     }
 
     /// Returns the row of the claim if it was read, and the version with which to take the claim.
-    async fn next_epoch(&self) -> Option<(Option<StoredRow>, u64)> {
+    async fn next_epoch(&self) -> Option<(Option<StoredRow>, Version)> {
         // If another node has taken the claim since, the store refuses this version.
         if let Some(version) = self.lease.with(|state| state.released.remove(&self.item))? {
-            return Some((None, version + 1));
+            return Some((None, version.next()));
         }
         let keys = vec![self.key(), Key::epoch_floor()];
         let mut rows = self.lease.read_all(keys).await.ok()?.into_iter();
         let stored = rows.next().flatten();
         let floor = rows.next().flatten();
         let last = stored.as_ref().or(floor.as_ref());
-        let epoch = last.map_or(0, |last| last.row.version) + 1;
+        let epoch = last.map_or(Version::NONE, |last| last.row.version).next();
         Some((stored, epoch))
     }
 
     /// Returns `false` if another node has written this version first.
-    async fn take(&self, epoch: u64, name: Bytes) -> Option<bool> {
+    async fn take(&self, epoch: Version, name: Bytes) -> Option<bool> {
         self.epoch.send_replace(Progress::Writing(epoch));
         let is_stored = self.write(epoch, name).await?;
         if !is_stored {
@@ -431,7 +433,7 @@ impl Claimant {
     }
 
     /// Releases the claim, and remembers its `version`, so that taking it again needs no read.
-    async fn release(&self, version: u64) -> Option<()> {
+    async fn release(&self, version: Version) -> Option<()> {
         let is_stored = self.write(version, Bytes::new()).await?;
         self.lease.with(|state| {
             if is_stored && state.released.len() < RELEASED_MAX {
@@ -450,7 +452,7 @@ impl Claimant {
     }
 
     /// Returns the lease and the name of the node that has the claim, if that is another node.
-    fn other_owner(&self, stored: StoredRow) -> Option<(u64, Bytes)> {
+    fn other_owner(&self, stored: StoredRow) -> Option<(LeaseId, Bytes)> {
         let lease = stored.lease?;
         let name = stored.row.data?;
         if lease == self.lease.number || name.is_empty() {
@@ -461,7 +463,7 @@ impl Claimant {
 
     /// Writes the claim row with the name of the owner, or with an empty name to release the
     /// claim. Returns `false` if another node has written this version first.
-    async fn write(&self, version: u64, owner: Bytes) -> Option<bool> {
+    async fn write(&self, version: Version, owner: Bytes) -> Option<bool> {
         let row = Row {
             key: self.key(),
             version,
@@ -496,7 +498,7 @@ impl Claimant {
 }
 
 impl Writer for mpsc::Sender<bool> {
-    fn stored(&self, _version: u64) {
+    fn stored(&self, _version: Version) {
         let _claimant_has_ended = self.try_send(true);
     }
 

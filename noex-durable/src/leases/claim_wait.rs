@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::backend::LeaseId;
+
 /// How often the owner renews its lease before the wait is logged. This takes 5 s.
 const RENEWALS_MAX: u64 = 10;
 
@@ -16,7 +18,7 @@ pub(super) struct ClaimWait {
 
 #[derive(Debug)]
 struct Owner {
-    lease: u64,
+    lease: LeaseId,
     first_beat: u64,
     is_reported: bool,
 }
@@ -24,7 +26,11 @@ struct Owner {
 impl ClaimWait {
     /// Records that `lease` has the claim. `beats` are the renewal counters of all leases. Returns
     /// `true` if this must be logged now, which happens once for each owner.
-    pub(super) fn handle_taken(&mut self, lease: u64, beats: Option<&BTreeMap<u64, u64>>) -> bool {
+    pub(super) fn handle_taken(
+        &mut self,
+        lease: LeaseId,
+        beats: Option<&BTreeMap<LeaseId, u64>>,
+    ) -> bool {
         let Some(&beat) = beats.and_then(|beats| beats.get(&lease)) else {
             return false;
         };

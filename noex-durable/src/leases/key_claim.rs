@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::claim::{KEY_CLAIM, RETRY_DELAY_MAX, Wanted, retry_delay};
 use super::claim_wait::ClaimWait;
 use super::lease::Lease;
-use crate::backend::{Key, Row, StoredRow};
+use crate::backend::{Key, LeaseId, Row, StoredRow, Version};
 
 /// The released log target, on which users filter.
 const LOG: &str = "noex_gen_server::store::key_claim";
@@ -39,7 +39,7 @@ pub(crate) fn row_key(key: &Key) -> Key {
 }
 
 /// Returns the lease that has the claim in this row.
-fn owner(stored: Option<&StoredRow>) -> Option<u64> {
+fn owner(stored: Option<&StoredRow>) -> Option<LeaseId> {
     stored.filter(|stored| stored.row.format == CLAIMED)?.lease
 }
 
@@ -122,7 +122,9 @@ impl KeyClaimant {
     async fn write(&self, stored: Option<StoredRow>, format: u32) -> Option<bool> {
         let row = Row {
             key: self.key.clone(),
-            version: stored.map_or(0, |stored| stored.row.version) + 1,
+            version: stored
+                .map_or(Version::NONE, |stored| stored.row.version)
+                .next(),
             format,
             due: None,
             data: None,

@@ -26,7 +26,8 @@ use super::stall::Stall;
 use super::write_queue::WriteQueue;
 use crate::backend::auxiliary_tables::AuxiliaryTables;
 use crate::backend::{
-    Backend, BackendError, Commit, Key, Row, StartRead, StartRows, StoredRow, due_of,
+    Backend, BackendError, Commit, Key, LeaseId, Row, StartRead, StartRows, StoredRow, StoredTime,
+    Version,
 };
 
 /// The released log target, on which users filter.
@@ -44,7 +45,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Receives the outcomes of writes.
 pub(crate) trait Writer: Any + Send + Sync {
-    fn stored(&self, version: u64);
+    fn stored(&self, version: Version);
     fn refused(&self, reason: &str);
 
     /// Returns `true` if an earlier write was refused. Later writes must then be dropped: their
@@ -86,7 +87,7 @@ struct Read {
 }
 
 pub(crate) struct Lease {
-    pub(crate) number: u64,
+    pub(crate) number: LeaseId,
     /// When the lease began, by the wall clock.
     pub(crate) since: Duration,
     pub(crate) node: LocalNode,
@@ -113,7 +114,7 @@ pub(crate) struct State {
     /// The claim on each item that a server needs.
     pub(crate) claims: BTreeMap<Arc<str>, ItemClaim>,
     /// The versions with which this lease has released claims.
-    pub(crate) released: BTreeMap<Arc<str>, u64>,
+    pub(crate) released: BTreeMap<Arc<str>, Version>,
     /// The processes that are bound to the claims of items.
     pub(crate) fenced: BTreeSet<(Pid, Arc<str>)>,
     locked: BTreeMap<Key, KeyUse>,
@@ -229,12 +230,13 @@ impl Lease {
 
     /// Returns when this node has last taken over from one that may have crashed, in milliseconds since
     /// 1970, or 0. Only a message from before that can have caused the crash.
-    pub(crate) fn crashed_at(&self) -> u64 {
-        self.crashed_at.load(Ordering::Relaxed)
+    pub(crate) fn crashed_at(&self) -> StoredTime {
+        StoredTime::from_millis(self.crashed_at.load(Ordering::Relaxed))
     }
 
     pub(crate) fn handle_crash_of_other(&self) {
-        self.crashed_at.store(due_of(self.now()), Ordering::Relaxed);
+        self.crashed_at
+            .store(StoredTime::ceil(self.now()).as_millis(), Ordering::Relaxed);
     }
 
     /// Repeats a request until its outcome is known.
@@ -272,7 +274,7 @@ impl Lease {
         }
     }
 
-    pub(crate) fn is_removed(&self, other: u64) -> bool {
+    pub(crate) fn is_removed(&self, other: LeaseId) -> bool {
         self.with(|state| {
             state
                 .watch
@@ -373,7 +375,7 @@ impl Lease {
     }
 
     /// See [`LeaseWatch::beats`].
-    pub(crate) fn beats(&self) -> Option<BTreeMap<u64, u64>> {
+    pub(crate) fn beats(&self) -> Option<BTreeMap<LeaseId, u64>> {
         self.with(|state| state.watch.beats())?
     }
 
@@ -395,7 +397,7 @@ impl Lease {
     /// earlier probe is still queued.
     pub(crate) async fn probe(&self) -> bool {
         let key = reserved_key(PROBE, self.number);
-        let row = Row::deleted(key.clone(), 1);
+        let row = Row::deleted(key.clone(), Version::FIRST);
         self.write_and_wait(row).await == Some(true) && self.read(key).await.is_ok()
     }
 
@@ -412,7 +414,7 @@ impl Lease {
         &self,
         commit: Commit,
         writer: Arc<dyn Writer>,
-    ) -> Result<u64, BackendError> {
+    ) -> Result<Version, BackendError> {
         let unconfirmed = if crate::backend::is_state(&commit.row.key.kind) {
             &self.unconfirmed
         } else {

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::backend::Beat;
+use crate::backend::{Beat, LeaseId};
 
 const LEASE_TIME: Duration = Duration::from_secs(3);
 
@@ -52,7 +52,7 @@ impl LeaseWatch {
     }
 
     /// Returns the beat of each lease in the store's last answer, if there was one.
-    pub(crate) fn beats(&self) -> Option<BTreeMap<u64, u64>> {
+    pub(crate) fn beats(&self) -> Option<BTreeMap<LeaseId, u64>> {
         self.answered?;
         let beats = self.beats.keys().map(|&Beat { lease, beat }| (lease, beat));
         Some(beats.collect())
@@ -70,7 +70,7 @@ impl LeaseWatch {
     }
 
     /// Returns `true` if the store has answered recently, and its answer did not list `lease`.
-    pub(crate) fn is_removed(&self, lease: u64, now: Instant) -> bool {
+    pub(crate) fn is_removed(&self, lease: LeaseId, now: Instant) -> bool {
         self.is_current(now) && self.beats.keys().all(|beat| beat.lease != lease)
     }
 
@@ -90,7 +90,14 @@ mod tests {
         let start = tokio::time::Instant::now().into_std();
         for &(at, beat) in answers {
             let at = start + Duration::from_millis(at);
-            watch.handle_answer(at, &[Beat { lease: 7, beat }], at);
+            watch.handle_answer(
+                at,
+                &[Beat {
+                    lease: LeaseId::new(7),
+                    beat,
+                }],
+                at,
+            );
         }
         !watch
             .expired(start + Duration::from_millis(millis))
@@ -112,7 +119,14 @@ mod tests {
             for _ in 0..4 {
                 assert_eq!(watch.expired(sent), []);
                 let now = sent + Duration::from_millis(millis);
-                let due = watch.handle_answer(sent, &[Beat { lease: 7, beat: 1 }], now);
+                let due = watch.handle_answer(
+                    sent,
+                    &[Beat {
+                        lease: LeaseId::new(7),
+                        beat: 1,
+                    }],
+                    now,
+                );
                 assert!(due <= now, "the next renewal is sent at once");
                 sent = now;
             }

@@ -107,10 +107,16 @@ impl<W> SetAside<W> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::backend::Version;
     use crate::backend::{Key, Row};
 
     fn unwritten(locked: &[u8], suspects: &[u8]) -> Unwritten<u8> {
-        let write = |key: &u8| (Row::deleted(Key::claim(&[*key]), 1).into(), *key);
+        let write = |key: &u8| {
+            (
+                Row::deleted(Key::claim(&[*key]), Version::FIRST).into(),
+                *key,
+            )
+        };
         Unwritten {
             locked: locked.iter().map(write).collect(),
             suspects: suspects.iter().map(write).collect(),

@@ -15,7 +15,7 @@ use super::claim::{Claim, Rivalry, Until};
 use super::connection::Connection;
 use super::lease::Lease;
 use crate::backend::auxiliary_tables::{LogPage, LogRead};
-use crate::backend::{Backend, BackendError, Key, StoreError};
+use crate::backend::{Backend, BackendError, Key, LeaseId, StoreError};
 use crate::blame::Eviction;
 
 /// The released log target, on which users filter.
@@ -42,7 +42,7 @@ pub struct Leases {
 enum Status {
     Leased(Arc<Lease>),
     /// The lease with this number was lost. Servers that start wait for the next one.
-    Lost(u64),
+    Lost(LeaseId),
     /// Other nodes can use the store, but this node can't renew, read or write. It hands its slots
     /// and named servers over to other nodes.
     CutOff,
@@ -109,8 +109,8 @@ impl Leases {
     pub fn overdue_lease(&self) -> Option<u64> {
         match &*self.status.borrow() {
             Status::Leased(lease) if lease.is_valid() => None,
-            Status::Leased(lease) => Some(lease.number),
-            Status::Lost(lease) => Some(*lease),
+            Status::Leased(lease) => Some(lease.number.get()),
+            Status::Lost(lease) => Some(lease.get()),
             Status::CutOff | Status::Closed => None,
         }
     }
@@ -119,7 +119,8 @@ impl Leases {
     /// another node, no longer exists.
     #[must_use]
     pub fn is_removed(&self, lease: u64) -> bool {
-        self.lease().is_some_and(|own| own.is_removed(lease))
+        self.lease()
+            .is_some_and(|own| own.is_removed(LeaseId::new(lease)))
     }
 
     /// Gives up an overdue lease, because another node has reported that it is removed.
@@ -133,7 +134,7 @@ impl Leases {
     #[must_use]
     pub fn stalled_lease(&self) -> Option<u64> {
         match self.lease() {
-            Some(lease) if lease.is_stalled() => Some(lease.number),
+            Some(lease) if lease.is_stalled() => Some(lease.number.get()),
             Some(_) | None => None,
         }
     }
@@ -150,7 +151,7 @@ impl Leases {
     /// Gives up the lease if that shows that only this node fails.
     pub fn other_wrote(&self, lease: u64) {
         if let Some(own) = self.lease()
-            && own.number == lease
+            && own.number == LeaseId::new(lease)
             && own.handle_other_wrote()
         {
             self.set_status(Status::CutOff);
@@ -280,7 +281,7 @@ impl Leases {
         matches!(*self.status.borrow(), Status::Closed)
     }
 
-    pub(crate) fn lease_number(&self) -> Result<u64, BackendError> {
+    pub(crate) fn lease_number(&self) -> Result<LeaseId, BackendError> {
         Ok(self.lease().ok_or(BackendError::LeaseLost)?.number)
     }
 

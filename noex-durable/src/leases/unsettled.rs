@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::claim::StoredState;
 use super::lease::Lease;
-use crate::backend::{BackendError, Commit, Key, Row};
+use crate::backend::{BackendError, Commit, Key, Row, Version};
 
 impl Lease {
     /// Records that the write which was to use up the next version of `key` is refused.
@@ -25,8 +25,10 @@ impl Lease {
         if self.with(|state| state.unsettled.contains(key)) != Some(true) {
             return Ok(read);
         }
-        let mut row = read.row.unwrap_or_else(|| Row::deleted(key.clone(), 0));
-        row.version += 1;
+        let mut row = read
+            .row
+            .unwrap_or_else(|| Row::deleted(key.clone(), Version::NONE));
+        row.version = row.version.next();
         let auxiliary = Some(Arc::default());
         let is_stored = self.write_and_wait(Commit { row, auxiliary }).await;
         if !is_stored.ok_or(BackendError::LeaseLost)? {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use crate::backend::{Commit, Key, Row};
+use crate::backend::{Commit, Key, Row, Version};
 
 /// The limits of a batch: it is full when it reaches one of them.
 const BATCH_ROWS: usize = 1_024;
@@ -87,7 +87,7 @@ impl<W> WriteQueue<W> {
 
     /// Queues a commit, and returns its version. If one with the same key is already queued, it
     /// takes the new state and the auxiliary rows, but keeps its position, version and writer.
-    pub(crate) fn push(&mut self, commit: Commit, writer: W) -> u64 {
+    pub(crate) fn push(&mut self, commit: Commit, writer: W) -> Version {
         match self.rows.entry(commit.row.key.clone()) {
             Entry::Vacant(entry) => {
                 let key = commit.row.key.clone();
@@ -187,6 +187,7 @@ mod tests {
     use std::ops::Range;
 
     use super::*;
+    use crate::backend::StoredTime;
     use crate::backend::auxiliary::{
         AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt,
     };
@@ -205,7 +206,7 @@ mod tests {
     fn row(number: u8, version: u64, size: usize) -> Commit {
         Row {
             key: key(number),
-            version,
+            version: Version::new(version),
             format: 0,
             due: None,
             data: Some(vec![0; size].into()),
@@ -216,10 +217,10 @@ mod tests {
     #[test]
     fn a_newer_state_replaces_one_that_is_still_queued() {
         let mut queue = WriteQueue::new();
-        assert_eq!(queue.push(row(1, 5, 1), ()), 5);
-        assert_eq!(queue.push(row(1, 6, 2), ()), 5);
+        assert_eq!(queue.push(row(1, 5, 1), ()), Version::new(5));
+        assert_eq!(queue.push(row(1, 6, 2), ()), Version::new(5));
         assert_eq!(queue.take_batch(now()), [(row(1, 5, 2), ())]);
-        assert_eq!(queue.push(row(1, 6, 3), ()), 6);
+        assert_eq!(queue.push(row(1, 6, 3), ()), Version::new(6));
     }
 
     fn push_all(queue: &mut WriteQueue<u8>, keys: Range<u8>) {
@@ -315,8 +316,8 @@ mod tests {
         };
         let timer = Message {
             id: id.clone(),
-            due: NextAttempt::at(1),
-            since: 1,
+            due: NextAttempt::at(StoredTime::from_millis(1)),
+            since: StoredTime::from_millis(1),
             failures: 0,
             error: None,
             data: Bytes::new(),

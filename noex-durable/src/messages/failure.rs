@@ -4,13 +4,15 @@
 //! *before* its handler runs, and the commit of the handler removes it as usual.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::series::next_run;
+use crate::backend::StoredTime;
 use crate::backend::auxiliary::{Message, NextAttempt};
 
 /// The limits of the delay before the next attempt, in milliseconds.
-const BACKOFF_MIN: u64 = 1_000;
-pub(crate) const BACKOFF_MAX: u64 = 300_000;
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_mins(5);
 
 /// A message is parked after this many failures, which takes about an hour.
 pub(crate) const FAILURES_MAX: u32 = 20;
@@ -70,7 +72,7 @@ impl Precaution {
 }
 
 /// Returns the row of a message whose attempt begins at the time `now`.
-pub(crate) fn before_attempt(message: Message, now: u64) -> Message {
+pub(crate) fn before_attempt(message: Message, now: StoredTime) -> Message {
     let mut failures = message.failures.saturating_add(CRASH_FAILURES);
     if Precaution::for_row(&message, true) != Precaution::Suspect(Company::None) {
         // The crash may be the fault of another message.
@@ -96,7 +98,7 @@ pub(crate) fn after_crashes(message: Message) -> Message {
 
 /// Returns the row of a message after it has failed at the time `now`. A recurring timer is not
 /// parked, and is tried again no later than at its next run.
-pub(crate) fn after_failure(message: Message, cause: &str, now: u64) -> Message {
+pub(crate) fn after_failure(message: Message, cause: &str, now: StoredTime) -> Message {
     let failures = message.failures.saturating_add(1);
     let retry = NextAttempt::at(now + backoff(message.failures));
     let due = if let Ok(Some(next)) = next_run(&message, now) {
@@ -115,8 +117,8 @@ pub(crate) fn after_failure(message: Message, cause: &str, now: u64) -> Message 
 }
 
 /// Returns the delay in milliseconds after a failure that follows this many `earlier` ones.
-pub(crate) fn backoff(earlier: u32) -> u64 {
-    (BACKOFF_MIN << earlier.min(FAILURES_MAX)).min(BACKOFF_MAX)
+pub(crate) fn backoff(earlier: u32) -> Duration {
+    (BACKOFF_MIN * (1 << earlier.min(FAILURES_MAX))).min(BACKOFF_MAX)
 }
 
 /// Shortens the cause of a failure. PostgreSQL refuses a text with a zero byte.
@@ -135,14 +137,26 @@ mod tests {
 
     #[test]
     fn the_delay_doubles_up_to_five_minutes_and_the_twentieth_failure_parks() {
-        let next = |message: &Message| Some(after_failure(message.clone(), "", 0));
+        let next = |message: &Message| Some(after_failure(message.clone(), "", StoredTime::ZERO));
         let dues: Vec<_> = std::iter::successors(Some(row(1, 1, 0)), next)
             .map(|message| message.due)
             .take(21)
             .collect();
-        assert_eq!(dues[1..4], [1_000, 2_000, 4_000].map(NextAttempt::at));
-        assert_eq!(dues[9..11], [256_000, 300_000].map(NextAttempt::at));
-        assert_eq!(dues[19..], [NextAttempt::at(300_000), NextAttempt::PARKED]);
+        assert_eq!(
+            dues[1..4],
+            [1_000, 2_000, 4_000].map(NextAttempt::from_stored)
+        );
+        assert_eq!(
+            dues[9..11],
+            [256_000, 300_000].map(NextAttempt::from_stored)
+        );
+        assert_eq!(
+            dues[19..],
+            [
+                NextAttempt::at(StoredTime::from_millis(300_000)),
+                NextAttempt::PARKED
+            ]
+        );
     }
 
     #[test]
@@ -153,10 +167,16 @@ mod tests {
                 data: encode_value(&json!({ "every": every })).unwrap(),
                 ..row(0, 0, 1)
             };
-            after_failure(timer, "", 10).due
+            after_failure(timer, "", StoredTime::from_millis(10)).due
         };
-        assert_eq!(due(json!({ "period": 500 })), NextAttempt::at(501));
-        assert_eq!(due(json!({ "period": 900_000 })), NextAttempt::at(300_010));
+        assert_eq!(
+            due(json!({ "period": 500 })),
+            NextAttempt::at(StoredTime::from_millis(501))
+        );
+        assert_eq!(
+            due(json!({ "period": 900_000 })),
+            NextAttempt::at(StoredTime::from_millis(300_010))
+        );
         let cron = json!({ "cron": { "expression": "@daily", "zone": "Mars" } });
         for every in [cron, json!({ "period": 0 }), json!({ "tide": 1 })] {
             assert_eq!(due(every), NextAttempt::PARKED);
@@ -172,7 +192,7 @@ mod tests {
                 failures,
                 ..row(1, 1, 0)
             };
-            let next = |message: &Message| Some(before_attempt(message.clone(), 0));
+            let next = |message: &Message| Some(before_attempt(message.clone(), StoredTime::ZERO));
             let rows = std::iter::successors(Some(first), next);
             Vec::from_iter(rows.map(|row| Precaution::for_row(&row, true)).take(5))
         };
@@ -187,7 +207,11 @@ mod tests {
 
     #[test]
     fn the_stored_cause_is_short_and_has_no_zero_byte() {
-        let failed = after_failure(row(1, 1, 0), &format!("\0{}", "ä".repeat(600)), 0);
+        let failed = after_failure(
+            row(1, 1, 0),
+            &format!("\0{}", "ä".repeat(600)),
+            StoredTime::ZERO,
+        );
         assert_eq!(*failed.error.unwrap(), format!(" {}", "ä".repeat(511)));
     }
 }

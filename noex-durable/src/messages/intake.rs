@@ -11,6 +11,7 @@ use super::new_data::NewData;
 use super::page::{Bookmark, Page};
 use crate::backend::auxiliary::{AuxiliaryRows, Message};
 use crate::backend::auxiliary_tables::PAGE_ROWS;
+use crate::backend::{StoredTime, Version};
 use crate::leases::LEAD_TIME;
 
 /// What the shell must do next.
@@ -21,7 +22,7 @@ pub(crate) enum Output {
     /// Call `handle_turn` and `take` after the messages that are in the mailbox now.
     Turn,
     /// Call `handle_timeout` at this time.
-    RingAt(u64),
+    RingAt(StoredTime),
 }
 
 /// ```text
@@ -33,7 +34,7 @@ enum Phase {
     Reading,
     Handling(Page),
     /// Until this version is stored, a read would return rows that are handled already.
-    Storing(u64),
+    Storing(Version),
 }
 
 /// The row whose turn it is.
@@ -69,8 +70,8 @@ pub(crate) struct Intake {
     /// Whether its pages have not been through all lanes yet.
     is_in_first_round: bool,
     /// The last versions that were queued and stored.
-    queued: u64,
-    stored: u64,
+    queued: Version,
+    stored: Version,
     /// Whether the store may have due rows that the last read has not returned.
     has_more: bool,
     has_turn: bool,
@@ -79,13 +80,13 @@ pub(crate) struct Intake {
     /// Whether this server has stored the handling of a row.
     has_progressed: bool,
     /// The timers that may differ from the page, each with the version of its last change.
-    changed: BTreeMap<Bytes, u64>,
+    changed: BTreeMap<Bytes, Version>,
     /// The timers whose data may differ from the page. They are not skipped, or a server that sets
     /// one in each call would never handle it.
     new_data: NewData,
     /// The earliest `due` that each version that is not stored yet has set.
-    dues: VecDeque<Queued<u64>>,
-    ring_at: Option<u64>,
+    dues: VecDeque<Queued<StoredTime>>,
+    ring_at: Option<StoredTime>,
     is_ring_new: bool,
     attempt: Attempt,
     /// The rows that are deleted by a version that is not stored yet.
@@ -95,13 +96,13 @@ pub(crate) struct Intake {
 /// An effect of a commit that is not stored yet.
 #[derive(Debug)]
 struct Queued<T> {
-    version: u64,
+    version: Version,
     value: T,
 }
 
 impl Intake {
     /// Creates the intake of a server that has `queued` and `stored` these versions last.
-    pub(crate) const fn new(queued: u64, stored: u64) -> Self {
+    pub(crate) const fn new(queued: Version, stored: Version) -> Self {
         Self {
             phase: Phase::Idle,
             bookmark: Bookmark::START,
@@ -141,7 +142,7 @@ impl Intake {
         self.phase = Phase::Reading;
     }
 
-    pub(crate) fn handle_page(&mut self, page: Vec<Message>, now: u64) {
+    pub(crate) fn handle_page(&mut self, page: Vec<Message>, now: StoredTime) {
         let (due, later): (Vec<_>, Vec<_>) =
             page.into_iter().partition(|row| row.due.is_due_by(now));
         if let Some(next) = later.iter().map(|row| row.due.time()).min() {
@@ -162,8 +163,8 @@ impl Intake {
     /// suspect may run now.
     pub(crate) fn take(
         &mut self,
-        now: u64,
-        crashed_at: u64,
+        now: StoredTime,
+        crashed_at: StoredTime,
         mut admit: impl FnMut(Company) -> bool,
     ) -> Option<Task> {
         if let Attempt::Counted(row) = &self.attempt {
@@ -209,7 +210,7 @@ impl Intake {
         self.attempt = Attempt::Parked;
     }
 
-    pub(crate) fn handle_queued(&mut self, version: u64, rows: Option<&AuxiliaryRows>) {
+    pub(crate) fn handle_queued(&mut self, version: Version, rows: Option<&AuxiliaryRows>) {
         self.queued = version;
         self.attempt = match mem::replace(&mut self.attempt, Attempt::None) {
             Attempt::Counting(row) => {
@@ -252,7 +253,7 @@ impl Intake {
         }
     }
 
-    pub(crate) fn handle_stored(&mut self, version: u64, now: u64) {
+    pub(crate) fn handle_stored(&mut self, version: Version, now: StoredTime) {
         self.stored = version;
         while self
             .taken
@@ -299,7 +300,7 @@ impl Intake {
         }
         // Later commits were not tried, and their rows must not overtake others of their lanes.
         let taken = mem::take(&mut self.taken).into_iter();
-        let refused = taken.filter(|row| row.version == self.stored + 1);
+        let refused = taken.filter(|row| row.version == self.stored.next());
         refused.map(|row| self.as_stored(row.value)).collect()
     }
 
@@ -333,7 +334,7 @@ impl Intake {
     pub(crate) fn is_committing(&self) -> bool {
         self.taken
             .front()
-            .is_some_and(|row| row.version == self.stored + 1)
+            .is_some_and(|row| row.version == self.stored.next())
     }
 
     pub(crate) const fn has_page(&self) -> bool {
@@ -358,7 +359,7 @@ impl Intake {
     }
 
     /// Returns the next row of the page, or ends the page.
-    fn next_row(&mut self, now: u64) -> Option<Message> {
+    fn next_row(&mut self, now: StoredTime) -> Option<Message> {
         let Phase::Handling(page) = &mut self.phase else {
             return None;
         };
@@ -392,12 +393,10 @@ impl Intake {
     }
 
     /// Reads again when a row is `due`. One that is far ahead is left to the scans.
-    fn expect(&mut self, due: u64, now: u64) {
+    fn expect(&mut self, due: StoredTime, now: StoredTime) {
         if due <= now {
             self.has_more = true;
-        } else if u128::from(due - now) <= LEAD_TIME.as_millis()
-            && self.ring_at.is_none_or(|at| due < at)
-        {
+        } else if due.duration_since(now) <= LEAD_TIME && self.ring_at.is_none_or(|at| due < at) {
             self.ring_at = Some(due);
             self.is_ring_new = true;
         }
@@ -422,6 +421,10 @@ pub(super) mod tests {
     use super::*;
     use crate::backend::auxiliary::{MessageId, MessageNumber, NextAttempt};
 
+    const fn at(millis: u64) -> StoredTime {
+        StoredTime::from_millis(millis)
+    }
+
     pub(in super::super) fn row(lane: u8, number: u64, due: u64) -> Message {
         let lane = vec![lane].into();
         Message {
@@ -430,7 +433,7 @@ pub(super) mod tests {
                 number: MessageNumber::from_stored(number),
             },
             due: NextAttempt::from_stored(due),
-            since: 1,
+            since: at(1),
             failures: 0,
             error: None,
             data: Bytes::new(),
@@ -445,14 +448,14 @@ pub(super) mod tests {
     }
 
     fn reading() -> Intake {
-        let mut intake = Intake::new(1, 1);
+        let mut intake = Intake::new(Version::FIRST, Version::FIRST);
         intake.handle_wake_up();
         assert_eq!(intake.poll_output(), Some(Output::Read(None)));
         intake
     }
 
     fn take(intake: &mut Intake) -> Option<u64> {
-        match intake.take(10, 0, |_| true)? {
+        match intake.take(at(10), StoredTime::ZERO, |_| true)? {
             Task::Run(row) => Some(row.id.number.to_stored()),
             Task::Count(_) | Task::Park(_) => None,
         }
@@ -462,12 +465,12 @@ pub(super) mod tests {
     fn the_next_page_is_read_when_the_last_one_is_stored_and_only_after_a_wake_up() {
         for is_woken in [false, true] {
             let mut intake = reading();
-            intake.handle_page(vec![row(1, 5, 0)], 10);
+            intake.handle_page(vec![row(1, 5, 0)], at(10));
             intake.has_more |= is_woken;
             assert_eq!(take(&mut intake), Some(5));
-            intake.handle_queued(2, None);
+            intake.handle_queued(Version::new(2), None);
             assert_eq!((take(&mut intake), intake.poll_output()), (None, None));
-            intake.handle_stored(2, 10);
+            intake.handle_stored(Version::new(2), at(10));
             assert_eq!(intake.poll_output(), is_woken.then_some(Output::Read(None)));
         }
     }
@@ -481,17 +484,17 @@ pub(super) mod tests {
             own,
             ..AuxiliaryRows::default()
         };
-        intake.handle_queued(2, Some(&rows));
-        intake.handle_stored(2, 10);
-        intake.handle_page(vec![timer], 10);
+        intake.handle_queued(Version::new(2), Some(&rows));
+        intake.handle_stored(Version::new(2), at(10));
+        intake.handle_page(vec![timer], at(10));
         assert_eq!(take(&mut intake), None);
     }
 
     #[test]
     fn a_full_page_that_is_not_due_only_sets_the_time_of_the_next_read() {
         let mut intake = reading();
-        intake.handle_page(vec![row(0, 0, 20); PAGE_ROWS], 10);
-        assert_eq!(intake.poll_output(), Some(Output::RingAt(20)));
+        intake.handle_page(vec![row(0, 0, 20); PAGE_ROWS], at(10));
+        assert_eq!(intake.poll_output(), Some(Output::RingAt(at(20))));
         assert_eq!(intake.poll_output(), None);
         intake.handle_timeout();
         assert_eq!(intake.poll_output(), Some(Output::Read(None)));
@@ -500,37 +503,37 @@ pub(super) mod tests {
     #[test]
     fn a_retry_waits_for_its_count_and_for_earlier_commits() {
         let mut intake = reading();
-        intake.handle_page(vec![failed(1, 5)], 10);
+        intake.handle_page(vec![failed(1, 5)], at(10));
         assert_eq!(
-            intake.take(10, 0, |_| true),
+            intake.take(at(10), StoredTime::ZERO, |_| true),
             Some(Task::Count(failed(1, 5)))
         );
-        intake.handle_queued(2, None);
-        intake.handle_queued(3, None);
-        intake.handle_stored(2, 10);
+        intake.handle_queued(Version::new(2), None);
+        intake.handle_queued(Version::new(3), None);
+        intake.handle_stored(Version::new(2), at(10));
         assert_eq!((take(&mut intake), intake.is_retrying()), (None, true));
         assert_eq!(
             (intake.take_failed(), intake.counted()),
             (vec![], Some(failed(1, 5)))
         );
-        intake.handle_stored(3, 10);
+        intake.handle_stored(Version::new(3), at(10));
         assert_eq!((take(&mut intake), intake.is_retrying()), (Some(5), true));
     }
 
     #[test]
     fn after_a_crash_the_first_message_of_each_lane_is_counted() {
         let mut intake = reading();
-        intake.handle_page((0..=u8::MAX).map(|lane| row(lane, 1, 0)).collect(), 10);
+        intake.handle_page((0..=u8::MAX).map(|lane| row(lane, 1, 0)).collect(), at(10));
         for version in 2..2 + PAGE_ROWS as u64 {
             assert!(take(&mut intake).is_some());
-            intake.handle_queued(version, None);
-            intake.handle_stored(version, 10);
+            intake.handle_queued(Version::new(version), None);
+            intake.handle_stored(Version::new(version), at(10));
         }
         assert_eq!(take(&mut intake), None);
         assert!(matches!(intake.poll_output(), Some(Output::Read(Some(_)))));
-        intake.handle_page(vec![row(1, 2, 0)], 10);
+        intake.handle_page(vec![row(1, 2, 0)], at(10));
         assert_eq!(
-            intake.take(10, 7, |_| true),
+            intake.take(at(10), at(7), |_| true),
             Some(Task::Count(row(1, 2, 0)))
         );
     }
@@ -539,18 +542,18 @@ pub(super) mod tests {
     fn a_timer_that_is_cancelled_after_its_count_does_not_run() {
         let mut intake = reading();
         let timer = row(0, 0, 5);
-        intake.handle_page(vec![timer.clone()], 10);
+        intake.handle_page(vec![timer.clone()], at(10));
         assert_eq!(
-            intake.take(10, 7, |_| true),
+            intake.take(at(10), at(7), |_| true),
             Some(Task::Count(timer.clone()))
         );
-        intake.handle_queued(2, None);
+        intake.handle_queued(Version::new(2), None);
         let rows = AuxiliaryRows {
             own: [(timer.id, None)].into(),
             ..AuxiliaryRows::default()
         };
-        intake.handle_queued(3, Some(&rows));
-        intake.handle_stored(3, 10);
+        intake.handle_queued(Version::new(3), Some(&rows));
+        intake.handle_stored(Version::new(3), at(10));
         assert_eq!((take(&mut intake), intake.counted()), (None, None));
     }
 
@@ -562,7 +565,7 @@ pub(super) mod tests {
         };
         let mut rows = AuxiliaryRows::default();
         rows.set_kept(with_data(9_000));
-        intake.handle_queued(version, Some(&rows));
+        intake.handle_queued(Version::new(version), Some(&rows));
         with_data(5)
     }
 
@@ -570,37 +573,43 @@ pub(super) mod tests {
     fn a_timer_runs_with_its_newest_data_but_fails_with_the_stored_one() {
         let mut intake = reading();
         let stored = repeat(&mut intake, 2, "stored");
-        intake.handle_page(vec![row(0, 0, 5)], 10);
+        intake.handle_page(vec![row(0, 0, 5)], at(10));
         let refused = repeat(&mut intake, 3, "refused");
-        assert_eq!(intake.take(10, 0, |_| true), Some(Task::Run(refused)));
-        intake.handle_queued(3, None);
+        assert_eq!(
+            intake.take(at(10), StoredTime::ZERO, |_| true),
+            Some(Task::Run(refused))
+        );
+        intake.handle_queued(Version::new(3), None);
         assert_eq!(take(&mut intake), None);
-        intake.handle_stored(2, 10);
+        intake.handle_stored(Version::new(2), at(10));
         assert_eq!(intake.take_failed(), [stored]);
     }
 
     #[test]
     fn a_timer_that_gets_new_data_after_its_count_runs_with_it() {
         let mut intake = reading();
-        intake.handle_page(vec![row(0, 0, 5)], 10);
-        assert!(matches!(intake.take(10, 7, |_| true), Some(Task::Count(_))));
-        intake.handle_queued(2, None);
+        intake.handle_page(vec![row(0, 0, 5)], at(10));
+        assert!(matches!(
+            intake.take(at(10), at(7), |_| true),
+            Some(Task::Count(_))
+        ));
+        intake.handle_queued(Version::new(2), None);
         let timer = repeat(&mut intake, 3, "new");
         assert_eq!(intake.counted(), Some(row(0, 0, 5)));
-        intake.handle_stored(3, 10);
-        assert_eq!(intake.take(10, 7, |_| true), Some(Task::Run(timer)));
+        intake.handle_stored(Version::new(3), at(10));
+        assert_eq!(intake.take(at(10), at(7), |_| true), Some(Task::Run(timer)));
     }
 
     #[test]
     fn after_a_refusal_only_the_rows_of_that_commit_have_failed() {
         let mut intake = reading();
-        intake.handle_page((1..=5).map(|number| row(1, number, 0)).collect(), 10);
+        intake.handle_page((1..=5).map(|number| row(1, number, 0)).collect(), at(10));
         for version in [2, 3, 3, 4] {
             take(&mut intake);
-            intake.handle_queued(version, None);
+            intake.handle_queued(Version::new(version), None);
         }
         take(&mut intake);
-        intake.handle_stored(2, 10);
+        intake.handle_stored(Version::new(2), at(10));
         assert_eq!(intake.take_failed(), [row(1, 2, 0), row(1, 3, 0)]);
     }
 }

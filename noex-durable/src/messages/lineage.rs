@@ -6,7 +6,7 @@ use noex_gen_server::durable::CastDigest;
 
 use super::seed::Seed;
 use crate::backend::auxiliary::{Message, MessageId};
-use crate::backend::{Key, Origin};
+use crate::backend::{Key, Origin, StoredTime};
 
 #[derive(Debug)]
 pub(crate) struct Lineage {
@@ -59,8 +59,18 @@ impl Lineage {
         self.next(&[b"message", to.kind.as_bytes(), &to.key.0, cast])
     }
 
-    pub(crate) fn next_timer(&mut self, name: &str, due: u64, cast: &CastDigest) -> Option<Seed> {
-        self.next(&[b"timer", name.as_bytes(), &due.to_be_bytes(), cast])
+    pub(crate) fn next_timer(
+        &mut self,
+        name: &str,
+        due: StoredTime,
+        cast: &CastDigest,
+    ) -> Option<Seed> {
+        self.next(&[
+            b"timer",
+            name.as_bytes(),
+            &due.as_millis().to_be_bytes(),
+            cast,
+        ])
     }
 
     /// Returns a seed without a parent. No other run of a server has the text `process`.
@@ -98,7 +108,7 @@ mod tests {
         let seeds = [
             lineage.next_job("charge", &[7; 32]),
             lineage.next_message(&key, &[7; 32]),
-            lineage.next_timer("bill", 9, &[7; 32]),
+            lineage.next_timer("bill", StoredTime::from_millis(9), &[7; 32]),
         ];
         assert_eq!(
             seeds.map(|seed| format!("{:032x}", u128::from_be_bytes(seed.unwrap().0))),

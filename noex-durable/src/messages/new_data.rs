@@ -4,17 +4,18 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use crate::backend::Version;
 use crate::backend::auxiliary::Message;
 
 /// The data that the rows of a page may lack, by lane and by the version that has written it.
 #[derive(Debug)]
-pub(super) struct NewData(BTreeMap<Bytes, BTreeMap<u64, Bytes>>);
+pub(super) struct NewData(BTreeMap<Bytes, BTreeMap<Version, Bytes>>);
 
 impl NewData {
     pub(super) const NONE: Self = Self(BTreeMap::new());
 
     /// Records that `version` writes the data of `timer`, when the version `stored` is stored.
-    pub(super) fn insert(&mut self, timer: &Message, version: u64, stored: u64) {
+    pub(super) fn insert(&mut self, timer: &Message, version: Version, stored: Version) {
         let versions = self.0.entry(timer.id.lane.clone()).or_default();
         versions.insert(version, timer.data.clone());
         while versions.range(..=stored).nth(1).is_some() {
@@ -23,7 +24,7 @@ impl NewData {
     }
 
     /// Forgets the data that a read returns after the version `stored` is stored.
-    pub(super) fn forget_until(&mut self, stored: u64) {
+    pub(super) fn forget_until(&mut self, stored: Version) {
         self.0.retain(|_, versions| {
             versions.retain(|version, _| *version > stored);
             !versions.is_empty()
@@ -31,7 +32,7 @@ impl NewData {
     }
 
     /// Returns `row` with the data that it has in `version`.
-    pub(super) fn row_in(&self, version: u64, mut row: Message) -> Message {
+    pub(super) fn row_in(&self, version: Version, mut row: Message) -> Message {
         if let Some(versions) = self.0.get(&row.id.lane)
             && let Some((_, data)) = versions.range(..=version).next_back()
         {

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::backend::auxiliary::{AuxiliaryRows, Message, OUTSIDE_LANE, Receiver};
-use crate::backend::{Commit, Key, Row, StoreError, due_of};
+use crate::backend::{Commit, Key, Row, StoreError, StoredTime, Version};
 use crate::leases::{Lease, Leases, OUTBOX, Writer, stopped};
 
 /// The most messages in the queue, and in one commit.
@@ -45,7 +45,7 @@ impl Outbox {
     pub(crate) async fn run(&self, leases: &Leases) {
         let reader = self.reader.lock().take();
         let mut queue = reader.expect("a store runs once");
-        let mut version = 0;
+        let mut version = Version::NONE;
         let mut failures = 0_u64;
         while let Some(first) = queue.recv().await
             && let Some(lease) = leases.next_lease().await
@@ -55,9 +55,9 @@ impl Outbox {
                 continue;
             }
             // After a failure, the stored version is not known. A new key can begin at any.
-            let name = [lease.number.to_be_bytes(), failures.to_be_bytes()];
+            let name = [lease.number.get().to_be_bytes(), failures.to_be_bytes()];
             let key = Key::claim(&[&[OUTBOX], name.as_flattened()].concat());
-            version += 1;
+            version = version.next();
             let outcome = write(&lease, Row::deleted(key, version), &batch).await;
             failures += u64::from(outcome.is_err());
             for message in batch {
@@ -92,7 +92,7 @@ fn take_batch(first: Queued, queue: &mut mpsc::Receiver<Queued>) -> Vec<Queued> 
 }
 
 async fn write(lease: &Lease, row: Row, batch: &[Queued]) -> Outcome {
-    let now = due_of(lease.now());
+    let now = StoredTime::ceil(lease.now());
     let mut rows = AuxiliaryRows::default();
     for Queued { to, data, .. } in batch {
         let message = Message::new(Bytes::from_static(OUTSIDE_LANE), data.clone(), now);
@@ -110,7 +110,7 @@ fn unconfirmed(cause: &str) -> StoreError {
 }
 
 impl Writer for mpsc::Sender<Outcome> {
-    fn stored(&self, _version: u64) {
+    fn stored(&self, _version: Version) {
         let _store_is_closed = self.try_send(Ok(()));
     }
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::backend::Key;
 use crate::backend::auxiliary::{MessageNumber, Receiver};
 use crate::backend::message_page::LaneFront;
+use crate::backend::{Key, Version};
 
 /// The number of messages of one handler between two checks of a lane. It is prime, so that a sender that serves
 /// several receivers in turn checks each of them.
@@ -31,7 +31,7 @@ pub(crate) struct Outflow<W> {
 
 /// The receivers of the messages of one commit.
 struct QueuedReceivers<W> {
-    version: u64,
+    version: Version,
     receivers: BTreeMap<Receiver, W>,
 }
 
@@ -90,7 +90,7 @@ impl<W> Outflow<W> {
         self.is_checking = false;
     }
 
-    pub(crate) fn handle_queued(&mut self, version: u64) {
+    pub(crate) fn handle_queued(&mut self, version: Version) {
         let receivers = std::mem::take(&mut self.current);
         if receivers.is_empty() {
             return;
@@ -104,7 +104,7 @@ impl<W> Outflow<W> {
     }
 
     /// Returns the receivers to wake, each once for each commit.
-    pub(crate) fn handle_stored(&mut self, version: u64) -> Vec<(Receiver, W)> {
+    pub(crate) fn handle_stored(&mut self, version: Version) -> Vec<(Receiver, W)> {
         let mut woken = Vec::new();
         while let Some(stored) = self.queued.pop_front_if(|commit| commit.version <= version) {
             woken.extend(stored.receivers);
@@ -131,9 +131,9 @@ mod tests {
             let key = Key::claim(b"");
             let slot = ReceiverSlot::entity(slot);
             outflow.handle_sent(Receiver { key, slot }, ());
-            outflow.handle_queued(version);
+            outflow.handle_queued(Version::new(version));
         }
-        let woken = [0, 1, 2].map(|version| outflow.handle_stored(version).len());
+        let woken = [0, 1, 2].map(|version| outflow.handle_stored(Version::new(version)).len());
         assert_eq!(woken, [0, 2, 1]);
     }
 

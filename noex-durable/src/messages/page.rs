@@ -5,15 +5,17 @@
 //! server notices what an operator has done. The next page goes on where this one has ended.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::backend::StoredTime;
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
 use crate::backend::message_page::share_of;
 
 /// For how long the rows of a page are taken.
-const PAGE_TIME: u64 = 1_000;
+const PAGE_TIME: Duration = Duration::from_secs(1);
 
 /// The parts of a page, in their usual order. Retries come last, because they often end the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +47,7 @@ enum Ending {
 pub(super) struct Page {
     rows: VecDeque<Message>,
     begin: Bookmark,
-    read_at: u64,
+    read_at: StoredTime,
     /// Whether a limit may have kept messages out of it.
     is_full: bool,
     /// The part of the last row that was taken.
@@ -71,7 +73,7 @@ impl Bookmark {
 
 impl Page {
     /// Takes the `rows` that are due, as the store has returned them for `begin`.
-    pub(super) fn new(mut rows: Vec<Message>, begin: Bookmark, now: u64) -> Self {
+    pub(super) fn new(mut rows: Vec<Message>, begin: Bookmark, now: StoredTime) -> Self {
         let is_full = has_reached_a_limit(&rows);
         // A server that keeps up handles the messages of all senders in the order of their arrival.
         let keeps_up = !is_full && begin == Bookmark::START;
@@ -99,7 +101,7 @@ impl Page {
     }
 
     /// Returns the next row, unless the page has ended.
-    pub(super) fn pop(&mut self, now: u64) -> Option<Message> {
+    pub(super) fn pop(&mut self, now: StoredTime) -> Option<Message> {
         let may_expire = self.last_part.is_some() || self.begin.previous != Ending::Unused;
         if may_expire && now.abs_diff(self.read_at) > PAGE_TIME {
             return None;
@@ -192,7 +194,7 @@ mod tests {
     use super::*;
 
     fn numbers(page: &mut Page, now: u64) -> Vec<u64> {
-        from_fn(|| page.pop(now))
+        from_fn(|| page.pop(StoredTime::from_millis(now)))
             .map(|row| row.id.number.to_stored())
             .collect()
     }
@@ -206,7 +208,7 @@ mod tests {
             row(2, 4, 0),
             row(1, 3, 0),
         ];
-        let mut page = Page::new(rows, Bookmark::START, 10);
+        let mut page = Page::new(rows, Bookmark::START, StoredTime::from_millis(10));
         assert_eq!(numbers(&mut page, 10), [0, 2, 3, 4, 1]);
         assert_eq!((page.has_more(), page.end()), (false, Bookmark::START));
     }
@@ -226,9 +228,15 @@ mod tests {
             let is_read =
                 |row: &&Message| !row.due.is_at_once() || Some(&row.id.lane) > begin.after.as_ref();
             let rows = all.iter().filter(is_read).cloned().collect();
-            let mut page = Page::new(rows, begin, 0);
-            taken.extend(page.pop(0).map(|row| row.id.lane[0]));
-            assert_eq!((page.pop(PAGE_TIME + 1), page.has_more()), (None, true));
+            let mut page = Page::new(rows, begin, StoredTime::ZERO);
+            taken.extend(page.pop(StoredTime::ZERO).map(|row| row.id.lane[0]));
+            assert_eq!(
+                (
+                    page.pop(StoredTime::from_millis(1) + PAGE_TIME),
+                    page.has_more()
+                ),
+                (None, true)
+            );
             begin = page.end();
         }
         assert_eq!(taken, [0, 1, 4, 0, 2, 4, 0, 1]);
@@ -237,16 +245,20 @@ mod tests {
     #[test]
     fn the_lanes_after_a_full_page_come_next() {
         let rows = (0..=u8::MAX).map(|lane| row(lane, 1, 0)).collect();
-        let mut page = Page::new(rows, Bookmark::START, 0);
+        let mut page = Page::new(rows, Bookmark::START, StoredTime::ZERO);
         assert_eq!(numbers(&mut page, 0).len(), PAGE_ROWS);
         assert_eq!(page.end().after, Some(vec![u8::MAX].into()));
     }
 
     #[test]
     fn two_pages_in_a_row_do_not_expire_unused() {
-        let mut page = Page::new(vec![row(1, 1, 0)], Bookmark::START, 0);
+        let mut page = Page::new(vec![row(1, 1, 0)], Bookmark::START, StoredTime::ZERO);
         assert_eq!(numbers(&mut page, 5_000), [0; 0]);
-        let mut page = Page::new(vec![row(1, 1, 0), row(1, 2, 0)], page.end(), 5_000);
+        let mut page = Page::new(
+            vec![row(1, 1, 0), row(1, 2, 0)],
+            page.end(),
+            StoredTime::from_millis(5_000),
+        );
         assert_eq!(numbers(&mut page, 10_000), [1]);
     }
 }

@@ -65,7 +65,7 @@ impl Seed {
             &row.id.lane,
             &row.id.number.to_stored().to_be_bytes(),
             // Numbers repeat after a restore.
-            &row.since.to_be_bytes(),
+            &row.since.as_millis().to_be_bytes(),
         ]))
     }
 
@@ -87,6 +87,7 @@ impl Seed {
 mod tests {
     use super::super::intake::tests::row;
     use super::*;
+    use crate::backend::StoredTime;
 
     #[test]
     fn data_with_a_seed_has_a_fixed_format() {
@@ -130,6 +131,9 @@ mod tests {
                 },
             )
         };
-        assert_ne!(seed(1), seed(2));
+        assert_ne!(
+            seed(StoredTime::from_millis(1)),
+            seed(StoredTime::from_millis(2))
+        );
     }
 }

@@ -2,17 +2,19 @@
 
 use noex_gen_server::durable::schedule_of;
 
+use crate::backend::StoredTime;
 use crate::backend::auxiliary::{Message, NextAttempt};
 
 /// Returns the row that follows a recurring timer if it rings `now`, and `None` for any other row.
 /// Fails with the cause if this program can't use the schedule.
-pub(crate) fn next_run(row: &Message, now: u64) -> Result<Option<Message>, String> {
+pub(crate) fn next_run(row: &Message, now: StoredTime) -> Result<Option<Message>, String> {
     if !row.id.is_timer() {
         return Ok(None);
     }
     let Some(every) = schedule_of(&row.data)? else {
         return Ok(None);
     };
-    let due = NextAttempt::at(every.next_run(row.since, now)?);
+    let next = every.next_run(row.since.as_millis(), now.as_millis())?;
+    let due = NextAttempt::at(StoredTime::from_millis(next));
     Ok(Some(Message::timer(row.id.clone(), due, row.data.clone())))
 }

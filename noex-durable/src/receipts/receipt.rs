@@ -2,17 +2,20 @@
 //!
 //! Times are in milliseconds since 1970.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use noex_core::{CallError, codec};
 use noex_gen_server::durable::{Answer, Origin, RequestId};
 
+use crate::backend::StoredTime;
 use crate::backend::auxiliary::Receipt;
 
 /// How long a receipt is kept.
-const RETENTION: u64 = 24 * 60 * 60_000;
+const RETENTION: Duration = Duration::from_hours(24);
 
 /// How far the clock of a caller that has no store may be behind.
-const CLOCK_SKEW_MAX: u64 = 5 * 60_000;
+const CLOCK_SKEW_MAX: Duration = Duration::from_mins(5);
 
 /// The first byte of a stored reply.
 const VALUE: u8 = 0;
@@ -20,7 +23,7 @@ const ERROR: u8 = 1;
 
 /// Returns the answer to a call that must not be executed. `receipts` are those of its id, and were
 /// read before `now`.
-pub(crate) fn answer_of(id: &RequestId, receipts: &[Receipt], now: u64) -> Option<Answer> {
+pub(crate) fn answer_of(id: &RequestId, receipts: &[Receipt], now: StoredTime) -> Option<Answer> {
     let Some(last) = receipts.iter().max_by_key(|receipt| receipt.part) else {
         // After this time, a receipt may be missing because it was purged.
         let last_time = match id.origin {
@@ -28,11 +31,11 @@ pub(crate) fn answer_of(id: &RequestId, receipts: &[Receipt], now: u64) -> Optio
             Origin::Once {
                 deadline,
                 is_first: false,
-            } => deadline.saturating_add(CLOCK_SKEW_MAX),
+            } => StoredTime::from_millis(deadline) + CLOCK_SKEW_MAX,
             Origin::Once {
                 deadline,
                 is_first: true,
-            } => deadline.saturating_add(RETENTION - CLOCK_SKEW_MAX),
+            } => StoredTime::from_millis(deadline) + RETENTION.saturating_sub(CLOCK_SKEW_MAX),
         };
         return if now >= last_time {
             Some(Err(CallError::Timeout))
@@ -65,31 +68,31 @@ impl Handling {
 
     /// Returns the receipt for a commit of the handler, if it needs one. `answer` is what the handler
     /// has replied since its last commit.
-    pub(crate) fn commit(&mut self, answer: Option<&Answer>, now: u64) -> Option<Receipt> {
+    pub(crate) fn commit(&mut self, answer: Option<&Answer>, now: StoredTime) -> Option<Receipt> {
         if self.has_receipt && answer.is_none() {
             return None;
         }
         let part = u8::from(self.has_receipt);
         self.has_receipt = true;
         let expires = match self.id.origin {
-            Origin::Given { .. } => now.saturating_add(RETENTION),
+            Origin::Given { .. } => now + RETENTION,
             // The caller's clock can be behind, and nodes of release 0.1.1 purge by their own.
             Origin::Once {
                 deadline,
                 is_first: true,
-            } => deadline.max(now).saturating_add(2 * CLOCK_SKEW_MAX),
+            } => StoredTime::from_millis(deadline).max(now) + 2 * CLOCK_SKEW_MAX,
             // The first attempt may still arrive.
             Origin::Once {
                 deadline,
                 is_first: false,
-            } => deadline.max(now).saturating_add(RETENTION),
+            } => StoredTime::from_millis(deadline).max(now) + RETENTION,
         };
         Some(Receipt {
             id: self.id.hash,
             part,
             digest: digest_of(&self.id),
             reply: answer.and_then(write),
-            expires: expires.min(i64::MAX.unsigned_abs()),
+            expires: expires.min(StoredTime::MAX),
         })
     }
 
@@ -163,11 +166,17 @@ mod tests {
             })
         };
         for (stored, late) in [(true, false), (false, false), (false, true)] {
-            let receipt = Handling::new(once(stored)).commit(None, 0).unwrap();
-            let slowest_clock = receipt.expires - CLOCK_SKEW_MAX;
+            let receipt = Handling::new(once(stored))
+                .commit(None, StoredTime::ZERO)
+                .unwrap();
+            let slowest_clock =
+                StoredTime::floor(receipt.expires.to_duration().saturating_sub(CLOCK_SKEW_MAX));
             let answer = answer_of(&once(late), &[], slowest_clock);
             assert_eq!(answer, Some(Err(CallError::Timeout)));
-            assert_eq!(answer_of(&once(late), &[], CLOCK_SKEW_MAX), None);
+            assert_eq!(
+                answer_of(&once(late), &[], StoredTime::ZERO + CLOCK_SKEW_MAX),
+                None
+            );
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Pure: `Alarm`, the alarm of a running server. Times are in milliseconds since 1970.
 
+use crate::backend::StoredTime;
+
 /// | from | `new` | `ring`, if it is due | `end_handler` |
 /// |---|---|---|---|
 /// | `Off` | `Set` or `Off` | | |
@@ -8,14 +10,14 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Alarm {
     Off,
-    Set(u64),
+    Set(StoredTime),
     /// Its handler runs. A commit in the middle of that handler still stores the alarm, so that the
     /// handler runs again after a crash.
-    Ringing(u64),
+    Ringing(StoredTime),
 }
 
 impl Alarm {
-    pub(super) const fn new(due: Option<u64>) -> Self {
+    pub(super) const fn new(due: Option<StoredTime>) -> Self {
         match due {
             Some(due) => Self::Set(due),
             None => Self::Off,
@@ -23,7 +25,7 @@ impl Alarm {
     }
 
     /// Returns `true` if the server has to handle the alarm `now`.
-    pub(super) const fn ring(&mut self, now: u64) -> bool {
+    pub(super) fn ring(&mut self, now: StoredTime) -> bool {
         match *self {
             Self::Set(due) if due <= now => {
                 *self = Self::Ringing(due);
@@ -40,7 +42,7 @@ impl Alarm {
     }
 
     /// Returns the time of an alarm that has yet to ring.
-    pub(super) const fn pending(self) -> Option<u64> {
+    pub(super) const fn pending(self) -> Option<StoredTime> {
         match self {
             Self::Set(due) => Some(due),
             Self::Off | Self::Ringing(_) => None,
@@ -48,7 +50,7 @@ impl Alarm {
     }
 
     /// Returns the time that a commit stores.
-    pub(super) const fn to_store(self) -> Option<u64> {
+    pub(super) const fn to_store(self) -> Option<StoredTime> {
         match self {
             Self::Set(due) | Self::Ringing(due) => Some(due),
             Self::Off => None,
@@ -59,19 +61,21 @@ impl Alarm {
 #[cfg(test)]
 mod tests {
     use super::Alarm::{Off, Ringing, Set};
+    use super::StoredTime;
 
     #[test]
     fn each_transition_is_as_in_the_table() {
+        let at = StoredTime::from_millis;
         // Each alarm, after a ring at the time 5, and after the end of a handler.
         let table = [
             (Off, Off, Off),
-            (Set(5), Ringing(5), Set(5)),
-            (Set(6), Set(6), Set(6)),
-            (Ringing(5), Ringing(5), Off),
+            (Set(at(5)), Ringing(at(5)), Set(at(5))),
+            (Set(at(6)), Set(at(6)), Set(at(6))),
+            (Ringing(at(5)), Ringing(at(5)), Off),
         ];
         for (before, after_ring, after_handler) in table {
             let mut alarm = before;
-            assert_eq!(alarm.ring(5), after_ring != before);
+            assert_eq!(alarm.ring(at(5)), after_ring != before);
             assert_eq!(alarm, after_ring);
             let mut alarm = before;
             alarm.end_handler();

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use super::Record;
 use crate::backend::auxiliary::{Receipt, RequestHash};
-use crate::backend::{BackendError, due_of};
+use crate::backend::{BackendError, StoredTime};
 use crate::receipts::{Handling, ReadAhead, answer_of};
 
 /// The call with an id that a server is working on. There is at most one.
@@ -262,6 +262,6 @@ fn unconfirmed_receipts(record: &Record, id: &RequestId) -> Vec<Receipt> {
     })
 }
 
-fn now(record: &Record) -> u64 {
-    due_of(record.lease().now())
+fn now(record: &Record) -> StoredTime {
+    StoredTime::ceil(record.lease().now())
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::history::History;
+use crate::backend::Version;
 use crate::backend::auxiliary::{AuxiliaryRows, Load, ROW_BYTES_MAX, Receipt};
 use crate::receipts::ReadAhead;
 
@@ -41,7 +42,7 @@ pub(crate) struct Collected {
 /// The rows of a commit that is not confirmed yet.
 #[derive(Debug)]
 struct Queued {
-    version: u64,
+    version: Version,
     rows: Arc<AuxiliaryRows>,
     load: Load,
 }
@@ -124,7 +125,7 @@ impl Collected {
     }
 
     /// Records that the rows from [`take`](Self::take) are written with `version`.
-    pub(super) fn queue(&mut self, version: u64, rows: Arc<AuxiliaryRows>, load: Load) {
+    pub(super) fn queue(&mut self, version: Version, rows: Arc<AuxiliaryRows>, load: Load) {
         if load.rows > 0 {
             self.queued_load.rows += load.rows;
             self.queued_load.bytes += load.bytes;
@@ -137,7 +138,7 @@ impl Collected {
     }
 
     /// Forgets the rows that are stored with `version` or before it.
-    pub(super) fn stored(&mut self, version: u64) {
+    pub(super) fn stored(&mut self, version: Version) {
         while let Some(Queued { load, .. }) =
             self.queued.pop_front_if(|queued| queued.version <= version)
         {
@@ -154,7 +155,7 @@ impl Collected {
     /// Like [`queued`](Self::queued), for the rows that are written with `version` or before it.
     pub(super) fn queued_until(
         &self,
-        version: u64,
+        version: Version,
     ) -> impl Iterator<Item = &AuxiliaryRows> + Clone {
         let until = self
             .queued

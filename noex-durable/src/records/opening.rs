@@ -18,7 +18,7 @@ use super::history_start::{Found, open_history};
 use super::newer_format::pass_on;
 use super::post::{PostShell, drop_late_rows};
 use super::{Record, Records};
-use crate::backend::{Key, Row, StartRead, StartRows, due_of};
+use crate::backend::{Key, Row, StartRead, StartRows, StoredTime, Version};
 use crate::blame::Eviction;
 use crate::leases::StoredState;
 use crate::messages::has_reached_a_limit;
@@ -54,7 +54,7 @@ pub(super) async fn open(
         .claim_and_read(server.pid(), &location.item, key, start)
         .await?;
     let StoredState { row, mut auxiliary } = stored;
-    let version = row.as_ref().map_or(0, |row| row.version);
+    let version = row.as_ref().map_or(Version::NONE, |row| row.version);
     let record = Record::new(
         Arc::clone(records),
         open_key,
@@ -179,7 +179,7 @@ async fn answer_without_state(
     let mut has_answered = record.has_post();
     loop {
         // A deleted state keeps its version for as long as its receipts are kept.
-        let may_have_receipts = record.version() > 0;
+        let may_have_receipts = record.version() > Version::NONE;
         let answer = match server.first_message(may_have_receipts) {
             Absent::Empty => return Ok(has_answered),
             Absent::Needed => return Ok(false),
@@ -197,7 +197,7 @@ async fn answer_without_state(
                 let read = lookup.await.map_err(ExitReason::error)?;
                 let receipts = read.receipts(&id.hash).expect("a lookup has its own id");
                 record.with_collected(|collected| collected.read_ahead = read);
-                match answer_of(&id, &receipts, due_of(record.lease().now())) {
+                match answer_of(&id, &receipts, StoredTime::ceil(record.lease().now())) {
                     Some(answer) => answer,
                     None if if_exists => Err(Absent::error()),
                     None => return Ok(false),

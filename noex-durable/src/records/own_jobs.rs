@@ -24,7 +24,12 @@ pub(crate) fn add_job(
         JobId::derived(function, seed.0)
     } else {
         let count = owner.shared.job_count.fetch_add(1, Ordering::Relaxed);
-        JobId::new(function, now, count, owner.node().creation().bits())
+        JobId::new(
+            function,
+            now.as_millis(),
+            count,
+            owner.node().creation().bits(),
+        )
     };
 
     match arguments {

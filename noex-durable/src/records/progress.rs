@@ -1,13 +1,15 @@
 //! Pure: `Progress`, how far an entity has come with the work for which a scan has started it.
 
+use crate::backend::StoredTime;
+
 /// The work that a scan of the store has found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(clippy::exhaustive_enums, reason = "noex-placement creates it")]
 pub enum DueWork {
     /// The alarm for this time, in milliseconds since 1970.
-    Alarm(u64),
+    Alarm(StoredTime),
     /// Messages or timers, of which the first one is due at this time.
-    Messages(u64),
+    Messages(StoredTime),
 }
 
 /// How far a running server has come with its [`DueWork`].

@@ -29,7 +29,7 @@ use super::own_jobs::{add_job, cancel_job};
 use super::post::{Aftermath, Post, PostShell, Prompt};
 use super::progress::{DueWork, WorkStatus};
 use super::state::{RecordState, Snapshot, Wait};
-use crate::backend::{Key, Row, StoreError, due_of, time_of};
+use crate::backend::{Key, Row, StoreError, StoredTime, Version};
 use crate::blame::blame_message;
 use crate::conflicts::StoreServer;
 use crate::leases::{Lease, OpenKey, Writer};
@@ -70,11 +70,11 @@ impl Record {
         shared: Arc<Records>,
         open: OpenKey,
         home: Home,
-        version: u64,
+        version: Version,
         effects: Arc<Effects>,
         message_timeout: Option<Duration>,
     ) -> Arc<Self> {
-        effects.release(version);
+        effects.release(version.get());
         Arc::new_cyclic(|this| Self {
             shared,
             effects,
@@ -95,7 +95,7 @@ impl Record {
         &self,
         stored: &EncodedState,
         loaded: &Loaded<dyn Storable>,
-        alarm: Option<u64>,
+        alarm: Option<StoredTime>,
     ) {
         let last_row = LastRow::loaded(stored, loaded, self.hasher.hash_one(&loaded.own));
         self.state.lock().handle_loaded(last_row, alarm);
@@ -128,7 +128,7 @@ impl Record {
     }
 
     /// Returns the version of the last row that was read or queued, or 0.
-    pub(super) fn version(&self) -> u64 {
+    pub(super) fn version(&self) -> Version {
         self.state.lock().version()
     }
 
@@ -149,8 +149,8 @@ impl Record {
     }
 
     /// Returns the time in the unit of the store. It is rounded down, so that no timer is early.
-    pub(crate) fn now(&self) -> u64 {
-        u64::try_from(self.lease().now().as_millis()).unwrap_or(u64::MAX)
+    pub(crate) fn now(&self) -> StoredTime {
+        StoredTime::floor(self.lease().now())
     }
 
     /// Returns how far the server has come with the `work` for which it was started.
@@ -177,7 +177,7 @@ impl Record {
             self.queue_if_changed(value)?;
         }
         let version = self.state.lock().handle_saved();
-        self.effects.seal(version);
+        self.effects.seal(version.get());
         Ok(())
     }
 
@@ -235,7 +235,7 @@ impl Record {
 
     /// Sends the effects held so far as soon as the last queued state is stored.
     fn seal(&self) {
-        self.effects.seal(self.version());
+        self.effects.seal(self.version().get());
     }
 
     fn is_deleted(&self) -> bool {
@@ -247,7 +247,7 @@ impl Record {
     }
 
     /// Replaces the timer that tells the server to look at its alarm.
-    fn start_alarm_timer(&self, due: Option<u64>) {
+    fn start_alarm_timer(&self, due: Option<StoredTime>) {
         let node = self.node();
         let pid = self.pid();
         let mut timer = self.alarm_timer.lock();
@@ -255,7 +255,7 @@ impl Record {
             node.cancel_timer(pid, earlier);
         }
         if let Some(due) = due {
-            let delay = Duration::from_millis(due).saturating_sub(self.lease().now());
+            let delay = due.to_duration().saturating_sub(self.lease().now());
             let delay = delay.min(ALARM_CHECK_INTERVAL);
             let post = || node.post_after(pid, pid, delay, Box::new(AlarmTimer));
             *timer = Some(effects::immediately(post));
@@ -374,7 +374,7 @@ impl Keeper for Record {
         match change {
             Change::ReadOnly => self.set_read_only(),
             Change::Alarm(time) => {
-                let due = time.map(due_of);
+                let due = time.map(StoredTime::ceil);
                 self.state.lock().set_alarm(due);
                 self.start_alarm_timer(due);
             }
@@ -423,11 +423,14 @@ impl Keeper for Record {
     }
 
     fn alarm(&self) -> Option<SystemTime> {
-        self.state.lock().alarm().and_then(time_of)
+        self.state
+            .lock()
+            .alarm()
+            .and_then(StoredTime::to_system_time)
     }
 
     fn epoch(&self) -> u64 {
-        self.open.fenced.claim.epoch
+        self.open.fenced.claim.epoch.get()
     }
 
     fn commit(&self, state: &dyn Storable) -> Result<(), ExitReason> {
@@ -456,7 +459,7 @@ impl Keeper for Record {
                 let EncodedState { format, data } = state.in_written_format().ok()?;
                 Some(Row {
                     key: self.key().clone(),
-                    version: 1,
+                    version: Version::FIRST,
                     format,
                     due: self.state.lock().alarm(),
                     data: Some(data),
@@ -502,7 +505,7 @@ impl Keeper for Record {
 }
 
 impl Writer for Record {
-    fn stored(&self, version: u64) {
+    fn stored(&self, version: Version) {
         let mut state = self.state.lock();
         if let Some(collected) = state.existing_collected() {
             let commits = collected.queued_until(version);
@@ -520,7 +523,7 @@ impl Writer for Record {
         if has_post {
             PostShell(self).stored(version);
         }
-        self.effects.release(version);
+        self.effects.release(version.get());
     }
 
     fn refused(&self, reason: &str) {

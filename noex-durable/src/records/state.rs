@@ -23,17 +23,17 @@ use super::post::Post;
 use super::progress::{DueWork, Progress, WorkStatus};
 use super::unconfirmed_casts::UnconfirmedCasts;
 use crate::backend::auxiliary::{AuxiliaryRows, Load};
-use crate::backend::{Commit, Key, Row};
+use crate::backend::{Commit, Key, Row, StoredTime, Version};
 
 /// What one running server has stored, and what it has yet to store.
 pub(super) struct RecordState {
     /// The version of the last row that was read or queued, or 0.
-    queued: u64,
+    queued: Version,
     /// The last version that the store has confirmed.
-    stored: u64,
+    stored: Version,
     last_row: LastRow,
     /// The time of the alarm in the last row.
-    last_alarm: Option<u64>,
+    last_alarm: Option<StoredTime>,
     alarm: Alarm,
     access: Access,
     fate: Fate,
@@ -86,7 +86,7 @@ pub(super) struct Snapshot<'a> {
 /// What must be remembered of a commit once it is queued.
 pub(super) struct Drafted {
     hash: Option<u64>,
-    alarm: Option<u64>,
+    alarm: Option<StoredTime>,
     rows: Option<(Arc<AuxiliaryRows>, Load)>,
 }
 
@@ -101,7 +101,7 @@ pub(super) enum Wait {
 /// What is left when a server has ended, and all its writes have an outcome.
 pub(crate) struct Remains {
     /// The last version that the store has confirmed.
-    pub(crate) stored: u64,
+    pub(crate) stored: Version,
     /// Whether the store has refused a commit with auxiliary rows.
     pub(crate) is_refused: bool,
     /// Why the server has ended.
@@ -110,7 +110,7 @@ pub(crate) struct Remains {
 
 impl RecordState {
     /// Creates the record of a key that has a row with this `version`, or 0 if it has none.
-    pub(super) const fn new(version: u64) -> Self {
+    pub(super) const fn new(version: Version) -> Self {
         Self {
             queued: version,
             stored: version,
@@ -127,18 +127,18 @@ impl RecordState {
     }
 
     /// Records the state and the alarm of that row.
-    pub(super) fn handle_loaded(&mut self, last_row: LastRow, alarm: Option<u64>) {
+    pub(super) fn handle_loaded(&mut self, last_row: LastRow, alarm: Option<StoredTime>) {
         self.last_row = last_row;
         self.last_alarm = alarm;
         self.alarm = Alarm::new(alarm);
     }
 
-    pub(super) const fn set_alarm(&mut self, due: Option<u64>) {
+    pub(super) const fn set_alarm(&mut self, due: Option<StoredTime>) {
         self.alarm = Alarm::new(due);
     }
 
     /// Returns `true` if the server has to handle its alarm `now`.
-    pub(super) const fn ring(&mut self, now: u64) -> bool {
+    pub(super) fn ring(&mut self, now: StoredTime) -> bool {
         let is_due = self.alarm.ring(now);
         if is_due {
             self.progress.ring();
@@ -158,7 +158,7 @@ impl RecordState {
 
     /// Records that a handler has ended, and has queued its commit if it needs one. Returns the
     /// [version](Self::version) that its effects wait for.
-    pub(super) const fn handle_saved(&mut self) -> u64 {
+    pub(super) fn handle_saved(&mut self) -> Version {
         self.casts.end_handler(self.stored == self.queued);
         self.queued
     }
@@ -215,7 +215,7 @@ impl RecordState {
             let value = snapshot.as_ref().map(|snapshot| snapshot.value);
             collected.complete_history(value, hash != self.last_row.hash());
         }
-        let mut row = Row::deleted(key.clone(), self.queued + 1);
+        let mut row = Row::deleted(key.clone(), self.queued.next());
         if let Some(snapshot) = snapshot {
             let EncodedState { format, data } = self.to_store(snapshot)?;
             row.format = format;
@@ -241,7 +241,7 @@ impl RecordState {
     }
 
     /// Records that a commit is queued. If it has replaced one in the queue, it has its `version`.
-    pub(super) fn handle_queued(&mut self, version: u64, drafted: Drafted) {
+    pub(super) fn handle_queued(&mut self, version: Version, drafted: Drafted) {
         if version != self.queued {
             self.casts.handle_queued();
         }
@@ -258,10 +258,10 @@ impl RecordState {
     }
 
     /// Records that the store has confirmed `version`. The post is told separately.
-    pub(super) fn handle_stored(&mut self, version: u64) {
+    pub(super) fn handle_stored(&mut self, version: Version) {
         self.stored = version;
         self.casts
-            .handle_stored(self.queued.saturating_sub(version));
+            .handle_stored(self.queued.get().saturating_sub(version.get()));
         if let Some(collected) = &mut self.collected {
             collected.stored(version);
         }
@@ -329,17 +329,17 @@ impl RecordState {
     }
 
     /// Returns the version of the last row that was read or queued, or 0.
-    pub(super) const fn version(&self) -> u64 {
+    pub(super) const fn version(&self) -> Version {
         self.queued
     }
 
     /// Returns the time of an alarm that has yet to ring.
-    pub(super) const fn alarm(&self) -> Option<u64> {
+    pub(super) const fn alarm(&self) -> Option<StoredTime> {
         self.alarm.pending()
     }
 
     /// Returns how far the server has come with the `work` for which it was started.
-    pub(super) fn status_of(&self, work: DueWork, now: u64) -> WorkStatus {
+    pub(super) fn status_of(&self, work: DueWork, now: StoredTime) -> WorkStatus {
         let is_pending = match (self.progress, work) {
             (Progress::Starting, _) => return WorkStatus::Loading,
             (Progress::Started, DueWork::Alarm(due)) => self.last_alarm == Some(due),

@@ -27,8 +27,11 @@ impl Storable for Number {
 
 /// Returns the record of the state 1, with the version 7.
 fn loaded(alarm: Option<u64>) -> RecordState {
-    let mut record = RecordState::new(7);
-    record.handle_loaded(LastRow::Exact { hash: 1 }, alarm);
+    let mut record = RecordState::new(Version::new(7));
+    record.handle_loaded(
+        LastRow::Exact { hash: 1 },
+        alarm.map(StoredTime::from_millis),
+    );
     record
 }
 
@@ -61,7 +64,7 @@ fn only_a_changed_state_is_written() {
     let mut record = loaded(None);
     assert_eq!(end_handler(&mut record, 1), None);
     let commit = end_handler(&mut record, 2).unwrap();
-    assert_eq!(commit.row.version, 8);
+    assert_eq!(commit.row.version, Version::new(8));
     assert_eq!(commit.auxiliary, None);
     assert_eq!(end_handler(&mut record, 2), None);
 }
@@ -93,7 +96,7 @@ fn each_transition_of_the_access_is_as_in_the_table() {
 fn a_read_only_handler_needs_no_snapshot_unless_it_sets_the_alarm_or_adds_a_row() {
     let changes: [fn(&mut RecordState); 3] = [
         |_| {},
-        |record| record.set_alarm(Some(5)),
+        |record| record.set_alarm(Some(StoredTime::from_millis(5))),
         |record| _ = record.collected().append(Ok(Bytes::new())),
     ];
     let needs_snapshot = changes.map(|change| {
@@ -108,9 +111,12 @@ fn a_read_only_handler_needs_no_snapshot_unless_it_sets_the_alarm_or_adds_a_row(
 #[test]
 fn an_alarm_is_stored_until_the_last_commit_of_its_handler() {
     let mut record = loaded(Some(5));
-    assert!(record.ring(5));
+    assert!(record.ring(StoredTime::from_millis(5)));
     assert_eq!(record.alarm(), None);
-    assert_eq!(commit(&mut record, 2).unwrap().row.due, Some(5));
+    assert_eq!(
+        commit(&mut record, 2).unwrap().row.due,
+        Some(5).map(StoredTime::from_millis)
+    );
     assert_eq!(end_handler(&mut record, 2).unwrap().row.due, None);
 }
 
@@ -119,13 +125,13 @@ fn a_deletion_is_written_once_and_without_the_alarm() {
     let mut record = loaded(Some(5));
     record.delete();
     let commit = end_handler(&mut record, 1).unwrap();
-    assert_eq!(commit.row, Row::deleted(Key::claim(b""), 8));
+    assert_eq!(commit.row, Row::deleted(Key::claim(b""), Version::new(8)));
     assert_eq!(end_handler(&mut record, 1), None);
 }
 
 #[test]
 fn an_outdated_row_is_written_once_and_is_kept_until_the_state_changes() {
-    let mut record = RecordState::new(7);
+    let mut record = RecordState::new(Version::new(7));
     let row = Box::new(EncodedState {
         format: 0,
         data: "more".into(),
@@ -136,7 +142,7 @@ fn an_outdated_row_is_written_once_and_is_kept_until_the_state_changes() {
         "more"
     );
     assert_eq!(end_handler(&mut record, 1), None);
-    record.set_alarm(Some(5));
+    record.set_alarm(Some(StoredTime::from_millis(5)));
     assert_eq!(
         end_handler(&mut record, 1).unwrap().row.data.unwrap(),
         "more"
@@ -165,7 +171,7 @@ fn a_server_waits_while_too_many_rows_are_not_stored() {
     }
     end_handler(&mut record, 1);
     assert_eq!(record.wait(), Wait::Commits);
-    record.handle_stored(8);
+    record.handle_stored(Version::new(8));
     assert_eq!(record.wait(), Wait::Nothing);
 }
 

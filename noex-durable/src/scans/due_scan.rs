@@ -7,7 +7,7 @@ use noex_core::id::EncodedKey;
 use tokio::time::sleep;
 
 use crate::backend::auxiliary_tables::MessageScan;
-use crate::backend::{DueRows, Key, Scan};
+use crate::backend::{DueRows, Key, Scan, StoredTime};
 use crate::leases::Leases;
 
 const PAGE_SIZE: usize = 1_000;
@@ -23,7 +23,7 @@ pub struct DueServer {
     /// The key of the entity, or the name of the server.
     pub key: EncodedKey,
     /// When its work is due, in milliseconds since 1970.
-    pub due: u64,
+    pub due: StoredTime,
 }
 
 /// One pass over the servers of a kind that have work due soon.
@@ -43,7 +43,7 @@ enum Position {
 
 impl<'a> DueScan<'a> {
     /// Begins a pass over `rows`. With `None`, the pass is empty, and sends no request.
-    pub(super) fn new(leases: &'a Leases, rows: Option<DueRows>, due_by: u64) -> Self {
+    pub(super) fn new(leases: &'a Leases, rows: Option<DueRows>, due_by: StoredTime) -> Self {
         let position = match rows {
             Some(DueRows::Alarms(kind)) => {
                 Position::Alarms(Scan::first_alarms(&kind, due_by, PAGE_SIZE))

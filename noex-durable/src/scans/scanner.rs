@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use super::DueScan;
 use crate::backend::auxiliary::{JOB_KINDS, ReceiverSlot};
-use crate::backend::{DueRows, Key, due_of};
+use crate::backend::{DueRows, Key, StoredTime};
 use crate::leases::{LEAD_TIME, Leases};
 
 /// The pause between two rounds.
@@ -170,8 +170,8 @@ impl Scanner {
         }
     }
 
-    fn due_by(&self, node: &LocalNode) -> u64 {
-        due_of(self.leases.connection.now(node) + LEAD_TIME)
+    fn due_by(&self, node: &LocalNode) -> StoredTime {
+        StoredTime::ceil(self.leases.connection.now(node) + LEAD_TIME)
     }
 }
 

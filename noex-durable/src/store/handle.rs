@@ -19,7 +19,7 @@ use super::patrol::patrol;
 use super::purge::purge;
 use crate::backend::pages::BackendRows;
 use crate::backend::{
-    Backend, BackendError, CLAIMS, Key, Origin, Scan, StateInfo, StoreError, due_of,
+    Backend, BackendError, CLAIMS, Key, Origin, Scan, StateInfo, StoreError, StoredTime,
 };
 use crate::conflicts::{Conflicts, HOLDER_CHECK, Joiner, StoreServer};
 use crate::jobs::Jobs;
@@ -149,7 +149,7 @@ impl Store {
         kind: &str,
         after: Option<StateInfo>,
     ) -> Result<Vec<StateInfo>, StoreError> {
-        self.scan(kind, Some(due_of(Duration::MAX)), after).await
+        self.scan(kind, Some(StoredTime::MAX), after).await
     }
 
     /// Returns the statistics of this node's writes.
@@ -267,7 +267,7 @@ impl Store {
     pub async fn scan(
         &self,
         kind: &str,
-        due_by: Option<u64>,
+        due_by: Option<StoredTime>,
         after: Option<StateInfo>,
     ) -> Result<Vec<StateInfo>, StoreError> {
         let scan = Scan {

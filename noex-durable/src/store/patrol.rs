@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::rewinding::rewind_at;
 use crate::backend::auxiliary::{Message, MessageId, Receiver, ReceiverSlot};
 use crate::backend::auxiliary_tables::{Backlog, DueMessage, MessageScan};
-use crate::backend::{BackendError, Key, NO_LEASE, due_of};
+use crate::backend::{BackendError, Key, NO_LEASE, StoredTime};
 use crate::jobs::has_queue;
 use crate::leases::Lease;
 use crate::messages::{MessageSource, cast_name};
@@ -33,7 +33,7 @@ const RECEIVERS_MAX: usize = 32;
 const BACKLOG_MAX: u64 = 10_000;
 
 /// An attempt that is due: the receiver, the row, its `since` and its failures.
-type Attempt = (Receiver, MessageId, u64, u32);
+type Attempt = (Receiver, MessageId, StoredTime, u32);
 
 struct Patrol<'a> {
     lease: &'a Lease,
@@ -55,7 +55,7 @@ pub(crate) async fn patrol(lease: &Lease) -> Infallible {
     loop {
         let _repeated_in_the_next_round = lease
             .auxiliary()
-            .rewind(rewind_at(due_of(lease.now())))
+            .rewind(rewind_at(StoredTime::ceil(lease.now())))
             .await;
         lease.node.sleep_or_rest(INTERVAL).await;
         if patrol.round().await.is_err() {
@@ -67,9 +67,9 @@ pub(crate) async fn patrol(lease: &Lease) -> Infallible {
 
 impl Patrol<'_> {
     async fn round(&mut self) -> Result<(), BackendError> {
-        let now = due_of(self.lease.now());
+        let now = StoredTime::ceil(self.lease.now());
         let is_older = |backlog: &Backlog, age: Duration| {
-            let age_of = |since| Duration::from_millis(now.saturating_sub(since));
+            let age_of = |since| now.duration_since(since);
             backlog.oldest.is_some_and(|since| age_of(since) >= age)
         };
         let mut found = BTreeSet::new();
@@ -113,7 +113,7 @@ impl Patrol<'_> {
     async fn next_receivers(
         &mut self,
         kind: Arc<str>,
-        now: u64,
+        now: StoredTime,
     ) -> Result<Vec<Receiver>, BackendError> {
         let scan = MessageScan {
             after: self.positions.remove(&kind),
@@ -139,7 +139,7 @@ impl Patrol<'_> {
     async fn oldest_row(
         &self,
         receiver: &Receiver,
-        now: u64,
+        now: StoredTime,
     ) -> Result<Option<Message>, BackendError> {
         let reads = [receiver.clone().into()];
         let pages = self
@@ -165,11 +165,11 @@ impl Patrol<'_> {
         }
     }
 
-    fn report_waiting(&self, receiver: &Key, row: &Message, now: u64) {
+    fn report_waiting(&self, receiver: &Key, row: &Message, now: StoredTime) {
         let Key { kind, key } = receiver;
         let from = MessageSource::of_lane(&row.id.lane);
         let cast = cast_name(&row.data);
-        let age = Duration::from_secs(now.saturating_sub(row.since) / 1_000);
+        let age = Duration::from_secs(now.duration_since(row.since).as_secs());
         report!(
             target: LOG, warn, self.lease.node, EventKind::MessageWaits, %kind, ?key, %from, cast, ?age,
             "durable message not handled yet: check that its receiver exists and starts, and that \

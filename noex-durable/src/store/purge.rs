@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::backend::due_of;
+use crate::backend::StoredTime;
 use crate::leases::{Lease, RecentReadings};
 
 /// The pause after a purge that has left nothing, and after one that has.
@@ -15,7 +15,11 @@ const PURGE_PAUSE: Duration = Duration::from_millis(20);
 pub(super) async fn purge(lease: &Lease) -> Infallible {
     // A program may never run for long enough to trust its clock, so it relies on its earlier runs.
     // After an error, the next start or a later purge finds the same rows.
-    if let Ok(Some(passed)) = lease.auxiliary().passed_time(due_of(lease.now())).await {
+    if let Ok(Some(passed)) = lease
+        .auxiliary()
+        .passed_time(StoredTime::ceil(lease.now()))
+        .await
+    {
         purge_by(lease, passed).await;
     }
     let mut readings = RecentReadings::default();
@@ -25,11 +29,11 @@ pub(super) async fn purge(lease: &Lease) -> Infallible {
             Some(now) => now,
             None => readings.handle_reading(lease.node.uptime(), lease.node.wall_clock()),
         };
-        purge_by(lease, due_of(now)).await;
+        purge_by(lease, StoredTime::ceil(now)).await;
     }
 }
 
-async fn purge_by(lease: &Lease, now: u64) {
+async fn purge_by(lease: &Lease, now: StoredTime) {
     // After an error, the next purge finds the same rows.
     while lease.auxiliary().purge(now).await == Ok(true) {
         sleep(PURGE_PAUSE).await;

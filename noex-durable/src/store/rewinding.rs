@@ -2,14 +2,15 @@
 //! since 1970.
 
 use std::ops::Range;
+use std::time::Duration;
 
-use crate::backend::RowKind;
 use crate::backend::auxiliary::{Message, NextAttempt};
 use crate::backend::auxiliary_tables::Rewind;
+use crate::backend::{RowKind, StoredTime};
 use crate::jobs::JobRow;
 use crate::messages::BACKOFF_MAX;
 
-pub(super) fn rewind_at(now: u64) -> Rewind {
+pub(super) fn rewind_at(now: StoredTime) -> Rewind {
     Rewind {
         now,
         suspects: beyond_backoff(now),
@@ -18,13 +19,13 @@ pub(super) fn rewind_at(now: u64) -> Rewind {
 }
 
 /// Returns the times that are further from `now` than any back-off.
-fn beyond_backoff(now: u64) -> Range<NextAttempt> {
+fn beyond_backoff(now: StoredTime) -> Range<NextAttempt> {
     // A row may have failed since the caller has read its clock.
-    let margin = 10_000;
-    NextAttempt::at(now.saturating_add(BACKOFF_MAX + margin))..NextAttempt::RUNNING
+    let margin = Duration::from_secs(10);
+    NextAttempt::at(now + BACKOFF_MAX + margin)..NextAttempt::RUNNING
 }
 
-fn rewound(row: &Message, now: u64) -> Option<NextAttempt> {
+fn rewound(row: &Message, now: StoredTime) -> Option<NextAttempt> {
     if !beyond_backoff(now).contains(&row.due) {
         return None;
     }

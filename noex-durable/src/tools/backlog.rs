@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::backend::{BackendError, StoreError, due_of};
+use crate::backend::{BackendError, StoreError, StoredTime};
 use crate::store::Store;
 
 /// The durable messages and timers that wait for the servers of one kind, on all nodes. A timer
@@ -44,7 +44,7 @@ impl Store {
     /// [`StoreError::Unavailable`] if the store does not answer, or this node has no lease.
     pub async fn backlog(&self) -> Result<Vec<Backlog>, StoreError> {
         let now = match self.leases.lease() {
-            Some(lease) => due_of(lease.now()),
+            Some(lease) => StoredTime::ceil(lease.now()),
             None => return Err(BackendError::LeaseLost.into()),
         };
         let kinds = self.backend().auxiliary().backlog(now).await?;
@@ -53,7 +53,7 @@ impl Store {
             waiting: stored.waiting,
             running: stored.running,
             retried: stored.retried,
-            oldest: Duration::from_millis(now.saturating_sub(stored.oldest.unwrap_or(now))),
+            oldest: now.duration_since(stored.oldest.unwrap_or(now)),
             parked: stored.parked,
         });
         Ok(kinds.collect())

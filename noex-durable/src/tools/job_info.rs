@@ -7,7 +7,7 @@ use noex_gen_server::durable::JobId;
 
 use super::shown::Shown;
 use crate::backend::auxiliary::Message;
-use crate::backend::{JobLane, time_of};
+use crate::backend::{JobLane, StoredTime};
 use crate::jobs::JobRow;
 
 /// The size in bytes after which the text of a step's value is cut.
@@ -41,7 +41,7 @@ impl JobInfo {
         };
         if let Ok(job) = JobRow::decode(row) {
             info.attempt = job.data.attempt;
-            info.safe_until = job.safe_until().and_then(time_of);
+            info.safe_until = job.safe_until().and_then(StoredTime::to_system_time);
             for (name, value) in job.data.steps {
                 let value = Shown::of(&value).line(VALUE_SIZE_MAX);
                 info.steps.push((name, value));

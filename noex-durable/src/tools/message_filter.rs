@@ -303,7 +303,7 @@ impl fmt::Display for MessageFilter {
 /// of its own, so this is the time of its start.
 pub(super) fn order_of(row: &Message) -> u64 {
     if row.id.is_job() {
-        row.since
+        row.since.as_millis()
     } else {
         row.id.number.to_stored()
     }

@@ -8,9 +8,9 @@ use noex_gen_server::durable::{schedule_of, stored_cast_of};
 use serde::Deserialize;
 
 use super::shown::Shown;
-use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
+use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::auxiliary_tables::{MessageList, Verdict};
-use crate::backend::{Key, StoreError, time_of};
+use crate::backend::{Key, StoreError};
 use crate::messages::{MessageSource, ServerId};
 use crate::store::Store;
 
@@ -127,7 +127,10 @@ impl ParkedMessage {
             source: MessageSource::of_lane(&message.id.lane),
             failures: failures_of(message),
             error: message.error.as_deref().unwrap_or_default().into(),
-            since: time_of(message.since).unwrap_or(SystemTime::UNIX_EPOCH),
+            since: message
+                .since
+                .to_system_time()
+                .unwrap_or(SystemTime::UNIX_EPOCH),
             cast: cast_of(&stored_cast_of(&message.data)).line(CAST_SIZE_MAX),
             // Damaged data is shown in `cast`.
             every: schedule_of(&message.data).unwrap_or_default(),

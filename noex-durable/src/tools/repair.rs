@@ -142,7 +142,7 @@ impl Store {
         };
         let new = Row {
             key: old.key.clone(),
-            version: old.version + 1,
+            version: old.version.next(),
             format,
             due,
             data,

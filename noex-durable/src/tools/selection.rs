@@ -17,7 +17,7 @@ use super::message_ref::MessageRef;
 use super::picked::{Identity, Picked};
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, PARK_DELAY, Verdict};
-use crate::backend::{Key, StoreError};
+use crate::backend::{Key, StoreError, StoredTime};
 use crate::jobs::{JobRow, job_function_of};
 
 /// How often a message is parked at most. A commit can lock its row, or replace it with a failure or
@@ -64,7 +64,7 @@ pub struct Tally {
     pub newest: u64,
     /// The lowest [`safe_until`](crate::JobInfo::safe_until) of the parked jobs, in milliseconds since
     /// 1970.
-    pub safe_until: Option<u64>,
+    pub safe_until: Option<StoredTime>,
 }
 
 impl Tally {

@@ -10,7 +10,7 @@ use super::message_ref::MessageRef;
 use super::parked::{ParkedMessage, failures_of};
 use super::selection::Selection;
 use crate::backend::auxiliary::{Message, MessageId};
-use crate::backend::{JobState, Key, StoreError, time_of};
+use crate::backend::{JobState, Key, StoreError};
 use crate::messages::{MessageSource, ServerId, cast_name};
 use crate::store::Store;
 
@@ -66,7 +66,7 @@ impl MessageStatus {
         } else if row.job_state() == Some(JobState::Running) {
             Self::Running
         } else if failures_of(row) > 0
-            && let Some(time) = time_of(row.due.time())
+            && let Some(time) = row.due.time().to_system_time()
         {
             Self::RetryAt(time)
         } else {

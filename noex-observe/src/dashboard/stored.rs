@@ -1,7 +1,7 @@
 //! Lists and reads the states, alarms, logs and views in the store of the serving node.
 
 use noex_core::id::EncodedKey;
-use noex_durable::backend::Key;
+use noex_durable::backend::{Key, StoredTime};
 use noex_durable::{Details, Shown, encode_key, job_function_of};
 use noex_durable::{StateInfo, Store};
 use noex_gen_server::StoreError;
@@ -64,7 +64,7 @@ pub(super) async fn list(store: Store, listing: Listing) -> Result<Value, StoreE
     let kind = listing.kind.or_else(|| first.cloned()).unwrap_or_default();
     let after = listing.after.map(|id| StateInfo {
         key: key_of(&id),
-        due: listing.due,
+        due: listing.due.map(StoredTime::from_millis),
         ..StateInfo::default()
     });
     let states = if listing.alarms {

@@ -142,7 +142,7 @@ pub(super) async fn count(store: Store, conditions: Conditions) -> Result<Value,
     let next = pages.rest().map(|position| position.to_string());
     let mut answer = json!({ "count": tally.count, "parked": tally.parked, "up_to": tally.newest, "next": next });
     if let Some(time) = tally.safe_until {
-        answer["safe_until"] = time.into();
+        answer["safe_until"] = time.as_millis().into();
     }
     Ok(answer)
 }

@@ -9,6 +9,7 @@ use noex_core::id::EncodedKey;
 use noex_core::node::Ended;
 use noex_core::process::Process;
 use noex_core::{LocalNode, Pid, task};
+use noex_durable::backend::StoredTime;
 use noex_durable::{Blame, DueWork, Sought, Store, WorkStatus};
 use noex_gen_server::entity::protocol_of;
 use tokio::task::JoinHandle;
@@ -104,7 +105,7 @@ async fn start_due(table: TableRef, start: Starter, store: Store, purpose: Purpo
         pacer.begin_scan(look, now());
         while let Some(page) = scan.next_page().await {
             for server in page {
-                pacer.add(server.key, server.due, now());
+                pacer.add(server.key, server.due.as_millis(), now());
             }
             while let Some(pause) = pacer.advance(start, look, now()) {
                 sleep(pause).await;
@@ -156,6 +157,7 @@ impl StartedEntity {
     fn progress(&self, table: &TableRef, store: &Store, purpose: Purpose, due: u64) -> Progress {
         let pid = self.process.pid();
         if table.node.is_alive(pid) {
+            let due = StoredTime::from_millis(due);
             let work = match purpose {
                 Purpose::Alarms => DueWork::Alarm(due),
                 Purpose::Messages => DueWork::Messages(due),

@@ -7,7 +7,7 @@ use noex::prelude::*;
 use noex::store::Store;
 use noex_core::codec::encode_value;
 use noex_durable::backend::auxiliary::AuxiliaryRows;
-use noex_durable::backend::{Commit, Key, Row};
+use noex_durable::backend::{Commit, Key, Row, Version};
 use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 
@@ -79,7 +79,7 @@ pub(crate) fn commit(kind: &Arc<str>, key: u64, version: u64, rows: AuxiliaryRow
     let key = encode_value(&key).unwrap()[..].into();
     let row = Row {
         key: Key { kind, key },
-        version,
+        version: Version::new(version),
         format: 0,
         due: None,
         data: Some(encode_value(&0).unwrap()),

@@ -13,8 +13,8 @@ use noex_durable::backend::auxiliary_tables::{
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
 use noex_durable::backend::{
-    Answer, Backend, Beat, Blocker, Commit, DueRows, Key, Replacement, Scan, StartRead, StartRows,
-    StateInfo, StoredRow,
+    Answer, Backend, Beat, Blocker, Commit, DueRows, Key, LeaseId, Replacement, Scan, StartRead,
+    StartRows, StateInfo, StoredRow, StoredTime,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -99,17 +99,17 @@ macro_rules! pass_on {
 
 impl Backend for Spy {
     pass_on! { std::convert::identity;
-        begin_lease() -> u64;
-        renew(lease: u64, expired: &'a [Beat]) -> Vec<Beat>;
-        close(lease: u64) -> ();
-        replace(lease: u64, all: Arc<[Replacement]>) -> Vec<Key>;
+        begin_lease() -> LeaseId;
+        renew(lease: LeaseId, expired: &'a [Beat]) -> Vec<Beat>;
+        close(lease: LeaseId) -> ();
+        replace(lease: LeaseId, all: Arc<[Replacement]>) -> Vec<Key>;
         read(keys: &'a [Key]) -> Vec<Option<StoredRow>>;
         read_for_starts(keys: &'a [Key], starts: &'a [StartRead])
             -> (Vec<Option<StoredRow>>, Vec<StartRows>);
         scan(scan: &'a Scan) -> Vec<StateInfo>;
-        are_due(rows: &'a [DueRows], due_by: u64) -> Vec<bool>;
+        are_due(rows: &'a [DueRows], due_by: StoredTime) -> Vec<bool>;
         kinds() -> Vec<String>;
-        locked(lease: u64, commits: &'a [Commit]) -> BTreeSet<Key>;
+        locked(lease: LeaseId, commits: &'a [Commit]) -> BTreeSet<Key>;
         blockers() -> Vec<Blocker>;
     }
 
@@ -133,12 +133,12 @@ impl Backend for Spy {
         self.inner.lock_timeouts()
     }
 
-    fn write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
+    fn write(&self, lease: LeaseId, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         let write = self.inner.write(lease, Arc::clone(&commits));
         self.note_write(&commits, write)
     }
 
-    fn try_write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
+    fn try_write(&self, lease: LeaseId, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         let write = self.inner.try_write(lease, Arc::clone(&commits));
         self.note_write(&commits, write)
     }
@@ -152,19 +152,19 @@ impl AuxiliaryTables for Spy {
     pass_on! { Backend::auxiliary;
         check() -> ();
         receipts(calls: &'a [(Key, RequestHash)]) -> Vec<Vec<Receipt>>;
-        messages(lease: u64, reads: &'a [MessageRead], due_by: u64) -> Vec<Vec<Message>>;
+        messages(lease: LeaseId, reads: &'a [MessageRead], due_by: StoredTime) -> Vec<Vec<Message>>;
         scan_messages(scan: &'a MessageScan) -> Vec<DueMessage>;
         lanes(reads: &'a [LaneRead]) -> Vec<Option<LaneFront>>;
         list_messages(list: &'a MessageList) -> Vec<(Receiver, Message)>;
         settle(rows: &'a [(Key, MessageId)], verdict: Verdict) -> u64;
-        backlog(now: u64) -> Vec<Backlog>;
+        backlog(now: StoredTime) -> Vec<Backlog>;
         view_digests(keys: &'a [Key]) -> Vec<Option<u64>>;
         views(list: &'a ViewList) -> Vec<(EncodedKey, View)>;
-        purge(now: u64) -> bool;
-        passed_time(now: u64) -> Option<u64>;
+        purge(now: StoredTime) -> bool;
+        passed_time(now: StoredTime) -> Option<StoredTime>;
     }
 
-    fn entries<'a>(&'a self, lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
+    fn entries<'a>(&'a self, lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.log_requests.fetch_add(1, Ordering::Relaxed);
         self.inner.auxiliary().entries(lease, reads)

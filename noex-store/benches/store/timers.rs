@@ -8,7 +8,7 @@ use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt, ReceiverSlot,
 };
 use noex_durable::backend::auxiliary_tables::MessageScan;
-use noex_durable::backend::{Commit, due_of};
+use noex_durable::backend::{Commit, NO_LEASE, StoredTime};
 use tokio::time::sleep;
 
 use crate::memory;
@@ -51,9 +51,9 @@ impl Few {
 }
 
 pub(crate) async fn measure(scratch: &ScratchStore) {
-    let now = due_of(SystemTime::UNIX_EPOCH.elapsed().unwrap());
+    let now = StoredTime::ceil(SystemTime::UNIX_EPOCH.elapsed().unwrap());
     let count = scaled(1_000_000, 2_000);
-    let tomorrow = now + 86_400_000;
+    let tomorrow = now.as_millis() + 86_400_000;
     fill(scratch, KINDS[1], 10, tomorrow).await;
     let before = scratch.bytes().await;
     fill(scratch, KINDS[0], count, tomorrow).await;
@@ -70,7 +70,7 @@ pub(crate) async fn measure(scratch: &ScratchStore) {
         time(async { assert_eq!(store.auxiliary().scan_messages(&scan).await, Ok(vec![])) }).await
     };
     let scans = medians(21, async || [scan(KINDS[0]).await, scan(KINDS[1]).await]).await;
-    store.close(0).await.unwrap();
+    store.close(NO_LEASE).await.unwrap();
     let title = format!("{}: {count} waiting timers", scratch.name());
     header(&title, ["these", "ten"]);
     let memory = KINDS.map(|kind| memory::of(scratch, kind));
@@ -121,8 +121,8 @@ fn timer(kind: &Arc<str>, key: u64, due: u64) -> Commit {
     };
     let timer = Message {
         id: id.clone(),
-        due: NextAttempt::at(due + key),
-        since: due + key,
+        due: NextAttempt::at(StoredTime::from_millis(due + key)),
+        since: StoredTime::from_millis(due + key),
         failures: 0,
         error: None,
         data: b"\x81\xa4cast\xa4ring"[..].into(),

@@ -1,6 +1,6 @@
 //! Pure: `Mark`, the row that the target of a copy has until the copy is finished.
 
-use noex_durable::backend::{Key, Row, is_state};
+use noex_durable::backend::{Key, Row, StoredTime, Version, is_state};
 
 #[derive(Clone, Copy)]
 pub(crate) struct Mark {
@@ -9,7 +9,7 @@ pub(crate) struct Mark {
     /// The sum of the checksums of the target's states. The copy changes it in the same transaction
     /// as the states. The first release ignores the mark, so its changes leave a wrong sum.
     pub(super) sum: u64,
-    version: u64,
+    version: Version,
 }
 
 impl Mark {
@@ -17,7 +17,7 @@ impl Mark {
         Self {
             source,
             sum: 0,
-            version: 1,
+            version: Version::FIRST,
         }
     }
 
@@ -44,7 +44,7 @@ impl Mark {
     /// Records a write that replaces the rows `old` with the rows `new`.
     pub(super) fn handle_write(&mut self, old: &[Row], new: &[Row]) {
         self.sum = self.sum.wrapping_sub(sum_of(old)).wrapping_add(sum_of(new));
-        self.version += 1;
+        self.version = self.version.next();
     }
 
     pub(super) fn row(self) -> Row {
@@ -67,7 +67,11 @@ pub(super) fn sum_of(rows: &[Row]) -> u64 {
         }
         let data = row.data.as_ref()?;
         let mut sum = crc32fast::Hasher::new();
-        for number in [row.version, row.format.into(), row.due.unwrap_or(u64::MAX)] {
+        for number in [
+            row.version.get(),
+            row.format.into(),
+            row.due.map_or(u64::MAX, StoredTime::as_millis),
+        ] {
             sum.update(&number.to_le_bytes());
         }
         sum.update(row.key.kind.as_bytes());

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_durable::backend::pages::BackendRows;
-use noex_durable::backend::{Answer, Backend, BackendError, Beat};
+use noex_durable::backend::{Answer, Backend, BackendError, Beat, LeaseId};
 use tokio::time::sleep;
 
 use super::auxiliary_rows::Export;
@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) struct SoleLease {
     pub(super) backend: Arc<dyn Portable>,
     pub(super) rows: BackendRows,
-    pub(super) number: u64,
+    pub(super) number: LeaseId,
 }
 
 impl SoleLease {

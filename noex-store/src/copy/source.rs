@@ -1,7 +1,7 @@
 //! `Source`: the store that is copied. It is never created, and its states are only read.
 
 use noex_durable::backend::pages::Rows;
-use noex_durable::backend::{Answer, BackendError, Key, Origin, StoreError};
+use noex_durable::backend::{Answer, BackendError, Key, Origin, StoreError, Version};
 
 use super::auxiliary_rows::{AuxiliaryPages, Export};
 use super::error::CopyError;
@@ -21,7 +21,7 @@ pub(super) enum Source {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Epochs {
     /// No server has had a higher epoch.
-    pub(super) highest: u64,
+    pub(super) highest: Version,
     /// This changes whenever a node takes a claim.
     sum: u64,
 }
@@ -97,16 +97,16 @@ impl Source {
     pub(super) async fn epochs(&self) -> Result<Epochs, CopyError> {
         // In a file, the epoch is the number of the lease. In a database, it is a claim's version.
         let lease: Result<u64, StoreError> = match self {
-            Self::File(file) => file.with_view(|view| Ok(view.lease)),
+            Self::File(file) => file.with_view(|view| Ok(view.lease.get())),
             Self::Database(_) => Ok(0),
         };
-        let mut highest = lease.map_err(CopyError::Source)?;
+        let mut highest = Version::new(lease.map_err(CopyError::Source)?);
         let mut sum = 0_u64;
         let mut claims = self.reader().claims();
         while let Some(rows) = claims.next().await? {
             for row in rows {
                 highest = highest.max(row.version);
-                sum = sum.wrapping_add(row.version);
+                sum = sum.wrapping_add(row.version.get());
             }
         }
         Ok(Epochs { highest, sum })

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use noex_durable::backend::pages::Rows;
-use noex_durable::backend::{Key, Origin, Row, StoreError, is_state};
+use noex_durable::backend::{Key, Origin, Row, StoreError, Version, is_state};
 
 use super::auxiliary_rows::AuxiliaryPages;
 use super::error::CopyError;
@@ -88,7 +88,11 @@ impl Target {
     }
 
     /// Makes all later epochs higher than `highest`, and records the `origin` of the source.
-    pub(super) async fn raise_epochs(&self, highest: u64, origin: Origin) -> Result<(), CopyError> {
+    pub(super) async fn raise_epochs(
+        &self,
+        highest: Version,
+        origin: Origin,
+    ) -> Result<(), CopyError> {
         let mut claims = self.reader().claims();
         while let Some(mut rows) = claims.next().await? {
             // The keys of the other rows of this kind are not UTF-8.
@@ -98,7 +102,7 @@ impl Target {
         }
         let floor = Row {
             key: Key::epoch_floor(),
-            version: highest.max(1),
+            version: highest.max(Version::FIRST),
             format: 0,
             due: None,
             data: Some(origin.to_stored()),
@@ -121,7 +125,7 @@ impl Target {
                 Some(stored) if is_copy(&stored, &row) => {}
                 // A row of another lease can only be replaced by the next version.
                 Some(stored) => {
-                    let version = stored.version + 1;
+                    let version = stored.version.next();
                     let next = Row {
                         version,
                         ..row.clone()

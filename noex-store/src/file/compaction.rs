@@ -210,14 +210,16 @@ fn complete(draft: &WriteTransaction, view: &View, has_remains: bool) -> Result<
             "not all auxiliary rows can be listed".into(),
         ));
     }
-    draft.open_table(STORE)?.insert((), (view.id, view.lease))?;
+    draft
+        .open_table(STORE)?
+        .insert((), (view.id, view.lease.get()))?;
     if let Some(schema) = file.open_table(SCHEMA)?.get(())?.map(|guard| guard.value()) {
         draft.open_table(SCHEMA)?.insert((), schema)?;
     }
     let mut compacted = draft.open_table(COMPACTED)?;
     compacted.remove(())?;
     if !has_remains {
-        compacted.insert((), view.lease)?;
+        compacted.insert((), view.lease.get())?;
     }
     Ok(())
 }

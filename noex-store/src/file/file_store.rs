@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use noex_durable::backend::auxiliary_tables::{AuxiliaryTables, MessageScan};
 use noex_durable::backend::{
-    Answer, Backend, Beat, Commit, DueRows, Key, Replacement, Row, Scan, StateInfo, StoreError,
-    StoredRow,
+    Answer, Backend, Beat, Commit, DueRows, Key, LeaseId, Replacement, Row, Scan, StateInfo,
+    StoreError, StoredRow, StoredTime,
 };
 
 use super::access;
@@ -54,7 +54,7 @@ impl FileStore {
     }
 
     /// Returns the indexes of the alarms among `all` that are due.
-    fn due_alarms(&self, all: Vec<DueRows>, due_by: u64) -> Answer<'_, Vec<usize>> {
+    fn due_alarms(&self, all: Vec<DueRows>, due_by: StoredTime) -> Answer<'_, Vec<usize>> {
         self.owner.request(move |tables| {
             let view = tables.view()?;
             let mut found = Vec::new();
@@ -70,7 +70,7 @@ impl FileStore {
     }
 
     /// The same for messages, whose reads don't wait for the writes.
-    fn due_messages(&self, all: Vec<DueRows>, due_by: u64) -> Answer<'_, Vec<usize>> {
+    fn due_messages(&self, all: Vec<DueRows>, due_by: StoredTime) -> Answer<'_, Vec<usize>> {
         self.auxiliary.list(move |view| {
             let mut found = Vec::new();
             for (index, rows) in all.iter().enumerate() {
@@ -102,27 +102,27 @@ impl Backend for FileStore {
         false
     }
 
-    fn begin_lease(&self) -> Answer<'_, u64> {
+    fn begin_lease(&self) -> Answer<'_, LeaseId> {
         self.owner.request(Tables::begin_lease)
     }
 
-    fn renew<'a>(&'a self, lease: u64, _expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
+    fn renew<'a>(&'a self, lease: LeaseId, _expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
         Box::pin(async move { Ok(vec![Beat { lease, beat: 0 }]) })
     }
 
-    fn close(&self, _lease: u64) -> Answer<'_, ()> {
+    fn close(&self, _lease: LeaseId) -> Answer<'_, ()> {
         Box::pin(async {
             self.owner.close().await;
             Ok(())
         })
     }
 
-    fn write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
+    fn write(&self, lease: LeaseId, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         self.owner
             .change(Some(lease), move |tables| tables.write(&commits))
     }
 
-    fn replace(&self, lease: u64, all: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
+    fn replace(&self, lease: LeaseId, all: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
         self.owner
             .change(Some(lease), move |tables| tables.replace(&all))
     }
@@ -137,7 +137,7 @@ impl Backend for FileStore {
         self.owner.request(move |tables| tables.view()?.scan(&scan))
     }
 
-    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: StoredTime) -> Answer<'a, Vec<bool>> {
         Box::pin(async move {
             let mut found = BTreeSet::new();
             if rows.iter().any(DueRows::is_alarms) {
@@ -172,13 +172,13 @@ impl Portable for FileStore {
             .list(move |view| view.export(table, after.as_ref()))
     }
 
-    fn import(&self, lease: u64, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()> {
+    fn import(&self, lease: LeaseId, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()> {
         self.owner.change(Some(lease), move |tables| {
             tables.edit_auxiliary(|editor| rows.iter().try_for_each(|row| editor.import(row)))
         })
     }
 
-    fn clear(&self, lease: u64) -> Answer<'_, bool> {
+    fn clear(&self, lease: LeaseId) -> Answer<'_, bool> {
         let clear = |tables: &Tables| tables.edit_auxiliary(|editor| editor.clear());
         self.owner.change(Some(lease), clear)
     }

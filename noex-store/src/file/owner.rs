@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
-use noex_durable::backend::{Answer, BackendError, Row, StoreError};
+use noex_durable::backend::{Answer, BackendError, LeaseId, Row, StoreError};
 use redb::Error;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
@@ -79,7 +79,7 @@ impl Owner {
     /// Runs `work`, which writes rows, unless it needs a `lease` that is not the current one.
     pub(super) fn change<T: Send + 'static>(
         &self,
-        lease: Option<u64>,
+        lease: Option<LeaseId>,
         work: impl FnOnce(&Tables) -> Result<Edited<T>, Error> + Send + 'static,
     ) -> Answer<'_, T> {
         let answer = self.request_with(move |file, compactor| {

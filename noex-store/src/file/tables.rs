@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use noex_core::id::Creation;
 use noex_durable::backend::auxiliary::AuxiliaryRows;
-use noex_durable::backend::{BackendError, Commit, Key, NO_LEASE, Outcome, Replacement, is_state};
+use noex_durable::backend::{
+    BackendError, Commit, Key, LeaseId, NO_LEASE, Outcome, Replacement, StoredTime, Version,
+    is_state,
+};
 use redb::{Database, Error, ReadableDatabase, Table, TableDefinition, WriteTransaction};
 
 use super::auxiliary::{Editor, Fields, Gate};
@@ -43,8 +46,8 @@ pub(super) type Edited<T> = Result<(T, Traces), BackendError>;
 /// The version of a stored or deleted state, and the lease under which it was written.
 #[derive(Clone, Copy)]
 pub(crate) struct LastWrite {
-    pub(super) version: u64,
-    pub(super) lease: u64,
+    pub(super) version: Version,
+    pub(super) lease: LeaseId,
 }
 
 /// What a transaction may have changed. A running compaction copies these rows again.
@@ -69,7 +72,7 @@ pub(super) struct Tables {
     /// Where the database is lent to other threads.
     gate: OnceCell<Gate>,
     id: u64,
-    lease: Cell<u64>,
+    lease: Cell<LeaseId>,
     has_remains: Cell<bool>,
     has_auxiliary: Cell<bool>,
 }
@@ -123,7 +126,7 @@ impl Tables {
         self.id
     }
 
-    pub(super) const fn lease(&self) -> u64 {
+    pub(super) const fn lease(&self) -> LeaseId {
         self.lease.get()
     }
 
@@ -135,13 +138,13 @@ impl Tables {
         });
     }
 
-    pub(super) fn begin_lease(&self) -> Result<u64, Error> {
+    pub(super) fn begin_lease(&self) -> Result<LeaseId, Error> {
         // The number of the lease is the epoch of all servers.
         let floor = match self.view()?.read(vec![Key::epoch_floor()])?.pop() {
-            Some(Some(stored)) => stored.row.version,
+            Some(Some(stored)) => stored.row.version.get(),
             Some(None) | None => 0,
         };
-        let lease = self.lease.get().max(floor) + 1;
+        let lease = self.lease().get().max(floor) + 1;
         let transaction = begin_write(&self.database)?;
         if !self.has_remains() {
             transaction.open_table(COMPACTED)?.insert((), lease)?;
@@ -150,8 +153,8 @@ impl Tables {
             .open_table(STORE)?
             .insert((), (self.id, lease))?;
         transaction.commit()?;
-        self.lease.set(lease);
-        Ok(lease)
+        self.lease.set(LeaseId::new(lease));
+        Ok(LeaseId::new(lease))
     }
 
     /// Writes `commits` under the current lease. Returns the keys of those that are refused.
@@ -238,8 +241,8 @@ impl Tables {
     /// Writes commits, each under its lease. Returns the keys of those that `outcome` refuses.
     fn put<'a>(
         &self,
-        commits: impl Iterator<Item = (&'a Commit, u64)>,
-        outcome: impl Fn(&Commit, Option<u64>, bool) -> Outcome,
+        commits: impl Iterator<Item = (&'a Commit, LeaseId)>,
+        outcome: impl Fn(&Commit, Option<Version>, bool) -> Outcome,
     ) -> Result<Edited<Vec<Key>>, Error> {
         let work = |editor: &mut Editor<'_>| {
             let mut states = editor.transaction.open_table(STATES)?;
@@ -310,7 +313,7 @@ fn put_commit(
     alarms: &mut Alarms<'_>,
     editor: &mut Editor<'_>,
     commit: &Commit,
-    lease: u64,
+    lease: LeaseId,
     decide: impl Fn(Option<LastWrite>) -> Outcome,
 ) -> Result<Outcome, Error> {
     let Commit { row, auxiliary } = commit;
@@ -319,8 +322,10 @@ fn put_commit(
     // is cheaper than a lookup before each write.
     let guard = match &row.data {
         Some(data) => {
-            let sum = checksum(key, row.version, row.format, row.due, data);
-            let state = (row.version, lease, row.format, row.due, &**data, sum);
+            let version = row.version.get();
+            let due = row.due.map(StoredTime::as_millis);
+            let sum = checksum(key, version, row.format, due, data);
+            let state = (version, lease.get(), row.format, due, &**data, sum);
             states.insert((kind, key), state)?
         }
         None => states.remove((kind, key))?,
@@ -331,7 +336,10 @@ fn put_commit(
         None => editor.rows.deleted(&row.key)?,
     };
     let outcome = match old {
-        Some((version, lease, ..)) => decide(Some(LastWrite { version, lease })),
+        Some((version, lease, ..)) => decide(Some(LastWrite {
+            version: Version::new(version),
+            lease: LeaseId::new(lease),
+        })),
         None => decide(deleted),
     };
     if outcome != Outcome::Written {
@@ -346,7 +354,11 @@ fn put_commit(
         return Ok(outcome);
     }
     let old_due = old.and_then(alarm_of);
-    let new_due = if row.data.is_some() { row.due } else { None };
+    let new_due = if row.data.is_some() {
+        row.due.map(StoredTime::as_millis)
+    } else {
+        None
+    };
     if old_due != new_due {
         if let Some(due) = old_due {
             alarms.remove((kind, due, key))?;

@@ -3,7 +3,7 @@
 use std::ops::Bound::{Excluded, Included};
 
 use bytes::Bytes;
-use noex_durable::backend::{Key, Row, Scan, StateInfo, StoredRow};
+use noex_durable::backend::{Key, LeaseId, Row, Scan, StateInfo, StoredRow, StoredTime, Version};
 use redb::{Error, ReadTransaction, ReadableTable, TableError};
 
 use super::auxiliary::AuxiliaryView;
@@ -14,7 +14,7 @@ pub(crate) struct View {
     /// The id of the store.
     pub(crate) id: u64,
     /// The number of the latest lease.
-    pub(crate) lease: u64,
+    pub(crate) lease: LeaseId,
 }
 
 impl View {
@@ -27,7 +27,7 @@ impl View {
         Ok(Self {
             transaction,
             id,
-            lease,
+            lease: LeaseId::new(lease),
         })
     }
 
@@ -38,7 +38,7 @@ impl View {
             table => table?,
         };
         let lease = table.get(())?.map(|guard| guard.value());
-        Ok(lease != Some(self.lease))
+        Ok(lease != Some(self.lease.get()))
     }
 
     pub(crate) fn auxiliary(&self) -> Result<AuxiliaryView, Error> {
@@ -68,12 +68,12 @@ impl View {
             let data = Some(Bytes::copy_from_slice(data));
             let row = Row {
                 key,
-                version,
+                version: Version::new(version),
                 format,
-                due,
+                due: due.map(StoredTime::from_millis),
                 data,
             };
-            Ok(Some(stored(row, lease)))
+            Ok(Some(stored(row, LeaseId::new(lease))))
         };
         keys.into_iter().map(read).collect()
     }
@@ -105,17 +105,21 @@ impl View {
         Ok(page)
     }
 
-    fn alarms(&self, scan: &Scan, due_by: u64) -> Result<Vec<StateInfo>, Error> {
+    fn alarms(&self, scan: &Scan, due_by: StoredTime) -> Result<Vec<StateInfo>, Error> {
         let states = self.transaction.open_table(STATES)?;
         let alarms = self.transaction.open_table(ALARMS)?;
         let kind = scan.kind.as_bytes();
         let start = match &scan.after {
-            Some(after) => Excluded((kind, after.due.unwrap_or(0), &*after.key.0)),
+            Some(after) => Excluded((
+                kind,
+                after.due.map_or(0, StoredTime::as_millis),
+                &*after.key.0,
+            )),
             None => Included((kind, 0, &[][..])),
         };
         let mut page = Vec::new();
         for entry in alarms
-            .range((start, Excluded((kind, due_by + 1, &[][..]))))?
+            .range((start, Excluded((kind, due_by.as_millis() + 1, &[][..]))))?
             .take(scan.limit)
         {
             let (alarm, _) = entry?;
@@ -141,7 +145,7 @@ impl View {
     }
 }
 
-const fn without_data(key: Key, version: u64) -> Row {
+const fn without_data(key: Key, version: Version) -> Row {
     Row {
         key,
         version,
@@ -163,6 +167,6 @@ fn info(key: &[u8], state: State<'_>) -> StateInfo {
         version,
         format,
         size: data.len(),
-        due,
+        due: due.map(StoredTime::from_millis),
     }
 }

@@ -16,7 +16,7 @@ use noex_durable::backend::auxiliary_tables::{
     PAGE_ROWS, Verdict, ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
-use noex_durable::backend::{Answer, BackendError, Key};
+use noex_durable::backend::{Answer, BackendError, Key, LeaseId, StoredTime};
 use parking_lot::{Mutex, MutexGuard};
 use tokio_postgres::Row;
 
@@ -147,9 +147,9 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
 
     fn messages<'a>(
         &'a self,
-        _lease: u64,
+        _lease: LeaseId,
         reads: &'a [MessageRead],
-        due_by: u64,
+        due_by: StoredTime,
     ) -> Answer<'a, Vec<Vec<Message>>> {
         Box::pin(async move {
             let receivers = || reads.iter().map(|read| &read.receiver);
@@ -162,7 +162,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                     &column(reads, |read| &*read.receiver.key.key.0),
                     &column(reads, |read| read.receiver.slot.to_stored()),
                     &column(reads, |read| &*read.after),
-                    &signed(due_by),
+                    &signed(due_by.as_millis()),
                     &cursors.lows,
                     &cursors.highs,
                     &cursors.lanes,
@@ -197,7 +197,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                 let parameters: Parameters<'_> = &[
                     &kind_of(&scan.kind),
                     &column(&scan.slots[done..], |slot| slot.to_stored()),
-                    &signed(scan.due_by),
+                    &signed(scan.due_by.as_millis()),
                     &first,
                     &after.map_or(-1, |last| signed(last.due.to_stored())),
                     &after.map_or(&[][..], |last| &*last.key.0),
@@ -285,14 +285,14 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
         })
     }
 
-    fn backlog(&self, now: u64) -> Answer<'_, Vec<Backlog>> {
+    fn backlog(&self, now: StoredTime) -> Answer<'_, Vec<Backlog>> {
         Box::pin(async move {
-            let parameters: Parameters<'_> = &[&signed(now)];
+            let parameters: Parameters<'_> = &[&signed(now.as_millis())];
             let rows = self.scan(IfDenied::Fail, &sql::BACKLOG, parameters).await?;
             let mut backlog = column(&rows, |row| Backlog {
                 kind: row.get::<_, &str>(0).into(),
                 waiting: number(row, 1),
-                oldest: optional_number(row, 2),
+                oldest: optional_number(row, 2).map(StoredTime::from_millis),
                 parked: number(row, 3),
                 running: number(row, 4),
                 retried: number(row, 5),
@@ -302,7 +302,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
         })
     }
 
-    fn entries<'a>(&'a self, _lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
+    fn entries<'a>(&'a self, _lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
         Box::pin(async move {
             let parameters: Parameters<'_> = &[
                 &column(reads, |read| kind_of(&read.key.kind)),
@@ -359,11 +359,11 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
         })
     }
 
-    fn purge(&self, now: u64) -> Answer<'_, bool> {
+    fn purge(&self, now: StoredTime) -> Answer<'_, bool> {
         Box::pin(async move {
             let mut has_more = false;
             for statement in [&sql::PURGE_RECEIPTS, &sql::PURGE_ENTRIES] {
-                let parameters: Parameters<'_> = &[&signed(now)];
+                let parameters: Parameters<'_> = &[&signed(now.as_millis())];
                 let rows = self.scan(IfDenied::Empty, statement, parameters).await?;
                 has_more |= rows.first().is_some_and(|row| row.get(0));
             }
@@ -387,7 +387,7 @@ pub(super) fn receipt_of(row: &Row, id: RequestHash) -> Receipt {
         id,
         part: row.get::<_, i16>(0) as u8,
         digest: number(row, 1),
-        expires: number(row, 2),
+        expires: StoredTime::from_millis(number(row, 2)),
         reply: row.get::<_, Option<&[u8]>>(3).map(Bytes::copy_from_slice),
     }
 }
@@ -401,7 +401,7 @@ pub(super) fn message_of(row: &Row) -> Message {
             number: MessageNumber::from_stored(number(row, 1)),
         },
         due: NextAttempt::from_stored(number(row, 2)),
-        since: number(row, 3),
+        since: StoredTime::from_millis(number(row, 3)),
         failures: number(row, 4) as u32,
         error: error.map(|bytes| String::from_utf8_lossy(bytes).into()),
         data: bytes_of(row, 6),

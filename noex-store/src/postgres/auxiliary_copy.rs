@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use noex_durable::backend::auxiliary::{Receiver, ReceiverSlot};
-use noex_durable::backend::{Answer, BackendError, Key};
+use noex_durable::backend::{Answer, BackendError, Key, LeaseId};
 use tokio_postgres::Row;
 
 use super::auxiliary_client::{IfDenied, bytes_of, message_of, receipt_of, view_of};
@@ -58,7 +58,7 @@ impl Portable for PostgresStore {
         })
     }
 
-    fn import(&self, lease: u64, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()> {
+    fn import(&self, lease: LeaseId, rows: Arc<[AuxiliaryRow]>) -> Answer<'_, ()> {
         Box::pin(async move {
             let mut all = AuxiliaryWrites::default();
             for row in &*rows {
@@ -97,7 +97,7 @@ impl Portable for PostgresStore {
         })
     }
 
-    fn clear(&self, lease: u64) -> Answer<'_, bool> {
+    fn clear(&self, lease: LeaseId) -> Answer<'_, bool> {
         Box::pin(async move {
             let obstacle = self
                 .auxiliary

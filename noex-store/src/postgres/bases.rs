@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
-use noex_durable::backend::{Key, Row};
+use noex_durable::backend::{Key, Row, Version};
 
 use super::patch::Base;
 
@@ -22,7 +22,7 @@ pub(super) struct Bases {
 
 #[derive(Debug)]
 struct Written {
-    version: u64,
+    version: Version,
     base: Arc<Base>,
 }
 
@@ -47,7 +47,7 @@ impl Bases {
     pub(super) fn before(&self, row: &Row) -> Option<Arc<Base>> {
         let written = self.young.get(&row.key);
         let written = written.or_else(|| self.old.get(&row.key))?;
-        if written.version + 1 == row.version {
+        if written.version.next() == row.version {
             Some(Arc::clone(&written.base))
         } else {
             None

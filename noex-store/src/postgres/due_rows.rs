@@ -1,6 +1,6 @@
 //! Asks which kinds have alarms or messages that are due, with one statement for each table.
 
-use noex_durable::backend::{BackendError, DueRows};
+use noex_durable::backend::{BackendError, DueRows, StoredTime};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
@@ -35,7 +35,7 @@ pub(super) async fn are_due(
     reads: &Channel,
     auxiliary: &AuxiliaryClient<Channel>,
     all: &[DueRows],
-    due_by: u64,
+    due_by: StoredTime,
 ) -> Result<Vec<bool>, BackendError> {
     let mut found = Vec::new();
     if all.iter().any(DueRows::is_alarms) {
@@ -55,19 +55,21 @@ pub(super) async fn are_due(
 async fn due_alarms(
     reads: &Channel,
     all: &[DueRows],
-    due_by: u64,
+    due_by: StoredTime,
 ) -> Result<Vec<Row>, BackendError> {
     let kinds = column(all, |rows| match rows {
         DueRows::Alarms(kind) => kind_of(kind),
         DueRows::Messages(..) => None,
     });
-    reads.query(&DUE_ALARMS, &[&kinds, &signed(due_by)]).await
+    reads
+        .query(&DUE_ALARMS, &[&kinds, &signed(due_by.as_millis())])
+        .await
 }
 
 async fn due_messages(
     client: &AuxiliaryClient<Channel>,
     all: &[DueRows],
-    due_by: u64,
+    due_by: StoredTime,
 ) -> Result<Vec<Row>, BackendError> {
     let kinds = column(all, |rows| match rows {
         DueRows::Alarms(_) => None,
@@ -89,7 +91,7 @@ async fn due_messages(
         let parameters: Parameters<'_> = &[
             &kinds,
             &slots.elements,
-            &signed(due_by),
+            &signed(due_by.as_millis()),
             &slots.firsts,
             &slots.lasts,
             &busy.firsts,

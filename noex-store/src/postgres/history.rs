@@ -6,7 +6,7 @@
 //! If the lease itself is missing, it has expired, or is younger than the backup. Only an expiry
 //! leaves the rows that were written under it, so two of them are remembered, its *traces*.
 
-use noex_durable::backend::{BackendError, Key, Row};
+use noex_durable::backend::{BackendError, Key, LeaseId, Row, Version};
 use tokio_postgres::types::ToSql;
 
 use super::reads::column;
@@ -19,7 +19,7 @@ const ROSTER: u8 = 0xff;
 
 #[derive(Debug, Default)]
 pub(super) struct History {
-    lease: u64,
+    lease: LeaseId,
     last: Option<Renewal>,
     /// Counts the renewals that were confirmed.
     renewals: u64,
@@ -46,7 +46,7 @@ pub(super) struct Renewal {
 #[derive(Debug, Clone)]
 pub(super) struct Trace {
     pub(super) key: Key,
-    pub(super) version: u64,
+    pub(super) version: Version,
     /// A [`Renewal::time`] before any deletion of the row. A day later, it may have been purged.
     pub(super) time: u64,
 }
@@ -54,7 +54,7 @@ pub(super) struct Trace {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Witness {
     key: Key,
-    version: u64,
+    version: Version,
     /// The value of [`History::renewals`] when its batch was confirmed.
     renewals: u64,
 }
@@ -73,7 +73,7 @@ pub(super) struct Fence {
 }
 
 impl History {
-    pub(super) fn new(lease: u64, first: Renewal) -> Self {
+    pub(super) fn new(lease: LeaseId, first: Renewal) -> Self {
         Self {
             lease,
             last: Some(first),
@@ -112,7 +112,7 @@ impl History {
         mut written: impl Iterator<Item = &'a Row>,
     ) {
         if self.has_made(fence) && self.roster_row.is_none() {
-            let key = Key::claim(&[&[ROSTER][..], &self.lease.to_be_bytes()].concat());
+            let key = Key::claim(&[&[ROSTER][..], &self.lease.get().to_be_bytes()].concat());
             if let Some(row) = written.find(|row| row.key == key) {
                 self.roster_row = self.trace_of(row);
             }
@@ -133,7 +133,7 @@ impl History {
     }
 
     /// An earlier lease only has to exist.
-    pub(super) fn fence(&self, lease: u64) -> Result<Fence, BackendError> {
+    pub(super) fn fence(&self, lease: LeaseId) -> Result<Fence, BackendError> {
         if self.has_gone_back(lease) {
             return Err(BackendError::LeaseLost);
         }
@@ -178,7 +178,7 @@ impl History {
         self.last.as_ref().map(|last| last.place.clone())
     }
 
-    pub(super) const fn has_gone_back(&self, lease: u64) -> bool {
+    pub(super) fn has_gone_back(&self, lease: LeaseId) -> bool {
         self.has_gone_back && lease == self.lease
     }
 
@@ -191,7 +191,7 @@ impl History {
     }
 
     const fn has_made(&self, fence: &Fence) -> bool {
-        fence.lease.cast_unsigned() == self.lease
+        fence.lease == self.lease.cast_signed()
     }
 }
 
@@ -219,7 +219,7 @@ impl Fence {
 mod tests {
     use super::*;
 
-    const LEASE: u64 = 7;
+    const LEASE: LeaseId = LeaseId::new(7);
 
     fn renewal(beat: u64) -> Renewal {
         let place = String::new();
@@ -231,7 +231,7 @@ mod tests {
     }
 
     fn row(version: u64) -> Row {
-        Row::deleted(Key::claim(b"a"), version)
+        Row::deleted(Key::claim(b"a"), Version::new(version))
     }
 
     #[test]

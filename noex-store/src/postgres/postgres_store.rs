@@ -9,8 +9,8 @@ use noex_core::{report, task};
 use noex_durable::backend::auxiliary::Receiver;
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::{
-    Answer, Backend, BackendError, Beat, Blocker, Commit, DueRows, Insert, Key, Replacement, Row,
-    Scan, StartRead, StartRows, StateInfo, StoreError, StoredRow,
+    Answer, Backend, BackendError, Beat, Blocker, Commit, DueRows, Insert, Key, LeaseId,
+    Replacement, Row, Scan, StartRead, StartRows, StateInfo, StoreError, StoredRow, StoredTime,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -141,7 +141,7 @@ impl PostgresStore {
         }))
     }
 
-    pub(super) fn writer(&self, lease: u64) -> Writer<'_> {
+    pub(super) fn writer(&self, lease: LeaseId) -> Writer<'_> {
         Writer {
             channel: &self.writes,
             access: &self.auxiliary.access,
@@ -192,11 +192,11 @@ impl Backend for PostgresStore {
         self.clock.lock().time(Instant::now().into_std())
     }
 
-    fn begin_lease(&self) -> Answer<'_, u64> {
+    fn begin_lease(&self) -> Answer<'_, LeaseId> {
         Box::pin(async {
             // The lease number is random, because a database sequence could repeat a number after a
             // fail-over.
-            let lease = Creation::random().bits();
+            let lease = LeaseId::new(Creation::random().bits());
             let rows = self
                 .query_leases(&sql::BEGIN_LEASE, &[&lease.cast_signed()])
                 .await?;
@@ -207,7 +207,7 @@ impl Backend for PostgresStore {
         })
     }
 
-    fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
+    fn renew<'a>(&'a self, lease: LeaseId, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
         Box::pin(async move {
             let fence = self.history.lock().fence(lease)?;
             let ids = column(expired, |beat| beat.lease.cast_signed());
@@ -223,22 +223,22 @@ impl Backend for PostgresStore {
                 self.auxiliary.scans.disconnect();
             }
             let rows = rows?;
-            let Some(own) = rows.iter().find(|row| number(row, 0) == lease) else {
+            let Some(own) = rows.iter().find(|row| number(row, 0) == lease.get()) else {
                 return Err(explain(&self.leases, &self.history, &fence).await);
             };
             self.history.lock().handle_renewal(&fence, renewal_of(own));
             Ok(column(&rows, |row| Beat {
-                lease: number(row, 0),
+                lease: LeaseId::new(number(row, 0)),
                 beat: number(row, 1),
             }))
         })
     }
 
-    fn has_gone_back(&self, lease: u64) -> bool {
+    fn has_gone_back(&self, lease: LeaseId) -> bool {
         self.history.lock().has_gone_back(lease)
     }
 
-    fn close(&self, lease: u64) -> Answer<'_, ()> {
+    fn close(&self, lease: LeaseId) -> Answer<'_, ()> {
         Box::pin(async move {
             self.maintenance.abort();
             let ended = self
@@ -255,11 +255,11 @@ impl Backend for PostgresStore {
         })
     }
 
-    fn write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
+    fn write(&self, lease: LeaseId, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         Box::pin(async move { self.writer(lease).write(&commits).await })
     }
 
-    fn try_write(&self, lease: u64, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
+    fn try_write(&self, lease: LeaseId, commits: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         let writer = Writer {
             waits_for_locks: false,
             ..self.writer(lease)
@@ -267,7 +267,7 @@ impl Backend for PostgresStore {
         Box::pin(async move { writer.write(&commits).await })
     }
 
-    fn locked<'a>(&'a self, lease: u64, commits: &'a [Commit]) -> Answer<'a, BTreeSet<Key>> {
+    fn locked<'a>(&'a self, lease: LeaseId, commits: &'a [Commit]) -> Answer<'a, BTreeSet<Key>> {
         Box::pin(self.writer(lease).locked(commits))
     }
 
@@ -280,7 +280,7 @@ impl Backend for PostgresStore {
         Box::pin(locks::blockers(&self.auxiliary.scans))
     }
 
-    fn replace(&self, lease: u64, replacements: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
+    fn replace(&self, lease: LeaseId, replacements: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
         Box::pin(async move { self.writer(lease).replace(&replacements).await })
     }
 
@@ -309,7 +309,7 @@ impl Backend for PostgresStore {
         &self.auxiliary
     }
 
-    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: StoredTime) -> Answer<'a, Vec<bool>> {
         Box::pin(due_rows::are_due(
             &self.reads,
             &self.auxiliary,

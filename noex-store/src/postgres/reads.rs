@@ -3,7 +3,9 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use noex_durable::backend::{BackendError, Key, Row, Scan, StateInfo, StoredRow};
+use noex_durable::backend::{
+    BackendError, Key, LeaseId, Row, Scan, StateInfo, StoredRow, StoredTime, Version,
+};
 
 use super::channel::Channel;
 use super::connection::Parameters;
@@ -65,12 +67,12 @@ pub(super) async fn read(
 pub(super) fn stored_row_of(found: &tokio_postgres::Row, key: &Key) -> StoredRow {
     let row = Row {
         key: key.clone(),
-        version: number(found, 1),
+        version: Version::new(number(found, 1)),
         format: number(found, 2) as u32,
-        due: optional_number(found, 3),
+        due: optional_number(found, 3).map(StoredTime::from_millis),
         data: state_of(found.get(4), found.get(6)),
     };
-    let lease = optional_number(found, 5);
+    let lease = optional_number(found, 5).map(LeaseId::new);
     StoredRow { row, lease }
 }
 
@@ -87,8 +89,11 @@ pub(super) async fn scan(
         Some(last) => [&*last.key.0, &[0]].concat(),
         None => Vec::new(),
     };
-    let due = after.and_then(|last| last.due).unwrap_or(0).cast_signed();
-    let rows = match scan.due_by.map(u64::cast_signed) {
+    let due = after
+        .and_then(|last| last.due)
+        .unwrap_or(StoredTime::ZERO)
+        .cast_signed();
+    let rows = match scan.due_by.map(StoredTime::cast_signed) {
         Some(by) => {
             let parameters: Parameters<'_> = &[&kind, &key, &limit, &due, &by];
             session.run(&sql::ALARMS, parameters).await
@@ -100,7 +105,7 @@ pub(super) async fn scan(
         key: row.get::<_, &[u8]>(0).into(),
         version: number(row, 1),
         format: number(row, 2) as u32,
-        due: optional_number(row, 3),
+        due: optional_number(row, 3).map(StoredTime::from_millis),
         size: number(row, 4) as usize,
     }))
 }

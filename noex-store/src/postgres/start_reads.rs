@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use noex_durable::backend::auxiliary::Receipt;
-use noex_durable::backend::{BackendError, Key, StartRead, StartRows, StoredRow};
+use noex_durable::backend::{BackendError, Key, StartRead, StartRows, StoredRow, StoredTime};
 use tokio_postgres::Row;
 
 use super::auxiliary_access::AuxiliaryAccess;
@@ -71,7 +71,7 @@ async fn read_all_tables(
                     id: *id,
                     part: number(&row, 1) as u8,
                     digest: number(&row, 2),
-                    expires: number(&row, 3),
+                    expires: StoredTime::from_millis(number(&row, 3)),
                     reply: row.get::<_, Option<Vec<u8>>>(4).map(Bytes::from),
                 });
             }

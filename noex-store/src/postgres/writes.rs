@@ -1,7 +1,9 @@
 //! The writes of states, together with their auxiliary rows.
 
 use noex_durable::backend::auxiliary::DISCARDED;
-use noex_durable::backend::{BackendError, Commit, Key, Replacement, is_state};
+use noex_durable::backend::{
+    BackendError, Commit, Key, LeaseId, Replacement, StoredTime, is_state,
+};
 use parking_lot::Mutex;
 
 use super::auxiliary_access::AuxiliaryAccess;
@@ -24,7 +26,7 @@ pub(super) struct Writer<'a> {
     pub(super) access: &'a AuxiliaryAccess,
     pub(super) history: &'a Mutex<History>,
     pub(super) patches: &'a Patches,
-    pub(super) lease: u64,
+    pub(super) lease: LeaseId,
     /// Whether a statement that meets a lock is repeated.
     pub(super) waits_for_locks: bool,
 }
@@ -82,7 +84,9 @@ impl Writer<'_> {
             &column(all, |replacement| replacement.old.data.as_deref()),
             &column(all, |replacement| replacement.new.version.cast_signed()),
             &column(all, |replacement| i64::from(replacement.new.format)),
-            &column(all, |replacement| replacement.new.due.map(u64::cast_signed)),
+            &column(all, |replacement| {
+                replacement.new.due.map(StoredTime::cast_signed)
+            }),
             &column(all, |replacement| replacement.new.data.as_deref()),
             &column(&old, |row| large_state(row).map(head_of)),
         ];
@@ -177,7 +181,7 @@ impl Writer<'_> {
             &column(all, |commit| &*commit.row.key.key.0),
             &column(all, |commit| commit.row.version.cast_signed()),
             &column(all, |commit| i64::from(commit.row.format)),
-            &column(all, |commit| commit.row.due.map(u64::cast_signed)),
+            &column(all, |commit| commit.row.due.map(StoredTime::cast_signed)),
             &data,
         ];
         let parameters = [&fence.parameters(), columns].concat();

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use noex::prelude::*;
-use noex_durable::backend::Row;
+use noex_durable::backend::{Row, StoredTime};
 use noex_testkit::{PostgresServer, example};
 use serde_json::json;
 use tempfile::TempDir;
@@ -183,7 +183,7 @@ fn account(name: &str, extra: &str) -> Row {
         value[extra] = json!(1);
     }
     Row {
-        due: Some(1),
+        due: Some(StoredTime::from_millis(1)),
         ..state("account", name, 0, value)
     }
 }

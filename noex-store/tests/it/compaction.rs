@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::Path;
 use std::time::Duration;
 
-use noex_durable::backend::{Backend, Key, Row, Scan};
+use noex_durable::backend::{Backend, Key, LeaseId, NO_LEASE, Row, Scan, StoredTime};
 use tempfile::TempDir;
 
 use crate::checker::check;
@@ -18,7 +18,7 @@ use crate::support::{TIMEOUT, eventually};
 
 fn state(name: &str, number: usize, size: usize) -> Row {
     Row {
-        due: Some(number as u64),
+        due: Some(StoredTime::from_millis(number as u64)),
         data: Some(format!("{name}-data").repeat(size / 10).into()),
         ..row("kind", format!("{number:05}-{name}-key").as_bytes(), 1)
     }
@@ -26,7 +26,7 @@ fn state(name: &str, number: usize, size: usize) -> Row {
 
 fn deletion(row: &Row) -> Row {
     Row {
-        version: row.version + 1,
+        version: row.version.next(),
         data: None,
         ..row.clone()
     }
@@ -47,7 +47,7 @@ async fn assert_has(store: &dyn Backend, rows: &[Row]) {
     for due_by in [None, Some(1 << 60)] {
         let scan = Scan {
             kind: "kind".into(),
-            due_by,
+            due_by: due_by.map(StoredTime::from_millis),
             after: None,
             limit: usize::MAX,
         };
@@ -60,7 +60,7 @@ async fn write_with_remains(url: &str, rows: &[Row]) {
     let (store, secret) = (noex_store::open(url).await.unwrap(), state("secret", 0, 50));
     write_all(&*store, [rows, std::slice::from_ref(&secret)].concat()).await;
     write_all(&*store, [deletion(&secret)]).await;
-    store.close(0).await.unwrap();
+    store.close(NO_LEASE).await.unwrap();
 }
 
 #[tokio::test]
@@ -118,7 +118,7 @@ async fn contract_c65_the_keys_the_data_and_the_space_of_deleted_states_leave_th
     store.close(lease).await.unwrap();
     let again = noex_store::open(&url).await.unwrap();
     assert_eq!(again.id(), store.id());
-    assert_eq!(again.begin_lease().await, Ok(lease + 1));
+    assert_eq!(again.begin_lease().await, Ok(LeaseId::new(lease.get() + 1)));
     assert_eq!(inode(&path), new.ino());
 }
 
@@ -139,8 +139,10 @@ async fn contract_c65_changes_during_a_compaction_are_kept() {
             rows.insert(1_000 + round, changes[0].clone());
             changes.extend(rows.remove(&(2 * round + 1)).as_ref().map(deletion));
             let changed = rows.get_mut(&(round % 200 * 2)).unwrap();
-            (changed.version, changed.due) =
-                (changed.version + 1, Some(rand::random::<u32>().into()));
+            (changed.version, changed.due) = (
+                changed.version.next(),
+                Some(StoredTime::from_millis(rand::random::<u32>().into())),
+            );
             changes.push(changed.clone());
             changes.sort_by(|a, b| a.key.cmp(&b.key));
             assert_eq!(
@@ -212,7 +214,7 @@ async fn contract_c65_a_kill_during_a_compaction_loses_nothing_and_calls_do_not_
         assert!(read(&*store, row).await.as_ref() == Some(row));
     }
     write_all(&*store, Vec::from_iter(rows.iter().map(deletion))).await;
-    store.close(0).await.unwrap();
+    store.close(NO_LEASE).await.unwrap();
     check(&mut nodes, &[]).await;
 }
 
@@ -227,7 +229,7 @@ async fn a_compaction_that_fails_leaves_the_store_in_use() {
         let store = noex_store::open(&url).await.unwrap();
         write_all(&*store, []).await;
         assert_has(&*store, &rows).await;
-        store.close(0).await.unwrap();
+        store.close(NO_LEASE).await.unwrap();
         assert_eq!(inode(&path), before);
     };
     fs::create_dir(path.with_extension("noex-new")).unwrap();

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use noex_durable::backend::{
-    Backend, BackendError, Beat, DueRows, Key, Replacement, Row, Scan, StateInfo,
+    Backend, BackendError, Beat, DueRows, Key, LeaseId, Replacement, Row, Scan, StateInfo,
+    StoredTime, Version,
 };
 use noex_testkit::PostgresServer;
 use tempfile::TempDir;
@@ -66,12 +67,12 @@ async fn kinds_are_distinct_and_sorted(store: &dyn Backend) {
 async fn rows_are_read_as_they_were_written(store: &dyn Backend) {
     let smallest = Row {
         data: Some([][..].into()),
-        due: Some(0),
+        due: Some(StoredTime::ZERO),
         ..row("read", b"", 1)
     };
     let largest = Row {
         data: Some(vec![0xff; 1 << 20].into()),
-        due: Some(i64::MAX as u64),
+        due: Some(StoredTime::MAX),
         format: u32::MAX,
         ..row("read", &rand::random::<[u8; 1_024]>(), 1 << 40)
     };
@@ -90,7 +91,7 @@ async fn rows_are_read_as_they_were_written(store: &dyn Backend) {
 async fn a_row_follows_the_stored_one_or_replaces_one_of_its_lease(store: &dyn Backend) {
     for (kind, accepted) in [("same lease", 5..=7), ("other lease", 6..=6)] {
         let old = [4, 5, 6, 7].map(|key| Row {
-            due: Some(1),
+            due: Some(StoredTime::from_millis(1)),
             ..row(kind, &[key], 5)
         });
         let new = [4, 5, 6, 7].map(|key| row(kind, &[key], key.into()));
@@ -105,7 +106,7 @@ async fn a_row_follows_the_stored_one_or_replaces_one_of_its_lease(store: &dyn B
                 .await
                 .unwrap();
             for (old, new) in old.iter().zip(&new) {
-                let is_accepted = accepted.contains(&new.version);
+                let is_accepted = accepted.contains(&new.version.get());
                 assert_eq!(refused.contains(&new.key), !is_accepted, "{new:?}");
                 assert_eq!(
                     &read(store, new).await.unwrap(),
@@ -142,7 +143,7 @@ async fn a_removed_lease_writes_nothing(store: &dyn Backend) {
 
 async fn a_deleted_state_is_gone_and_can_be_created_again(store: &dyn Backend) {
     let first = Row {
-        due: Some(1),
+        due: Some(StoredTime::from_millis(1)),
         ..row("delete", b"a", 1)
     };
     let lease = write_all(store, [first.clone()]).await;
@@ -169,7 +170,7 @@ async fn a_deleted_state_is_gone_and_can_be_created_again(store: &dyn Backend) {
     assert!(stored.as_ref().is_none_or(|it| it.data.is_none()));
     assert_eq!(list(store, "delete", None).await, []);
 
-    let again = row("delete", b"a", stored.map_or(0, |it| it.version) + 1);
+    let again = row("delete", b"a", stored.map_or(0, |it| it.version.get()) + 1);
     write_all(store, [again.clone()]).await;
     assert_eq!(read(store, &first).await, Some(again));
     assert_eq!(list(store, "delete", Some(1)).await, []);
@@ -177,11 +178,11 @@ async fn a_deleted_state_is_gone_and_can_be_created_again(store: &dyn Backend) {
 
 async fn only_a_row_that_is_as_it_was_read_is_replaced(store: &dyn Backend) {
     let [missing, version, format, data, same, deleted] = [0, 1, 2, 3, 4, 5].map(|key| Row {
-        due: Some(1),
+        due: Some(StoredTime::from_millis(1)),
         ..row("replace", &[key], 5)
     });
     let mut stored = [&version, &format, &data, &same, &deleted].map(Row::clone);
-    (stored[0].version, stored[1].format) = (6, 1);
+    (stored[0].version, stored[1].format) = (Version::new(6), 1);
     stored[2].data = Some("other".into());
     let lease = write_all(store, stored.clone()).await;
     let mut all = [missing, version, format, data, same, deleted].map(|old| Replacement {
@@ -193,9 +194,11 @@ async fn only_a_row_that_is_as_it_was_read_is_replaced(store: &dyn Backend) {
         },
         old,
     });
-    (all[5].new.version, all[5].new.due, all[5].new.data) = (6, None, None);
+    (all[5].new.version, all[5].new.due, all[5].new.data) = (Version::new(6), None, None);
     assert_eq!(
-        store.replace(lease + 1, all.clone().into()).await,
+        store
+            .replace(LeaseId::new(lease.get() + 1), all.clone().into())
+            .await,
         Err(BackendError::LeaseLost)
     );
     let mut refused = store.replace(lease, all.clone().into()).await.unwrap();
@@ -221,7 +224,7 @@ async fn a_writer_notices_a_replacement_only_if_it_has_the_next_version(store: &
         let old = row("notice", key, 5);
         let lease = write_all(store, [old.clone()]).await;
         let new = Row {
-            version,
+            version: Version::new(version),
             data: Some("new".into()),
             ..old.clone()
         };
@@ -252,11 +255,16 @@ async fn scans_are_ordered_and_paged(store: &dyn Backend) {
         ..row(kind, key, version)
     };
     for kind in ["sca", "scan", "scan2"] {
-        write_all(store, keys.map(|key| with_alarm(kind, key, 1, Some(2)))).await;
+        write_all(
+            store,
+            keys.map(|key| with_alarm(kind, key, 1, Some(StoredTime::from_millis(2)))),
+        )
+        .await;
     }
     write_all(
         store,
-        [0, 1, 2, 3, 4, 5].map(|it| with_alarm("scan", keys[it], 2, alarms[it])),
+        [0, 1, 2, 3, 4, 5]
+            .map(|it| with_alarm("scan", keys[it], 2, alarms[it].map(StoredTime::from_millis))),
     )
     .await;
     let info = |it: usize| StateInfo {
@@ -264,7 +272,7 @@ async fn scans_are_ordered_and_paged(store: &dyn Backend) {
         version: 2,
         format: 7,
         size: 9,
-        due: alarms[it],
+        due: alarms[it].map(StoredTime::from_millis),
     };
     assert_eq!(
         list(store, "scan", None).await,
@@ -278,11 +286,17 @@ async fn scans_are_ordered_and_paged(store: &dyn Backend) {
 
     let kinds = ["sc", "sca", "scan", "scan\0", "scan2"].map(|kind| DueRows::Alarms(kind.into()));
     assert_eq!(
-        store.are_due(&kinds, 1).await.unwrap(),
+        store
+            .are_due(&kinds, StoredTime::from_millis(1))
+            .await
+            .unwrap(),
         [false, false, true, false, false]
     );
     assert_eq!(
-        store.are_due(&kinds, 2).await.unwrap(),
+        store
+            .are_due(&kinds, StoredTime::from_millis(2))
+            .await
+            .unwrap(),
         [false, true, true, false, true]
     );
 }
@@ -316,7 +330,7 @@ pub(crate) fn row(kind: &str, key: &[u8], version: u64) -> Row {
             kind: kind.into(),
             key: key.into(),
         },
-        version,
+        version: Version::new(version),
         format: 0,
         due: None,
         data: Some(format!("version {version}").into()),
@@ -324,7 +338,7 @@ pub(crate) fn row(kind: &str, key: &[u8], version: u64) -> Row {
 }
 
 /// Writes rows under a new lease, and returns this lease.
-pub(crate) async fn write_all(store: &dyn Backend, rows: impl Into<Arc<[Row]>>) -> u64 {
+pub(crate) async fn write_all(store: &dyn Backend, rows: impl Into<Arc<[Row]>>) -> LeaseId {
     let lease = store.begin_lease().await.unwrap();
     assert_eq!(
         store
@@ -346,7 +360,7 @@ async fn list(store: &dyn Backend, kind: &str, due_by: Option<u64>) -> Vec<State
     loop {
         let scan = Scan {
             kind: kind.into(),
-            due_by,
+            due_by: due_by.map(StoredTime::from_millis),
             after: all.last().cloned(),
             limit: 2,
         };

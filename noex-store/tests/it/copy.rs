@@ -7,7 +7,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use noex_durable::backend::{Key, Row};
+use noex_durable::backend::{Key, NO_LEASE, Row, StoredTime};
 use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 
@@ -21,7 +21,9 @@ use crate::protocol::{ACCOUNTS, Event, Order, Plan, now};
 pub(crate) fn states() -> Vec<Row> {
     let state = |number: u16| Row {
         format: number.into(),
-        due: number.is_multiple_of(3).then_some(number.into()),
+        due: number
+            .is_multiple_of(3)
+            .then_some(StoredTime::from_millis(number.into())),
         data: Some(vec![number as u8; 8_000].into()),
         ..row("kind", &number.to_be_bytes(), 5 + u64::from(number))
     };
@@ -38,7 +40,7 @@ async fn stored(url: &str, rows: &[Row]) -> Vec<Row> {
     let store = noex_store::open(url).await.unwrap();
     let keys: Vec<Key> = rows.iter().map(|it| it.key.clone()).collect();
     let stored = store.read(&keys).await.unwrap().into_iter().flatten();
-    store.close(0).await.unwrap();
+    store.close(NO_LEASE).await.unwrap();
     let stored = stored.map(|it| it.row);
     stored.filter(|it| it.data.is_some()).collect()
 }
@@ -51,7 +53,7 @@ async fn assert_is_unfinished(url: &str) {
 /// Deletes the first state, changes the second one, and creates the third one again.
 async fn change(url: &str, states: &[Row]) {
     let next = |index: usize, data: Option<&'static str>| Row {
-        version: states[index].version + 1,
+        version: states[index].version.next(),
         data: data.map(Into::into),
         ..states[index].clone()
     };
@@ -63,7 +65,7 @@ async fn change(url: &str, states: &[Row]) {
 async fn assert_is_finished(from: &str, to: &str, states: &[Row]) {
     let mut expected = stored(from, states).await;
     assert_eq!(expected.len(), states.len() - 1);
-    expected[1].version = states[2].version + 1;
+    expected[1].version = states[2].version.next();
     assert!(stored(to, states).await == expected);
 }
 

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use noex::prelude::*;
-use noex_durable::backend::{Answer, BackendError, Scan};
+use noex_durable::backend::{Answer, BackendError, Scan, StoredTime};
 use noex_testkit::{Cut, PgBouncer, PostgresPair, Replication};
 use rustix::process::Signal;
 use tokio::time::Instant;
@@ -39,7 +39,7 @@ async fn contract_c65_a_commit_that_the_standby_lacks_is_neither_confirmed_nor_r
         for due_by in [None, Some(1)] {
             let scan = Scan {
                 kind: kind.into(),
-                due_by,
+                due_by: due_by.map(StoredTime::from_millis),
                 after: None,
                 limit: 1,
             };

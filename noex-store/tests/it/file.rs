@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use noex::prelude::*;
 use noex::store::StoreError;
+use noex_durable::backend::NO_LEASE;
 use tempfile::TempDir;
 
 use crate::checker::check;
@@ -160,7 +161,7 @@ async fn a_changed_byte_is_harmless_or_detected() {
                         latest,
                         "byte {position}"
                     );
-                    store.close(0).await.unwrap();
+                    store.close(NO_LEASE).await.unwrap();
                 }
                 Err(error) => {
                     assert!(

@@ -7,10 +7,10 @@ use noex::job::JobId;
 use noex::prelude::*;
 use noex::store::{MessageFilter, Store};
 use noex_core::codec::encode_value;
-use noex_durable::backend::Commit;
 use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt,
 };
+use noex_durable::backend::{Commit, StoredTime};
 use noex_testkit::{Browser, PostgresServer};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -172,7 +172,7 @@ async fn write_parked(url: &str, kind: &str, arguments: Value) {
     let job = Message {
         id: id.clone(),
         due: NextAttempt::PARKED,
-        since: SINCE,
+        since: StoredTime::from_millis(SINCE),
         failures: 20,
         error: Some("no way".into()),
         data: encode_value(&data).unwrap(),

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 use noex::prelude::*;
-use noex_durable::backend::Row;
+use noex_durable::backend::{Row, StoredTime, Version};
 use noex_testkit::PostgresServer;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -25,8 +25,8 @@ pub(crate) async fn store(arguments: &[&str]) -> Vec<Value> {
 
 async fn prints_states(url: &str) {
     let with_alarm = Row {
-        due: Some(5),
-        version: 3,
+        due: Some(StoredTime::from_millis(5)),
+        version: Version::new(3),
         ..state("cart", ("shop", -1), 2, json!({ "items": ["tea"] }))
     };
     let deleted = Row {

@@ -234,7 +234,7 @@ async fn no_other_write_is_combined_with_a_patch_or_a_base() {
     }
     for tool in [&unaware, &Writer::open(&url).await] {
         let old = write_twice().await;
-        let new = Cart::new().row("cart", old.version);
+        let new = Cart::new().row("cart", old.version.get());
         let replace = async |old: &Row| {
             let replacement = Replacement {
                 old: old.clone(),
@@ -259,7 +259,7 @@ async fn no_other_write_is_combined_with_a_patch_or_a_base() {
     assert!(decode_value::<serde::de::IgnoredAny>(&damaged.data.unwrap()).is_err());
     assert_fails(turn(&url, "off").await, "locked or damaged");
 
-    let deletion = Row::deleted(last.key, last.version + 1);
+    let deletion = Row::deleted(last.key, last.version.next());
     store(&Writer::open(&url).await, &deletion).await;
     assert_eq!(server.count(PATCHED).await, 0);
 }

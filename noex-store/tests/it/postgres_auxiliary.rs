@@ -9,7 +9,7 @@ use noex_durable::backend::auxiliary::{
     View,
 };
 use noex_durable::backend::auxiliary_tables::{LogPosition, LogRead, ViewList};
-use noex_durable::backend::{Backend, BackendError, Commit, Key, Row};
+use noex_durable::backend::{Backend, BackendError, Commit, Key, LeaseId, Row, StoredTime};
 use noex_testkit::{PgBouncer, PostgresServer};
 
 use crate::conformance::{read, row};
@@ -22,7 +22,7 @@ const OLD_TABLES: &str = "noex_store, noex_lease, noex_state";
 /// A store with a lease.
 pub(crate) struct Writer {
     pub(crate) store: Arc<dyn Backend>,
-    pub(crate) lease: u64,
+    pub(crate) lease: LeaseId,
 }
 
 impl Writer {
@@ -59,7 +59,10 @@ impl Writer {
             slot: ReceiverSlot::entity(7),
         }
         .into()];
-        let pages = self.store.auxiliary().messages(self.lease, &receivers, 1);
+        let pages =
+            self.store
+                .auxiliary()
+                .messages(self.lease, &receivers, StoredTime::from_millis(1));
         pages.await.unwrap().remove(0)
     }
 }
@@ -75,7 +78,7 @@ pub(crate) fn all_rows(kind: &str) -> AuxiliaryRows {
         part: 0,
         digest: 1,
         reply: None,
-        expires: 1,
+        expires: StoredTime::from_millis(1),
     };
     let message = Message {
         id: MessageId {
@@ -83,7 +86,7 @@ pub(crate) fn all_rows(kind: &str) -> AuxiliaryRows {
             number: MessageNumber::UNASSIGNED,
         },
         due: NextAttempt::AT_ONCE,
-        since: 1,
+        since: StoredTime::from_millis(1),
         failures: 0,
         error: None,
         data: Bytes::new(),
@@ -149,7 +152,13 @@ async fn a_node_works_without_the_tables_until_the_owner_migrates(server: &Postg
         ann.write(state, AuxiliaryRows::default()).await.unwrap();
     }
     assert_eq!(ann.messages(key("late")).await, []);
-    assert_eq!(ann.store.auxiliary().purge(1).await, Ok(false));
+    assert_eq!(
+        ann.store
+            .auxiliary()
+            .purge(StoredTime::from_millis(1))
+            .await,
+        Ok(false)
+    );
     assert_eq!(bob.auxiliary().views(&list).await, Ok(vec![]));
 
     noex_store::open(&server.url()).await.unwrap();
@@ -279,7 +288,7 @@ async fn a_lookup_waits_for_no_purge_and_no_write(server: &PostgresServer, write
         assert_eq!(writer.messages(key("twice")).await.len(), 1);
         drop(blocker);
     };
-    let (purged, written, ()) = tokio::join!(tables.purge(0), write, look_up);
+    let (purged, written, ()) = tokio::join!(tables.purge(StoredTime::ZERO), write, look_up);
     assert!(purged.is_ok() && written.is_ok(), "{purged:?} {written:?}");
 }
 
@@ -293,7 +302,7 @@ async fn purges_leave_only_what_still_counts(server: &PostgresServer, writer: &W
     let state = writer.write(row("many", b"a", 1), AuxiliaryRows::default());
     state.await.unwrap();
     let purge = async |now| while writer.store.auxiliary().purge(now).await.unwrap() {};
-    purge(12_000).await;
+    purge(StoredTime::from_millis(12_000)).await;
     assert_eq!(server.count("noex_receipt").await, 1);
     assert_eq!(server.count("noex_log WHERE number <> 2").await, 0);
     // Only an empty log needs its trim, and only for as long as the state has a row.
@@ -304,7 +313,7 @@ async fn purges_leave_only_what_still_counts(server: &PostgresServer, writer: &W
     later.await.unwrap();
     let forget = "DELETE FROM noex_state WHERE kind = 'many'";
     server.execute(forget).await;
-    purge(12_000 + 86_400_000).await;
+    purge(StoredTime::from_millis(12_000 + 86_400_000)).await;
     assert_eq!(server.count("noex_trim").await, 0);
 }
 
@@ -313,7 +322,7 @@ async fn a_deleted_log_leaves_only_its_remnant_after_a_day(
     writer: &Writer,
 ) {
     let tables = writer.store.auxiliary();
-    let purge = async || while tables.purge(1).await.unwrap() {};
+    let purge = async || while tables.purge(StoredTime::from_millis(1)).await.unwrap() {};
     let deleted = Row {
         data: None,
         ..row("erased", b"a", 1)

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use noex::prelude::*;
 use noex::store::RefreshReport;
 use noex::testing::cluster_with_seed;
-use noex_durable::backend::Row;
+use noex_durable::backend::{Row, StoredTime, Version};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -26,8 +26,8 @@ async fn a_refresh_rewrites_what_loads_and_keeps_versions_and_alarms(place: Node
     let (due, version) = (Some(1 << 50), 7);
     let left = [euros(1_000, -1), state("wallet", 1_001, 2, ())];
     let with_alarm = Row {
-        due,
-        version,
+        due: due.map(StoredTime::from_millis),
+        version: Version::new(version),
         ..euros(1_002, 3)
     };
     let rows = (0..300).map(|key| euros(key, key.into()));
@@ -46,8 +46,8 @@ async fn a_refresh_rewrites_what_loads_and_keeps_versions_and_alarms(place: Node
     let formats = store.check::<Cents>().await.unwrap().formats;
     assert_eq!(formats, [(0, 1), (1, 301), (2, 1)].into());
     let rewritten = Row {
-        due,
-        version,
+        due: due.map(StoredTime::from_millis),
+        version: Version::new(version),
         ..state("wallet", 1_002, 1, Cents { cents: 300 })
     };
     assert_eq!(

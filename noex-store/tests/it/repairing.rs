@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use noex::prelude::*;
 use noex::store::{Repair, StoreError};
 use noex::testing::cluster_with_seed;
-use noex_durable::backend::Row;
+use noex_durable::backend::{Row, StoredTime};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -35,7 +35,7 @@ fn assert_is_refused(outcome: &Result<Repair, StoreError>, reason: &str) {
 on_each_store!(a_broken_state_is_replaced_or_deleted);
 async fn a_broken_state_is_replaced_or_deleted(place: NodePair) {
     let with_alarm = |row| Row {
-        due: Some(1 << 50),
+        due: Some(StoredTime::from_millis(1 << 50)),
         ..row
     };
     let mut rows = [euros(1, -7), euros(2, -1), euros(3, 0), euros(4, 0)].map(with_alarm);

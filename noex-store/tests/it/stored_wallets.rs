@@ -4,7 +4,7 @@ use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
 use noex_core::codec::encode_value;
-use noex_durable::backend::{Key, Row};
+use noex_durable::backend::{Key, LeaseId, Row, Version};
 use noex_durable::encode_key;
 use noex_testkit::PostgresServer;
 use tempfile::TempDir;
@@ -62,7 +62,7 @@ pub(crate) fn state(kind: &str, key: impl Serialize, format: u32, value: impl Se
             kind: kind.into(),
             key: encode_key(&key).unwrap(),
         },
-        version: 1,
+        version: Version::FIRST,
         format,
         due: None,
         data: Some(encode_value(&value).unwrap()),
@@ -131,7 +131,7 @@ impl NodePair {
         // A new lease would end that of the file's node, which is its first one.
         let lease = match backend.is_shared() {
             true => backend.begin_lease().await.unwrap(),
-            false => 1,
+            false => LeaseId::new(1),
         };
         assert_eq!(
             backend

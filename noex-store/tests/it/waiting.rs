@@ -6,7 +6,7 @@ use noex_core::codec::encode_value;
 use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, MessageId, MessageNumber, NextAttempt, View,
 };
-use noex_durable::backend::{Backend, Commit};
+use noex_durable::backend::{Backend, Commit, LeaseId, StoredTime};
 use serde_json::json;
 
 use crate::stored_wallets::state;
@@ -24,7 +24,7 @@ pub(crate) fn message(sender: u8, number: u64, due: NextAttempt) -> Message {
             number: MessageNumber::from_stored(number),
         },
         due,
-        since: SINCE,
+        since: StoredTime::from_millis(SINCE),
         failures: if due.is_parked() { 20 } else { 0 },
         error: due.is_parked().then(|| "too poor".into()),
         data: encode_value(&data).unwrap(),
@@ -83,7 +83,7 @@ pub(crate) fn accounts() -> [Commit; 2] {
 }
 
 /// Writes commits under a new lease, and returns this lease.
-pub(crate) async fn commit(store: &dyn Backend, commits: impl Into<Arc<[Commit]>>) -> u64 {
+pub(crate) async fn commit(store: &dyn Backend, commits: impl Into<Arc<[Commit]>>) -> LeaseId {
     let lease = store.begin_lease().await.unwrap();
     assert_eq!(store.write(lease, commits.into()).await, Ok(Vec::new()));
     lease

@@ -11,7 +11,7 @@ use noex::prelude::*;
 use noex_core::call::ReplyFuture;
 use noex_core::codec::{Payload, encode_into};
 use noex_core::{Encoded, LocalNode, Target};
-use noex_durable::backend::due_of;
+use noex_durable::backend::StoredTime;
 use tokio::time::sleep;
 
 use super::account::{Account, AccountCall, Reply};
@@ -26,12 +26,12 @@ const FIRST: u8 = 8;
 /// Returns the result of the repeat.
 pub(super) async fn work(key: Key, call: Id) -> Result<Reply, CallError> {
     let node = LocalNode::current().unwrap();
-    let deadline = due_of(node.wall_clock() + secs(30));
+    let deadline = StoredTime::ceil(node.wall_clock() + secs(30));
     let first = async {
         sleep(world(|it| it.time(0..20))).await;
-        attempt(key, call, ONCE | FIRST, deadline).await
+        attempt(key, call, ONCE | FIRST, deadline.as_millis()).await
     };
-    tokio::join!(biased; attempt(key, call, ONCE, deadline), first).0
+    tokio::join!(biased; attempt(key, call, ONCE, deadline.as_millis()), first).0
 }
 
 async fn attempt(key: Key, call: Id, flags: u8, deadline: u64) -> Result<Reply, CallError> {

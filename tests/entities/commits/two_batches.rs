@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use noex::prelude::*;
 use noex::testing::{Fate, Interceptor, cluster_with_seed, delivered};
-use noex_durable::backend::{Commit, Key};
+use noex_durable::backend::{Commit, Key, Version};
 use tokio::time::sleep;
 
 use crate::seeds::seeds;
@@ -44,7 +44,7 @@ impl Runner {
 /// Fails every fifth batch, and counts the batches that are sent before it is repeated.
 struct Overtaking {
     batches: usize,
-    failed: Vec<BTreeSet<(Key, u64)>>,
+    failed: Vec<BTreeSet<(Key, Version)>>,
     count: Arc<AtomicU32>,
 }
 

@@ -18,8 +18,8 @@ use noex_durable::backend::auxiliary_tables::{
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
 use noex_durable::backend::{
-    Answer, Backend, BackendError, Beat, Commit, DueRows, Key, Replacement, Scan, StartRead,
-    StartRows, StateInfo, StoredRow,
+    Answer, Backend, BackendError, Beat, Commit, DueRows, Key, LeaseId, Replacement, Scan,
+    StartRead, StartRows, StateInfo, StoredRow, StoredTime,
 };
 use tokio::time::sleep;
 
@@ -114,9 +114,9 @@ macro_rules! pass_on {
 
 impl Backend for Spy {
     pass_on! { std::convert::identity;
-        begin_lease() -> u64;
-        renew(lease: u64, expired: &'a [Beat]) -> Vec<Beat>;
-        close(lease: u64) -> ();
+        begin_lease() -> LeaseId;
+        renew(lease: LeaseId, expired: &'a [Beat]) -> Vec<Beat>;
+        close(lease: LeaseId) -> ();
         read(keys: &'a [Key]) -> Vec<Option<StoredRow>>;
         read_for_starts(keys: &'a [Key], starts: &'a [StartRead])
             -> (Vec<Option<StoredRow>>, Vec<StartRows>);
@@ -132,21 +132,21 @@ impl Backend for Spy {
         true
     }
 
-    fn write(&self, lease: u64, all: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
+    fn write(&self, lease: LeaseId, all: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         Box::pin(async move {
             self.index(all.iter().flat_map(|it| &it.auxiliary))?;
             self.delayed(self.store.backend().write(lease, all)).await
         })
     }
 
-    fn replace(&self, lease: u64, all: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
+    fn replace(&self, lease: LeaseId, all: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
         Box::pin(async move {
             self.index(all.iter().flat_map(|it| &it.auxiliary))?;
             self.delayed(self.store.backend().replace(lease, all)).await
         })
     }
 
-    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: StoredTime) -> Answer<'a, Vec<bool>> {
         if self.are_messages_locked.load(Relaxed) && !rows.iter().all(DueRows::is_alarms) {
             return Box::pin(pending());
         }
@@ -161,15 +161,15 @@ impl Backend for Spy {
 impl AuxiliaryTables for Spy {
     pass_on! { Backend::auxiliary;
         receipts(calls: &'a [(Key, RequestHash)]) -> Vec<Vec<Receipt>>;
-        messages(lease: u64, reads: &'a [MessageRead], due_by: u64) -> Vec<Vec<Message>>;
+        messages(lease: LeaseId, reads: &'a [MessageRead], due_by: StoredTime) -> Vec<Vec<Message>>;
         scan_messages(scan: &'a MessageScan) -> Vec<DueMessage>;
         lanes(reads: &'a [LaneRead]) -> Vec<Option<LaneFront>>;
         list_messages(list: &'a MessageList) -> Vec<(Receiver, Message)>;
         settle(rows: &'a [(Key, MessageId)], verdict: Verdict) -> u64;
-        backlog(now: u64) -> Vec<Backlog>;
+        backlog(now: StoredTime) -> Vec<Backlog>;
         view_digests(keys: &'a [Key]) -> Vec<Option<u64>>;
         views(list: &'a ViewList) -> Vec<(EncodedKey, View)>;
-        purge(now: u64) -> bool;
+        purge(now: StoredTime) -> bool;
     }
 
     fn check(&self) -> Answer<'_, ()> {
@@ -179,7 +179,7 @@ impl AuxiliaryTables for Spy {
         }))
     }
 
-    fn entries<'a>(&'a self, lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
+    fn entries<'a>(&'a self, lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
         self.log_reads.fetch_add(1, Relaxed);
         self.delayed(self.store.backend().auxiliary().entries(lease, reads))
     }

@@ -93,7 +93,7 @@ async fn the_timers_that_an_older_release_has_left_behind_are_removed() {
     let Row { key, version, .. } = COMMITS.take().pop().unwrap().row;
     let store = Store::of(&net.node("a")).unwrap();
     let lease = store.backend().begin_lease().await.unwrap();
-    let deletion = [Commit::from(Row::deleted(key, version + 1))].into();
+    let deletion = [Commit::from(Row::deleted(key, version.next()))].into();
     assert_eq!(store.backend().write(lease, deletion).await, Ok(vec![]));
     sleep(secs(15)).await;
     assert_eq!(store.backlog().await.unwrap(), []);

@@ -10,6 +10,7 @@ use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
 use noex_core::codec::{decode_state, encode_state};
+use noex_durable::backend::Version;
 use noex_gen_server::moving::State;
 use noex_gen_server::versions::{EncodedState, decode, encode, load};
 use serde_json::{Value, json};
@@ -246,7 +247,7 @@ async fn contract_c81_a_state_has_the_old_format_whenever_that_loses_nothing() {
     let (_net, store) = with_wallet(0, 3).await;
     V2::host(()).await.unwrap();
     assert_eq!(V2::of(1).cents().await, Ok(300));
-    assert_eq!(row(&store, "wallet", 1).await.version, 1);
+    assert_eq!(row(&store, "wallet", 1).await.version, Version::FIRST);
     for (cents, format, balance) in [(100, 0, 4), (50, 1, 450), (50, 0, 5)] {
         let cents = V2::of(1).add(cents).await.unwrap();
         assert_eq!(stored(&store, "wallet", 1).await, (format, wallet(balance)));

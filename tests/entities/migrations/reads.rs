@@ -3,6 +3,7 @@
 use noex::prelude::*;
 use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
+use noex_durable::backend::Version;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -67,7 +68,7 @@ async fn contract_c81_only_a_change_of_the_state_drops_a_renamed_field() {
     let (_net, store) = profile(1, &old).await;
     assert_eq!(Profile::of(1).id().await, Ok(7));
     Profile::of(1).set_name(None).await.unwrap();
-    assert_eq!(row(&store, "profile", 1).await.version, 1);
+    assert_eq!(row(&store, "profile", 1).await.version, Version::FIRST);
     Profile::of(1).remind().await.unwrap();
     assert!(row(&store, "profile", 1).await.due.is_some());
     sleep(secs(10)).await;
@@ -86,7 +87,7 @@ async fn contract_c81_a_read_stores_its_random_default_and_keeps_a_renamed_field
     assert_eq!(state, json!({ "nick": "ann", "id": id }));
     Profile::of(1).stop().await.unwrap();
     assert_eq!(Profile::of(1).id().await, Ok(id));
-    assert_eq!(row(&store, "profile", 1).await.version, 2);
+    assert_eq!(row(&store, "profile", 1).await.version, Version::new(2));
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,7 +8,7 @@ use noex::prelude::*;
 use noex::store::Store;
 use noex_core::codec::encode_value;
 use noex_core::id::EncodedKey;
-use noex_durable::backend::{Key, Row};
+use noex_durable::backend::{Key, Row, Version};
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -142,7 +142,7 @@ fn key_of(kind: &str, key: u64) -> Key {
 pub(super) async fn put(store: &Store, (kind, key): (&str, u64), format: u32, state: &Value) {
     let row = Row {
         key: key_of(kind, key),
-        version: 1,
+        version: Version::FIRST,
         format,
         due: None,
         data: Some(encode_value(state).unwrap()),

@@ -9,7 +9,7 @@ use noex::store::Store;
 use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
 use noex_core::id::EncodedKey;
-use noex_durable::backend::{Key, Row};
+use noex_durable::backend::{Key, Row, Version};
 
 use super::codec::{Field, Filter, Flattened, Tagged, filter, flattened};
 use super::model::Value;
@@ -190,7 +190,7 @@ async fn store_as_released(store: &Store, state: &impl Serialize) {
             kind: "basket".into(),
             key: EncodedKey::from(&[1][..]),
         },
-        version: 1,
+        version: Version::FIRST,
         format: 0,
         due: None,
         data: released::encode(state).map(Into::into),

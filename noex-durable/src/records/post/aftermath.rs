@@ -8,7 +8,7 @@ use noex_gen_server::durable::{Home, WakeUp, trace_of};
 
 use super::state::Post;
 use crate::backend::auxiliary::{AuxiliaryRows, Message};
-use crate::backend::{Commit, Key, Row, due_of};
+use crate::backend::{Commit, Key, Row, StoredTime};
 use crate::leases::OpenKey;
 use crate::messages::{MessageSource, after_failure, cast_name, slot_of};
 use crate::records::Remains;
@@ -94,9 +94,9 @@ impl Aftermath {
         if row.version != self.remains.stored {
             return false;
         }
-        row.version += 1;
+        row.version = row.version.next();
         let cause = self.remains.cause.as_deref().unwrap_or(INTERRUPTED);
-        let now = due_of(lease.now());
+        let now = StoredTime::ceil(lease.now());
         let failed = failed.into_iter().map(|row| after_failure(row, cause, now));
         let failed = Vec::from_iter(failed);
         let mut own = BTreeMap::new();

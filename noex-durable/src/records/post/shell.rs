@@ -14,7 +14,7 @@ use super::state::Post;
 use super::watchdog::watch;
 use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, NextAttempt, Receiver};
 use crate::backend::message_page::MessageRead;
-use crate::backend::{BackendError, Key, due_of, lane_of_sender, timer_id};
+use crate::backend::{BackendError, Key, StoredTime, Version, lane_of_sender, timer_id};
 use crate::messages::{
     Output, Task, after_crashes, after_failure, before_attempt, next_run, receiver_of, slot_of,
 };
@@ -215,7 +215,7 @@ impl PostShell<'_> {
     /// Lets the commit of the running handler set the timer `name`.
     pub(crate) fn set_timer(self, name: &str, due: Duration, cast: Bytes, digest: &CastDigest) {
         let Self(record) = self;
-        let due = NextAttempt::at(due_of(due));
+        let due = NextAttempt::at(StoredTime::ceil(due));
         let seed = record.with_post(|post| {
             let derived = post.lineage.next_timer(name, due.time(), digest);
             derived.unwrap_or_else(|| {
@@ -233,7 +233,7 @@ impl PostShell<'_> {
 
     /// Like [`set_timer`](Self::set_timer), but keeps a stored time that is earlier.
     pub(crate) fn set_series(self, name: &str, due: Duration, data: Bytes) {
-        let due = NextAttempt::at(due_of(due));
+        let due = NextAttempt::at(StoredTime::ceil(due));
         self.change_timer(name, data.len(), |rows, id| {
             rows.set_kept(Message::timer(id, due, data));
         });
@@ -247,7 +247,7 @@ impl PostShell<'_> {
 
     /// Handles the confirmation of `version`: wakes the receivers of its messages, and lets this
     /// server read its next page.
-    pub(crate) fn stored(self, version: u64) {
+    pub(crate) fn stored(self, version: Version) {
         let Self(record) = self;
         let now = record.now();
         let receivers = self.step(|post| {
@@ -333,7 +333,7 @@ impl PostShell<'_> {
                     node.post(pid, Info::Other(Box::new(Prompt::Turn)));
                 }
                 Output::RingAt(due) => {
-                    let delay = Duration::from_millis(due).saturating_sub(self.0.lease().now());
+                    let delay = due.to_duration().saturating_sub(self.0.lease().now());
                     let ring = Box::new(Prompt::Ring);
                     effects::immediately(|| node.post_after(pid, pid, delay, ring));
                 }

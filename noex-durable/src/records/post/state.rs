@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use noex_gen_server::durable::WakeUp;
 
+use crate::backend::Version;
 use crate::backend::auxiliary::{AuxiliaryRows, MessageId};
 use crate::jobs::StartOrder;
 use crate::messages::{Intake, Lineage, Outflow, Permit};
@@ -37,7 +38,7 @@ pub(super) struct Running {
 
 impl Post {
     /// Creates the post of a server that has `queued` and `stored` these versions last.
-    pub(crate) const fn new(queued: u64, stored: u64) -> Self {
+    pub(crate) const fn new(queued: Version, stored: Version) -> Self {
         Self {
             intake: Intake::new(queued, stored),
             outflow: Outflow::new(),
@@ -77,7 +78,7 @@ impl Post {
     }
 
     /// Records that the running handler has queued a commit with these `rows`.
-    pub(crate) fn handle_queued(&mut self, version: u64, rows: Option<&AuxiliaryRows>) {
+    pub(crate) fn handle_queued(&mut self, version: Version, rows: Option<&AuxiliaryRows>) {
         self.intake.handle_queued(version, rows);
         self.outflow.handle_queued(version);
     }

@@ -8,7 +8,7 @@ use noex_gen_server::durable::has_if_exists;
 use super::PostShell;
 use crate::backend::auxiliary::{Message, MessageId, MessageNumber};
 use crate::backend::auxiliary_tables::MessageList;
-use crate::backend::{BackendError, is_result};
+use crate::backend::{BackendError, StoredTime, is_result};
 use crate::jobs::report_dropped_result;
 use crate::messages::has_reached_a_limit;
 use crate::records::Record;
@@ -71,7 +71,7 @@ async fn first_creating_in_store(record: &Record) -> Result<Option<MessageNumber
 }
 
 /// Returns the lowest number of a message that creates the entity.
-fn first_creating_of(rows: &[Message], now: u64) -> Option<MessageNumber> {
+fn first_creating_of(rows: &[Message], now: StoredTime) -> Option<MessageNumber> {
     let creating = rows
         .iter()
         .filter(|row| row.due.is_due_by(now) && !needs_state(row));

@@ -10,7 +10,7 @@ use noex_durable::backend::auxiliary_tables::{
     Rewind, Verdict, ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead};
-use noex_durable::backend::{Answer, BackendError, Key};
+use noex_durable::backend::{Answer, BackendError, Key, LeaseId, StoredTime};
 use redb::Error;
 
 use super::editor::Editor;
@@ -99,9 +99,9 @@ impl AuxiliaryTables for Client {
 
     fn messages<'a>(
         &'a self,
-        _lease: u64,
+        _lease: LeaseId,
         reads: &'a [MessageRead],
-        due_by: u64,
+        due_by: StoredTime,
     ) -> Answer<'a, Vec<Vec<Message>>> {
         self.answer_each(reads, move |view, read| view.messages(read, due_by))
     }
@@ -125,11 +125,11 @@ impl AuxiliaryTables for Client {
         self.edit(move |editor| editor.settle(&rows, verdict))
     }
 
-    fn backlog(&self, now: u64) -> Answer<'_, Vec<Backlog>> {
+    fn backlog(&self, now: StoredTime) -> Answer<'_, Vec<Backlog>> {
         self.list(move |view| view.backlog(now))
     }
 
-    fn entries<'a>(&'a self, _lease: u64, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
+    fn entries<'a>(&'a self, _lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
         self.answer_each(reads, AuxiliaryView::entries)
     }
 
@@ -142,11 +142,11 @@ impl AuxiliaryTables for Client {
         self.list(move |view| view.views(&list))
     }
 
-    fn purge(&self, now: u64) -> Answer<'_, bool> {
+    fn purge(&self, now: StoredTime) -> Answer<'_, bool> {
         self.edit(move |editor| editor.purge(now))
     }
 
-    fn passed_time(&self, now: u64) -> Answer<'_, Option<u64>> {
+    fn passed_time(&self, now: StoredTime) -> Answer<'_, Option<StoredTime>> {
         self.read(Purpose::Lookup, move |view| view.passed_time(now))
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use noex_durable::backend::auxiliary::{AuxiliaryRows, DISCARDED, Receipt, Receiver};
-use noex_durable::backend::{Key, Row, due_of};
+use noex_durable::backend::{Key, LeaseId, Row, StoredTime};
 use redb::{Error, ReadableTable, Table, WriteTransaction};
 
 use super::layout::{Fields, Section, VerifiedRow, receipt_name, receipt_value, view_value};
@@ -110,15 +110,17 @@ impl<'a> Editor<'a> {
     ///
     /// In a file without auxiliary rows, a retry can't write any of them twice, and requests never
     /// overtake each other. Such a file keeps nothing, so that earlier releases can still use it.
-    pub(crate) fn keep_version(&mut self, state: &Row, lease: u64) -> Result<(), Error> {
+    pub(crate) fn keep_version(&mut self, state: &Row, lease: LeaseId) -> Result<(), Error> {
         if self.rows.0.is_none() {
             return Ok(());
         }
-        let expires = due_of(wall_clock() + DELETED_TIME);
+        let expires = StoredTime::ceil(wall_clock() + DELETED_TIME);
         let name = Section::Deleted.of(&state.key);
         self.add_expiry(expires, &name)?;
-        let value = Fields::default().number(state.version).number(lease);
-        self.put(name, value.number(expires)).map(drop)
+        let value = Fields::default()
+            .number(state.version.get())
+            .number(lease.get());
+        self.put(name, value.time(expires)).map(drop)
     }
 
     pub(crate) fn forget_version(&mut self, key: &Key) -> Result<(), Error> {
@@ -126,7 +128,7 @@ impl<'a> Editor<'a> {
             let mut value = old.fields();
             let _version = value.number();
             let _lease = value.number();
-            let expires = value.number();
+            let expires = value.time();
             self.remove(expiry(expires, &old.name))?;
         }
         Ok(())
@@ -134,7 +136,7 @@ impl<'a> Editor<'a> {
 
     /// Removes some rows that have expired or are trimmed, and indexes some messages. Returns `true` if
     /// more may be left.
-    pub(crate) fn purge(&mut self, now: u64) -> Result<bool, Error> {
+    pub(crate) fn purge(&mut self, now: StoredTime) -> Result<bool, Error> {
         Ok(self.purge_expired(now)? | self.purge_trimmed()? | self.reindex_some(STEP_MESSAGES)?)
     }
 
@@ -206,8 +208,8 @@ impl<'a> Editor<'a> {
         Ok(())
     }
 
-    fn add_expiry(&mut self, expires: u64, name: &Fields) -> Result<(), Error> {
-        let written = Fields::default().number(due_of(wall_clock()));
+    fn add_expiry(&mut self, expires: StoredTime, name: &Fields) -> Result<(), Error> {
+        let written = Fields::default().time(StoredTime::ceil(wall_clock()));
         self.put(expiry(expires, name), written).map(drop)
     }
 
@@ -232,9 +234,9 @@ impl<'a> Editor<'a> {
         Ok(())
     }
 
-    fn purge_expired(&mut self, now: u64) -> Result<bool, Error> {
+    fn purge_expired(&mut self, now: StoredTime) -> Result<bool, Error> {
         let all = Section::Expiries.name();
-        let expired = self.remove_some(&all, &all.clone().number(now).end(), STEP_ROWS)?;
+        let expired = self.remove_some(&all, &all.clone().time(now).end(), STEP_ROWS)?;
         for index in &expired {
             let name = Fields(index.0[all.0.len() + 8..].into());
             let key = name.parse().server();
@@ -325,6 +327,6 @@ fn wall_clock() -> Duration {
     now.unwrap_or_default()
 }
 
-fn expiry(expires: u64, name: &Fields) -> Fields {
-    Section::Expiries.name().number(expires).raw(&name.0)
+fn expiry(expires: StoredTime, name: &Fields) -> Fields {
+    Section::Expiries.name().time(expires).raw(&name.0)
 }

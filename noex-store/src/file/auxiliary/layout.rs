@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary::{
     Message, MessageId, MessageNumber, NextAttempt, Receipt, Receiver, ReceiverSlot, View,
 };
+use noex_durable::backend::{Key, StoredTime};
 use redb::Error;
 
 /// A part of the table. The comments give the fields of the name, and then those of the value. A
@@ -74,6 +74,10 @@ pub(crate) struct Fields(pub(crate) Vec<u8>);
 impl Fields {
     pub(super) fn number(self, number: u64) -> Self {
         self.raw(&number.to_be_bytes())
+    }
+
+    pub(super) fn time(self, time: StoredTime) -> Self {
+        self.number(time.as_millis())
     }
 
     pub(super) fn message_number(self, number: MessageNumber) -> Self {
@@ -159,6 +163,10 @@ impl Parser<'_> {
         self.0.get_u64()
     }
 
+    pub(super) fn time(&mut self) -> StoredTime {
+        StoredTime::from_millis(self.number())
+    }
+
     pub(super) fn message_number(&mut self) -> MessageNumber {
         MessageNumber::from_stored(self.number())
     }
@@ -224,7 +232,7 @@ impl VerifiedRow {
             id: name.0.get_u128().to_be_bytes(),
             part: name.0.get_u8(),
             digest: value.number(),
-            expires: value.number(),
+            expires: value.time(),
             reply: if value.flag() {
                 Some(self.value.slice_ref(value.0))
             } else {
@@ -241,7 +249,7 @@ impl VerifiedRow {
         let message = Message {
             id: name.message_id(),
             due: value.due(),
-            since: value.number(),
+            since: value.time(),
             failures: value.0.get_u32(),
             error: if value.flag() {
                 Some(value.string())
@@ -275,13 +283,13 @@ pub(super) fn receipt_name(server: &Key, receipt: &Receipt) -> Fields {
 
 pub(super) fn receipt_value(receipt: &Receipt) -> Fields {
     let value = Fields::default().number(receipt.digest);
-    let value = value.number(receipt.expires).flag(receipt.reply.is_some());
+    let value = value.time(receipt.expires).flag(receipt.reply.is_some());
     value.raw(receipt.reply.as_deref().unwrap_or_default())
 }
 
 pub(super) fn message_value(slot: ReceiverSlot, message: &Message) -> Fields {
     let value = Fields::default().slot(slot).due(message.due);
-    let value = value.number(message.since);
+    let value = value.time(message.since);
     let value = value.raw(&message.failures.to_be_bytes());
     let value = match &message.error {
         Some(error) => value.flag(true).text(error.as_bytes()),
@@ -314,7 +322,7 @@ pub(super) fn index_rows(
 ) -> impl Iterator<Item = (Fields, Fields)> + use<> {
     let Receiver { key, slot } = to;
     let Message { id, due, .. } = message;
-    let with_age = |value: Fields| value.number(message.since).number(message.failures.into());
+    let with_age = |value: Fields| value.time(message.since).number(message.failures.into());
     let mut ready = None;
     if is_ready {
         let name = ready_name(&key.kind, *slot, *due, &key.key.0);

@@ -6,7 +6,6 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use noex_core::id::EncodedKey;
-use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary::{
     Message, MessageId, NextAttempt, Receipt, Receiver, RequestHash, View,
 };
@@ -15,6 +14,7 @@ use noex_durable::backend::auxiliary_tables::{
     PAGE_ROWS, ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, in_turns};
+use noex_durable::backend::{Key, StoredTime};
 use redb::{Error, ReadOnlyTable, ReadTransaction, TableError};
 
 use super::layout::{Fields, Parser, Section, VerifiedRow, ready_name};
@@ -39,9 +39,9 @@ impl AuxiliaryView {
         parts.map(|row| Ok(row?.receipt())).collect()
     }
 
-    pub(super) fn passed_time(&self, now: u64) -> Result<Option<u64>, Error> {
+    pub(super) fn passed_time(&self, now: StoredTime) -> Result<Option<StoredTime>, Error> {
         let all = Section::Expiries.name();
-        let mut expired = self.range(&all, &all.clone().number(now).end())?;
+        let mut expired = self.range(&all, &all.clone().time(now).end())?;
         let Some(last) = expired.next_back().transpose()? else {
             return Ok(None);
         };
@@ -50,14 +50,18 @@ impl AuxiliaryView {
         }
         let expires = last.name.parse().number();
         let written = last.fields().number();
-        Ok(Some(written.min(expires)))
+        Ok(Some(StoredTime::from_millis(written.min(expires))))
     }
 
-    pub(super) fn messages(&self, read: &MessageRead, due_by: u64) -> Result<Vec<Message>, Error> {
+    pub(super) fn messages(
+        &self,
+        read: &MessageRead,
+        due_by: StoredTime,
+    ) -> Result<Vec<Message>, Error> {
         let key = &read.receiver.key;
         let size = |message: &Message| message.data.len();
         let timed = Section::Timed.of(key);
-        let rows = self.range(&timed, &timed.clone().number(due_by).end())?;
+        let rows = self.range(&timed, &timed.clone().time(due_by).end())?;
         let rows = rows.map(|row| {
             let id = Parser(&row?.name.0[timed.0.len() + 8..]).message_id();
             let (_, message) = self.indexed(key, &id)?;
@@ -153,7 +157,7 @@ impl AuxiliaryView {
         page(parked, size)
     }
 
-    pub(super) fn backlog(&self, now: u64) -> Result<Vec<Backlog>, Error> {
+    pub(super) fn backlog(&self, now: StoredTime) -> Result<Vec<Backlog>, Error> {
         let mut kinds = BTreeMap::new();
         let mut start = Section::Ready.name();
         let end = Section::Ready.name().end();
@@ -162,10 +166,10 @@ impl AuxiliaryView {
             let kind = name.string();
             let slot = Section::Ready.of_kind(&kind).slot(name.slot());
             let due_by = now.min(NextAttempt::LATEST.time());
-            for row in self.range(&slot, &slot.clone().number(due_by).end())? {
+            for row in self.range(&slot, &slot.clone().time(due_by).end())? {
                 let row = row?;
                 let mut value = row.fields();
-                let since = value.number();
+                let since = value.time();
                 let failures = value.number();
                 // The failed ones are counted below.
                 if failures == 0 {
@@ -178,7 +182,7 @@ impl AuxiliaryView {
             let row = row?;
             let mut value = row.fields();
             let due = value.due();
-            let since = value.number();
+            let since = value.time();
             let failures = value.number();
             if due.is_due_by(now) || failures > 0 {
                 let mut name = row.name.parse();

@@ -1,8 +1,8 @@
 //! `Sections`: finds auxiliary rows by their names, in a read or a write transaction.
 
 use bytes::Bytes;
-use noex_durable::backend::Key;
 use noex_durable::backend::auxiliary_tables::page_of;
+use noex_durable::backend::{Key, LeaseId, Version};
 use redb::{Error, ReadableTable, TableDefinition};
 
 use super::layout::{Fields, Section, VerifiedRow, verified};
@@ -26,8 +26,8 @@ impl<T: ReadableTable<Raw, Raw>> Sections<T> {
         };
         let mut value = row.fields();
         Ok(Some(LastWrite {
-            version: value.number(),
-            lease: value.number(),
+            version: Version::new(value.number()),
+            lease: LeaseId::new(value.number()),
         }))
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use noex_durable::backend::auxiliary::AuxiliaryRows;
-use noex_durable::backend::{BackendError, Key, NO_LEASE, Replacement, Row};
+use noex_durable::backend::{BackendError, Key, NO_LEASE, Replacement, Row, StoredTime, Version};
 
 use super::writer::{
     FAR, Reader, Writer, all_rows, commit, deleted, entries, key, receipt, receipts, to, trim, view,
@@ -48,7 +48,7 @@ async fn rows_are_written_only_if_the_version_advances(writer: &mut Writer<'_>) 
             writer.change_lease().await;
         }
         let new = [4, 5, 6, 7].map(|it| Row {
-            due: Some(1),
+            due: Some(StoredTime::from_millis(1)),
             data: Some("new".into()),
             ..row(kind, &[it], it.into())
         });
@@ -60,9 +60,9 @@ async fn rows_are_written_only_if_the_version_advances(writer: &mut Writer<'_>) 
                 .await
                 .unwrap();
             for (old, new) in old.iter().zip(&new) {
-                let is_confirmed = confirmed.contains(&new.version);
+                let is_confirmed = confirmed.contains(&new.version.get());
                 assert_eq!(refused.contains(&new.key), !is_confirmed, "{new:?}");
-                let (state, marks) = match new.version {
+                let (state, marks) = match new.version.get() {
                     6 => (new, &[1, 2][..]),
                     _ => (old, &[1][..]),
                 };
@@ -112,7 +112,7 @@ async fn bad_data_leaves_the_whole_batch_unwritten(writer: &Writer<'_>) {
         );
         assert_eq!(read(writer.store, &plain).await, None);
         assert_eq!(read(writer.store, &good).await, None);
-        assert_eq!(writer.next(&bad).await.version, 2);
+        assert_eq!(writer.next(&bad).await.version, Version::new(2));
     }
     assert_has(writer.reader(), &bad, &[1]).await;
     assert_has(writer.reader(), &after, &[]).await;
@@ -196,7 +196,7 @@ async fn a_replacement_writes_its_rows_unless_it_is_refused(writer: &Writer<'_>)
         assert_eq!(reader.log(key).await, (2, 2, vec![]));
         assert_eq!(reader.ready(key, FAR).await.len(), ready);
     }
-    assert_eq!(writer.next(&gone.key).await.version, 3);
+    assert_eq!(writer.next(&gone.key).await.version, Version::new(3));
 }
 
 async fn a_removed_lease_writes_no_rows_and_no_lease_reads_them(writer: &mut Writer<'_>) {
@@ -209,7 +209,10 @@ async fn a_removed_lease_writes_no_rows_and_no_lease_reads_them(writer: &mut Wri
     let (tables, lease) = (writer.store.auxiliary(), NO_LEASE);
     assert_has(Reader { tables, lease }, &key, &[1]).await;
     // A removed lease may fail, but it must not find less.
-    match tables.messages(old, &[to(&key).into()], FAR).await {
+    match tables
+        .messages(old, &[to(&key).into()], StoredTime::from_millis(FAR))
+        .await
+    {
         Ok(pages) => assert_eq!(pages[0].len(), 2),
         Err(error) => assert_eq!(error, BackendError::LeaseLost),
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use noex_durable::backend::auxiliary::{AuxiliaryRows, Receipt};
 use noex_durable::backend::auxiliary_tables::LogPosition;
-use noex_durable::backend::{BackendError, NO_LEASE};
+use noex_durable::backend::{BackendError, NO_LEASE, StoredTime, Version};
 use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition};
 use tempfile::TempDir;
 
@@ -44,7 +44,7 @@ pub(super) fn layout(path: &Path) -> (u32, Option<u64>) {
 async fn compact(url: &str, path: &Path) {
     let (before, store) = (inode(path), noex_store::open(url).await.unwrap());
     eventually("it is compacted", async || inode(path) != before).await;
-    store.close(0).await.unwrap();
+    store.close(NO_LEASE).await.unwrap();
 }
 
 #[tokio::test]
@@ -187,7 +187,7 @@ async fn contract_c68_auxiliary_rows_that_change_during_a_compaction_are_kept() 
         (1, round + 1, Vec::from_iter(1..=round.min(256)))
     );
     assert_eq!(reader.log(&filler).await.1, 33);
-    assert_eq!(writer.next(&filler).await.version, 3);
+    assert_eq!(writer.next(&filler).await.version, Version::new(3));
 }
 
 #[tokio::test]
@@ -212,7 +212,14 @@ async fn handled_expired_and_trimmed_rows_leave_nothing_in_the_table() {
         }
         writer.delete(&key, AuxiliaryRows::default()).await;
         writer.delete(&key, trim(count)).await;
-        assert_eq!(writer.store.auxiliary().purge(2 * FAR).await, Ok(true));
+        assert_eq!(
+            writer
+                .store
+                .auxiliary()
+                .purge(StoredTime::from_millis(2 * FAR))
+                .await,
+            Ok(true)
+        );
         writer.purge(2 * FAR).await;
         assert_eq!(read(writer.store, &row("k", b"a", 0)).await, None);
     })
@@ -233,7 +240,7 @@ async fn a_file_that_is_only_read_has_the_auxiliary_rows_of_one_moment() {
         let (tables, lease) = (rows.auxiliary(), NO_LEASE);
         assert_has(Reader { tables, lease }, &key, &[1]).await;
         assert!(matches!(
-            tables.purge(FAR).await,
+            tables.purge(StoredTime::from_millis(FAR)).await,
             Err(BackendError::BadData(_))
         ));
     };

@@ -7,7 +7,7 @@ use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, MessageList, PAGE_BYTES, PAGE_ROWS, Verdict,
 };
 use noex_durable::backend::message_page::{LaneRead, MessageRead};
-use noex_durable::backend::{BackendError, Key};
+use noex_durable::backend::{BackendError, Key, StoredTime};
 
 use super::writer::{
     FAR, SLOT, Writer, failed, key, message, parked, removal, sent_rows, set, text, timer, to,
@@ -65,7 +65,10 @@ async fn numbers_rise_in_the_order_of_sending(writer: &Writer<'_>) {
         writer.store.auxiliary(),
         [&a, &none, &b, &a].map(|key| to(key).into()),
     );
-    let pages = tables.messages(writer.lease, &receivers, 0).await.unwrap();
+    let pages = tables
+        .messages(writer.lease, &receivers, StoredTime::ZERO)
+        .await
+        .unwrap();
     let texts = pages.iter().map(|it| it.iter().map(text).collect());
     assert_eq!(Vec::<String>::from_iter(texts), ["135", "", "2", "135"]);
     let [n1, n2, n3, n5] = [(0, 0), (2, 0), (0, 1), (0, 2)].map(|it| pages[it.0][it.1].id.number);
@@ -73,7 +76,10 @@ async fn numbers_rise_in_the_order_of_sending(writer: &Writer<'_>) {
     let mut expected = message("zz", "5");
     expected.id.number = n5;
     assert_eq!(pages[0][2], expected);
-    assert_eq!(tables.messages(writer.lease, &[], 0).await, Ok(vec![]));
+    assert_eq!(
+        tables.messages(writer.lease, &[], StoredTime::ZERO).await,
+        Ok(vec![])
+    );
 }
 
 async fn a_page_has_the_due_rows_and_then_the_new_ones(writer: &Writer<'_>) {
@@ -85,7 +91,7 @@ async fn a_page_has_the_due_rows_and_then_the_new_ones(writer: &Writer<'_>) {
     let timers = [
         timer("a", 300),
         timer("b", 1),
-        timer("c", NextAttempt::LATEST.time()),
+        timer("c", NextAttempt::LATEST.time().as_millis()),
     ];
     writer.commit(&key, set(timers.clone())).await;
     assert_eq!(reader.ready(&key, 0).await, ["new"]);
@@ -93,7 +99,10 @@ async fn a_page_has_the_due_rows_and_then_the_new_ones(writer: &Writer<'_>) {
     let expected = [timers[1].clone(), failed, timers[0].clone()];
     assert_eq!(reader.messages(&key, 300).await[..3], expected);
     assert_eq!(
-        reader.ready(&key, NextAttempt::LATEST.time()).await.len(),
+        reader
+            .ready(&key, NextAttempt::LATEST.time().as_millis())
+            .await
+            .len(),
         5
     );
 
@@ -105,7 +114,10 @@ async fn a_page_has_the_due_rows_and_then_the_new_ones(writer: &Writer<'_>) {
     rows.append(&removal(&timer("unknown", 1)));
     writer.commit(&key, rows).await;
     assert_eq!(reader.ready(&key, 300).await, ["moved", "failed", "new"]);
-    assert_eq!(reader.messages(&key, 2).await[0].since, 2);
+    assert_eq!(
+        reader.messages(&key, 2).await[0].since,
+        StoredTime::from_millis(2)
+    );
 }
 
 async fn a_failed_message_blocks_only_the_rest_of_its_lane(writer: &Writer<'_>) {
@@ -280,7 +292,12 @@ async fn only_a_parked_message_is_settled(writer: &Writer<'_>) {
     }
     let first = writer.park(&key, "1").await;
     assert!(!settle(&other, &first, Verdict::Discard).await);
-    assert_eq!(reader.messages(&key, NextAttempt::LATEST.time()).await, []);
+    assert_eq!(
+        reader
+            .messages(&key, NextAttempt::LATEST.time().as_millis())
+            .await,
+        []
+    );
     assert!(settle(&key, &first, Verdict::Retry).await);
     assert!(!settle(&key, &first, Verdict::Discard).await);
     let retried = Message {
@@ -324,7 +341,12 @@ async fn the_backlog_counts_what_is_due_has_failed_or_is_parked(writer: &Writer<
     for (now, waiting, oldest) in [(49, 4, 1_000), (50, 5, 50)] {
         let expected = [
             backlog("backlog B", 0, None, 1),
-            backlog("backlog a", waiting, Some(oldest), 2),
+            backlog(
+                "backlog a",
+                waiting,
+                Some(StoredTime::from_millis(oldest)),
+                2,
+            ),
         ];
         assert_eq!(writer.reader().backlog("backlog", now).await, expected);
     }
@@ -342,7 +364,7 @@ async fn lanes_share_a_page_and_a_read_can_begin_at_any_of_them(writer: &Writer<
     }];
     let page = reader
         .tables
-        .messages(writer.lease, &reads, 0)
+        .messages(writer.lease, &reads, StoredTime::ZERO)
         .await
         .unwrap()
         .concat();

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use noex::store::Store;
 use noex::testing::cluster;
 use noex_durable::backend::auxiliary::Receipt;
-use noex_durable::backend::{NO_LEASE, due_of};
+use noex_durable::backend::{NO_LEASE, StoredTime};
 use noex_testkit::eventually_within;
 use tempfile::TempDir;
 
@@ -26,7 +26,7 @@ async fn each_call_gets_its_own_receipts_ordered_by_part(writer: &Writer<'_>) {
     };
     let parts = [with_reply(0, 0, None), with_reply(0, 1, Some(vec![]))];
     let largest = Receipt {
-        expires: i64::MAX as u64,
+        expires: StoredTime::MAX,
         ..with_reply(0xff, 0, Some(vec![0; 256 << 10]))
     };
     writer
@@ -54,7 +54,11 @@ async fn a_receipt_counts_until_it_is_purged(writer: &Writer<'_>) {
         expires,
         ..receipt(id, 0)
     };
-    let all = [expiring(1, 1), expiring(2, FAR), expiring(3, FAR + 1)];
+    let all = [
+        expiring(1, StoredTime::from_millis(1)),
+        expiring(2, StoredTime::from_millis(FAR)),
+        expiring(3, StoredTime::from_millis(FAR + 1)),
+    ];
     writer.commit(&key, receipts(all.clone())).await;
     assert_eq!(writer.reader().receipts(&key, 1).await, all[..1]);
     for (now, left) in [(FAR - 1, [0, 1, 1]), (FAR, [0, 0, 1])] {
@@ -79,9 +83,10 @@ async fn a_short_run_purges_old_receipts_of_a_file_but_no_valid_ones_if_its_cloc
         let node = net.node("a");
         let real_time = SystemTime::UNIX_EPOCH.elapsed().unwrap();
         let lag = real_time.saturating_sub(node.local().wall_clock());
-        let now = due_of(real_time);
+        let now = StoredTime::ceil(real_time).as_millis();
         // The last one is from a caller whose clock is ahead.
-        let expiries = [now - HOUR, now + HOUR, now + 24 * HOUR, now + 240 * HOUR];
+        let expiries = [now - HOUR, now + HOUR, now + 24 * HOUR, now + 240 * HOUR]
+            .map(StoredTime::from_millis);
         let all = (0..).zip(expiries).map(|(id, expires)| Receipt {
             expires,
             ..receipt(id, 0)

@@ -12,7 +12,9 @@ use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
     ViewList,
 };
-use noex_durable::backend::{Backend, BackendError, Commit, DueRows, Key, Row};
+use noex_durable::backend::{
+    Backend, BackendError, Commit, DueRows, Key, LeaseId, Row, StoredTime,
+};
 
 use crate::conformance::{read, row};
 
@@ -23,7 +25,7 @@ pub(super) const SLOT: ReceiverSlot = ReceiverSlot::entity(7);
 
 pub(super) struct Writer<'a> {
     pub(super) store: &'a dyn Backend,
-    pub(super) lease: u64,
+    pub(super) lease: LeaseId,
 }
 
 impl<'a> Writer<'a> {
@@ -61,7 +63,7 @@ impl<'a> Writer<'a> {
                 let scan = MessageScan {
                     kind: kind.into(),
                     slots: slots.clone(),
-                    due_by,
+                    due_by: StoredTime::from_millis(due_by),
                     after: None,
                     limit: 1,
                 };
@@ -70,13 +72,22 @@ impl<'a> Writer<'a> {
                 rows.push(DueRows::Messages(scan.kind, scan.slots));
             }
         }
-        assert_eq!(self.store.are_due(&rows, due_by).await, Ok(expected));
+        assert_eq!(
+            self.store
+                .are_due(&rows, StoredTime::from_millis(due_by))
+                .await,
+            Ok(expected)
+        );
     }
 
     /// Returns the next version of a state.
     pub(super) async fn next(&self, key: &Key) -> Row {
         let stored = read(self.store, &row(&key.kind, &key.key.0, 0)).await;
-        row(&key.kind, &key.key.0, stored.map_or(1, |it| it.version + 1))
+        row(
+            &key.kind,
+            &key.key.0,
+            stored.map_or(1, |it| it.version.next().get()),
+        )
     }
 
     pub(super) async fn try_commit(
@@ -128,7 +139,13 @@ impl<'a> Writer<'a> {
     }
 
     pub(super) async fn purge(&self, now: u64) {
-        while self.store.auxiliary().purge(now).await.unwrap() {}
+        while self
+            .store
+            .auxiliary()
+            .purge(StoredTime::from_millis(now))
+            .await
+            .unwrap()
+        {}
     }
 
     pub(super) fn reader(&self) -> Reader<'a> {
@@ -142,7 +159,7 @@ impl<'a> Writer<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct Reader<'a> {
     pub(super) tables: &'a dyn AuxiliaryTables,
-    pub(super) lease: u64,
+    pub(super) lease: LeaseId,
 }
 
 impl Reader<'_> {
@@ -153,7 +170,9 @@ impl Reader<'_> {
 
     pub(super) async fn messages(self, key: &Key, due_by: u64) -> Vec<Message> {
         let receivers = [to(key).into()];
-        let pages = self.tables.messages(self.lease, &receivers, due_by);
+        let pages = self
+            .tables
+            .messages(self.lease, &receivers, StoredTime::from_millis(due_by));
         pages.await.unwrap().remove(0)
     }
 
@@ -189,7 +208,7 @@ impl Reader<'_> {
             let scan = MessageScan {
                 kind: kind.into(),
                 slots: slots.into(),
-                due_by,
+                due_by: StoredTime::from_millis(due_by),
                 after: all.last().cloned(),
                 limit: 3,
             };
@@ -204,7 +223,11 @@ impl Reader<'_> {
 
     /// Returns the backlogs of the kinds that begin with `prefix`.
     pub(super) async fn backlog(self, prefix: &str, now: u64) -> Vec<Backlog> {
-        let mut all = self.tables.backlog(now).await.unwrap();
+        let mut all = self
+            .tables
+            .backlog(StoredTime::from_millis(now))
+            .await
+            .unwrap();
         all.retain(|it| it.kind.starts_with(prefix));
         all
     }
@@ -270,7 +293,7 @@ pub(super) fn receipt(id: u8, part: u8) -> Receipt {
         part,
         digest: u64::MAX - u64::from(id),
         reply: Some(vec![id, part].into()),
-        expires: 2 * FAR,
+        expires: StoredTime::from_millis(2 * FAR),
     }
 }
 
@@ -293,7 +316,7 @@ pub(super) fn message(lane: &str, data: &str) -> Message {
             number: MessageNumber::UNASSIGNED,
         },
         due: NextAttempt::AT_ONCE,
-        since: 1_000,
+        since: StoredTime::from_millis(1_000),
         failures: 0,
         error: None,
         data: data.to_owned().into(),
@@ -305,14 +328,14 @@ pub(super) fn timer(name: &str, due: u64) -> Message {
     let mut timer = message(name, name);
     timer.id.lane = [&[0], name.as_bytes()].concat().into();
     timer.id.number = MessageNumber::TIMER;
-    timer.due = NextAttempt::at(due);
-    timer.since = due;
+    timer.due = NextAttempt::at(StoredTime::from_millis(due));
+    timer.since = StoredTime::from_millis(due);
     timer
 }
 
 pub(super) fn failed(message: Message, due: u64) -> Message {
     Message {
-        due: NextAttempt::at(due),
+        due: NextAttempt::at(StoredTime::from_millis(due)),
         failures: message.failures + 1,
         error: Some("it's \"bäd\"".into()),
         ..message

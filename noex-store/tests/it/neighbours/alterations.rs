@@ -1,5 +1,6 @@
 //! Tests with tables that an administrator has altered.
 
+use noex_durable::backend::StoredTime;
 use noex_testkit::{PgBouncer, PostgresServer};
 
 use super::errors::assert_is_outage;
@@ -18,7 +19,12 @@ async fn a_table_that_is_partitioned_while_nodes_run_loses_no_row() {
     let direct = Writer::open(&server.url()).await;
     let pooled = Writer::open(&pooler.url()).await;
     // The statement is prepared before the table changes.
-    direct.store.auxiliary().purge(1).await.unwrap();
+    direct
+        .store
+        .auxiliary()
+        .purge(StoredTime::from_millis(1))
+        .await
+        .unwrap();
     direct
         .write(row("trimmed", b"a", 1), all_rows("trimmed"))
         .await
@@ -33,7 +39,11 @@ async fn a_table_that_is_partitioned_while_nodes_run_loses_no_row() {
     server.execute(partition).await;
 
     for writer in [&direct, &pooled] {
-        let outcome = writer.store.auxiliary().purge(1).await;
+        let outcome = writer
+            .store
+            .auxiliary()
+            .purge(StoredTime::from_millis(1))
+            .await;
         assert_eq!(server.count("noex_log WHERE kind = 'kept'").await, 1);
         assert_is_outage(outcome.err(), "noex_log has partitions");
     }
@@ -42,7 +52,12 @@ async fn a_table_that_is_partitioned_while_nodes_run_loses_no_row() {
     server
         .execute("DROP TABLE noex_log; ALTER TABLE plain RENAME TO noex_log")
         .await;
-    direct.store.auxiliary().purge(1).await.unwrap();
+    direct
+        .store
+        .auxiliary()
+        .purge(StoredTime::from_millis(1))
+        .await
+        .unwrap();
     assert_eq!(server.count("noex_log").await, 2);
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use noex_durable::backend::auxiliary::{AuxiliaryRows, Receiver, ReceiverSlot};
 use noex_durable::backend::auxiliary_tables::{LogPosition, LogRead};
-use noex_durable::backend::{Backend, BackendError, NO_LEASE};
+use noex_durable::backend::{Backend, BackendError, NO_LEASE, StoredTime};
 use noex_testkit::{PostgresServer, connect, postgres_program, run};
 use rustix::process::Signal;
 
@@ -84,7 +84,10 @@ async fn contract_c79_the_stop_before_a_wraparound_is_an_outage() {
     for error in [
         store.read(&[key("funded")]).await.err(),
         tables.entries(NO_LEASE, &log_of("funded")).await.err(),
-        tables.messages(NO_LEASE, &[receiver.into()], 1).await.err(),
+        tables
+            .messages(NO_LEASE, &[receiver.into()], StoredTime::from_millis(1))
+            .await
+            .err(),
         tables.views(&all_views("funded")).await.err(),
         second
             .write(row("funded", b"a", 2), AuxiliaryRows::default())

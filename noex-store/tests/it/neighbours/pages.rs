@@ -5,7 +5,9 @@ use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, NextAttempt, Receiver, ReceiverSlot,
 };
 use noex_durable::backend::auxiliary_tables::{LogPosition, LogRead, MessageScan, Verdict};
-use noex_durable::backend::{Commit, DueRows, Key, Replacement, Row, StartRead};
+use noex_durable::backend::{
+    Commit, DueRows, Key, Replacement, Row, StartRead, StoredTime, Version,
+};
 use noex_testkit::{PgBouncer, PostgresServer};
 use rustix::process::Signal;
 
@@ -117,7 +119,7 @@ async fn contract_c79_a_cursor_hides_no_message() {
     tables.settle(&rows, Verdict::Retry).await.unwrap();
     assert_eq!(lanes().await, ["busy", "busy"]);
     let failed = Message {
-        due: NextAttempt::at(1),
+        due: NextAttempt::at(StoredTime::from_millis(1)),
         failures: 1,
         ..front.clone()
     };
@@ -143,7 +145,9 @@ async fn contract_c79_a_cursor_hides_no_message() {
     }
     .into()];
     eventually("the node reconnects", async || {
-        let pages = tables.messages(writer.lease, &reads, 1).await;
+        let pages = tables
+            .messages(writer.lease, &reads, StoredTime::from_millis(1))
+            .await;
         pages.inspect(|pages| assert_eq!(pages[0].len(), 1)).is_ok()
     })
     .await;
@@ -157,7 +161,13 @@ async fn no_scan_is_compiled_behind_a_pooler() {
     let writer = Writer::open(&pooler.url()).await;
 
     let rows = vec![DueRows::Messages("inbox".into(), vec![SLOT]); 100];
-    assert_eq!(writer.store.are_due(&rows, 1).await, Ok(vec![false; 100]));
+    assert_eq!(
+        writer
+            .store
+            .are_due(&rows, StoredTime::from_millis(1))
+            .await,
+        Ok(vec![false; 100])
+    );
     let compiled = server
         .psql("SELECT sum(jit_functions) FROM pg_stat_statements WHERE query LIKE '%first_slot%'");
     assert_eq!(compiled.trim(), "0");
@@ -200,7 +210,7 @@ impl Scene {
     /// Returns the next version of a state.
     async fn next(&self, key: &Key) -> Row {
         let stored = read(&*self.writer.store, &row(&key.kind, &key.key.0, 0)).await;
-        let version = stored.map_or(1, |stored| stored.version + 1);
+        let version = stored.map_or(1, |stored| stored.version.next().get());
         row(&key.kind, &key.key.0, version)
     }
 
@@ -239,7 +249,7 @@ impl Scene {
         let scan = MessageScan {
             kind: kind.into(),
             slots: vec![SLOT],
-            due_by: 1,
+            due_by: StoredTime::from_millis(1),
             after: None,
             limit: 10,
         };
@@ -252,7 +262,10 @@ impl Scene {
             DueRows::Messages(kind.into(), vec![ReceiverSlot::entity(6), SLOT]),
         ];
         assert_eq!(
-            store.are_due(&rows, 1).await.unwrap(),
+            store
+                .are_due(&rows, StoredTime::from_millis(1))
+                .await
+                .unwrap(),
             [false, false, !found.is_empty()]
         );
         found.iter().map(|due| due.key.0.to_vec()).collect()
@@ -312,7 +325,10 @@ impl Scene {
             first: Some(4),
             ..AuxiliaryRows::default()
         };
-        self.writer.write(Row::deleted(key, 4), last).await.unwrap();
-        tables.purge(1).await.unwrap();
+        self.writer
+            .write(Row::deleted(key, Version::new(4)), last)
+            .await
+            .unwrap();
+        tables.purge(StoredTime::from_millis(1)).await.unwrap();
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use noex::store::StoreError;
-use noex_durable::backend::{Backend, Row};
+use noex_durable::backend::{Backend, NO_LEASE, Row, StoredTime};
 use tempfile::TempDir;
 
 use crate::conformance::{row, write_all};
@@ -20,7 +20,7 @@ fn url_of(path: &Path) -> String {
 fn rows(count: u32, size: usize) -> Vec<Row> {
     let numbered = |number: u32| Row {
         data: Some(vec![number as u8; size].into()),
-        due: Some(number.into()),
+        due: Some(StoredTime::from_millis(number.into())),
         ..row("kind", &number.to_be_bytes(), 1)
     };
     (0..count).map(numbered).collect()
@@ -146,7 +146,7 @@ async fn contract_c79_a_damaged_page_is_neither_served_nor_missing_nor_written_a
             };
             let latest = change_some(&*store, &rows).await;
             let is_harmless = is_served(&*store, &latest, &case).await;
-            store.close(0).await.unwrap();
+            store.close(NO_LEASE).await.unwrap();
             if !is_harmless {
                 found_after_the_start += 1;
                 let error = noex_store::open(&url_of(&path)).await.unwrap_err();
@@ -162,7 +162,7 @@ async fn change_some(store: &dyn Backend, rows: &[Row]) -> Vec<Row> {
     let mut changed = rows.to_vec();
     let mut commits = Vec::new();
     for row in changed.iter_mut().step_by(5) {
-        row.version += 1;
+        row.version = row.version.next();
         commits.push(row.clone().into());
     }
     if let Ok(lease) = store.begin_lease().await

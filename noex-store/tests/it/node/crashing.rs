@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use noex_durable::backend::auxiliary_tables::AuxiliaryTables;
 use noex_durable::backend::{
-    Answer, Backend, Beat, Commit, DueRows, Key, Replacement, Scan, StartRead, StartRows,
-    StateInfo, StoredRow,
+    Answer, Backend, Beat, Commit, DueRows, Key, LeaseId, Replacement, Scan, StartRead, StartRows,
+    StateInfo, StoredRow, StoredTime,
 };
 use parking_lot::Mutex;
 use rustix::process::{Signal, getpid, kill_process};
@@ -34,7 +34,7 @@ pub(crate) fn crash() {
 pub(crate) struct Crashing(pub(crate) Arc<dyn Backend>);
 
 impl Backend for Crashing {
-    fn write(&self, lease: u64, rows: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
+    fn write(&self, lease: LeaseId, rows: Arc<[Commit]>) -> Answer<'_, Vec<Key>> {
         let steps = |Commit { row, .. }: &Commit| match (&*row.key.kind, row.data.as_deref()) {
             ("noex.claim", Some([])) => (Step::BeforeRelease, Step::AfterRelease),
             ("noex.claim", _) => (Step::BeforeClaim, Step::AfterClaim),
@@ -55,7 +55,7 @@ impl Backend for Crashing {
         })
     }
 
-    fn replace(&self, lease: u64, replacements: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
+    fn replace(&self, lease: LeaseId, replacements: Arc<[Replacement]>) -> Answer<'_, Vec<Key>> {
         self.0.replace(lease, replacements)
     }
 
@@ -93,15 +93,15 @@ impl Backend for Crashing {
         self.0.lease_runtime()
     }
 
-    fn begin_lease(&self) -> Answer<'_, u64> {
+    fn begin_lease(&self) -> Answer<'_, LeaseId> {
         self.0.begin_lease()
     }
 
-    fn renew<'a>(&'a self, lease: u64, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
+    fn renew<'a>(&'a self, lease: LeaseId, expired: &'a [Beat]) -> Answer<'a, Vec<Beat>> {
         self.0.renew(lease, expired)
     }
 
-    fn close(&self, lease: u64) -> Answer<'_, ()> {
+    fn close(&self, lease: LeaseId) -> Answer<'_, ()> {
         self.0.close(lease)
     }
 
@@ -109,7 +109,7 @@ impl Backend for Crashing {
         self.0.scan(scan)
     }
 
-    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: u64) -> Answer<'a, Vec<bool>> {
+    fn are_due<'a>(&'a self, rows: &'a [DueRows], due_by: StoredTime) -> Answer<'a, Vec<bool>> {
         self.0.are_due(rows, due_by)
     }
 

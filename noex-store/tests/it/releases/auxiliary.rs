@@ -1,5 +1,6 @@
 //! Runs releases on stores with rows that they don't know.
 
+use noex_durable::backend::NO_LEASE;
 use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 
@@ -21,7 +22,7 @@ async fn the_first_release_keeps_the_auxiliary_rows_of_a_file() {
     release.program().run("write", &url).unwrap();
     // The file is compacted when it is opened next.
     let store = noex_store::open(&url).await.unwrap();
-    store.close(0).await.unwrap();
+    store.close(NO_LEASE).await.unwrap();
     assert_eq!(contents(&url).await, before);
 }
 
