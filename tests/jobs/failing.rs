@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use noex::job::JobError;
 use noex::prelude::*;
-use noex::testing::{TestCluster, cluster};
+use noex::testing::{TestCluster, cluster, delivered};
 use noex_core::EventKind;
 use tokio::time::{Instant, advance, sleep};
 
@@ -384,4 +384,97 @@ async fn a_limit_that_a_deployment_adds_also_holds_for_the_jobs_from_before() {
     add_host(&net, "b").await;
     assert_eq!(final_results(&net).await.len(), 24);
     assert_eq!(world(|world| world.limited_max), LIMIT);
+}
+
+mod with_text {
+    use noex::job::{Failure, Job, JobError};
+    use noex::prelude::*;
+
+    use crate::lab::TIMEOUT;
+
+    #[derive(Serialize, Deserialize)]
+    pub(super) struct Door {
+        error: Option<JobError>,
+    }
+
+    #[noex::server(entity, durable, protocol = "door")]
+    impl Door {
+        fn init(_key: u64) -> Self {
+            Self { error: None }
+        }
+
+        #[call]
+        fn submit(&self, code: String, cx: &mut Context<Self>) {
+            cx.job().unlock(code);
+        }
+
+        #[job(timeout = TIMEOUT)]
+        async fn unlock(code: String, _job: Job<Self>) -> Result<(), Failure> {
+            drop(code);
+            std::future::pending().await
+        }
+    }
+}
+
+mod with_number {
+    use noex::job::{Failure, Job, JobError, JobId};
+    use noex::prelude::*;
+
+    use crate::lab::TIMEOUT;
+
+    #[derive(Serialize, Deserialize)]
+    pub(super) struct Door {
+        error: Option<JobError>,
+    }
+
+    #[noex::server(entity, durable, protocol = "door")]
+    impl Door {
+        fn init(_key: u64) -> Self {
+            Self { error: None }
+        }
+
+        #[call]
+        fn last_error(&self) -> Option<JobError> {
+            self.error.clone()
+        }
+
+        #[job(then = unlocked, timeout = TIMEOUT, attempts = 2)]
+        async fn unlock(code: u64, job: Job<Self>) -> Result<u64, Failure> {
+            job.step("enter", async |_id| Ok::<_, Failure>(code)).await
+        }
+
+        #[cast]
+        fn unlocked(&mut self, _id: JobId, result: Result<u64, JobError>) {
+            self.error = result.err();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_argument_whose_type_has_changed_is_neither_in_the_log_nor_in_the_result() {
+    let net = cluster(2).await;
+    net.open_store("a").await.unwrap();
+    net.open_store("b").await.unwrap();
+    net.run_on("b", with_text::Door::host(())).await.unwrap();
+    let door = with_text::Door::of(0);
+    let submit = with_text::DoorClient::submit(&door, String::from("hunter2"));
+    net.run_on("b", submit).await.unwrap();
+    net.stop("b").await;
+
+    net.node("a").local().keep_events();
+    net.run_on("a", with_number::Door::host(())).await.unwrap();
+    net.run_on("a", delivered()).await;
+    let door = with_number::Door::of(0);
+    let ask = with_number::DoorClient::last_error(&door);
+    let error = net.run_on("a", ask).await.unwrap();
+    let Some(JobError::GaveUp(cause)) = error else {
+        panic!("{error:?}");
+    };
+
+    // An event has the message and the fields of its line in the log.
+    let log = format!("{:?}", net.node("a").local().events());
+    for text in [cause, log] {
+        assert!(text.contains("expected u64"), "{text}");
+        assert!(!text.contains("hunter2"), "{text}");
+    }
 }

@@ -7,7 +7,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use noex_durable::backend::{Key, Row};
+use noex_durable::backend::{Key, Origin, Row};
 use noex_testkit::PostgresServer;
 use tempfile::TempDir;
 
@@ -41,6 +41,14 @@ async fn stored(url: &str, rows: &[Row]) -> Vec<Row> {
     store.close(0).await.unwrap();
     let stored = stored.map(|it| it.row);
     stored.filter(|it| it.data.is_some()).collect()
+}
+
+async fn origin_of(url: &str) -> Origin {
+    let store = noex_store::open(url).await.unwrap();
+    let floor = store.read(&[Key::epoch_floor()]).await.unwrap().remove(0);
+    let origin = Origin::of(store.id(), floor.as_ref().map(|floor| &floor.row));
+    store.close(0).await.unwrap();
+    origin
 }
 
 async fn assert_is_unfinished(url: &str) {
@@ -123,6 +131,23 @@ async fn a_copy_has_all_states_is_private_and_leaves_the_source_unchanged() {
     }
     assert!(!copy(&from, &to).await.unwrap().contains("copied"));
     assert!(fs::read(path("from")).unwrap() == before);
+}
+
+#[tokio::test]
+async fn a_backup_and_its_copy_have_the_origin_of_the_first_store() {
+    let folder = TempDir::new().unwrap();
+    let [first, saved, restored, other] =
+        ["first", "saved", "restored", "other"].map(|it| file_url(&folder, it));
+    let rows = [row("kind", b"key", 1)];
+    write(&first, &rows).await;
+    write(&other, &rows).await;
+    let origin = origin_of(&first).await;
+
+    backup(&first, &saved).await.unwrap();
+    copy(&saved, &restored).await.unwrap();
+    assert_eq!(origin_of(&saved).await, origin);
+    assert_eq!(origin_of(&restored).await, origin);
+    assert_ne!(origin_of(&other).await, origin);
 }
 
 #[tokio::test]
