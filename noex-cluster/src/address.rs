@@ -67,6 +67,7 @@ pub(crate) fn own_host(listen: &str, seeds: &SeedRoutes) -> String {
              `listen` to `::`"
         );
     }
+
     pod_host().unwrap_or_else(|| {
         let found = found.or_else(only_source);
         if found.is_none() && !is_ipv6_only {

@@ -170,6 +170,7 @@ impl BoundCluster {
         if is_host_guessed {
             log_guessed_host(node);
         }
+
         let limits = Limits {
             message_size_max: config.message_size_max,
             queue_size_max: config.send_queue_size_max,
@@ -179,6 +180,7 @@ impl BoundCluster {
         let router = Arc::new(ClusterRouter::new(node.creation(), limits));
         node.attach(Arc::clone(&router) as Arc<_>);
         let view = Arc::new(View::new(router));
+
         let identity = Arc::new(Identity {
             local: node.clone(),
             node: node_id,
@@ -189,9 +191,11 @@ impl BoundCluster {
             cluster_name: config.cluster_name.clone(),
             versions: config.versions,
         });
+
         // Read the clock before the thread starts, so that the uptime includes all the time that
         // joining takes.
         let started_at = now();
+
         let secret_rules = config.secret_rules.clone();
         let secret_watch = config.secret_file.clone().map(|path| {
             let rules = secret_rules.clone();
@@ -199,6 +203,7 @@ impl BoundCluster {
             let watch = SecretWatch::new(path, rules, &config.keys, identity);
             Subscription::new(spawn_on(&runtime, watch.run()))
         });
+
         let thread = Thread::start(ThreadParts {
             config,
             listener,

@@ -282,6 +282,7 @@ impl Lane {
             padding: None,
             copies_left: 512 << 10,
         };
+
         let mut reader = FrameReader::new(FRAME_SIZE_MAX, ENDS);
         let mut plain = BytesMut::from(bytes);
         let mut read_all = || {

@@ -69,6 +69,7 @@ impl SeedRoutes {
         if networks == 1 && default_source(&config.listen).is_some() {
             return Self::without_lookup(config);
         }
+
         let has_choice = networks > 1;
         let discoveries = if has_choice {
             config.discoveries.clone()
@@ -84,6 +85,7 @@ impl SeedRoutes {
             config.join_timeout,
             runtime.clone(),
         );
+
         loop {
             let limit = last_answer.min(Instant::now() + LOOKUP_TIMEOUT);
             // The tasks end by themselves, at their time-out.
@@ -93,6 +95,7 @@ impl SeedRoutes {
                 // The node logs a source that fails when it queries it again.
                 answers.push(answer.await.ok().and_then(Result::ok).unwrap_or_default());
             }
+
             let mut found = Self::new(answers.iter().flatten().map(SocketAddr::ip), &config.listen);
             found.is_undecided =
                 has_choice && found.routes.is_empty() && answers.iter().any(Vec::is_empty);

@@ -132,6 +132,7 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
         let node = LocalNode::current()?;
         let registry = registry_of(&node)?;
         let name = self.0.as_ref().to_owned();
+
         // Wait for another holder only if one is expected: either the last holder's node is
         // stopping, or the name belongs to a child of a distributed supervisor (an item), which
         // will be restarted.
@@ -142,10 +143,12 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
         if *error == CallError::NoProcess && found.is_finished() {
             return None;
         }
+
         let may_refuse_again = refused_by.is_none() && found.is_item && found.holder.is_some();
         if may_refuse_again || check_holder(&node, &name, found.holder).is_err() {
             return Some(Box::pin(sleep(RECONNECT_DELAY)));
         }
+
         let can_reconnect = matches!(error, CallError::NoConnection { .. });
         Some(Box::pin(async move {
             let next = registry.holder_change(&name, refused_by);
@@ -212,6 +215,7 @@ fn address_of_item<S: GenServer>(
     if check_holder(&node, name, found.holder) == Err(CallError::NoHost) {
         return Err(CallError::NoHost);
     }
+
     let detour = match router.detour(&node, name, found.holder) {
         None => match address_of(node.clone(), name, found) {
             // The process has just ended, so the message waits for the next one.
@@ -223,6 +227,7 @@ fn address_of_item<S: GenServer>(
         },
         detour => detour,
     };
+
     match detour.ok_or(CallError::NoProcess)? {
         Detour::Encoded(target) => Ok(Address::Remote { node, target }),
         Detour::Held(table) => Ok(Address::Unplaced(table)),

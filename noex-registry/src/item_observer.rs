@@ -57,6 +57,7 @@ impl ItemObservers {
                 indices,
             }
         });
+
         for index in &candidates.indices {
             let (prefix, observer) = &self.all[*index];
             if let Some(item) = name.strip_prefix(prefix) {

@@ -56,6 +56,7 @@ impl ClusterConfig {
                 );
             }
         }
+
         for variable in names()
             .map(variable_of)
             .chain([FILE.to_owned(), HOST.to_owned()])
@@ -64,6 +65,7 @@ impl ClusterConfig {
                 return Err(ConfigError::NotText(variable));
             }
         }
+
         Self::from_vars(|variable| env::var(variable).ok())
     }
 
@@ -79,6 +81,7 @@ impl ClusterConfig {
         if let Some(path) = set(FILE) {
             config.read_file(setting::path(&path, clean(&path)))?;
         }
+
         let has_secret_file = set(&variable_of("secret_file")).is_some();
         // The memory of all values is cleared on drop, because some of them are secrets.
         let values: BTreeMap<&str, Zeroizing<String>> = FIELDS
@@ -103,6 +106,7 @@ impl ClusterConfig {
                 }
             })
             .collect();
+
         apply(&mut config, |field| {
             let value = values.get(field.name)?.as_str();
             Some(FieldValue {

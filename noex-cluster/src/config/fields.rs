@@ -182,6 +182,7 @@ pub(super) fn apply<'a>(
         let Some(given) = source(field) else {
             continue;
         };
+
         let set = given.value.as_ref().ok_or(FieldError::Form);
         match set.and_then(|value| (field.set)(config, value)) {
             Ok(()) => {}
@@ -195,6 +196,7 @@ pub(super) fn apply<'a>(
                 });
             }
         }
+
         if field.name == "secret_file" {
             secret_file = Some(given.place);
         } else if matches!(field.name, "secret" | "previous_secrets")

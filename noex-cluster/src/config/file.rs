@@ -116,6 +116,7 @@ impl ClusterConfig {
             let line = place_of(line(text, key.span()));
             format!("{line}: {}", key.get_ref())
         };
+
         for (key, _) in fields {
             let name = key.get_ref();
             if !names().any(|known| known == name) {
@@ -126,6 +127,7 @@ impl ClusterConfig {
                 });
             }
         }
+
         apply(self, |field| {
             let mut fields = fields.iter();
             let (key, value) = fields.find(|(key, _)| key.get_ref() == field.name)?;

@@ -59,6 +59,7 @@ impl SecretRules {
         for secret in previous {
             self.check("previous_secret", secret)?;
         }
+
         let mut keys = Keyring::new(&self.cluster_name, current, previous);
         for (index, written) in current.into_iter().chain(previous).enumerate() {
             let cleaned = written.cleaned();
@@ -68,6 +69,7 @@ impl SecretRules {
                 let key = LinkKey::new(&self.cluster_name, &cleaned);
                 keys.cleaned.push((index, key));
             }
+
             let text = cleaned.expose();
             let is_misplaced = text.starts_with('#') || text.contains(['\r', '\n']);
             if is_padded {
@@ -80,6 +82,7 @@ impl SecretRules {
                 keys.concerns.push((index, Concern::Weak));
             }
         }
+
         Ok(keys)
     }
 

@@ -64,6 +64,7 @@ impl FromStr for Seed {
         if let Some(name) = name.filter(|name| !is_node_name(name)) {
             return Err(SeedError::Name(name.to_owned()));
         }
+
         if address.ends_with(']') {
             return Err(SeedError::NoPort);
         }
@@ -71,6 +72,7 @@ impl FromStr for Seed {
         let Some(port) = parse_port(port_text) else {
             return Err(SeedError::Port(port_text.to_owned()));
         };
+
         let host = match host
             .strip_prefix('[')
             .and_then(|rest| rest.strip_suffix(']'))
@@ -82,6 +84,7 @@ impl FromStr for Seed {
         if !is_host(host) {
             return Err(SeedError::Host(host.to_owned()));
         }
+
         Ok(Self {
             name: name.map(str::to_owned),
             host: host.to_ascii_lowercase(),

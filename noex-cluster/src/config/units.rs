@@ -9,6 +9,7 @@ pub(super) fn parse_duration(text: &str) -> Option<Duration> {
     if text == "0" {
         return Some(Duration::ZERO);
     }
+
     let mut rest = text;
     let mut nanos = 0_u128;
     let mut unit_before = u128::MAX;
@@ -27,6 +28,7 @@ pub(super) fn parse_duration(text: &str) -> Option<Duration> {
         if unit >= unit_before {
             return None;
         }
+
         nanos = nanos.checked_add(multiply(number, unit)?)?;
         if nanos > Duration::MAX.as_nanos() {
             return None;

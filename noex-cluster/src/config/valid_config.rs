@@ -94,6 +94,7 @@ impl ValidConfig {
         if config.cluster_name.is_empty() || config.cluster_name.len() > CLUSTER_NAME_SIZE_MAX {
             return Err(ConfigError::ClusterName(config.cluster_name));
         }
+
         let listen = check_listen(&config)?;
         let secret_rules = SecretRules {
             routable: if is_loopback(&listen) {
@@ -106,6 +107,7 @@ impl ValidConfig {
         };
         let keys = keys_of(&config, &secret_rules)?;
         let advertise = check_advertise(config.advertise, &listen)?;
+
         let mut seeds = Vec::new();
         let mut has_store_seed = false;
         for seed in config.seeds {
@@ -115,12 +117,14 @@ impl ValidConfig {
                 seeds.push(parse_seed(seed)?);
             }
         }
+
         let has_addresses = !seeds.is_empty() || !config.discoveries.is_empty();
         // A node without seeds can be the seed of others.
         let is_found_by_store = has_store_seed && !has_addresses;
         let is_port_expected = config.is_port_chosen
             || advertise.as_ref().is_some_and(|at| at.port.is_some())
             || !(is_found_by_store || is_loopback(&listen));
+
         Ok(Self {
             name: config.name,
             listen,
@@ -157,6 +161,7 @@ fn check_numbers(config: &ClusterConfig) -> Result<(), ConfigError> {
     let interval = config.heartbeat_interval;
     let queue = config.send_queue_size_max;
     let message = config.message_size_max;
+
     if interval < Duration::from_millis(10) || interval > Duration::from_hours(1) {
         return Err(ConfigError::HeartbeatInterval(interval));
     }
@@ -177,6 +182,7 @@ fn check_numbers(config: &ClusterConfig) -> Result<(), ConfigError> {
     if !(1..=64).contains(&config.observers) {
         return Err(ConfigError::Observers(config.observers));
     }
+
     if base < Duration::from_millis(10) {
         return Err(ConfigError::ReconnectBaseDelay(base));
     }
@@ -186,6 +192,7 @@ fn check_numbers(config: &ClusterConfig) -> Result<(), ConfigError> {
     if max > Duration::from_hours(24) {
         return Err(ConfigError::ReconnectMaxDelay(max));
     }
+
     if !((64 << 10)..=(1 << 30)).contains(&message) {
         return Err(ConfigError::MessageSizeMax(message));
     }

@@ -52,6 +52,7 @@ pub(crate) fn log_start(node: &NodeId, listener: &TcpListener, config: &ValidCon
         memory_budget = config.memory_budget,
         "starting cluster node"
     );
+
     config.keys.log_concerns(node);
     if !config.keys.secure {
         if listen.is_some_and(|address| address.ip().to_canonical().is_loopback()) {
@@ -63,6 +64,7 @@ pub(crate) fn log_start(node: &NodeId, listener: &TcpListener, config: &ValidCon
             );
         }
     }
+
     if !(config.seeds.is_empty() && config.discoveries.is_empty()) {
         let seeds: Vec<String> = config.seeds.iter().map(ToString::to_string).collect();
         let discoveries = &config.discoveries;

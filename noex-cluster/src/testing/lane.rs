@@ -103,6 +103,7 @@ impl LaneContext {
         let room = Arc::new(Semaphore::new(SOCKET_SIZE));
         let mut batch = Batch::default();
         let mut flight = self.network.random_delay();
+
         loop {
             let work = queue.work();
             match work {
@@ -119,6 +120,7 @@ impl LaneContext {
                 Work::End => encode_frame(&Frame::LaneEnd, queue.ends, &mut batch.tail)
                     .expect("the frame has no content"),
             }
+
             let mut bytes = BytesMut::with_capacity(batch.size());
             batch.drain().for_each(|piece| bytes.put(piece));
             let room = Arc::clone(&room).acquire_many_owned(bytes.len().min(SOCKET_SIZE) as u32);
@@ -129,6 +131,7 @@ impl LaneContext {
                 flight,
                 _room,
             };
+
             // If the peer has closed its socket, the bytes are lost. The reader learns of that.
             drop(tx.send(packet).await);
             if work == Work::End {
@@ -150,6 +153,7 @@ impl LaneContext {
             frames: FrameReader::new(frame_size_max(limits.message_size_max), ends),
             plain: BytesMut::new(),
         };
+
         let mut total = 0;
         while let Some(packet) = rx.recv().await {
             self.network
@@ -162,6 +166,7 @@ impl LaneContext {
                 None => return Ok(()),
             }
         }
+
         // The end of the connection has a delay too, and does not pass a cut.
         let flight = self.network.random_delay();
         self.network.carry(&direction, Instant::now(), flight).await;

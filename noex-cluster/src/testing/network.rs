@@ -140,6 +140,7 @@ impl Network {
         node.attach(Arc::clone(&router) as Arc<_>);
         let view = Arc::new(View::new(router));
         let mut events = view.subscribe();
+
         let member = Member {
             node: node.clone(),
             peers: PeerReporter::new(node.clone(), Arc::clone(&view)),
@@ -153,11 +154,13 @@ impl Network {
         };
         let peer = Peer::new(node.id().clone(), node.creation());
         self.shared.input(Input::Join(peer));
+
         let (thread, commands, end) = Thread::simulated();
         let drive = Arc::clone(&self.shared).drive(node.clone(), Arc::clone(&view), commands, end);
         // The task ends when the node leaves, or when its `Cluster` is dropped.
         drop(task::spawn(node, drive));
         let cluster = Cluster::in_test_network(node, Arc::clone(&view), thread);
+
         if !is_first {
             let joined = async {
                 while !matches!(events.next().await, Some(Ok(ClusterEvent::NodeUp(_)))) {}
@@ -166,6 +169,7 @@ impl Network {
             // If no other node is found in time, this node runs alone.
             let _joined = timeout(JOIN_TIMEOUT, joined).await;
         }
+
         view.enter(Status::Running);
         cluster
     }
@@ -323,6 +327,7 @@ impl Shared {
                 self.input(Input::Wanted((node.creation(), peer)));
             }
         };
+
         let leave = async {
             while commands.next().await? != Command::Leave {}
             // Signals that still have no session after this time are dropped.
@@ -330,11 +335,13 @@ impl Shared {
             self.say_goodbye(node.creation()).await;
             Some(NodeDownReason::GracefulShutdown)
         };
+
         let reason = tokio::select! {
             biased;
             reason = leave => reason.unwrap_or(NodeDownReason::ConnectionClosed),
             never = dial => never,
         };
+
         if let Some(mut member) = self.remove(&node, Some(reason)) {
             for peer in &node.peers() {
                 member.peers.left_behind(peer);

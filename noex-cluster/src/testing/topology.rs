@@ -186,6 +186,7 @@ impl Topology {
             }
             Input::Closed(ends, session) => self.closed(ends, session, now),
         }
+
         self.update_facts(now);
     }
 
@@ -285,10 +286,12 @@ impl Topology {
             has_path: fact,
             down_reason: NodeDownReason::HeartbeatTimeout,
         };
+
         for (other, _) in self.nodes.iter().filter(|(_, node)| !node.has_ended()) {
             self.sides.insert((peer.creation, *other), side());
             self.sides.insert((*other, peer.creation), side());
         }
+
         let node = Node {
             peer,
             condition: Condition::Running,

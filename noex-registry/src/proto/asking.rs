@@ -167,6 +167,7 @@ impl Machine {
     /// Grants the claims of a complete round, except those that have lost in the meantime.
     fn grant(&mut self, round: Round) {
         self.outputs.push_back(Output::RoundEnded);
+
         let mut granted: BTreeMap<Pid, Vec<Arc<str>>> = BTreeMap::new();
         for (name, history) in round.claims {
             let claim = match self.table.claim(&name, self.me) {
@@ -183,6 +184,7 @@ impl Machine {
             }
         }
         self.send_changes();
+
         for (host, items) in granted {
             let event = ItemEvent::Granted { items };
             self.outputs.push_back(Output::NotifyHost { host, event });

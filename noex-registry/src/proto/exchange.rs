@@ -19,6 +19,7 @@ impl Machine {
         if !matches!(message, Message::Delta(_) | Message::SlotDelta(..)) {
             self.share();
         }
+
         match message {
             Message::Delta(delta) => self.handle_delta(from, delta, now),
             Message::State(part) => self.handle_state(from, part, now),
@@ -164,6 +165,7 @@ impl Machine {
         if versions.is_all {
             self.record_answer(from, &versions);
         }
+
         let Versions {
             versions, is_all, ..
         } = versions;
@@ -174,6 +176,7 @@ impl Machine {
                 self.send_fetch(from, *origin, None);
             }
         }
+
         if is_all {
             let theirs: BTreeMap<Creation, u64> = versions.into_iter().collect();
             let is_newer = |(origin, version): &(Creation, u64)| {

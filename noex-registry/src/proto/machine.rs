@@ -186,6 +186,7 @@ impl Machine {
         if self.send_at.is_some_and(|at| at <= now.at) {
             self.send_changes();
         }
+
         for (origin, attempts) in self.origins.take_due(now.at) {
             self.retry_fetch(origin, attempts);
         }
@@ -196,6 +197,7 @@ impl Machine {
         for name in self.name_handoff.take_due(now.at) {
             self.set_awaited(&name, false);
         }
+
         if now.at >= self.compare_at {
             let interval = match self.initial_sync {
                 Some(_) => COMPARE_DELAY,
@@ -288,6 +290,7 @@ impl Machine {
                 of_item == holder.history || of_item.continues(&holder.history)
             })
         };
+
         match &holder {
             Some(holder) if holder.pid == pid => return,
             Some(holder) if !self.can_take_over(holder) && !is_same_item(holder) => {
@@ -297,10 +300,12 @@ impl Machine {
             }
             Some(_) | None => {}
         }
+
         let claim = of_item.unwrap_or_else(|| {
             let since = self.clock.tick(now.wall);
             Claim::new(pid, since).draining(self.is_draining)
         });
+
         let former = self.table.claim(&name, self.me).copied();
         if let Some(former) = former.filter(|former| former.host.is_none()) {
             self.release(&Key::Name(Arc::clone(&name)));
@@ -308,6 +313,7 @@ impl Machine {
                 self.evict(&name, former.pid, pid);
             }
         }
+
         self.items.add_alias(pid, &name);
         self.add_local(Entry::Claim { name, claim });
     }
@@ -455,6 +461,7 @@ impl Machine {
             }
             standing = self.table.standing(name, self.me);
         }
+
         let winner = standing.winner;
         let was_item = self.publish_item(name, &standing);
         // The processes of a stopping node can still reach each other by name. An item that is
@@ -466,6 +473,7 @@ impl Machine {
             .filter(|claim| is_reachable(claim) && !standing.has_predecessor)
             .and_then(|claim| claim.process());
         let is_item = winner.is_some_and(|claim| claim.host.is_some());
+
         if (is_item || was_item) && holder.is_none() && SlotName::parse(name).is_some() {
             // A slot is not called by its name, so only observers need to know of it.
             let name = Arc::clone(name);
@@ -476,6 +484,7 @@ impl Machine {
                 is_item,
             });
         }
+
         // Mark the name as awaited before publishing that it has no holder, so that calls by this
         // name wait instead of failing. An item that has lost its holder is awaited too, because
         // another host will soon start the item's server.
@@ -487,6 +496,7 @@ impl Machine {
         if winner.is_none() {
             self.name_handoff.holder_gone(name);
         }
+
         self.outputs.push_back(Output::Publish {
             name: Arc::clone(name),
             holder,

@@ -164,6 +164,7 @@ impl Origins {
                 return None;
             }
         };
+
         match state.last() {
             Some(last) if state.has_more && state.version > origin.version => {
                 origin.parts = Some(state);

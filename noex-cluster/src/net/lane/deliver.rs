@@ -34,6 +34,7 @@ pub(crate) fn deliver(
     let mut signals = 0;
     let is_shut = gate.is_shut.lock();
     let mut delivery = Delivery::new(node, peer);
+
     loop {
         // Most frames are small messages, which have a faster path.
         let delivered = reader.take_small_message(|to, mut message, payload| {
@@ -48,6 +49,7 @@ pub(crate) fn deliver(
             signals += 1;
             continue;
         }
+
         let (to, mut signal) = match reader.take()? {
             None => return Ok(Some(signals)),
             Some(Frame::Signal { to, mut signal }) => {
@@ -64,6 +66,7 @@ pub(crate) fn deliver(
                 return Err(StreamError::Unexpected);
             }
         };
+
         inflow.accept(&to, &mut signal)?;
         signals += 1;
         if !*is_shut {

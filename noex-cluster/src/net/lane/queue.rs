@@ -161,6 +161,7 @@ impl LaneQueue {
         let mut guard = self.state.lock();
         self.check_room(&mut guard, signal)?;
         let state = &mut *guard;
+
         let mut push = || {
             state
                 .scheduler
@@ -198,6 +199,7 @@ impl LaneQueue {
                 }
                 None => return Err(RouteError::Full),
             }
+
             if message.flow.order == Order::Confirmation {
                 // This message confirms a handover. Drop the waiting casts to movable receivers,
                 // which could arrive after the receiver has moved; their senders then look it up
@@ -220,6 +222,7 @@ impl LaneQueue {
         } else {
             push().map_err(route_error)?;
         }
+
         self.pushed(guard);
         Ok(None)
     }
@@ -438,9 +441,11 @@ impl LaneQueue {
             // This signal is queued and may still be written, so its sender gets no error.
             return self.overflowed.notify_one();
         }
+
         if load.replies > self.congested_size() {
             self.returns.set_congested(true);
         }
+
         state.uses += 1;
         state.since_write.queued += 1;
         if std::mem::take(&mut state.is_writer_waiting) {
@@ -560,6 +565,7 @@ fn stream_of(to: &Target, signal: &Signal) -> Stream {
         ) => Some(*pid),
         _ => None,
     };
+
     // The serial number 0 means that the sender is not a process.
     if let Some(pid) = sender.filter(|pid| pid.serial() > 0).or_else(current_pid) {
         return Stream::Process(pid.serial());

@@ -70,6 +70,7 @@ impl Shortage {
             Some(Target::Keyed { id, .. }) => (None, None, Some(format!("{:?}", id.key))),
             Some(_) | None => (None, None, None),
         };
+
         let node = own.node_of(queue.ends.remote);
         report!(
             warn,

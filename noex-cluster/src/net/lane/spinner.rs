@@ -49,6 +49,7 @@ impl Spinner {
         if !is_idle() || has_arrived() {
             return;
         }
+
         let end = now() + SPIN_TIME + SPIN_TIME.min(Duration::from_micros(signals));
         while !has_arrived() {
             if now() >= end {

@@ -81,6 +81,7 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
     let events = context.events.clone();
     let reports = report_shortages(context.node.clone(), Arc::clone(&queue));
     let _reports = AbortOnDrop(spawn_on(&Handle::current(), reports));
+
     let ended = match stream.move_to_current_runtime() {
         Ok(SecureStream { reader, writer }) => {
             #[cfg(any(target_os = "linux", target_os = "android"))]
@@ -96,6 +97,7 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
         Err(error) => Err(error.into()),
     };
     queue.set_ended();
+
     match ended {
         Ok(()) => {}
         Err(error @ (StreamError::Overflow | StreamError::Flow(_))) => {
@@ -104,6 +106,7 @@ async fn run(stream: SecureStream, queue: Arc<LaneQueue>, gate: Arc<Gate>, conte
         }
         Err(error) => tracing::debug!(peer = %context.ends.remote, %error, "lane closed"),
     }
+
     report(
         &events,
         DriverEvent::Closed {
@@ -158,6 +161,7 @@ async fn write(
     let mut batch = Batch::default();
     let mut spinner = Spinner::default();
     let runtime = Handle::current().metrics();
+
     loop {
         match queue.work() {
             Work::WriteNow => {}
@@ -180,6 +184,7 @@ async fn write(
                 return Ok(());
             }
         }
+
         let answers = queue.take(&mut batch);
         writer.write_batch(&mut batch).await?;
         if answers > 0 {
@@ -218,6 +223,7 @@ async fn read_to_end(
             report(&context.events, DriverEvent::LaneEnded { session }).await;
             return Ok(());
         };
+
         queue.received(signals, reader.received_bytes);
         if reader.received_bytes >= yield_at {
             yield_at = reader.received_bytes + READ_SLICE;

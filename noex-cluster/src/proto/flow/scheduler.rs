@@ -210,9 +210,11 @@ impl Scheduler {
         let last = self.streams.get_mut(&stream).and_then(VecDeque::back_mut);
         let segment = last.filter(fits).unwrap_or(&mut new);
         append(segment, &mut self.load, to, signal, self.ends, now)?;
+
         if matches!(signal, Signal::Message(_)) && order != Order::Confirmation {
             segment.epoch.get_or_insert_with(|| Arc::clone(&self.epoch));
         }
+
         if order == Order::Confirmation {
             self.confirmations
                 .push_back((std::mem::take(&mut self.epoch), new));
@@ -292,6 +294,7 @@ impl Scheduler {
         let segment = &mut segments[0];
         segment.sender = None;
         let size = segment.turn_size();
+
         if segment.payload.is_empty() {
             out.append(&mut segment.frames);
         } else if !self.put_chunk(segment, out) {
@@ -299,10 +302,12 @@ impl Scheduler {
             self.streams.insert(stream, segments);
             return;
         }
+
         self.clock += size.div_ceil(self.turns.len() as u64 + 1);
         if let Some(written) = segments.pop_front_if(|segment| segment.payload.is_empty()) {
             self.load.subtract(written.load);
         }
+
         if let Some(next) = segments.front() {
             // Move a stream that has fallen behind up to the clock. Otherwise it would get several
             // turns in a row and delay the other streams.
@@ -333,6 +338,7 @@ impl Scheduler {
                 segment.frames.split().freeze(),
             )
         };
+
         let rest = segment.payload_size();
         let chunk = Chunk {
             transfer,
@@ -341,6 +347,7 @@ impl Scheduler {
         };
         put_chunk_head(&chunk, &mut out.tail).expect("a chunk is small");
         out.put_shared(chunk.bytes);
+
         if rest == 0 {
             self.unfinished -= size;
             // The transfer is finished, so give the postponed streams the next turns, in the order
@@ -368,6 +375,7 @@ fn append(
         }
         _ => encode_head(to, signal, ends, &mut segment.frames)?,
     }
+
     let size = segment.frames.len() - before + message_size(signal);
     let (copied, shared) = payload_of(signal);
     segment.frames.extend_from_slice(copied);
@@ -378,6 +386,7 @@ fn append(
             segment.frames.extend_from_slice(part);
         }
     }
+
     segment.load.add(signal, size);
     load.add(signal, size);
     if let Signal::Message(message) = signal

@@ -132,6 +132,7 @@ impl<W> Window<W> {
             account.messages >= account.capacity || !account.waiting.is_empty()
         };
         let held = account.as_deref().map_or(0, |account| account.bytes);
+
         let has_credit = match control {
             None => Some(Demand::new(held, cost).free_needed(self.size)) <= left,
             Some(control) => {
@@ -141,6 +142,7 @@ impl<W> Window<W> {
         if !has_credit || account.as_deref().is_some_and(is_full) {
             return None;
         }
+
         let sent = send();
         if sent.is_ok() {
             match account {
@@ -200,10 +202,12 @@ impl<W> Window<W> {
             }
         })
         .ok_or(FlowError::UnusedCredit)?;
+
         self.used -= credit.bytes;
         if let Some(control) = Control::of(&credit.to) {
             self.used_by_control[control as usize] -= credit.bytes;
         }
+
         if self.accounts.len() > KEPT_MAX && self.used == 0 {
             self.accounts.retain(|_, account| !account.is_unused());
         }

@@ -70,6 +70,7 @@ impl Machine {
             detector: FailureDetector::new(now),
             cx,
         };
+
         if machine.join_at.is_none() {
             machine.run();
         }
@@ -125,6 +126,7 @@ impl Machine {
             Input::Disconnect { node } => self.disconnect(&node),
             Input::Leave => self.leave(),
         }
+
         self.flush();
     }
 
@@ -318,6 +320,7 @@ impl Machine {
         let Some(sender) = open.and_then(|open| members.get(open.slot)) else {
             return;
         };
+
         match message {
             Message::Heartbeat(stats) => {
                 self.gossiper
@@ -463,6 +466,7 @@ impl Machine {
         let Some(member) = tables.members.get(slot).filter(|member| member.is_up()) else {
             return;
         };
+
         let peer = member.peer().clone();
         let has_left = reason == NodeDownReason::GracefulShutdown;
         let state = if has_left {
@@ -472,6 +476,7 @@ impl Machine {
         };
         tables.members.set_state(slot, state, cx.now);
         tables.neighbours.member_changed(slot, &tables.members, cx);
+
         self.detector.member_down(peer.creation);
         self.dials.member_down(slot, &peer, tables, cx);
         if has_left && tables.sessions.is_open(slot) {
@@ -479,6 +484,7 @@ impl Machine {
         } else {
             self.report_down(slot, reason);
         }
+
         self.dials.search(slot, &self.tables, &mut self.cx);
         if let Some(successor) = self.merger.member_down(peer.creation) {
             self.merge(&successor, None);
@@ -514,6 +520,7 @@ impl Machine {
         let Some(target) = self.dials.identified(dial, peer, &mut self.cx) else {
             return;
         };
+
         match &target {
             DialTarget::Probe(expected) | DialTarget::Stranger(expected) if expected != peer => {
                 return;
@@ -531,9 +538,11 @@ impl Machine {
             | DialTarget::Contact(_)
             | DialTarget::Stranger(_) => {}
         }
+
         if matches!(target, DialTarget::Contact(_)) {
             self.detector.contact_answered(peer.creation);
         }
+
         let Self { tables, cx, .. } = self;
         if self.admission.check_identity(peer, key, tables, cx).is_ok() {
             self.dials.proceed(dial, &target, peer, tables, cx);
@@ -591,6 +600,7 @@ impl Machine {
             return self.cx.emit(Output::CloseSession { session });
         }
         self.dials.cancel(&record.identity.peer, &mut self.cx);
+
         // If the peer's clock was set back, its previous life (run) has the higher incarnation, and
         // seems to be the later one. In that case, tell the peer that its previous life is down, so
         // that it raises its incarnation above that life's.
@@ -599,9 +609,11 @@ impl Machine {
             previous.state = MemberState::Down;
             record.incarnation = previous.incarnation.saturating_add(1);
         }
+
         let Some((slot, was_up)) = self.member_of_session(&record) else {
             return self.cx.emit(Output::CloseSession { session });
         };
+
         self.lose_session(slot);
         let Self { tables, cx, .. } = self;
         tables.sessions.open(session, slot, via, cx.now);
@@ -609,12 +621,14 @@ impl Machine {
         tables.members.report_session(slot, session, cx);
         self.dials.unschedule(slot);
         self.detector.connected(slot, cx.now);
+
         for message in State::messages(previous.as_slice(), false) {
             cx.send(session, message);
         }
         if !was_up {
             self.gossiper.exchange_views(session, &tables.members, cx);
         }
+
         if cx.is_leaving() {
             // The peer considers this node up, so it must be told that this node leaves.
             return cx.emit(Output::Goodbye { session });
@@ -632,6 +646,7 @@ impl Machine {
         {
             self.finish_leave(slot);
         }
+
         // This is a loop because marking one life as down can bring up a later life of the same
         // node, which may not be the peer's life either.
         while let Some((slot, member)) = self.tables.members.by_id(&peer.id)
@@ -640,6 +655,7 @@ impl Machine {
         {
             self.mark_down(slot, NodeDownReason::ConnectionClosed);
         }
+
         let (slot, was_up) = match self.tables.members.by_life(peer.creation) {
             Some((slot, member)) => (slot, member.is_up()),
             None => (self.add_member(record, None)?, false),

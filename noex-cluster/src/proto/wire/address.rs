@@ -90,6 +90,7 @@ pub(super) fn put_target(
             if size > limit {
                 return Err(EncodeError::NameTooLong { size, limit });
             }
+
             put_creation_with(out, NAMED, *node, ends);
             put_varint(out, u64::try_from(size).expect("names are limited"));
             out.put_slice(name.as_bytes());
@@ -101,6 +102,7 @@ pub(super) fn put_target(
             if size > limit {
                 return Err(EncodeError::NameTooLong { size, limit });
             }
+
             put_creation_with(out, ENTITY, *node, ends);
             out.put_u64(id.protocol);
             put_varint(out, id.slot.into());
@@ -120,6 +122,7 @@ pub(super) fn take_target(body: &mut Body<'_>, ends: SessionEnds) -> Result<Targ
     if ![PROCESS, NAMED, NODE, ENTITY].contains(&kind) {
         return Err(WireError::Field("kind of target"));
     }
+
     let node = take_creation_with(tag, body, ends)?;
     match kind {
         PROCESS => Ok(Target::Process(Pid::new(node, body.take_varint()?))),

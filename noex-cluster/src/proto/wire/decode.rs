@@ -115,6 +115,7 @@ fn take_short_signal(kind: u8, mut body: Body<'_>, ends: SessionEnds) -> Result<
         }
         unknown => return Err(WireError::UnknownKind(unknown)),
     };
+
     body.finish()?;
     Ok(signal)
 }
@@ -129,6 +130,7 @@ pub(super) fn take_message_head(
     if flags & !(HAS_SENDER | IS_CALL) != 0 {
         return Err(WireError::Field("flag of a message"));
     }
+
     let protocol = body.take_u64()?;
     let from = match flags & HAS_SENDER {
         0 => None,
@@ -138,6 +140,7 @@ pub(super) fn take_message_head(
         0 => None,
         _ => Some(Duration::from_micros(body.take_varint()?)),
     };
+
     let count = body.take_count(REPLIES_MAX, "list of replies")?;
     if count > body.len() / REPLY_SIZE_MIN {
         return Err(WireError::Truncated);
@@ -147,6 +150,7 @@ pub(super) fn take_message_head(
         let node = take_creation(body, ends)?;
         replies.push(ReplyAddress::new(node, take_call(body)?));
     }
+
     Ok(Encoded::new(
         from,
         protocol,

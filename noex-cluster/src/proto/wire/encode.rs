@@ -171,6 +171,7 @@ fn put_message(
     if count > limit {
         return Err(EncodeError::TooManyReplies { count, limit });
     }
+
     let sender = if message.from.is_some() {
         HAS_SENDER
     } else {
@@ -183,6 +184,7 @@ fn put_message(
     };
     out.put_u8(sender | call);
     out.put_u64(message.protocol);
+
     if let Some(from) = message.from {
         put_sender(out, from, ends)?;
     }
@@ -193,6 +195,7 @@ fn put_message(
             u64::try_from(remaining.as_micros()).unwrap_or(u64::MAX),
         );
     }
+
     put_varint(
         out,
         u64::try_from(count).expect("the count is at most its limit"),

@@ -114,5 +114,6 @@ pub(super) fn take_flow(
         }
         _ => return Err(WireError::UnknownKind(kind)),
     };
+
     body.finish().map(|()| frame)
 }

@@ -91,6 +91,7 @@ impl FrameReader {
                 plain.advance(end);
                 continue;
             }
+
             let shared = if size > COPIED_SIZE_MAX {
                 Some(plain.split_to(end).freeze().slice(start..))
             } else {
@@ -100,6 +101,7 @@ impl FrameReader {
                 Some(shared) => (Body::shared(shared), 0),
                 None => (Body::new(&plain[start..end]), end),
             };
+
             let frame = self.decode(kind, body)?;
             plain.advance(end);
             return Ok(Some(frame));

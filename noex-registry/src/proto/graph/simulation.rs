@@ -60,6 +60,7 @@ impl Graph {
             loss: 0,
             synced: BTreeMap::new(),
         };
+
         for at in 0..size {
             for other in (0..size).filter(|other| *other != at) {
                 let node = creation(other);
@@ -142,6 +143,7 @@ impl Graph {
                 break;
             };
             self.advance(next);
+
             while let Some(entry) = self
                 .in_flight
                 .first_entry()
@@ -151,6 +153,7 @@ impl Graph {
                 let from = creation(from);
                 self.input(to, Input::Message { from, message });
             }
+
             for at in 0..self.machines.len() {
                 if self.timeouts[at].is_some_and(|due| due <= next) {
                     self.machines[at].handle_timeout(self.now);
@@ -158,6 +161,7 @@ impl Graph {
                 }
             }
         }
+
         self.advance(end);
     }
 
@@ -223,6 +227,7 @@ impl Graph {
                 | Output::EvictServer { .. } => {}
             }
         }
+
         self.timeouts[at] = self.machines[at].poll_timeout();
     }
 
@@ -246,9 +251,11 @@ impl Graph {
             | Message::SlotState(..)
             | Message::Confirmed(_) => {}
         }
+
         if self.below(100) < usize::try_from(self.loss).unwrap() {
             return;
         }
+
         let micros = u64::try_from(self.below(1_800)).unwrap();
         let at = self.now.at + DELAY_MAX - Duration::from_micros(micros);
         self.sent += 1;

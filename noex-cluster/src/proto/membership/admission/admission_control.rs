@@ -39,10 +39,12 @@ impl AdmissionControl {
             return Err(Refusal::Stopping);
         }
         self.check_identity(peer, key, tables, cx)?;
+
         let is_smaller = tables.members.own_peer().id < peer.id;
         if is_crossing && is_smaller {
             return Err(Refusal::Crossing);
         }
+
         let slot = tables.members.slot_of_life(peer.creation);
         let Some(open) = slot.and_then(|slot| tables.sessions.of(slot)) else {
             return Ok(());
@@ -72,11 +74,13 @@ impl AdmissionControl {
             self.report_conflict(tables, cx);
             return Err(Refusal::NameTaken);
         }
+
         let member = tables.members.by_life(peer.creation);
         if member.is_some_and(|(_, member)| member.contradicts(key)) {
             cx.notice(Notice::KeyMismatch { peer: peer.clone() });
             return Err(Refusal::WrongKey);
         }
+
         if peer.id == own.id || is_other_life_alive(peer, tables, cx) {
             cx.notice(Notice::DuplicatePeer { peer: peer.clone() });
             return Err(Refusal::NameTaken);

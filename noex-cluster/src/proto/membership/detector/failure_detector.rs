@@ -196,6 +196,7 @@ impl FailureDetector {
         vote.age = vote.age.min(cx.rules.detection_time());
         let suspect = vote.suspect.creation;
         let is_silent = vote.cause == Cause::Silent;
+
         if is_silent && tables.sessions.is_heard_lately(slot, cx) {
             if self.confirm_alive(slot, suspect, tables, cx) {
                 cx.gossip(Update::Heard(vote.suspect), None);
@@ -204,18 +205,21 @@ impl FailureDetector {
             }
             return None;
         }
+
         let is_outdated = is_silent && self.objections.is_alive(suspect, cx.now);
         // Votes against its own subjects tell this node that it is not deaf after all.
         let is_ignored = is_silent && self.deafness.is_deaf(cx) && !self.watches.contains(slot);
         if is_outdated || is_ignored || !self.count(slot, vote, tables, cx) {
             return None;
         }
+
         let suspicion = self.suspicions.get_mut(suspect)?;
         if suspicion.relayed < RELAYS_MAX && cx.rules.fault != InjectedFault::RelayNothing {
             suspicion.relayed += 1;
             suspicion.sent += 1;
             self.objections.forward(vote, Some(from), cx);
         }
+
         let silence = self.watches.silence(slot, tables, cx);
         if self.watches.has_voted(slot) {
             self.send_own_vote(slot, tables, cx);
@@ -477,6 +481,7 @@ impl FailureDetector {
             },
             cause,
         };
+
         let is_confirmed = self.watches.mark_voted(slot, cx);
         self.count(slot, vote, tables, cx);
         if cause == Cause::Closed

@@ -37,6 +37,7 @@ impl IndirectPings {
         if cx.is_leaving() {
             return None;
         }
+
         if self.0.len() >= REQUESTS_MAX {
             self.0.remove(0);
         }
@@ -46,6 +47,7 @@ impl IndirectPings {
             session,
             until,
         });
+
         match tables.sessions.id_of(slot) {
             Some(_) if tables.sessions.is_heard_lately(slot, cx) => self.answered(about, cx),
             Some(session) => cx.send(session, Message::Ping),

@@ -111,6 +111,7 @@ impl PartitionCheck {
     ) -> Option<Vec<Peer>> {
         let check = self.running.as_mut()?;
         check.round_at.take_if(|at| *at <= cx.now)?;
+
         let interval = cx.rules.heartbeat_interval;
         check.rounds += 1;
         check.round_at = if check.rounds < ROUNDS {
@@ -118,12 +119,14 @@ impl PartitionCheck {
         } else {
             None
         };
+
         let neighbours = tables.neighbours.slots();
         let heard = neighbours.filter_map(|slot| tables.sessions.heard_at(slot));
         let live = heard.filter(|at| cx.elapsed(*at) <= interval.mul_f64(1.2));
         if live.count() >= FEW_NEIGHBOURS && !watches.suspects_most() {
             return Some(Vec::new());
         }
+
         let candidates = tables.members.iter().filter(|(slot, member)| {
             member.is_session_allowed()
                 && !tables.sessions.is_open(*slot)

@@ -141,6 +141,7 @@ impl SuspicionTable {
         if suspicion.is_decided {
             return false;
         }
+
         match ballots.iter().position(|b| b.voter == ballot.voter) {
             Some(known) => {
                 let known = &mut ballots[known];
@@ -157,6 +158,7 @@ impl SuspicionTable {
                 self.shared += usize::from(ballots.len() == 2);
             }
         }
+
         self.maturities.insert((ballot.mature_at, suspect));
         true
     }

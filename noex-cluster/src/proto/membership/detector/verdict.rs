@@ -25,6 +25,7 @@ pub(super) fn is_down(
     if votes >= QUORUM || (votes > 0 && cx.rules.fault == InjectedFault::OneVote) {
         return true;
     }
+
     let has_voted = |voter| suspicion.is_mature_from(voter, cx.now);
     let is_unreachable = |creation| {
         let against = suspicions.get(creation);
@@ -39,5 +40,6 @@ pub(super) fn is_down(
             member.is_up() && !has_voted(member.creation()) && !is_unreachable(member.creation())
         })
     };
+
     is_unreachable(suspicion.life.creation) && !suspicion.watchers.iter().any(can_add_vote)
 }

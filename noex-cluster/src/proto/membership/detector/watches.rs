@@ -133,10 +133,12 @@ impl Watches {
             watch.due = now + interval;
             return None;
         }
+
         let is_heard = tables.sessions.is_heard_lately(slot, cx);
         watch.report_silence(tables.members.get(slot)?.peer(), is_heard, cx);
         let deadline = watch.deadline(delay, cx);
         watch.due = now + interval / 4;
+
         match watch.phase {
             Phase::Pinging { cause, .. } if now >= deadline => return Some(Action::Vote(cause)),
             Phase::Healthy | Phase::Voted { .. } if now >= deadline => {
@@ -341,12 +343,14 @@ impl Watch {
             is_confirmed: tables.neighbours.slots().all(|other| other == slot),
         };
         self.due = cx.now + interval / 4;
+
         ping(slot, tables, cx);
         let place = tables.members.place(slot)?;
         let about = place.creation;
         for session in helpers(place, tables, cx) {
             cx.send(session, Message::IndirectPing { about });
         }
+
         if tables.sessions.is_open(slot) {
             None
         } else {

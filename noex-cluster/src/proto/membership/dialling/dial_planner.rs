@@ -436,6 +436,7 @@ impl DialPlanner {
         let Some(scheduled) = self.schedule.get(slot) else {
             return self.unschedule(slot);
         };
+
         let is_wanted = scheduled.is_wanted;
         let is_needed = tables.is_needed(slot);
         let needs_session =
@@ -446,6 +447,7 @@ impl DialPlanner {
         if self.is_opening(member.peer(), tables) {
             return;
         }
+
         let limit = if is_wanted {
             WANTED_DIALS_MAX
         } else {
@@ -481,6 +483,7 @@ impl DialPlanner {
         if member.state == MemberState::Down && scheduled.is_scheduled() {
             return;
         }
+
         let is_crossing = matches!(
             how,
             Some(DialFailure::Declined(
@@ -489,6 +492,7 @@ impl DialPlanner {
         );
         let was_wanted = scheduled.is_wanted && !is_crossing;
         scheduled.is_wanted &= is_crossing;
+
         let is_unanswered = matches!(how, None | Some(DialFailure::NoAnswer | DialFailure::Lost));
         let is_fresh = cx.elapsed(scheduled.since) < cx.rules.detection_time();
         let is_needed = tables.is_needed(slot);
@@ -507,10 +511,12 @@ impl DialPlanner {
             }
             MemberState::Up | MemberState::Down | MemberState::Left => None,
         };
+
         match delay {
             Some(delay) => self.schedule.postpone(slot, cx.now + delay),
             None => self.unschedule(slot),
         }
+
         if was_wanted && member.reported == ReportedState::Up {
             cx.emit(Output::SessionLost { peer: peer.clone() });
         }

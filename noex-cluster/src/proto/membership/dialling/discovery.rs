@@ -120,10 +120,12 @@ impl Discovery {
             entry.resolve_at = Some(now + delay);
             return;
         }
+
         entry.backoff.reset();
         // Add jitter, so that nodes that started together do not always resolve at the same time.
         let interval = self.interval.mul_f64(rng.random_range(0.9..=1.0));
         entry.resolve_at = Some(now + interval);
+
         self.addresses
             .retain(|at, address| address.seed != seed || found.contains(at));
         let known = self.addresses.values().filter(|known| known.seed == seed);
@@ -138,6 +140,7 @@ impl Discovery {
             new.shuffle(rng);
             new.truncate(room);
         }
+
         let address = |at| {
             let backoff = Backoff::new(policy);
             let address = Address {

@@ -192,6 +192,7 @@ impl Merger {
         let Some((_, member)) = members.by_id(&record.identity.peer.id) else {
             return Some(joined());
         };
+
         let known = member.life();
         let reported = record.life();
         if !member.is_up() {
@@ -201,14 +202,17 @@ impl Merger {
                 None
             };
         }
+
         if !reported.is_later_than(known) {
             cx.send_updates(from?, &[Update::Down(reported)]);
             return None;
         }
+
         let successor = self.successors.get(&known.creation).map(MemberRecord::life);
         if successor.is_some_and(|successor| !reported.is_later_than(successor)) {
             return None;
         }
+
         self.successors.insert(known.creation, record.clone());
         // If the known life is still running, it receives this update, and raises its incarnation
         // above the reported one.
