@@ -391,8 +391,10 @@ impl Cluster {
     #[must_use]
     pub fn connected_nodes(&self) -> Vec<NodeId> {
         let snapshot = self.snapshot();
-        let up = snapshot.connected_nodes();
-        up.map(|node| node.id.clone()).collect()
+        snapshot
+            .connected_nodes()
+            .map(|node| node.id.clone())
+            .collect()
     }
 
     /// What this node knows about its cluster now. This is cheap, and sends nothing to other nodes.
@@ -435,13 +437,11 @@ impl Cluster {
     /// The traffic of the open sessions.
     #[must_use]
     pub fn sessions(&self) -> Vec<SessionStats> {
-        let peers = self
-            .0
+        self.0
             .node
             .upgrade()
             .into_iter()
-            .flat_map(|node| node.peers());
-        peers
+            .flat_map(|node| node.peers())
             .filter_map(|peer| self.0.view.router.session_stats(peer))
             .collect()
     }

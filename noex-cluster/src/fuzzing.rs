@@ -72,16 +72,22 @@ impl Node {
 
     fn connect(&self) -> (Dialled, Accepted) {
         let (dialling, first) = self.dial();
-        let first = take_first(&mut BytesMut::from(&*first), VERSIONS);
-        let first = first.ok().flatten().expect("the message is complete");
+        let first = take_first(&mut BytesMut::from(&*first), VERSIONS)
+            .ok()
+            .flatten()
+            .expect("the message is complete");
         let (accepting, second) = self.accept(&first).expect("both sides have the secret");
-        let second = take_third(&mut BytesMut::from(&*second));
-        let second = second.ok().flatten().expect("the message is complete");
+        let second = take_third(&mut BytesMut::from(&*second))
+            .ok()
+            .flatten()
+            .expect("the message is complete");
         let dialled = dialling
             .read_second(&second)
             .expect("both sides have the secret");
-        let third = take_third(&mut BytesMut::from(&*dialled.third));
-        let third = third.ok().flatten().expect("the message is complete");
+        let third = take_third(&mut BytesMut::from(&*dialled.third))
+            .ok()
+            .flatten()
+            .expect("the message is complete");
         let accepted = accepting
             .read_third(&third)
             .expect("both sides have the secret");
@@ -122,8 +128,10 @@ pub fn handshake(bytes: &[u8]) {
     let handshake = 1;
     assert!(node.accept(&FirstMessage { handshake, message }).is_none());
     let (dialling, first) = node.dial();
-    let first = take_first(&mut BytesMut::from(&*first), VERSIONS);
-    let first = first.ok().flatten().expect("the message is complete");
+    let first = take_first(&mut BytesMut::from(&*first), VERSIONS)
+        .ok()
+        .flatten()
+        .expect("the message is complete");
     let (accepting, _second) = node.accept(&first).expect("both sides have the secret");
     assert!(accepting.read_third(bytes).is_err());
     assert!(dialling.read_second(bytes).is_err());
@@ -400,8 +408,10 @@ impl Lane {
 
     /// Closes the session as if it were idle, and continues with the next one.
     fn open_next_session(&mut self) {
-        let next = self.queue.end_before(new_queue(&self.budget));
-        self.queue = next.unwrap_or_else(|| new_queue(&self.budget));
+        self.queue = self
+            .queue
+            .end_before(new_queue(&self.budget))
+            .unwrap_or_else(|| new_queue(&self.budget));
         self.inflow = Inflow::open(Arc::clone(&self.queue));
         self.transfers.clear();
     }
@@ -424,8 +434,11 @@ impl Lane {
 
     /// Takes `size` from the bytes that may be copied. Returns `false` if too few are left.
     fn may_copy(&mut self, size: usize) -> bool {
-        let left = self.copies_left.checked_sub(size);
-        left.inspect(|left| self.copies_left = *left).is_some()
+        let Some(left) = self.copies_left.checked_sub(size) else {
+            return false;
+        };
+        self.copies_left = left;
+        true
     }
 }
 

@@ -43,8 +43,9 @@ pub struct Snapshot {
 impl Snapshot {
     /// The other nodes that are up, with or without an open session.
     pub fn connected_nodes(&self) -> impl Iterator<Item = &NodeInfo> {
-        let nodes = self.nodes.iter();
-        nodes.filter(|node| node.status == NodeStatus::Up)
+        self.nodes
+            .iter()
+            .filter(|node| node.status == NodeStatus::Up)
     }
 }
 

@@ -231,6 +231,9 @@ fn ipv4_networks(table: &str) -> usize {
 
 /// Counts the addresses with global scope in the text of `/proc/net/if_inet6`.
 fn global_ipv6_addresses(table: &str) -> usize {
-    let scopes = table.lines().map(|line| line.split_whitespace().nth(3));
-    scopes.filter(|scope| *scope == Some("00")).count()
+    table
+        .lines()
+        .map(|line| line.split_whitespace().nth(3))
+        .filter(|scope| *scope == Some("00"))
+        .count()
 }

@@ -60,10 +60,12 @@ const SIZE: &str = "must be a number of bytes, or of KiB, MiB or GiB as in 16MiB
 /// secrets of a source with lower precedence.
 pub(super) static FIELDS: [Field; 24] = [
     field("name", TEXT, |config, value| {
-        text(value).map(|name| config.name = name)
+        config.name = text(value)?;
+        Ok(())
     }),
     field("listen", TEXT, |config, value| {
-        text(value).map(|host| config.listen = Some(host))
+        config.listen = Some(text(value)?);
+        Ok(())
     }),
     field(
         "port",
@@ -75,13 +77,16 @@ pub(super) static FIELDS: [Field; 24] = [
         },
     ),
     field("advertise", TEXT, |config, value| {
-        text(value).map(|host| config.advertise = Some(host))
+        config.advertise = Some(text(value)?);
+        Ok(())
     }),
     field("seeds", "must be a list of strings", |config, value| {
-        seeds(value).map(|seeds| config.seeds = seeds)
+        config.seeds = seeds(value)?;
+        Ok(())
     }),
     field("discovery_interval", DURATION, |config, value| {
-        parsed(value, parse_duration).map(|interval| config.discovery_interval = interval)
+        config.discovery_interval = parsed(value, parse_duration)?;
+        Ok(())
     }),
     field(
         "secret_file",
@@ -109,17 +114,24 @@ pub(super) static FIELDS: [Field; 24] = [
         },
     ),
     field("cluster_name", TEXT, |config, value| {
-        cluster_name(value).map(|name| config.cluster_name = name)
+        config.cluster_name = cluster_name(value)?;
+        Ok(())
     }),
     field(
         "insecure",
         "must be true or false, or 1 or 0",
-        |config, value| parsed(value, boolean).map(|insecure| config.insecure = insecure),
+        |config, value| {
+            config.insecure = parsed(value, boolean)?;
+            Ok(())
+        },
     ),
     field(
         "behind_proxy",
         "must be true or false, or 1 or 0",
-        |config, value| parsed(value, boolean).map(|is_set| config.behind_proxy = is_set),
+        |config, value| {
+            config.behind_proxy = parsed(value, boolean)?;
+            Ok(())
+        },
     ),
     field(
         "preset",
@@ -132,43 +144,60 @@ pub(super) static FIELDS: [Field; 24] = [
         },
     ),
     field("heartbeat_interval", DURATION, |config, value| {
-        parsed(value, parse_duration).map(|interval| config.heartbeat_interval = interval)
+        config.heartbeat_interval = parsed(value, parse_duration)?;
+        Ok(())
     }),
     field(
         "miss_threshold",
         "must be a whole number, at least 2",
-        |config, value| parsed(value, number).map(|threshold| config.miss_threshold = threshold),
+        |config, value| {
+            config.miss_threshold = parsed(value, number)?;
+            Ok(())
+        },
     ),
     field(
         "observers",
         "must be a whole number, at least 1",
-        |config, value| parsed(value, number).map(|count| config.observers = count),
+        |config, value| {
+            config.observers = parsed(value, number)?;
+            Ok(())
+        },
     ),
     field("join_timeout", DURATION, |config, value| {
-        parsed(value, parse_duration).map(|timeout| config.join_timeout = timeout)
+        config.join_timeout = parsed(value, parse_duration)?;
+        Ok(())
     }),
     field("session_idle_timeout", DURATION, |config, value| {
-        parsed(value, parse_duration).map(|timeout| config.session_idle_timeout = timeout)
+        config.session_idle_timeout = parsed(value, parse_duration)?;
+        Ok(())
     }),
     field("reconnect_base_delay", DURATION, |config, value| {
-        parsed(value, parse_duration).map(|delay| config.reconnect.base = delay)
+        config.reconnect.base = parsed(value, parse_duration)?;
+        Ok(())
     }),
     field("reconnect_max_delay", DURATION, |config, value| {
-        parsed(value, parse_duration).map(|delay| config.reconnect.max = delay)
+        config.reconnect.max = parsed(value, parse_duration)?;
+        Ok(())
     }),
     field(
         "reconnect_jitter",
         "must be full or off",
-        |config, value| parsed(value, jitter).map(|jitter| config.reconnect.jitter = jitter),
+        |config, value| {
+            config.reconnect.jitter = parsed(value, jitter)?;
+            Ok(())
+        },
     ),
     field("message_size_max", SIZE, |config, value| {
-        parsed(value, parse_size).map(|size| config.message_size_max = size)
+        config.message_size_max = parsed(value, parse_size)?;
+        Ok(())
     }),
     field("memory_budget", SIZE, |config, value| {
-        parsed(value, parse_size).map(|size| config.memory_budget = Some(size))
+        config.memory_budget = Some(parsed(value, parse_size)?);
+        Ok(())
     }),
     field("send_queue_size_max", SIZE, |config, value| {
-        parsed(value, parse_size).map(|size| config.send_queue_size_max = size)
+        config.send_queue_size_max = parsed(value, parse_size)?;
+        Ok(())
     }),
 ];
 
@@ -217,8 +246,10 @@ pub(super) fn nearest<'a>(
 ) -> Option<(&'a str, usize)> {
     let name = name.to_ascii_lowercase();
     let distance = |known: &'a str| (known, strsim::damerau_levenshtein(&name, known));
-    let known = known.into_iter().map(distance);
-    known.min_by_key(|(_, distance)| *distance)
+    known
+        .into_iter()
+        .map(distance)
+        .min_by_key(|(_, distance)| *distance)
 }
 
 /// The names of all fields.

@@ -129,8 +129,7 @@ impl ClusterConfig {
         }
 
         apply(self, |field| {
-            let mut fields = fields.iter();
-            let (key, value) = fields.find(|(key, _)| key.get_ref() == field.name)?;
+            let (key, value) = fields.iter().find(|(key, _)| key.get_ref() == field.name)?;
             Some(FieldValue {
                 place: place(key),
                 shown: match value.get_ref() {

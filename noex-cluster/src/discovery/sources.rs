@@ -76,8 +76,10 @@ impl Sources {
 
     /// Returns the expected node name of each source, if it has one, in the order of the sources.
     pub(crate) fn names(&self) -> Vec<Option<String>> {
-        let names = self.sources.iter().map(|source| source.name.clone());
-        names.collect()
+        self.sources
+            .iter()
+            .map(|source| source.name.clone())
+            .collect()
     }
 
     /// Whether there are no sources.
@@ -116,8 +118,7 @@ impl Source {
     async fn query(self: Arc<Self>, runtime: &Handle) -> Vec<SocketAddr> {
         let source = Arc::clone(&self);
         let answer = spawn_on(runtime, async move { source.discovery.query().await });
-        let answer = Query(answer);
-        match answer.within(ANSWER_TIMEOUT).await {
+        match Query(answer).within(ANSWER_TIMEOUT).await {
             Ok(addresses) => {
                 self.outages.lock().handle_success(());
                 self.outages.lock().handle_started();

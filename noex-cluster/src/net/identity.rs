@@ -42,8 +42,10 @@ impl Identity {
         reason = "only the wall clock continues across restarts"
     )]
     pub(crate) fn first_incarnation() -> u64 {
-        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        let since = since.unwrap_or_default().as_millis();
+        let since = SystemTime::now()
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_millis();
         u64::try_from(since).unwrap_or(u64::MAX)
     }
 

@@ -46,8 +46,11 @@ impl<Session: Copy + Ord> Idleness<Session> {
             })
             .collect();
         let is_idle = |since: Instant| now.saturating_duration_since(since) >= self.timeout;
-        let idle = self.seen.iter().filter(|(_, (_, since))| is_idle(*since));
-        idle.map(|(session, _)| *session).collect()
+        self.seen
+            .iter()
+            .filter(|(_, (_, since))| is_idle(*since))
+            .map(|(session, _)| *session)
+            .collect()
     }
 }
 

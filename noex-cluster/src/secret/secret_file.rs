@@ -27,8 +27,11 @@ impl SecretFile {
     /// Reads the file.
     pub(crate) fn read(path: &Path) -> Result<Self, SecretError> {
         let bytes = read_bytes(path)?;
-        let text = decode(&bytes).filter(|_| bytes.len() <= usize::from(FILE_SIZE_MAX));
-        let text = text.ok_or_else(|| SecretError::FileNotText(path.to_owned()))?;
+        if bytes.len() > usize::from(FILE_SIZE_MAX) {
+            return Err(SecretError::FileNotText(path.to_owned()));
+        }
+        let text = decode(&bytes).ok_or_else(|| SecretError::FileNotText(path.to_owned()))?;
+
         let mut secrets = text
             .lines()
             .filter(|line| !line.chars().all(is_blank))

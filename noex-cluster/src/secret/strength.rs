@@ -71,15 +71,20 @@ fn pattern_size(text: &[u8], position: usize) -> usize {
         one.iter().zip(other).take_while(|(a, b)| a == b).count()
     }
     let rest = &text[position..];
-    let words = WORDS.split(' ');
-    let words = words.filter(|word| rest.starts_with(word.as_bytes()));
+    let words = WORDS
+        .split(' ')
+        .filter(|word| rest.starts_with(word.as_bytes()));
     let repetitions = (0..position).map(|start| common(rest, &text[start..]));
     let sequences = SEQUENCES.iter().flat_map(|sequence| {
         let parts = (0..=sequence.len()).map(|at| sequence.as_bytes().split_at(at));
         parts.map(|(before, after)| common(rest, after).max(common(rest, before.iter().rev())))
     });
-    let sizes = words.map(str::len).chain(repetitions).chain(sequences);
-    sizes.max().unwrap_or(0)
+    words
+        .map(str::len)
+        .chain(repetitions)
+        .chain(sequences)
+        .max()
+        .unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -122,7 +122,9 @@ impl LaneContext {
             }
 
             let mut bytes = BytesMut::with_capacity(batch.size());
-            batch.drain().for_each(|piece| bytes.put(piece));
+            for piece in batch.drain() {
+                bytes.put(piece);
+            }
             let room = Arc::clone(&room).acquire_many_owned(bytes.len().min(SOCKET_SIZE) as u32);
             let _room = room.await.expect("the semaphore is never closed");
             let packet = Packet {

@@ -235,8 +235,8 @@ impl Network {
     #[must_use]
     pub fn clock(&self, name: &str) -> WallClock {
         let mut clocks = self.clocks.lock();
-        let clock = clocks.entry(name.to_owned());
-        clock
+        clocks
+            .entry(name.to_owned())
             .or_insert_with(|| WallClock::new(self.started))
             .clone()
     }

@@ -257,8 +257,11 @@ impl Topology {
     /// Divides the running nodes into partitions, and returns the partition number of each node.
     /// The nodes of a partition can reach each other, directly or through other nodes.
     pub(super) fn parts(&self) -> BTreeMap<Creation, usize> {
-        let running = self.nodes.values().filter(|node| node.is_running());
-        let mut left: Vec<&Node> = running.collect();
+        let mut left: Vec<&Node> = self
+            .nodes
+            .values()
+            .filter(|node| node.is_running())
+            .collect();
         let mut parts = BTreeMap::new();
         while let Some(first) = left.pop() {
             let number = parts.len();
@@ -363,8 +366,10 @@ impl Topology {
         let mut chosen = BTreeSet::new();
         for here in self.nodes.keys().copied() {
             let is_usable = |side: &Side| side.is_up && side.has_path.noticed(now) != Some(false);
-            let usable = sides_of(&self.sides, here).filter(|(_, side)| is_usable(side));
-            let mut ring: Vec<Creation> = usable.map(|(there, _)| there).collect();
+            let mut ring: Vec<Creation> = sides_of(&self.sides, here)
+                .filter(|(_, side)| is_usable(side))
+                .map(|(there, _)| there)
+                .collect();
             ring.sort_by_key(|there| *there < here);
             for there in ring.into_iter().take(self.neighbour_count) {
                 chosen.extend([(here, there), (there, here)]);
@@ -394,9 +399,10 @@ impl Topology {
 
     fn report_neighbours(&mut self) {
         for (here, node) in self.nodes.iter_mut().filter(|(_, node)| node.is_running()) {
-            let sides = sides_of(&self.sides, *here);
-            let open = sides.filter(|(_, side)| side.is_neighbour && side.session.is_some());
-            let now: Vec<Creation> = open.map(|(there, _)| there).collect();
+            let now: Vec<Creation> = sides_of(&self.sides, *here)
+                .filter(|(_, side)| side.is_neighbour && side.session.is_some())
+                .map(|(there, _)| there)
+                .collect();
             if now != node.neighbours {
                 node.neighbours.clone_from(&now);
                 self.outputs.push_back((*here, Output::Neighbours(now)));

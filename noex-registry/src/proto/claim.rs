@@ -150,8 +150,9 @@ impl Claim {
     /// Returns the claim of a child that stands by on `node`. It is marked as draining, so that it
     /// has no holder and loses against all other claims.
     pub(crate) const fn reservation(node: Creation, since: Stamp) -> Self {
-        let claim = Self::new(node_pid(node), since);
-        claim.draining(true).tentative(true)
+        Self::new(node_pid(node), since)
+            .draining(true)
+            .tentative(true)
     }
 
     /// Returns the claim that `host` has to an item before the item's server has started.
@@ -250,8 +251,9 @@ pub(crate) fn winner(claims: &[Claim], rank: impl Fn(Creation) -> u32) -> Option
         return Some(only);
     }
     let is_continued = |claim: &&Claim| {
-        let mut others = claims.iter();
-        others.any(|other| other.history.continues(&claim.history))
+        claims
+            .iter()
+            .any(|other| other.history.continues(&claim.history))
     };
     let candidates = claims.iter().filter(|claim| !is_continued(claim));
     candidates.min_by_key(|claim| {

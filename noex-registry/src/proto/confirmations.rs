@@ -52,14 +52,18 @@ impl Confirmations {
 
     /// Removes the requests that all nodes have confirmed, and returns their numbers.
     pub(super) fn take_complete(&mut self) -> impl Iterator<Item = u64> {
-        let complete = self.0.extract_if(.., |pending| pending.missing.is_empty());
-        complete.map(|confirmation| confirmation.request)
+        self.0
+            .extract_if(.., |pending| pending.missing.is_empty())
+            .map(|confirmation| confirmation.request)
     }
 
     /// Returns the nodes of the requests that were not sent yet.
     pub(super) fn to_ask(&self) -> BTreeSet<Creation> {
-        let unsent = self.0.iter().filter(|pending| pending.version.is_none());
-        let nodes = unsent.flat_map(|pending| &pending.missing);
-        nodes.copied().collect()
+        self.0
+            .iter()
+            .filter(|pending| pending.version.is_none())
+            .flat_map(|pending| &pending.missing)
+            .copied()
+            .collect()
     }
 }

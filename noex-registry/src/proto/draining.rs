@@ -15,11 +15,12 @@ impl Machine {
     /// may still be sending calls to this node.
     pub(super) fn drain(&mut self, asked: BTreeSet<Creation>, request: u64) {
         self.is_draining = true;
-        let pids = self.local.pids().collect::<Vec<_>>().into_iter();
-        for key in pids
+        let keys: Vec<Key> = self
+            .local
+            .pids()
             .flat_map(|pid| self.local.keys_of(pid))
-            .collect::<Vec<_>>()
-        {
+            .collect();
+        for key in keys {
             self.give_up(&key);
         }
         self.confirmations.add(request, asked);

@@ -42,8 +42,9 @@ impl Machine {
     }
 
     pub(super) fn is_syncing_after_pause(&self) -> bool {
-        let sync = self.initial_sync.as_ref();
-        sync.is_some_and(SyncProgress::was_paused)
+        self.initial_sync
+            .as_ref()
+            .is_some_and(SyncProgress::was_paused)
     }
 
     /// Records the versions that another node knows, if an initial synchronisation is in progress.

@@ -223,8 +223,8 @@ impl Items {
 
     pub(crate) fn holders(&self, prefix: &str) -> Vec<(Arc<str>, ItemHolder)> {
         let from = (Bound::Included(prefix), Bound::Unbounded);
-        let holders = self.holders.range::<str, _>(from);
-        holders
+        self.holders
+            .range::<str, _>(from)
             .take_while(|(item, _)| item.starts_with(prefix))
             .map(|(item, holder)| (Arc::clone(item), *holder))
             .collect()
@@ -246,8 +246,11 @@ impl Items {
 
     /// Returns the name of the item, followed by the other names of its server.
     pub(super) fn names_of(&self, item: &Arc<str>) -> Vec<Arc<str>> {
-        let aliases = self.local.get(item).into_iter();
-        let aliases = aliases.flat_map(|local| local.aliases.iter().cloned());
+        let aliases = self
+            .local
+            .get(item)
+            .into_iter()
+            .flat_map(|local| local.aliases.iter().cloned());
         [Arc::clone(item)].into_iter().chain(aliases).collect()
     }
 }

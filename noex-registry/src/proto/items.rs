@@ -108,8 +108,10 @@ impl Machine {
         if self.items.remove_host(pid) {
             // The host's claims have already been released together with its other entries. Forget
             // the items that no longer have a claim.
-            let items = self.items.local();
-            let released = items.filter(|item| self.table.claim(item, self.me).is_none());
+            let released = self
+                .items
+                .local()
+                .filter(|item| self.table.claim(item, self.me).is_none());
             for item in released.cloned().collect::<Vec<_>>() {
                 self.forget_item(&item);
             }

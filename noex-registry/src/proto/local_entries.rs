@@ -113,8 +113,12 @@ impl LocalEntries {
 
     /// Returns the keys of the process's entries.
     pub(crate) fn keys_of(&self, pid: Pid) -> Vec<Key> {
-        let entries = self.entries.get(&pid).into_iter();
-        entries.flat_map(BTreeMap::keys).cloned().collect()
+        self.entries
+            .get(&pid)
+            .into_iter()
+            .flat_map(BTreeMap::keys)
+            .cloned()
+            .collect()
     }
 
     /// Returns the processes that have entries.

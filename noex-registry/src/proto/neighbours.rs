@@ -62,13 +62,15 @@ impl Neighbours {
         }
         let versions = std::mem::take(&mut self.unannounced);
         let versions_for = |to: Creation| {
-            let others = versions.iter().filter(move |(_, (_, from))| *from != to);
-            others
+            versions
+                .iter()
+                .filter(move |(_, (_, from))| *from != to)
                 .map(|(origin, (version, _))| (*origin, *version))
                 .collect()
         };
-        let announcements = self.nodes.iter().map(|to| (*to, versions_for(*to)));
-        announcements
+        self.nodes
+            .iter()
+            .map(|to| (*to, versions_for(*to)))
             .filter(|(_, versions): &(_, Vec<_>)| !versions.is_empty())
             .collect()
     }
@@ -84,7 +86,10 @@ impl Neighbours {
 
     /// Returns the neighbours except `node`.
     pub(crate) fn except(&self, node: Option<Creation>) -> Vec<Creation> {
-        let others = self.nodes.iter().filter(|other| Some(**other) != node);
-        others.copied().collect()
+        self.nodes
+            .iter()
+            .filter(|other| Some(**other) != node)
+            .copied()
+            .collect()
     }
 }

@@ -79,8 +79,7 @@ impl Origins {
     /// Returns `true` if a node has come up within the last `ARRIVAL_MAX`, and its entries have not
     /// arrived yet.
     pub(crate) fn are_arriving(&self, now: Instant) -> bool {
-        let mut nodes = self.known.values();
-        nodes.any(|node| {
+        self.known.values().any(|node| {
             node.version == 0 && now.saturating_duration_since(node.up_since) < ARRIVAL_MAX
         })
     }
@@ -204,26 +203,25 @@ impl Origins {
     pub(crate) fn take_confirmed(&mut self, origin: Creation) -> Option<u64> {
         let origin = self.known.get_mut(&origin)?;
         let version = origin.version;
-        let asked = origin.unconfirmed.take_if(|asked| *asked <= version);
-        asked.map(|_| version)
+        origin.unconfirmed.take_if(|asked| *asked <= version)?;
+        Some(version)
     }
 
     /// Returns the nodes for which a fetch is due, each with the number of earlier attempts, and
     /// schedules the next retry of these fetches.
     pub(crate) fn take_due(&mut self, now: Instant) -> Vec<(Creation, u32)> {
-        let due = self
-            .fetches
-            .iter_mut()
-            .filter(|(_, fetch)| fetch.deadline <= now);
-        due.map(|(origin, fetch)| {
+        let mut due = Vec::new();
+        for (origin, fetch) in &mut self.fetches {
+            if fetch.deadline > now {
+                continue;
+            }
+            due.push((*origin, fetch.attempts));
             fetch.deadline = now + fetch.timeout;
             fetch.timeout = RETRY_MAX.min(fetch.timeout * 2);
             fetch.has_source = false;
-            let attempts = fetch.attempts;
-            fetch.attempts = attempts.saturating_add(1);
-            (*origin, attempts)
-        })
-        .collect()
+            fetch.attempts = fetch.attempts.saturating_add(1);
+        }
+        due
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {

@@ -70,8 +70,11 @@ impl Round {
         }
         self.retry_delay = RETRY_MAX.min(self.retry_delay * 2);
         self.retry_at = Some(now + self.retry_delay);
-        let silent = self.missing.iter().filter(|(_, needed)| needed.is_none());
-        silent.map(|(member, _)| *member).collect()
+        self.missing
+            .iter()
+            .filter(|(_, needed)| needed.is_none())
+            .map(|(member, _)| *member)
+            .collect()
     }
 
     /// Returns `true` if all members have answered, and their entries are known up to their answers.

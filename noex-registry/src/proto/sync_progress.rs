@@ -78,8 +78,10 @@ impl SyncProgress {
 
     /// Returns `true` if this node knows everything that one of its running neighbours knows.
     fn has_running_source(&self) -> bool {
-        let mut running = self.answers.values().filter(|answer| answer.is_running);
-        running.any(|answer| answer.missing.iter().all(|(_, version)| *version == 0))
+        self.answers
+            .values()
+            .filter(|answer| answer.is_running)
+            .any(|answer| answer.missing.iter().all(|(_, version)| *version == 0))
     }
 
     /// Returns `true` if all these nodes have answered, and this node knows all entries that any of

@@ -115,8 +115,12 @@ impl Table {
 
     /// Returns the keys of the entries of the node `origin`.
     pub(crate) fn keys_of(&self, origin: Creation) -> Vec<Key> {
-        let keys = self.origins.get(&origin).into_iter().flatten();
-        keys.cloned().collect()
+        self.origins
+            .get(&origin)
+            .into_iter()
+            .flatten()
+            .cloned()
+            .collect()
     }
 
     /// Returns the entries of the node `origin`. If `after` is a key, returns only the entries

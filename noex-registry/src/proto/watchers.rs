@@ -14,10 +14,14 @@ pub(crate) struct Watchers {
 
 impl Watchers {
     pub(crate) fn add(&mut self, group: &Arc<str>, watcher: Pid) {
-        let watchers = self.groups.entry(Arc::clone(group)).or_default();
-        watchers.insert(watcher);
-        let watching = self.watching.entry(watcher).or_default();
-        watching.insert(Arc::clone(group));
+        self.groups
+            .entry(Arc::clone(group))
+            .or_default()
+            .insert(watcher);
+        self.watching
+            .entry(watcher)
+            .or_default()
+            .insert(Arc::clone(group));
     }
 
     pub(crate) fn remove(&mut self, group: &Arc<str>, watcher: Pid) {

@@ -348,8 +348,8 @@ impl LaneQueue {
         let state = &mut *self.state.lock();
         let mut shortage = state.shortage.take();
         for window in state.windows.iter().flatten() {
-            let waiting = window.waiting_for_bytes();
-            let waiting = waiting
+            let waiting = window
+                .waiting_for_bytes()
                 .filter(|(_, deferred)| deferred.waits_and(|_| true))
                 .count();
             if waiting > 0 {
@@ -506,9 +506,11 @@ impl State {
 
     /// Removes the waiting messages that were withdrawn, or for which `keep` returns `false`.
     fn retain_waiting(&mut self, keep: impl Fn(&Encoded) -> bool) {
-        let windows = self.windows.iter_mut().flatten();
-        let left =
-            windows.map(|window| window.retain_waiting(|(_, deferred)| deferred.waits_and(&keep)));
+        let left = self
+            .windows
+            .iter_mut()
+            .flatten()
+            .map(|window| window.retain_waiting(|(_, deferred)| deferred.waits_and(&keep)));
         self.until_sweep = SWEEP_MIN.max(left.sum());
     }
 
@@ -540,8 +542,9 @@ fn push_deferred(
     let Some(message) = deferred.take() else {
         return false;
     };
-    let pushed = scheduler.push(to, &Signal::Message(message), || stream, now);
-    pushed.expect("it was encoded before it began to wait");
+    scheduler
+        .push(to, &Signal::Message(message), || stream, now)
+        .expect("it was encoded before it began to wait");
     true
 }
 
@@ -584,9 +587,9 @@ struct TaskNumber(u64);
 
 impl Hasher for TaskNumber {
     fn write(&mut self, bytes: &[u8]) {
-        bytes
-            .iter()
-            .for_each(|byte| self.0 = self.0.rotate_left(8) ^ u64::from(*byte));
+        for byte in bytes {
+            self.0 = self.0.rotate_left(8) ^ u64::from(*byte);
+        }
     }
 
     fn write_u64(&mut self, number: u64) {

@@ -255,8 +255,9 @@ impl Account for ReceiverAccount {
         }
         let mut state = returns.state.lock();
         let place = state.waiting.len();
-        let entry = state.waiting.entry(waker.data().addr());
-        entry
+        state
+            .waiting
+            .entry(waker.data().addr())
             .or_insert_with(|| (place, waker.clone()))
             .1
             .clone_from(waker);

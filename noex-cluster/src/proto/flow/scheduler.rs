@@ -119,8 +119,9 @@ impl Segment {
     }
 
     fn take_chunk(&mut self) -> Bytes {
-        let whole = self.payload.pop_front_if(|part| part.len() <= CHUNK_SIZE);
-        whole.unwrap_or_else(|| self.payload[0].split_to(CHUNK_SIZE))
+        self.payload
+            .pop_front_if(|part| part.len() <= CHUNK_SIZE)
+            .unwrap_or_else(|| self.payload[0].split_to(CHUNK_SIZE))
     }
 }
 
@@ -289,8 +290,10 @@ impl Scheduler {
     }
 
     fn take_turn(&mut self, stream: Stream, sent: u64, out: &mut Batch) {
-        let segments = self.streams.remove(&stream);
-        let mut segments = segments.expect("each turn has a stream");
+        let mut segments = self
+            .streams
+            .remove(&stream)
+            .expect("each turn has a stream");
         let segment = &mut segments[0];
         segment.sender = None;
         let size = segment.turn_size();
@@ -413,7 +416,9 @@ fn append_traced_head(
     let size = message.trace.as_ref().map_or(0, TraceContext::counted_size);
     if load.baggage + size > BAGGAGE_QUEUED_MAX {
         let mut bare = Encoded::clone(message);
-        bare.trace.iter_mut().for_each(TraceContext::remove_baggage);
+        if let Some(trace) = &mut bare.trace {
+            trace.remove_baggage();
+        }
         return encode_head(to, &Signal::Message(bare), ends, &mut segment.frames);
     }
     encode_head(to, signal, ends, &mut segment.frames)?;

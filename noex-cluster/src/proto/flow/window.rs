@@ -235,11 +235,12 @@ impl<W> Window<W> {
 
     /// Drops the waiting messages for which `keep` returns `false`. Returns how many are left.
     pub(crate) fn retain_waiting(&mut self, keep: impl Fn(&W) -> bool) -> usize {
-        let accounts = self
+        let targets: Vec<Target> = self
             .accounts
             .iter()
-            .filter(|(_, account)| !account.waiting.is_empty());
-        let targets: Vec<Target> = accounts.map(|(to, _)| to.clone()).collect();
+            .filter(|(_, account)| !account.waiting.is_empty())
+            .map(|(to, _)| to.clone())
+            .collect();
         let retain = |account: &mut Account<W>| {
             account.waiting.retain(|(_, message)| keep(message));
             account.waiting.len()
@@ -263,17 +264,18 @@ impl<W> Window<W> {
 
     /// Returns the messages that wait for bytes, and not for room in a mailbox.
     pub(crate) fn waiting_for_bytes(&self) -> impl Iterator<Item = &W> {
-        let accounts = self.next.iter().filter_map(|(_, to)| self.accounts.get(to));
-        accounts.flat_map(|account| account.waiting.iter().map(|(_, message)| message))
+        self.next
+            .iter()
+            .filter_map(|(_, to)| self.accounts.get(to))
+            .flat_map(|account| account.waiting.iter().map(|(_, message)| message))
     }
 
     /// Returns the receiver that holds the most credit.
     pub(crate) fn largest_holder(&self) -> Option<&Target> {
-        let largest = self
-            .accounts
+        self.accounts
             .iter()
-            .max_by_key(|(_, account)| account.bytes);
-        largest.map(|(to, _)| to)
+            .max_by_key(|(_, account)| account.bytes)
+            .map(|(to, _)| to)
     }
 
     pub(crate) const fn size(&self) -> usize {

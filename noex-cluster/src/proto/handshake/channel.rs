@@ -227,10 +227,9 @@ impl Key {
     }
 
     fn encrypt(&self, number: u64, bytes: &mut [u8]) -> Tag {
-        let tag = self
-            .cipher
-            .seal_in_place_separate_tag(nonce(number), Aad::empty(), bytes);
-        tag.expect("records are short")
+        self.cipher
+            .seal_in_place_separate_tag(nonce(number), Aad::empty(), bytes)
+            .expect("records are short")
     }
 }
 

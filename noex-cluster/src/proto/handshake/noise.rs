@@ -45,10 +45,14 @@ pub(super) fn fixed_state(
     prologue: &[u8],
 ) -> HandshakeState {
     let params = PATTERN.parse().unwrap();
-    let builder = Builder::with_resolver(params, Box::new(Crypto)).psk(0, key.bytes());
-    let builder = builder.unwrap().local_private_key(private).unwrap();
-    let builder = builder.fixed_ephemeral_key_for_testing_only(one_time);
-    let builder = builder.prologue(prologue).unwrap();
+    let builder = Builder::with_resolver(params, Box::new(Crypto))
+        .psk(0, key.bytes())
+        .unwrap()
+        .local_private_key(private)
+        .unwrap()
+        .fixed_ephemeral_key_for_testing_only(one_time)
+        .prologue(prologue)
+        .unwrap();
     match side {
         Side::Dialler => builder.build_initiator().unwrap(),
         Side::Acceptor => builder.build_responder().unwrap(),

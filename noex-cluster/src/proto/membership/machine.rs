@@ -204,9 +204,12 @@ impl Machine {
     /// The creations of the members that receive this node's heartbeats.
     #[must_use]
     pub fn watcher_lives(&self) -> Vec<Creation> {
-        let watchers = self.tables.neighbours.watchers();
-        let members = watchers.filter_map(|slot| self.tables.members.get(slot));
-        members.map(Member::creation).collect()
+        self.tables
+            .neighbours
+            .watchers()
+            .filter_map(|slot| self.tables.members.get(slot))
+            .map(Member::creation)
+            .collect()
     }
 
     /// The number of open sessions.

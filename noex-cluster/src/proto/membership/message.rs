@@ -208,8 +208,9 @@ pub struct Digest {
 impl Update {
     /// Splits the updates into messages.
     pub(crate) fn messages(updates: &[Self]) -> impl Iterator<Item = Message> {
-        let chunks = updates.chunks(UPDATES_MAX);
-        chunks.map(|chunk| Message::Updates(Arc::new(chunk.to_vec())))
+        updates
+            .chunks(UPDATES_MAX)
+            .map(|chunk| Message::Updates(Arc::new(chunk.to_vec())))
     }
 }
 
@@ -240,13 +241,15 @@ impl State {
         is_request: bool,
     ) -> impl Iterator<Item = Message> + '_ {
         let last = records.len().div_ceil(RECORDS_MAX).saturating_sub(1);
-        let chunks = records.chunks(RECORDS_MAX).enumerate();
-        chunks.map(move |(index, chunk)| {
-            Message::State(Self {
-                records: chunk.to_vec(),
-                is_request: is_request && index == last,
+        records
+            .chunks(RECORDS_MAX)
+            .enumerate()
+            .map(move |(index, chunk)| {
+                Message::State(Self {
+                    records: chunk.to_vec(),
+                    is_request: is_request && index == last,
+                })
             })
-        })
     }
 }
 

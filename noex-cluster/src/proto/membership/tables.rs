@@ -33,8 +33,9 @@ impl Tables {
 
     /// The member with this creation, if it is up and has no session.
     pub(crate) fn up_without_session(&self, creation: Creation) -> Option<(Slot, &Member)> {
-        let member = self.members.up(creation);
-        member.filter(|(slot, _)| !self.sessions.is_open(*slot))
+        self.members
+            .up(creation)
+            .filter(|(slot, _)| !self.sessions.is_open(*slot))
     }
 
     /// The open sessions with neighbours.

@@ -137,8 +137,8 @@ pub(super) fn take_target(body: &mut Body<'_>, ends: SessionEnds) -> Result<Targ
         }
         ENTITY => {
             let protocol = body.take_u64()?;
-            let slot = u16::try_from(body.take_varint()?);
-            let slot = slot.map_err(|_too_large| WireError::Field("slot"))?;
+            let slot = u16::try_from(body.take_varint()?)
+                .map_err(|_too_large| WireError::Field("slot"))?;
             let size = body.take_count(EncodedKey::SIZE_MAX, "key")?;
             let key = EncodedKey::from(body.take_bytes(size)?);
             let id = Arc::new(KeyedId {

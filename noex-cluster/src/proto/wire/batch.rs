@@ -34,8 +34,10 @@ impl Batch {
     pub(crate) fn drain(&mut self) -> impl Iterator<Item = impl Buf> {
         self.pieces_size = 0;
         let last = (self.tail.split().freeze(), Bytes::new());
-        let pieces = self.pieces.drain(..).chain([last]);
-        pieces.map(|(frames, shared)| frames.chain(shared))
+        self.pieces
+            .drain(..)
+            .chain([last])
+            .map(|(frames, shared)| frames.chain(shared))
     }
 
     pub(crate) fn size(&self) -> usize {

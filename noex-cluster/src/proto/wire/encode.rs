@@ -45,7 +45,9 @@ pub(crate) fn encode_signal(
     encode_head(to, signal, ends, out)?;
     let (copied, shared) = payload_of(signal);
     out.extend_from_slice(copied);
-    shared.iter().for_each(|part| out.extend_from_slice(part));
+    for part in shared {
+        out.extend_from_slice(part);
+    }
     Ok(())
 }
 

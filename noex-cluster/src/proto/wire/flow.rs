@@ -77,7 +77,11 @@ pub(crate) fn put_flow(
             }
             Ok(())
         }),
-        FlowFrame::Chunk(chunk) => put_chunk_head(chunk, out).map(|()| out.put_slice(&chunk.bytes)),
+        FlowFrame::Chunk(chunk) => {
+            put_chunk_head(chunk, out)?;
+            out.put_slice(&chunk.bytes);
+            Ok(())
+        }
     }
 }
 
@@ -115,5 +119,6 @@ pub(super) fn take_flow(
         _ => return Err(WireError::UnknownKind(kind)),
     };
 
-    body.finish().map(|()| frame)
+    body.finish()?;
+    Ok(frame)
 }

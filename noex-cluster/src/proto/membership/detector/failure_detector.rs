@@ -140,8 +140,9 @@ impl FailureDetector {
         tables: &Tables,
         cx: &mut Context,
     ) -> Option<Request> {
-        let peer = self.indirect_pings.requested(from, about, tables, cx);
-        peer.map(Request::Probe)
+        self.indirect_pings
+            .requested(from, about, tables, cx)
+            .map(Request::Probe)
     }
 
     /// Handles a member's answer to a ping or to a probing dial.
@@ -278,12 +279,17 @@ impl FailureDetector {
         cx: &mut Context,
     ) {
         let own = tables.members.own_peer().creation;
-        let present = self.partition_check.present();
-        let mut updates: Vec<Update> = present.map(Update::Present).collect();
+        let mut updates: Vec<Update> = self
+            .partition_check
+            .present()
+            .map(Update::Present)
+            .collect();
         for suspicion in self.suspicions.iter() {
             let is_own_sent = self.watches.is_vote_sent(suspicion.slot);
-            let ballots = suspicion.ballots().iter();
-            let sent = ballots.filter(|ballot| ballot.voter != own || is_own_sent);
+            let sent = suspicion
+                .ballots()
+                .iter()
+                .filter(|ballot| ballot.voter != own || is_own_sent);
             updates.extend(sent.map(|ballot| Update::Vote(suspicion.vote(ballot, cx))));
         }
         self.suspicions.mark_all_sent();
@@ -317,8 +323,9 @@ impl FailureDetector {
         self.review_at = if self.suspicions.has_undecided() {
             Some(cx.now + REVIEW_INTERVAL)
         } else {
-            let oldest = self.suspicions.oldest();
-            oldest.map(|since| since + cx.rules.vote_memory())
+            self.suspicions
+                .oldest()
+                .map(|since| since + cx.rules.vote_memory())
         };
     }
 
@@ -567,9 +574,11 @@ impl FailureDetector {
 
     /// The number of silent subjects that no other node is known to miss.
     fn missed_alone(&self, tables: &Tables) -> usize {
-        let silent = self.watches.silent();
-        let members = silent.filter_map(|slot| tables.members.get(slot));
-        let members = members.filter(|member| member.is_session_allowed());
+        let members = self
+            .watches
+            .silent()
+            .filter_map(|slot| tables.members.get(slot))
+            .filter(|member| member.is_session_allowed());
         let is_confirmed = |creation| {
             self.suspicions.is_shared(creation) || self.partition_check.is_absent(creation, tables)
         };

@@ -120,9 +120,11 @@ impl PartitionCheck {
             None
         };
 
-        let neighbours = tables.neighbours.slots();
-        let heard = neighbours.filter_map(|slot| tables.sessions.heard_at(slot));
-        let live = heard.filter(|at| cx.elapsed(*at) <= interval.mul_f64(1.2));
+        let live = tables
+            .neighbours
+            .slots()
+            .filter_map(|slot| tables.sessions.heard_at(slot))
+            .filter(|at| cx.elapsed(*at) <= interval.mul_f64(1.2));
         if live.count() >= FEW_NEIGHBOURS && !watches.suspects_most() {
             return Some(Vec::new());
         }
@@ -196,8 +198,10 @@ impl Running {
     /// Whether a neighbour was heard from since shortly before the check began, but has not
     /// announced itself. Neighbours on the other side of a partition have been silent for longer.
     fn has_unaware_neighbour(&self, tables: &Tables, cx: &Context) -> bool {
-        let since = self.began_at.checked_sub(cx.rules.ping_timeout() / 2);
-        let since = since.unwrap_or(self.began_at);
+        let since = self
+            .began_at
+            .checked_sub(cx.rules.ping_timeout() / 2)
+            .unwrap_or(self.began_at);
         tables.neighbours.slots().any(|slot| {
             let is_heard = tables.sessions.heard_at(slot).is_some_and(|at| at >= since);
             let member = tables.members.get(slot);

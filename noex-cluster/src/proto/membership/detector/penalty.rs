@@ -19,8 +19,9 @@ impl<const MAX: u32, const RECOVERY_SECS: u64> Penalty<MAX, RECOVERY_SECS> {
 
     pub(super) fn count(self, now: Instant) -> u32 {
         let left = self.time_left(now);
-        let count = (0..MAX).find(|count| left <= *count * Self::RECOVERY_TIME);
-        count.unwrap_or(MAX)
+        (0..MAX)
+            .find(|count| left <= *count * Self::RECOVERY_TIME)
+            .unwrap_or(MAX)
     }
 
     fn time_left(self, now: Instant) -> Duration {

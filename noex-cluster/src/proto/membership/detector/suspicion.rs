@@ -85,8 +85,10 @@ impl Suspicion {
 
     /// The number of mature votes. Only these count towards a verdict.
     pub(super) fn mature_count(&self, now: Instant) -> usize {
-        let mature = self.ballots.iter().filter(|ballot| ballot.mature_at <= now);
-        mature.count()
+        self.ballots
+            .iter()
+            .filter(|ballot| ballot.mature_at <= now)
+            .count()
     }
 
     /// Why the suspect is down: `Closed` if any mature vote has that cause, otherwise `Silent`.
@@ -227,8 +229,10 @@ impl SuspicionTable {
 
     /// The suspects without a verdict.
     pub(super) fn undecided(&self) -> Vec<Creation> {
-        let undecided = self.iter().filter(|suspicion| !suspicion.is_decided);
-        undecided.map(|suspicion| suspicion.life.creation).collect()
+        self.iter()
+            .filter(|suspicion| !suspicion.is_decided)
+            .map(|suspicion| suspicion.life.creation)
+            .collect()
     }
 
     /// Whether there is a suspect without a verdict.

@@ -266,8 +266,11 @@ impl Watches {
         if cx.is_leaving() || !cx.is_due(self.due) {
             return Vec::new();
         }
-        let due = self.watches.iter().filter(|(_, watch)| watch.due <= cx.now);
-        due.map(|(slot, _)| *slot).collect()
+        self.watches
+            .iter()
+            .filter(|(_, watch)| watch.due <= cx.now)
+            .map(|(slot, _)| *slot)
+            .collect()
     }
 
     /// How long a member has been silent, or `None` if this node does not monitor it.
@@ -303,11 +306,10 @@ impl Watches {
 
     /// The monitored members that have missed a heartbeat, and were not heard from since.
     pub(super) fn silent(&self) -> impl Iterator<Item = Slot> {
-        let silent = self
-            .watches
+        self.watches
             .iter()
-            .filter(|(_, watch)| watch.is_silence_reported);
-        silent.map(|(slot, _)| *slot)
+            .filter(|(_, watch)| watch.is_silence_reported)
+            .map(|(slot, _)| *slot)
     }
 
     fn phase(&self, slot: Slot) -> Option<Phase> {
@@ -405,7 +407,10 @@ fn helpers(about: RingMember, tables: &Tables, cx: &mut Context) -> Vec<SessionI
     let mut others: Vec<Slot> = tables.neighbours.slots().collect();
     others.shuffle(&mut cx.rng);
     others.retain(|slot| *slot != about.slot && !watchers.contains(slot));
-    let slots = watchers.into_iter().chain(others);
-    let sessions = slots.filter_map(|slot| tables.sessions.id_of(slot));
-    sessions.take(HELPERS).collect()
+    watchers
+        .into_iter()
+        .chain(others)
+        .filter_map(|slot| tables.sessions.id_of(slot))
+        .take(HELPERS)
+        .collect()
 }

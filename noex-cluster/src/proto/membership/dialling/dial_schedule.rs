@@ -94,11 +94,11 @@ impl DialSchedule {
     /// The members for which a signal or a reconnect request is waiting, but no attempt is
     /// scheduled.
     pub(super) fn waiting(&self) -> Vec<Slot> {
-        let waiting = self
-            .dials
+        self.dials
             .iter()
-            .filter(|(_, scheduled)| scheduled.is_wanted && scheduled.due.is_none());
-        waiting.map(|(slot, _)| *slot).collect()
+            .filter(|(_, scheduled)| scheduled.is_wanted && scheduled.due.is_none())
+            .map(|(slot, _)| *slot)
+            .collect()
     }
 
     pub(super) fn get(&self, slot: Slot) -> Option<&ScheduledDial> {

@@ -96,8 +96,10 @@ impl DialTable {
         &mut self,
         is_ended: impl Fn(&Dial) -> bool,
     ) -> Vec<(DialId, DialTarget)> {
-        let ended = self.dials.extract_if(.., |_, dial| is_ended(dial));
-        ended.map(|(id, dial)| (id, dial.target)).collect()
+        self.dials
+            .extract_if(.., |_, dial| is_ended(dial))
+            .map(|(id, dial)| (id, dial.target))
+            .collect()
     }
 
     pub(super) fn cancel(&mut self, dial: DialId, cx: &mut Context) {
@@ -168,7 +170,9 @@ impl DialTable {
 
     /// Whether a dial has reached the node with this creation, and has asked it for a session.
     pub(super) fn is_proceeding_to(&self, creation: Creation) -> bool {
-        let mut found = self.dials.values().filter_map(|dial| dial.found.as_ref());
-        found.any(|peer| peer.creation == creation)
+        self.dials
+            .values()
+            .filter_map(|dial| dial.found.as_ref())
+            .any(|peer| peer.creation == creation)
     }
 }

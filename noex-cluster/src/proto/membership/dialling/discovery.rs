@@ -193,9 +193,11 @@ impl Discovery {
     /// Extends the delay of the [postponed](Self::postpone) addresses that are due, because the
     /// session with the node at another address is still being opened.
     pub(super) fn extend_postponed(&mut self, now: Instant) {
-        let addresses = self.addresses.values_mut();
-        let postponed = addresses.filter(|address| address.is_postponed);
-        let due = postponed.filter_map(|address| address.dial_at.as_mut());
+        let due = self
+            .addresses
+            .values_mut()
+            .filter(|address| address.is_postponed)
+            .filter_map(|address| address.dial_at.as_mut());
         for dial_at in due.filter(|dial_at| **dial_at <= now) {
             *dial_at = now + POSTPONE_DELAY;
         }
@@ -232,11 +234,10 @@ impl Discovery {
 
     /// The nodes that have answered at postponed addresses.
     pub(super) fn postponed(&self) -> impl Iterator<Item = &Peer> {
-        let postponed = self
-            .addresses
+        self.addresses
             .values()
-            .filter(|address| address.is_postponed);
-        postponed.filter_map(|address| address.found.as_ref())
+            .filter(|address| address.is_postponed)
+            .filter_map(|address| address.found.as_ref())
     }
 
     /// When the next seed or address is due.

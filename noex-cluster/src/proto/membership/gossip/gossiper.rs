@@ -109,8 +109,11 @@ impl Gossiper {
         let sessions = tables.neighbour_sessions().chain(new.map(|(id, _)| *id));
         for session in sessions.collect::<BTreeSet<_>>() {
             if sources.contains(&session) {
-                let others = batch.iter().filter(|queued| queued.from != Some(session));
-                let others: Vec<Update> = others.map(|queued| queued.update.clone()).collect();
+                let others: Vec<Update> = batch
+                    .iter()
+                    .filter(|queued| queued.from != Some(session))
+                    .map(|queued| queued.update.clone())
+                    .collect();
                 cx.send_updates(session, &others);
             } else {
                 for message in &all {
@@ -233,8 +236,9 @@ impl Gossiper {
     }
 
     fn has_sent_view(&self, session: SessionId, within: Duration, cx: &Context) -> bool {
-        let sent_at = self.view_sent_at.get(&session);
-        sent_at.is_some_and(|at| cx.elapsed(*at) < within)
+        self.view_sent_at
+            .get(&session)
+            .is_some_and(|at| cx.elapsed(*at) < within)
     }
 
     /// Whether the view has been unchanged for long enough to compare it with a peer's view. Always

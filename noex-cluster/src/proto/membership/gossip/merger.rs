@@ -119,9 +119,11 @@ impl Merger {
 
     /// Takes the members that did not refute a report in time.
     pub(crate) fn take_unrefuted(&mut self, members: &MemberTable, now: Instant) -> Vec<Change> {
-        let due = self.reports.extract_if(.., |_, deadline| *deadline <= now);
-        let slots = due.filter_map(|(creation, _)| members.slot_of_life(creation));
-        slots.map(Change::Down).collect()
+        self.reports
+            .extract_if(.., |_, deadline| *deadline <= now)
+            .filter_map(|(creation, _)| members.slot_of_life(creation))
+            .map(Change::Down)
+            .collect()
     }
 
     /// Drops the report against a member that has raised its incarnation.

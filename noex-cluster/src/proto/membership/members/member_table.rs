@@ -272,10 +272,11 @@ impl MemberTable {
         if !cx.is_due(self.leave_at) {
             return Vec::new();
         }
-        let deadlines = self
+        self.leave_at = self
             .iter()
-            .filter_map(|(_, member)| member.leave_deadline());
-        self.leave_at = deadlines.filter(|at| *at > cx.now).min();
+            .filter_map(|(_, member)| member.leave_deadline())
+            .filter(|at| *at > cx.now)
+            .min();
         self.select(|member| cx.is_due(member.leave_deadline()))
     }
 
@@ -309,8 +310,9 @@ impl MemberTable {
         if previous.is_some() || self.len() < MEMBERS_MAX {
             return previous;
         }
-        let gone = self.iter().filter(|(_, member)| !member.is_up());
-        gone.min_by_key(|(_, member)| member.since)
+        self.iter()
+            .filter(|(_, member)| !member.is_up())
+            .min_by_key(|(_, member)| member.since)
             .map(|(slot, _)| slot)
     }
 
@@ -390,8 +392,10 @@ impl MemberTable {
 
     /// All members, in the order of their slots.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Slot, &Member)> {
-        let slots = (0..).map(Slot).zip(&self.slots);
-        slots.filter_map(|(slot, member)| Some((slot, member.as_ref()?)))
+        (0..)
+            .map(Slot)
+            .zip(&self.slots)
+            .filter_map(|(slot, member)| Some((slot, member.as_ref()?)))
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -400,8 +404,10 @@ impl MemberTable {
 
     /// The slots of the members for which `is_selected` returns `true`.
     pub(crate) fn select(&self, is_selected: impl Fn(&Member) -> bool) -> Vec<Slot> {
-        let selected = self.iter().filter(|(_, member)| is_selected(member));
-        selected.map(|(slot, _)| slot).collect()
+        self.iter()
+            .filter(|(_, member)| is_selected(member))
+            .map(|(slot, _)| slot)
+            .collect()
     }
 
     /// The members that are down and did not leave.

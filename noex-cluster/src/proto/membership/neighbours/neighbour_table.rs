@@ -137,9 +137,12 @@ impl NeighbourTable {
         if !std::mem::take(&mut self.is_report_due) {
             return;
         }
-        let connected = self.slots().filter(|slot| sessions.is_open(*slot));
-        let peers = connected.filter_map(|slot| members.reported_up(slot));
-        let nodes: Vec<Creation> = peers.map(|peer| peer.creation).collect();
+        let nodes: Vec<Creation> = self
+            .slots()
+            .filter(|slot| sessions.is_open(*slot))
+            .filter_map(|slot| members.reported_up(slot))
+            .map(|peer| peer.creation)
+            .collect();
         if nodes != self.reported {
             self.reported.clone_from(&nodes);
             cx.emit(Output::Neighbours { nodes });
@@ -173,8 +176,9 @@ impl NeighbourTable {
     pub(crate) fn is_searcher(&self, slot: Slot, members: &MemberTable) -> bool {
         let is_live = |slot| slot == Slot::OWN || members.is_up(slot);
         members.place(slot).is_some_and(|place| {
-            let mut searchers = self.rings.searchers(place, is_live);
-            searchers.any(|slot| slot == Slot::OWN)
+            self.rings
+                .searchers(place, is_live)
+                .any(|slot| slot == Slot::OWN)
         })
     }
 

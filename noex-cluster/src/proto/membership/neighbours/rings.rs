@@ -109,16 +109,21 @@ impl Rings {
     fn after(&self, number: usize, of: RingMember) -> impl Iterator<Item = Slot> + '_ {
         let (ring, index) = self.index(number, of);
         let (before, after) = ring.split_at(index);
-        let others = after.iter().chain(before).map(|entry| entry.slot);
-        others.filter(move |slot| *slot != of.slot)
+        after
+            .iter()
+            .chain(before)
+            .map(|entry| entry.slot)
+            .filter(move |slot| *slot != of.slot)
     }
 
     /// All other nodes on a ring in reverse order, starting before `of`.
     fn before(&self, number: usize, of: RingMember) -> impl Iterator<Item = Slot> + '_ {
         let (ring, index) = self.index(number, of);
         let (before, after) = ring.split_at(index);
-        let others = before.iter().rev().chain(after.iter().rev());
-        others
+        before
+            .iter()
+            .rev()
+            .chain(after.iter().rev())
             .map(|entry| entry.slot)
             .filter(move |slot| *slot != of.slot)
     }

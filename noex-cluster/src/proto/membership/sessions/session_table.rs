@@ -184,8 +184,11 @@ impl SessionTable {
     /// Returns `Ending::Lost` for each idle session that did not finish closing in time.
     pub(crate) fn overdue_idle_closes(&self, cx: &Context) -> Vec<Ending> {
         let is_overdue = |open: &&Session| cx.is_due(open.idle_close.map(|close| close.until));
-        let overdue = self.open.values().filter(is_overdue);
-        overdue.map(|open| Ending::Lost(open.slot)).collect()
+        self.open
+            .values()
+            .filter(is_overdue)
+            .map(|open| Ending::Lost(open.slot))
+            .collect()
     }
 
     pub(crate) fn get(&self, session: SessionId) -> Option<&Session> {
@@ -212,8 +215,8 @@ impl SessionTable {
 
     /// Whether data from the member arrived within the last heartbeat interval.
     pub(crate) fn is_heard_lately(&self, slot: Slot, cx: &Context) -> bool {
-        let heard_at = self.heard_at(slot);
-        heard_at.is_some_and(|at| cx.elapsed(at) < cx.rules.heartbeat_interval)
+        self.heard_at(slot)
+            .is_some_and(|at| cx.elapsed(at) < cx.rules.heartbeat_interval)
     }
 
     /// Whether a session with this peer was accepted and is not open yet.
