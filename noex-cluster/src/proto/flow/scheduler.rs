@@ -256,6 +256,16 @@ impl Scheduler {
 
     /// Appends the frames for the next write to `out`.
     pub(crate) fn take(&mut self, out: &mut Batch) {
+        debug_assert_eq!(
+            self.streams.len(),
+            self.turns.len() + self.postponed.len(),
+            "each stream has one turn, or is postponed"
+        );
+        debug_assert!(
+            self.postponed.is_empty() || self.unfinished > 0,
+            "a postponed stream waits for an unfinished transfer"
+        );
+
         if self.ready.frames.len() >= READY_SIZE_MAX {
             // The senders will probably fill the next buffer too.
             let next = BytesMut::with_capacity(2 * CHUNK_SIZE);
