@@ -105,6 +105,7 @@ impl Gossiper {
         let sources: BTreeSet<SessionId> = batch.iter().filter_map(|queued| queued.from).collect();
         let all: Vec<Update> = batch.iter().map(|queued| queued.update.clone()).collect();
         let all: Vec<Message> = Update::messages(&all).collect();
+
         let new = self.new_sessions.iter().filter(|(_, at)| **at > cx.now);
         let sessions = tables.neighbour_sessions().chain(new.map(|(id, _)| *id));
         for session in sessions.collect::<BTreeSet<_>>() {
