@@ -161,6 +161,7 @@ impl LaneQueue {
         let mut guard = self.state.lock();
         self.check_room(&mut guard, signal)?;
         let state = &mut *guard;
+
         let mut push = || {
             state
                 .scheduler
@@ -198,6 +199,7 @@ impl LaneQueue {
                 }
                 None => return Err(RouteError::Full),
             }
+
             if message.flow.order == Order::Confirmation {
                 // This message confirms a handover. Drop the waiting casts to movable receivers,
                 // which could arrive after the receiver has moved; their senders then look it up
@@ -220,6 +222,7 @@ impl LaneQueue {
         } else {
             push().map_err(route_error)?;
         }
+
         self.pushed(guard);
         Ok(None)
     }
@@ -345,8 +348,8 @@ impl LaneQueue {
         let state = &mut *self.state.lock();
         let mut shortage = state.shortage.take();
         for window in state.windows.iter().flatten() {
-            let waiting = window.waiting_for_bytes();
-            let waiting = waiting
+            let waiting = window
+                .waiting_for_bytes()
                 .filter(|(_, deferred)| deferred.waits_and(|_| true))
                 .count();
             if waiting > 0 {
@@ -438,9 +441,11 @@ impl LaneQueue {
             // This signal is queued and may still be written, so its sender gets no error.
             return self.overflowed.notify_one();
         }
+
         if load.replies > self.congested_size() {
             self.returns.set_congested(true);
         }
+
         state.uses += 1;
         state.since_write.queued += 1;
         if std::mem::take(&mut state.is_writer_waiting) {
@@ -501,9 +506,11 @@ impl State {
 
     /// Removes the waiting messages that were withdrawn, or for which `keep` returns `false`.
     fn retain_waiting(&mut self, keep: impl Fn(&Encoded) -> bool) {
-        let windows = self.windows.iter_mut().flatten();
-        let left =
-            windows.map(|window| window.retain_waiting(|(_, deferred)| deferred.waits_and(&keep)));
+        let left = self
+            .windows
+            .iter_mut()
+            .flatten()
+            .map(|window| window.retain_waiting(|(_, deferred)| deferred.waits_and(&keep)));
         self.until_sweep = SWEEP_MIN.max(left.sum());
     }
 
@@ -535,8 +542,9 @@ fn push_deferred(
     let Some(message) = deferred.take() else {
         return false;
     };
-    let pushed = scheduler.push(to, &Signal::Message(message), || stream, now);
-    pushed.expect("it was encoded before it began to wait");
+    scheduler
+        .push(to, &Signal::Message(message), || stream, now)
+        .expect("it was encoded before it began to wait");
     true
 }
 
@@ -560,6 +568,7 @@ fn stream_of(to: &Target, signal: &Signal) -> Stream {
         ) => Some(*pid),
         _ => None,
     };
+
     // The serial number 0 means that the sender is not a process.
     if let Some(pid) = sender.filter(|pid| pid.serial() > 0).or_else(current_pid) {
         return Stream::Process(pid.serial());
@@ -578,9 +587,9 @@ struct TaskNumber(u64);
 
 impl Hasher for TaskNumber {
     fn write(&mut self, bytes: &[u8]) {
-        bytes
-            .iter()
-            .for_each(|byte| self.0 = self.0.rotate_left(8) ^ u64::from(*byte));
+        for byte in bytes {
+            self.0 = self.0.rotate_left(8) ^ u64::from(*byte);
+        }
     }
 
     fn write_u64(&mut self, number: u64) {

@@ -132,6 +132,7 @@ impl<W> Window<W> {
             account.messages >= account.capacity || !account.waiting.is_empty()
         };
         let held = account.as_deref().map_or(0, |account| account.bytes);
+
         let has_credit = match control {
             None => Some(Demand::new(held, cost).free_needed(self.size)) <= left,
             Some(control) => {
@@ -141,6 +142,7 @@ impl<W> Window<W> {
         if !has_credit || account.as_deref().is_some_and(is_full) {
             return None;
         }
+
         let sent = send();
         if sent.is_ok() {
             match account {
@@ -200,10 +202,12 @@ impl<W> Window<W> {
             }
         })
         .ok_or(FlowError::UnusedCredit)?;
+
         self.used -= credit.bytes;
         if let Some(control) = Control::of(&credit.to) {
             self.used_by_control[control as usize] -= credit.bytes;
         }
+
         if self.accounts.len() > KEPT_MAX && self.used == 0 {
             self.accounts.retain(|_, account| !account.is_unused());
         }
@@ -231,11 +235,12 @@ impl<W> Window<W> {
 
     /// Drops the waiting messages for which `keep` returns `false`. Returns how many are left.
     pub(crate) fn retain_waiting(&mut self, keep: impl Fn(&W) -> bool) -> usize {
-        let accounts = self
+        let targets: Vec<Target> = self
             .accounts
             .iter()
-            .filter(|(_, account)| !account.waiting.is_empty());
-        let targets: Vec<Target> = accounts.map(|(to, _)| to.clone()).collect();
+            .filter(|(_, account)| !account.waiting.is_empty())
+            .map(|(to, _)| to.clone())
+            .collect();
         let retain = |account: &mut Account<W>| {
             account.waiting.retain(|(_, message)| keep(message));
             account.waiting.len()
@@ -259,17 +264,18 @@ impl<W> Window<W> {
 
     /// Returns the messages that wait for bytes, and not for room in a mailbox.
     pub(crate) fn waiting_for_bytes(&self) -> impl Iterator<Item = &W> {
-        let accounts = self.next.iter().filter_map(|(_, to)| self.accounts.get(to));
-        accounts.flat_map(|account| account.waiting.iter().map(|(_, message)| message))
+        self.next
+            .iter()
+            .filter_map(|(_, to)| self.accounts.get(to))
+            .flat_map(|account| account.waiting.iter().map(|(_, message)| message))
     }
 
     /// Returns the receiver that holds the most credit.
     pub(crate) fn largest_holder(&self) -> Option<&Target> {
-        let largest = self
-            .accounts
+        self.accounts
             .iter()
-            .max_by_key(|(_, account)| account.bytes);
-        largest.map(|(to, _)| to)
+            .max_by_key(|(_, account)| account.bytes)
+            .map(|(to, _)| to)
     }
 
     pub(crate) const fn size(&self) -> usize {

@@ -45,7 +45,9 @@ pub(crate) fn encode_signal(
     encode_head(to, signal, ends, out)?;
     let (copied, shared) = payload_of(signal);
     out.extend_from_slice(copied);
-    shared.iter().for_each(|part| out.extend_from_slice(part));
+    for part in shared {
+        out.extend_from_slice(part);
+    }
     Ok(())
 }
 
@@ -171,6 +173,7 @@ fn put_message(
     if count > limit {
         return Err(EncodeError::TooManyReplies { count, limit });
     }
+
     let sender = if message.from.is_some() {
         HAS_SENDER
     } else {
@@ -183,6 +186,7 @@ fn put_message(
     };
     out.put_u8(sender | call);
     out.put_u64(message.protocol);
+
     if let Some(from) = message.from {
         put_sender(out, from, ends)?;
     }
@@ -193,6 +197,7 @@ fn put_message(
             u64::try_from(remaining.as_micros()).unwrap_or(u64::MAX),
         );
     }
+
     put_varint(
         out,
         u64::try_from(count).expect("the count is at most its limit"),

@@ -120,10 +120,12 @@ impl Discovery {
             entry.resolve_at = Some(now + delay);
             return;
         }
+
         entry.backoff.reset();
         // Add jitter, so that nodes that started together do not always resolve at the same time.
         let interval = self.interval.mul_f64(rng.random_range(0.9..=1.0));
         entry.resolve_at = Some(now + interval);
+
         self.addresses
             .retain(|at, address| address.seed != seed || found.contains(at));
         let known = self.addresses.values().filter(|known| known.seed == seed);
@@ -138,6 +140,7 @@ impl Discovery {
             new.shuffle(rng);
             new.truncate(room);
         }
+
         let address = |at| {
             let backoff = Backoff::new(policy);
             let address = Address {
@@ -190,9 +193,11 @@ impl Discovery {
     /// Extends the delay of the [postponed](Self::postpone) addresses that are due, because the
     /// session with the node at another address is still being opened.
     pub(super) fn extend_postponed(&mut self, now: Instant) {
-        let addresses = self.addresses.values_mut();
-        let postponed = addresses.filter(|address| address.is_postponed);
-        let due = postponed.filter_map(|address| address.dial_at.as_mut());
+        let due = self
+            .addresses
+            .values_mut()
+            .filter(|address| address.is_postponed)
+            .filter_map(|address| address.dial_at.as_mut());
         for dial_at in due.filter(|dial_at| **dial_at <= now) {
             *dial_at = now + POSTPONE_DELAY;
         }
@@ -229,11 +234,10 @@ impl Discovery {
 
     /// The nodes that have answered at postponed addresses.
     pub(super) fn postponed(&self) -> impl Iterator<Item = &Peer> {
-        let postponed = self
-            .addresses
+        self.addresses
             .values()
-            .filter(|address| address.is_postponed);
-        postponed.filter_map(|address| address.found.as_ref())
+            .filter(|address| address.is_postponed)
+            .filter_map(|address| address.found.as_ref())
     }
 
     /// When the next seed or address is due.
