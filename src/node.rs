@@ -398,6 +398,7 @@ fn join_by_store(node: &Node, scope: JoinScope, join_timeout: Duration) {
         }
     });
     node.local().extend(Arc::new(joiner));
+
     if scope != JoinScope::All {
         return;
     }

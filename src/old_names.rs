@@ -107,6 +107,7 @@ where
     // `call_many` separates the replies from the failures, which loses their common order.
     let call = |to: D| (to.clone(), S::call(to, &make).timeout(timeout), None);
     let mut calls: Vec<_> = to.into_iter().map(call).collect();
+
     poll_fn(|cx| {
         let mut done = Poll::Ready(());
         for (_, call, result) in calls.iter_mut().filter(|(.., result)| result.is_none()) {
@@ -118,6 +119,7 @@ where
         done
     })
     .await;
+
     let results = calls.into_iter();
     results
         .filter_map(|(to, _, result)| Some((to, result?)))

@@ -73,16 +73,19 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
     if let Some(code) = store_check::run_if_requested() {
         return code;
     }
+
     let root_failure = Arc::new(RootFailure::default());
     let budget = StopBudget::AFTER_SIGNAL;
     if let Err(error) = stopping::exit_after(budget.program_end(), Arc::clone(&root_failure)) {
         return refuse(&format!("cannot start the shutdown timer: {error}"));
     }
+
     let runtime = match runtime(worker_threads, &node) {
         Ok(runtime) => runtime,
         Err(error) => return refuse(&format!("cannot start the runtime: {error}")),
     };
     LocalNode::bind_thread(Arc::clone(&node));
+
     // An exporter may spawn tasks when it is set up, and wait for them when it is dropped.
     let within_runtime = runtime.enter();
     let code = match logging() {
@@ -92,6 +95,7 @@ fn run_with<G, E: Display, F: Future<Output: Termination>>(
         }
         Err(error) => refuse(&format!("cannot set up logging: {error}")),
     };
+
     drop(within_runtime);
     // Tasks that still block their threads end when the program exits.
     runtime.shutdown_timeout(RUNTIME_TIMEOUT);
@@ -150,11 +154,13 @@ async fn run_node(
         return refuse("this runtime already has a node");
     }
     noex_core::log::set_main_node(node.local());
+
     if let Err(error) = start_services(&node).await {
         let code = refuse(&error);
         node.stop().await;
         return code;
     }
+
     node.local().extend(Arc::clone(&root_failure));
     let mut body = pin!(async {
         node.running().await;
@@ -175,6 +181,7 @@ async fn run_node(
         code = stop_requested => (code, true),
         code = &mut body => (exit_code(node.local(), code), false),
     };
+
     let stop = async {
         if !is_requested {
             return node.stop().await;
@@ -186,6 +193,7 @@ async fn run_node(
             // `main` would otherwise find no host.
             let _code_is_that_of_the_request = timeout_at(asked + MAIN_TIMEOUT, body).await;
         }
+
         let stopped = timeout_at(asked + budget.leave_end(), node.stop_within(budget, asked)).await;
         if stopped.is_err() {
             report!(
@@ -195,6 +203,7 @@ async fn run_node(
             );
         }
     };
+
     tokio::select! {
         () = stop => code,
         signal = signals.next() => {

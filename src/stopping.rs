@@ -154,6 +154,7 @@ pub(crate) fn exit_after(limit: Duration, root_failure: Arc<RootFailure>) -> std
             // The main task gets the same error when it listens for signals, and reports it.
             return;
         };
+
         tokio::select! {
             _ = signals.next() => {}
             () = root_failure.happened() => {}
@@ -165,6 +166,7 @@ pub(crate) fn exit_after(limit: Duration, root_failure: Arc<RootFailure>) -> std
                 SECOND_SIGNAL_TIMEOUT
             }
         };
+
         report!(
             error,
             EventKind::UncleanStop,
@@ -178,6 +180,7 @@ pub(crate) fn exit_after(limit: Duration, root_failure: Arc<RootFailure>) -> std
         }
         exit_now();
     };
+
     let thread = std::thread::Builder::new().name("noex-end".into());
     // The thread runs until the program ends.
     drop(thread.spawn(move || runtime.block_on(exit))?);

@@ -178,6 +178,7 @@ async fn check_all(rows: &dyn Rows) -> Result<Verdict, StoreError> {
     let mut types = Vec::from_iter(types.map(|durable_type| durable_type.state_type));
     types.sort_by_key(|state_type| (state_type.kind(), state_type.name()));
     types.dedup_by_key(|state_type| (state_type.kind(), state_type.name()));
+
     let mut verdict = Verdict::Passed;
     for state_type in &types {
         let kind = state_type.kind();
@@ -186,6 +187,7 @@ async fn check_all(rows: &dyn Rows) -> Result<Verdict, StoreError> {
         print(&mut stdout(), &format!("{kind} ({name}): {report}"));
         verdict = verdict.max(Verdict::of(&report));
     }
+
     for kind in rows.kinds_with_states().await? {
         // The state of a queue of jobs has no contents.
         let is_queue = job_function_of(&kind).is_some();
@@ -199,6 +201,7 @@ async fn check_all(rows: &dyn Rows) -> Result<Verdict, StoreError> {
             verdict = verdict.max(Verdict::Doubtful);
         }
     }
+
     Ok(verdict.max(check_jobs(rows).await?))
 }
 
@@ -207,6 +210,7 @@ async fn check_jobs(rows: &dyn Rows) -> Result<Verdict, StoreError> {
     let types = inventory::iter::<JobsOfType>.into_iter();
     let mut functions = Vec::from_iter(types.flat_map(|jobs| jobs.0));
     functions.sort_by_key(|function| kind_of(function));
+
     let mut known = BTreeSet::new();
     let mut verdict = Verdict::Passed;
     for function in functions {
@@ -218,6 +222,7 @@ async fn check_jobs(rows: &dyn Rows) -> Result<Verdict, StoreError> {
         }
         known.insert(kind);
     }
+
     for backlog in rows.auxiliary().backlog(NextAttempt::LATEST.time()).await? {
         if job_function_of(&backlog.kind).is_some() && !known.contains(&*backlog.kind) {
             let line = format!(

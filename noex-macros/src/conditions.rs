@@ -120,6 +120,7 @@ fn functions(item: &mut Item) -> Vec<Function<'_>> {
         }
         _ => {}
     }
+
     functions.retain(|function| !is_removed(function.attrs));
     functions
 }

@@ -102,6 +102,7 @@ fn link(text: &str, target: &str) -> String {
     if let Some(module) = module_of(file) {
         return format!("[{text}](crate::guide::{module}{anchor})");
     }
+
     let mut path: Vec<&str> = FOLDER.split('/').collect();
     for part in file.split('/') {
         match part {
@@ -111,6 +112,7 @@ fn link(text: &str, target: &str) -> String {
             _ => path.push(part),
         }
     }
+
     let path = format!("`{}`", path.join("/"));
     if text == path {
         return path;

@@ -33,6 +33,7 @@ impl Parse for Arguments {
                             `crate = actors`, or no argument";
                 return Err(Error::new(key.span(), hint));
             }
+
             if !input.is_empty() {
                 input.parse::<Token![,]>()?;
             }
@@ -99,6 +100,7 @@ fn rewrite(arguments: &Arguments, function: TokenStream) -> syn::Result<TokenStr
         let hint = "the entry point can't be generic: write `async fn main()`";
         return Err(Error::new_spanned(&sig.generics, hint));
     }
+
     let name = &sig.ident;
     let output = &sig.output;
     let threads = match &arguments.worker_threads {
@@ -109,6 +111,7 @@ fn rewrite(arguments: &Arguments, function: TokenStream) -> syn::Result<TokenStr
         Some(logging) => quote! { __noex::__private::run_with_logging(#threads, #logging, body) },
         None => quote! { __noex::__private::run(#threads, body) },
     };
+
     Ok(quote! {
         #(#attrs)*
         #vis fn #name() -> ::std::process::ExitCode {

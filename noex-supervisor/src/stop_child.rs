@@ -46,6 +46,7 @@ pub async fn stop_child_with(
     if in_time {
         return;
     }
+
     send_exit(node, parent, child, ExitReason::Killed);
     if timeout(KILL_TIMEOUT, ended).await.is_err() {
         log_still_running(child);
@@ -74,6 +75,7 @@ pub async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(Pid, Sh
         let deadline = limit.and_then(|limit| Instant::now().checked_add(limit));
         waiting.push((deadline, child, ended));
     }
+
     // Wait in the order of the deadlines, so that no child is killed late.
     waiting.sort_by_key(|(deadline, ..)| (deadline.is_none(), *deadline));
     for (deadline, child, mut ended) in waiting {
@@ -87,6 +89,7 @@ pub async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(Pid, Sh
             killed.push((child, ended));
         }
     }
+
     let deadline = Instant::now() + KILL_TIMEOUT;
     for (child, ended) in killed {
         if timeout_at(deadline, ended).await.is_err() {

@@ -32,6 +32,7 @@ fn log_panic(info: &PanicHookInfo<'_>) {
     let message = info.payload_as_str().unwrap_or("no message");
     let location = info.location().map(|location| location.to_string().into());
     let reason = Panic::new(message.into(), location).to_string();
+
     let backtrace = Backtrace::capture();
     let backtrace = if backtrace.status() != BacktraceStatus::Captured {
         None
@@ -40,6 +41,7 @@ fn log_panic(info: &PanicHookInfo<'_>) {
     } else {
         Some(shorten(&backtrace.to_string()))
     };
+
     let Some(pid) = current_pid() else {
         let thread = std::thread::current();
         let thread = thread.name();
@@ -48,6 +50,7 @@ fn log_panic(info: &PanicHookInfo<'_>) {
             "task or thread panicked"
         );
     };
+
     let process = LocalNode::current().and_then(|node| node.process_info(pid));
     let process = process.as_ref();
     let name = process.and_then(|process| process.names.first());

@@ -21,6 +21,7 @@ pub(crate) fn init() {
         .unwrap_or_else(default_filter)
         .with_target(panic_hook::TARGET, Level::ERROR)
         .with_target(TraceParent::TARGET, Level::ERROR);
+
     let set = tracing_subscriber::registry()
         .with(filter)
         .with(layer())
@@ -32,6 +33,7 @@ pub(crate) fn init() {
             return;
         }
     }
+
     if !is_valid {
         report!(
             warn,
@@ -40,6 +42,7 @@ pub(crate) fn init() {
             "RUST_LOG is not a filter such as `info,noex_cluster=debug`: using `info`"
         );
     }
+
     let format = variable("NOEX_LOG").map(|format| format.to_lowercase());
     if let Some(value) = format
         && value != "json"

@@ -21,6 +21,7 @@ pub(super) fn expand(declaration: &Declaration, item: &ItemTrait) -> TokenStream
         Visibility::Public(_) => quote! { #[macro_export] },
         _ => TokenStream::new(),
     };
+
     quote! {
         #[doc(hidden)]
         #[allow(unused_macros, non_local_definitions)]

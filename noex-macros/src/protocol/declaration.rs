@@ -77,6 +77,7 @@ impl Declaration {
                 Err(error) => errors.push(error),
             }
         }
+
         let declaration = Self {
             name: item.ident.clone(),
             vis: item.vis.clone(),
@@ -188,6 +189,7 @@ fn check_form(method: &TraitItemFn) -> syn::Result<()> {
                     still be async";
         return Err(Error::new_spanned(token, hint));
     }
+
     for input in &signature.inputs {
         let FnArg::Typed(input) = input else {
             continue;
@@ -198,6 +200,7 @@ fn check_form(method: &TraitItemFn) -> syn::Result<()> {
             return Err(Error::new_spanned(input, hint));
         }
     }
+
     match self_in_types(signature) {
         Some(found) => {
             let hint = "`Self` can't be used in a protocol, which has servers of several types: \

@@ -125,6 +125,7 @@ impl Parts {
             };
             return Err(Error::new_spanned(&self.path, hint));
         };
+
         if handler.kind != message.kind {
             let hint = format!(
                 "`{name}` is another kind of message in `{protocol}`: mark it with `{marker}`"
@@ -138,6 +139,7 @@ impl Parts {
             );
             return Err(Error::new(handler.name.span(), hint));
         }
+
         Ok(handler)
     }
 
@@ -149,6 +151,7 @@ impl Parts {
             Kind::Call | Kind::Info | Kind::Continue | Kind::Terminate => quote! { Call },
         };
         let own = self.server.messages(kind);
+
         let arms = pairs.iter().filter(|pair| pair.message.kind == kind).map(
             |Pair { message, handler }| {
                 let names = names(message);
@@ -164,11 +167,13 @@ impl Parts {
                     let reply = with_span(&reply, ty.span());
                     quote_spanned! { ty.span()=> __noex::__private::same_reply::<_, #ty>(#reply) }
                 });
+
                 let pattern = message.message(&given, &names, &reply);
                 let wrapped = handler.message(&own, &inputs, &replies);
                 quote! { #pattern => #wrapped }
             },
         );
+
         let path = &self.path;
         quote! {
             type #given = <dyn #path as __noex::gen_server::Protocol>::#assoc;

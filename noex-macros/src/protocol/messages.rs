@@ -21,12 +21,14 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
     let call_enum = message_enum(declaration, Kind::Call, &doc);
     let doc = format!("The casts of the protocol [`{name}`].");
     let cast_enum = message_enum(declaration, Kind::Cast, &doc);
+
     let wire_name = match &declaration.wire_name {
         Some(wire_name) => quote! { #wire_name },
         None => quote! {
             ::core::concat!(::core::module_path!(), "::", ::core::stringify!(#name))
         },
     };
+
     let checks = checks(&declaration.handlers, &Generics::default());
     let flows = declaration
         .handlers
@@ -36,6 +38,7 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
             Outcome::ReplyAndFlow { flow, .. } => Some(refuse(flow, NO_FLOW)),
             _ => None,
         });
+
     quote! {
         #(#flows)*
         #call_enum

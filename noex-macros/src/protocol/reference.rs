@@ -69,6 +69,7 @@ fn method(declaration: &Declaration, handler: &Handler) -> TokenStream {
     let types = handler.caller_inputs().map(|input| &input.ty);
     let docs = handler.documentation();
     let head = quote! { #docs pub fn #name(&self, #(#names: #types),*) };
+
     let reply = if handler.kind == Kind::Call {
         handler.outcome.reply()
     } else {
@@ -82,6 +83,7 @@ fn method(declaration: &Declaration, handler: &Handler) -> TokenStream {
             }
         };
     };
+
     let message = handler.message(&calls, &names, &handle);
     quote! {
         #head -> __noex::gen_server::ProtocolCall<

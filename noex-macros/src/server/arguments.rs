@@ -49,6 +49,7 @@ impl Parse for Arguments {
             implements: Vec::new(),
             vis: parse_quote!(pub),
         };
+
         while !input.is_empty() {
             let key: Ident = input.parse()?;
             match key.to_string().as_str() {
@@ -92,10 +93,12 @@ impl Parse for Arguments {
                     return Err(Error::new(key.span(), hint));
                 }
             }
+
             if !input.is_empty() {
                 input.parse::<Token![,]>()?;
             }
         }
+
         check_durable(&arguments)?;
         Ok(arguments)
     }

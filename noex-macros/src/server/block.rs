@@ -56,6 +56,7 @@ impl Server {
         let migrations = migration::read_all(&arguments, block, &mut errors);
         let history = History::read(&arguments, block, &mut errors);
         let jobs = jobs::read_all(&arguments, block, &mut errors);
+
         let Arguments {
             local,
             debug,
@@ -67,6 +68,7 @@ impl Server {
             ..
         } = arguments;
         let ty = (*block.self_ty).clone();
+
         if let Some(protocol) = &protocol
             && !block.generics.params.is_empty()
         {
@@ -79,6 +81,7 @@ impl Server {
                         can come from other nodes: remove `local` or `implements`";
             errors.push(Error::new_spanned(protocol, hint));
         }
+
         let functions = || functions(block);
         let init = match functions().find(|function| function.sig.ident == "init") {
             Some(init) => Init::read(init, &ty).map_err(|error| errors.push(error)),
@@ -87,6 +90,7 @@ impl Server {
                 Err(())
             }
         };
+
         let mut handlers = Vec::new();
         for function in functions().filter(|function| function.sig.ident != "init") {
             match Handler::read(&function.attrs, &function.sig, &ty, local) {
@@ -96,6 +100,7 @@ impl Server {
         }
         reject_duplicates(&handlers, &mut errors);
         jobs::check_then(&jobs, &handlers, &mut errors);
+
         match (init, combine(errors)) {
             (Ok(init), None) => Ok(Self {
                 generics: own_generics(block, &ty)?,
@@ -200,6 +205,7 @@ fn name_of(block: &ItemImpl) -> syn::Result<Ident> {
                     protocols in `#[noex::server(implements(…))]`";
         return Err(Error::new_spanned(path, hint));
     }
+
     let borrows = "a server must own its state: remove the lifetime, and use `String` or `Arc<T>` \
                    instead of a reference";
     for parameter in &block.generics.params {
@@ -207,6 +213,7 @@ fn name_of(block: &ItemImpl) -> syn::Result<Ident> {
             return Err(Error::new_spanned(lifetime, borrows));
         }
     }
+
     let last = match &*block.self_ty {
         Type::Path(path) if path.qself.is_none() => path.path.segments.last(),
         _ => None,
@@ -215,6 +222,7 @@ fn name_of(block: &ItemImpl) -> syn::Result<Ident> {
         let hint = "a server must be a struct or an enum of this crate: write `impl Counter { … }`";
         return Err(Error::new_spanned(&block.self_ty, hint));
     };
+
     if let PathArguments::AngleBracketed(list) = &last.arguments {
         for argument in &list.args {
             if let GenericArgument::Lifetime(lifetime) = argument

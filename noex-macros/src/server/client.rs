@@ -23,6 +23,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
     let (impl_generics, types, _) = generics.split_for_impl();
     let parameters: Vec<_> = generics.params.iter().collect();
     let predicates = clause.iter().flat_map(|clause| &clause.predicates);
+
     let methods = server
         .handlers
         .iter()
@@ -35,6 +36,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         "The calls and casts of [`{}`], as methods of `ServerRef`, `Global` and `At`.",
         server.name
     );
+
     quote! {
         #(#closures)*
         #[doc = #doc]
@@ -65,11 +67,13 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
     let (_, types, _) = server.generics.split_for_impl();
     let is_deferred = matches!(handler.outcome, Outcome::DeferredReply { .. });
     let docs = handler.documentation();
+
     let handle = Ident::new("handle", Span::mixed_site());
     let names: Vec<_> = handler.caller_inputs().map(|input| &input.name).collect();
     let given = handler.caller_inputs().map(|input| &input.ty);
     let head = quote! { #docs fn #name(&self, #(#names: #given),*) };
     let message = handler.message(&enumeration, &names, &handle);
+
     match (handler.kind, reply_type(handler, server.local)) {
         (Kind::Call, Some(reply)) => {
             let closure = closure_trait_name(server, handler);

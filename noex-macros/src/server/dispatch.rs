@@ -19,6 +19,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
     let calls = server.messages(Kind::Call);
     let casts = server.messages(Kind::Cast);
     let arguments = server.init.arguments();
+
     let parts = [
         init(server),
         movable(server).unwrap_or_default(),
@@ -35,6 +36,7 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         super::casts::has_casts(server),
         super::casts::message_timeout(server),
     ];
+
     let allow_attribute = Server::allow_attribute();
     let is_local = server.local;
     quote! {
@@ -61,6 +63,7 @@ pub(crate) fn stub(block: &ItemImpl) -> TokenStream {
         Some(init) => init.arguments(),
         None => quote! { () },
     };
+
     let allow_attribute = Server::allow_attribute();
     quote! {
         #allow_attribute
@@ -100,6 +103,7 @@ fn init(server: &Server) -> TokenStream {
         [name] => quote! { #name },
         names => quote! { (#(#names),*) },
     };
+
     let context = if server.init.takes_context {
         quote! { #cx }
     } else {
@@ -115,6 +119,7 @@ fn init(server: &Server) -> TokenStream {
     } else {
         quote! { ::core::result::Result::Ok(#made) }
     };
+
     let continues = first_continuation(server);
     quote! {
         async fn init(
@@ -164,11 +169,13 @@ fn handle_messages(server: &Server, kind: Kind) -> TokenStream {
     if !is_call && server.handlers(kind).next().is_none() {
         return TokenStream::new();
     }
+
     let (method, ty) = if is_call {
         (format_ident!("handle_call"), quote! { Self::Call })
     } else {
         (format_ident!("handle_cast"), quote! { Self::Cast })
     };
+
     let cx = local("cx");
     let message = local("message");
     let checks = if is_call && !server.local {
@@ -178,6 +185,7 @@ fn handle_messages(server: &Server, kind: Kind) -> TokenStream {
     };
     let arms = server.handlers(kind).map(|handler| arm(server, handler));
     let never = unused_arm(server, kind);
+
     quote! {
         async fn #method(
             &mut self,
@@ -219,6 +227,7 @@ fn arm(server: &Server, handler: &Handler) -> TokenStream {
     let enumeration = server.messages(handler.kind);
     let path = quote! { #enumeration::#variant };
     let pattern = Shape::of(handler).fill(&path, &fields, &bound[..fields.len()]);
+
     let handled = handled(handler, &names);
     let answer = local("answer");
     let flow = local("flow");
@@ -245,6 +254,7 @@ fn arm(server: &Server, handler: &Handler) -> TokenStream {
             flow_of(handler, &handled)
         }
     };
+
     let cx = local("cx");
     if server.durable.is_some() && !handler.is_mut {
         quote! { #pattern => { #cx.set_read_only(); #body } }
@@ -292,10 +302,12 @@ fn handle_info(server: &Server) -> TokenStream {
     if server.handlers(Kind::Info).next().is_none() {
         return TokenStream::new();
     }
+
     let cx = local("cx");
     let info = local("info");
     let message = local("message");
     let next = local("next");
+
     let arm = |handler: &Handler, select: &str| {
         let ty = &handler.inputs[0].ty;
         let select = Ident::new(select, ty.span());
@@ -308,6 +320,7 @@ fn handle_info(server: &Server) -> TokenStream {
             };
         }
     };
+
     // A type named `Info` is either the user's, or that of noex, which takes all that is left.
     let handlers = || server.handlers(Kind::Info);
     let typed = handlers().map(|handler| {
@@ -319,6 +332,7 @@ fn handle_info(server: &Server) -> TokenStream {
     });
     let others = handlers().filter(|handler| is_named_info(handler));
     let others = others.map(|handler| arm(handler, "any_info_as"));
+
     quote! {
         async fn handle_info(
             &mut self,
@@ -341,6 +355,7 @@ fn handle_continue(server: &Server) -> TokenStream {
     if server.handlers(Kind::Continue).next().is_none() {
         return TokenStream::new();
     }
+
     let cx = local("cx");
     let value = local("value");
     let message = local("message");
@@ -350,6 +365,7 @@ fn handle_continue(server: &Server) -> TokenStream {
         .handlers(Kind::Continue)
         .map(|handler| arm(server, handler));
     let never = unused_arm(server, Kind::Continue);
+
     quote! {
         async fn handle_continue(
             &mut self,

@@ -31,6 +31,7 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
     for handler in &server.handlers {
         reserved_names::check_for_entity(&handler.name)?;
     }
+
     let ty = &server.ty;
     let client = server.client();
     let key = &key.ty;
@@ -42,6 +43,7 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
     let idle_timeout = server.idle_timeout.iter();
     let job_functions = jobs::functions_of_entity(server);
     let allow_attribute = Server::allow_attribute();
+
     Ok(quote! {
         #[automatically_derived]
         #allow_attribute

@@ -20,6 +20,7 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
             return quote! { #error #item };
         }
     };
+
     let server = parse2::<Arguments>(arguments.clone())
         .and_then(|arguments| Server::read(arguments, &block));
     let generated = match server {
@@ -38,6 +39,7 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
             let registration = registration::expand(&server);
             let history = history::expand(&server);
             let jobs = jobs::expand(&server);
+
             quote! {
                 #flow #messages #dispatch #client #casts #entity #history #jobs #registration
                 #(#carriers)*
@@ -53,6 +55,7 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
             quote! { #error #stub }
         }
     };
+
     let block = without_markers(block);
     let module = imports();
     quote! { #block #generated #module }
@@ -91,6 +94,7 @@ fn without_markers(mut block: ItemImpl) -> ItemImpl {
         let ImplItem::Fn(function) = item else {
             continue;
         };
+
         let signature = function.sig.clone();
         let is_marker = |attr: &Attribute| {
             Kind::of(attr).is_some()
@@ -103,6 +107,7 @@ fn without_markers(mut block: ItemImpl) -> ItemImpl {
         if marked {
             super::serde_attributes::remove(&mut function.attrs, &mut function.sig);
         }
+
         if marked || function.sig.ident == "init" {
             function.attrs.push(parse_quote! {
                 #[allow(

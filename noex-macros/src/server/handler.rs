@@ -82,6 +82,7 @@ impl Handler {
                         belong in `#[noex::server(…)]`";
             return Err(Error::new_spanned(&marker.meta, hint));
         }
+
         let inputs = Inputs::read(signature)?;
         check_receiver(&inputs, signature, kind)?;
         if let Kind::Call | Kind::Cast = kind {
@@ -89,6 +90,7 @@ impl Handler {
         }
         let usage = if local { Usage::Local } else { Usage::Message };
         check_inputs(&inputs, signature, kind, usage)?;
+
         let outcome = Outcome::read(&inputs, signature, kind, server)?;
         let mut named = inputs.named;
         let serde = read_serde(attrs, &mut named, kind, server)?;
@@ -99,6 +101,7 @@ impl Handler {
                 input.ty = replace_self_type(&input.ty, server)?;
             }
         }
+
         let docs = attrs.iter().filter(|attr| attr.path().is_ident("doc"));
         Ok(Some(Self {
             kind,
@@ -249,6 +252,7 @@ fn check_inputs(
             for input in named {
                 check_field(input, usage)?;
             }
+
             let mut replies = named
                 .iter()
                 .filter(|input| reply_to_argument(&input.ty).is_some());
@@ -368,6 +372,7 @@ impl<'a> Inputs<'a> {
             let hint = "a server can't call unsafe functions: remove `unsafe`";
             return Err(Error::new_spanned(token, hint));
         }
+
         let mut inputs = Self {
             receiver: signature.receiver(),
             named: Vec::new(),
@@ -386,6 +391,7 @@ impl<'a> Inputs<'a> {
                 inputs.takes_context = true;
                 continue;
             }
+
             let (name, pattern) = match name_of(&input.pat) {
                 Some(name) => (name, None),
                 None => (format_ident!("_pattern"), Some((*input.pat).clone())),

@@ -37,6 +37,7 @@ impl History {
             let hint = "a log is kept in the store: add `durable`";
             errors.push(Error::new_spanned(entry, hint));
         }
+
         for function in functions(block) {
             let Some(marker) = function.attrs.iter().find(|attr| is_marker(attr)) else {
                 continue;
@@ -54,6 +55,7 @@ impl History {
             };
             errors.push(Error::new_spanned(marker, hint));
         }
+
         Self { entry, view }
     }
 
@@ -72,6 +74,7 @@ impl History {
 pub(super) fn expand(server: &Server) -> TokenStream {
     let ty = &server.ty;
     let allow_attribute = Server::allow_attribute();
+
     let log = server.history.entry.as_ref().map(|entry| {
         quote! {
             #[automatically_derived]
@@ -81,6 +84,7 @@ pub(super) fn expand(server: &Server) -> TokenStream {
             }
         }
     });
+
     let key = if server.entity.is_some() && entity::expand(server).is_ok() {
         quote! { <Self as __noex::entity::Entity>::Key }
     } else {
@@ -100,6 +104,7 @@ pub(super) fn expand(server: &Server) -> TokenStream {
             }
         }
     });
+
     quote! { #log #view }
 }
 

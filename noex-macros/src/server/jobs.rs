@@ -72,6 +72,7 @@ pub(super) fn read_all(
             errors.push(Error::new_spanned(marker, hint));
             continue;
         }
+
         match JobFunction::read(marker, function, &block.self_ty) {
             Ok(job) => jobs.push(job),
             Err(error) => errors.push(error),
@@ -103,6 +104,8 @@ impl JobFunction {
         let (true, ReturnType::Type(_, result)) = (is_plain, &function.sig.output) else {
             return Err(Error::new(signature.ident.span(), SIGNATURE));
         };
+
+        // The parameters before the `Job` are a message, so they are read like those of a cast.
         signature.inputs.pop();
         signature.inputs.insert(0, parse_quote!(&self));
         signature.output = ReturnType::Default;
@@ -112,6 +115,7 @@ impl JobFunction {
         let Some(call) = call.filter(|call| !call.takes_context) else {
             return Err(Error::new(signature.ident.span(), SIGNATURE));
         };
+
         Ok(Self {
             call,
             result: replace_self_type(result, server)?,

@@ -53,6 +53,7 @@ fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
     let variants = server
         .handlers(kind)
         .map(|handler| variant(handler, server.local));
+
     let is_serializable = !server.local && kind != Kind::Continue;
     let unused = if server.has_types() {
         unused_variant(server, is_serializable)
@@ -70,6 +71,7 @@ fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
         _ if server.local => Some(impl_local_serde(generics, &name)),
         _ => Some(impl_serde(generics, &name)),
     };
+
     // `non_exhaustive` is written as a raw identifier, so that serde does not recognise it.
     // Otherwise the code that serde derives for a `remote` enum would need `Debug`.
     quote! {
@@ -103,6 +105,7 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
     } else {
         TokenStream::new()
     };
+
     let mut fields: Vec<TokenStream> = inputs
         .iter()
         .map(|input| {
@@ -125,6 +128,7 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
         let name = name(&field);
         fields.push(quote! { #[doc = "Answers the call."] #handle #name __noex::ReplyTo<#reply> });
     }
+
     let fields = match shape {
         Shape::Unit => TokenStream::new(),
         Shape::OfReply => quote! { (#(#fields),*) },
@@ -260,6 +264,7 @@ fn serde_traits(
     let (_, types, clause) = generics.split_for_impl();
     let parameters: Vec<_> = generics.params.iter().collect();
     let allow_attribute = Server::allow_attribute();
+
     quote! {
         #[automatically_derived]
         #allow_attribute

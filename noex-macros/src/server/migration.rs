@@ -92,6 +92,7 @@ impl Migration {
                         move this attribute to a new function, which can call this one";
             return Err(Error::new_spanned(marker, hint));
         }
+
         let parsed = marker.parse_args_with(direction_and_format);
         let (direction, number) = parsed.map_err(|_other| Error::new_spanned(marker, USAGE))?;
         if let Some(keyword) = &signature.asyncness {
@@ -99,6 +100,7 @@ impl Migration {
                         encoded: remove `async`, and do other work in a #[continue_] handler";
             return Err(Error::new(keyword.span, hint));
         }
+
         let (old, hint) = match direction {
             Direction::From => (parameter_of_upgrade(signature), FROM_SIGNATURE),
             Direction::To => (result_of_downgrade(signature), TO_SIGNATURE),
@@ -107,6 +109,7 @@ impl Migration {
             Some(old) if is_owned(old) && signature.generics.params.is_empty() => Ok(old.clone()),
             Some(_) | None => Err(Error::new_spanned(signature, hint)),
         };
+
         Ok(Self {
             direction,
             format: number.base10_parse()?,
@@ -126,6 +129,7 @@ impl Migration {
             // `StateCodec::migrations` checks other expressions.
             Some(_) => None,
         };
+
         let mut same = earlier
             .iter()
             .filter(|other| other.direction == self.direction);

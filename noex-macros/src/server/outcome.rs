@@ -83,12 +83,14 @@ impl Outcome {
                 }),
             };
         }
+
         let Some(output) = output else {
             // If a protocol requires a reply of another type, the compiler reports the error at the
             // span of `()`. Use the span of the handler's name, because there is no return type.
             let nothing = syn::parse_quote_spanned!(signature.ident.span()=> ());
             return Ok(Self::Reply(nothing));
         };
+
         owned_type::check(output, Usage::Reply)?;
         match output {
             Type::Tuple(pair) if pair.elems.len() == 2 && is_flow(&pair.elems[1]) => {

@@ -88,6 +88,7 @@ impl Children {
                 return Err(ExitReason::error(text));
             }
         }
+
         let is_durable = |spec: &PlacedSpec| {
             spec.movable()
                 .is_some_and(|movable| movable.format.is_some())
@@ -98,6 +99,7 @@ impl Children {
             Err(error) if has_durable => return Err(ExitReason::error(error)),
             Ok(_) | Err(_) => None,
         };
+
         route_children(node);
         Ok(Self {
             node: node.clone(),
@@ -143,6 +145,7 @@ impl Children {
             Some(Server::Starting(end)) => end,
             Some(Server::Arriving(_) | Server::Running(_)) | None => None,
         };
+
         match outcome {
             StartOutcome::TimedOut => {
                 self.locals.entry(Arc::clone(&item)).or_default().slow_inits += 1;
@@ -177,6 +180,7 @@ impl Children {
                 } else {
                     None
                 };
+
                 let reason = match error {
                     FailedStart::Other(StartError::Init(reason)) => reason,
                     other => ExitReason::error(other),
@@ -245,6 +249,7 @@ impl Children {
             target: LOG, supervisor = %Escaped(&supervisor), child = spec.id(),
             "starting child on this node"
         );
+
         self.servers
             .insert(Arc::clone(&item), Server::Starting(None));
         let was_free = arrival.is_none() && !self.locals.contains_key(&item);
@@ -260,6 +265,7 @@ impl Children {
             spec,
             seat,
         };
+
         // Run the child's start closure in a process, because the closure may use the current node.
         // Each child gets a separate process, so that a slow `init` does not delay the other
         // children.
@@ -448,6 +454,7 @@ impl Servers for Children {
             let stops: JoinSet<()> = self.items_by_pid.iter().map(stop).collect();
             return Box::pin(async { drop(stops.join_all().await) });
         }
+
         if self.node.is_draining() {
             let has_unstored_state = |item: &&ItemId| {
                 let movable = self.specs[*item].movable();
@@ -456,6 +463,7 @@ impl Servers for Children {
             let dropped = self.items_by_pid.values().filter(has_unstored_state);
             report_dropped(&self.node, dropped.count());
         }
+
         let running = self
             .items_by_pid
             .iter()
@@ -484,6 +492,7 @@ impl Servers for Children {
         let supervisor = &self.supervisor;
         let count = ids.len();
         let children = first_ids(&ids);
+
         match change {
             Change::Claimed => report!(
                 target: LOG, info, self.node, EventKind::ChildrenClaimed,

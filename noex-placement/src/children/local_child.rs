@@ -59,6 +59,7 @@ impl Arrival {
             Ok(parcel) => parcel,
             Err(error) => return (Self::default(), vec![error]),
         };
+
         let mut arrival = Self {
             from: Some(parcel.from),
             ..Self::default()
@@ -74,6 +75,7 @@ impl Arrival {
                 Err(error) => errors.push(error),
             }
         }
+
         for carried in parcel.mail {
             let message = carried.into_message(node.creation());
             arrival.mail.push(Mail::new(message, Instant::now()));
@@ -121,6 +123,7 @@ impl LocalChild {
         if state.is_none() && self.seat.lock().mail.is_empty() {
             return Some(Bytes::new());
         }
+
         let mut encoded = Vec::new();
         for mail in self.take_mail() {
             let is_call = mail.is_call();
@@ -130,6 +133,7 @@ impl LocalChild {
                 Err(error) => courier_of(node).count(node, Problem::dropped_cast(&error)),
             }
         }
+
         // Each message has a copy of its baggage, which must not make the parcel too large.
         let mut budget = BaggageBudget::default();
         let mut charges = Vec::new();
@@ -140,6 +144,7 @@ impl LocalChild {
             }
             mail.push(Carried::new(message));
         }
+
         self.seat.lock().mail.extend(encoded);
         let from = node.creation();
         encode_value(&Parcel { from, state, mail }).ok()
@@ -166,6 +171,7 @@ impl LocalChild {
             }
             (_, None) => self.fail(node, &CallError::NoProcess, |_| true),
         }
+
         if matches!(fate, Fate::Lost) && self.seat.lock().state.is_some() {
             report!(
                 target: LOG, warn, node, EventKind::StateLost, item,

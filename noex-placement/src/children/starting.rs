@@ -63,6 +63,7 @@ impl Starting {
             let remains = seat.lock();
             (remains.pid, remains.state.is_some())
         };
+
         let name = Item(Arc::clone(item));
         let mut start = pin!(self.spec.start(self.host, name, seat.clone(), claim));
         let new_process = || seat.lock().pid.filter(|pid| Some(*pid) != previous);
@@ -77,6 +78,7 @@ impl Starting {
                 None => StartOutcome::from(start.await),
             },
         };
+
         if !matches!(outcome, StartOutcome::Running(_))
             && let Some(pid) = new_process()
         {

@@ -187,6 +187,7 @@ impl Seats for Names {
         if registry.is_finished(name) {
             return Err(CallError::NoProcess);
         }
+
         if self.awaited.lock().insert(item.clone()) {
             let courier = courier.to_arc();
             let own = node.clone();

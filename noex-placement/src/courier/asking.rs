@@ -23,6 +23,7 @@ pub(crate) async fn ask(
             (peer, task::spawn(node, ask_peer(courier, own, peer, slots)))
         };
         let asked: Vec<_> = node.peers().iter().map(|peer| ask(peer.creation)).collect();
+
         let mut residents = Vec::new();
         let mut is_complete = true;
         for (peer, answer) in asked {
@@ -36,6 +37,7 @@ pub(crate) async fn ask(
                 None => node.node_of(peer).is_some(),
             };
         }
+
         if is_complete {
             return residents;
         }

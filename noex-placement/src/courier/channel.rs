@@ -233,6 +233,7 @@ impl Channel {
             return messages;
         };
         received.extend_from_slice(chunk.get(1..).unwrap_or_default());
+
         while let Some(size) = received.first_chunk::<SIZE_BYTES>() {
             let size = u32::from_be_bytes(*size) as usize;
             if size > CONTROL_SIZE_MAX {
@@ -245,6 +246,7 @@ impl Channel {
             let with_size = received.split_to(SIZE_BYTES + size).freeze();
             messages.push(with_size.slice(SIZE_BYTES..));
         }
+
         if received.is_empty() {
             // This frees the memory of a large message.
             *received = BytesMut::new();

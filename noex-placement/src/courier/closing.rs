@@ -88,6 +88,7 @@ impl Courier {
             let was_closing = this.is_closing.swap(true, Ordering::SeqCst);
             this.is_sealed.store(was_closing, Ordering::SeqCst);
             this.change_routes(&node, |_| true);
+
             loop {
                 let kill = async {
                     sleep_until(kill_at.into()).await;
@@ -99,6 +100,7 @@ impl Courier {
                     () = this.empty(&node) => {}
                     () = kill => {}
                 }
+
                 let (peers, activity) = {
                     let mut channels = this.channels.lock();
                     channels.is_closed = true;
@@ -112,6 +114,7 @@ impl Courier {
                 if this.closing.lock().closed_at == Some(activity) {
                     return;
                 }
+
                 let close = |peer| this.request(&node, peer, Request::Close);
                 for answer in peers.into_iter().map(close).collect::<Vec<_>>() {
                     answer.await;
@@ -127,11 +130,13 @@ impl Courier {
         }
         self.has_work.notify_one();
         self.was_abandoned.notify_waiters();
+
         let mut left = self.seats.abandon(node);
         for shard in &self.shards {
             let mut routes = shard.routes.lock();
             left.extend(routes.iter_mut().flat_map(|(_, route)| route.take_all()));
         }
+
         let casts = left.iter().filter(|held| held.mail.is_cast()).count();
         if casts > 0 {
             let entity = self.name;
@@ -143,6 +148,7 @@ impl Courier {
         for held in left {
             held.mail.fail(node, &self.expiry_error());
         }
+
         let entity = self.name;
         let bytes = self.channels.lock().unsent_data_bytes();
         if bytes > 0 && node.is_draining() {
@@ -214,6 +220,7 @@ impl Courier {
                 .iter()
                 .all(|caretaker| caretaker.node != *peer)
         });
+
         let ask = |peer| {
             let this = self.to_arc();
             let own = node.clone();
@@ -227,6 +234,7 @@ impl Courier {
                 }
             })
         };
+
         let mut answers: JoinSet<_> = peers.into_iter().map(ask).collect();
         while let Some(answer) = answers.join_next().await {
             if let Ok(Some(peer)) = answer {

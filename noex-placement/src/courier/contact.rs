@@ -49,6 +49,7 @@ impl Courier {
         if !matches!(known, Contact::Unknown | Contact::Greeting) {
             return known;
         }
+
         let contact = loop {
             match self.say_hello(node, peer).await {
                 Ok(true) => break Contact::Open,
@@ -57,6 +58,7 @@ impl Courier {
                 Err(_) => break Contact::Unknown,
             }
         };
+
         let mut channels = self.channels.lock();
         if node.node_of(peer).is_none() {
             return Contact::Unknown;

@@ -45,12 +45,14 @@ impl Courier {
         if self.shards[usize::from(item.slot)].routes.lock().is_empty() {
             return flush.next;
         }
+
         let slot = item.slot;
         let name = &*item.key.0;
         self.with_route(slot, name, |route| {
             self.flush(node, item, route, &mut flush);
             route.queues.retain(|_, queue| !queue.is_empty());
         });
+
         for (held, error) in flush.failed {
             self.fail(node, held, &error);
         }
@@ -92,6 +94,7 @@ impl Courier {
         let holder = self.seats.holder(item.slot, &item.key.0);
         let passes = self.is_closing.load(Ordering::SeqCst);
         let destination = if passes { None } else { holder };
+
         for peer in route.poll_syncs(destination, now) {
             if self.channels.lock().is_current(peer) {
                 self.send_control(node, peer, &Control::Sync(item.clone()));
@@ -99,11 +102,13 @@ impl Courier {
                 route.synced(peer, true, now);
             }
         }
+
         flush.retry_at(route.merge_returned());
         if passes {
             route.queues.values_mut().for_each(Queue::drop_wake_ups);
             route.queues.retain(|_, queue| !queue.is_empty());
         }
+
         let lacks_connection = self.lacks_connection(node, item, route, holder);
         let is_sending = holder.is_some_and(|holder| route.is_using(holder));
         for queue in route.queues.values_mut() {
@@ -117,6 +122,7 @@ impl Courier {
             let sweep_at = queue.sweep(node, now, &cause, &mut flush.failed);
             flush.retry_at(sweep_at);
         }
+
         if route.queues.is_empty() || !route.is_ready(holder.unwrap_or(me)) {
             return;
         }
@@ -213,6 +219,7 @@ impl Courier {
         if !route.heir.as_ref().is_some_and(is_open) {
             route.heir = self.caretaker(node).or(holder).filter(is_open);
         }
+
         for (key, queue) in &mut route.queues {
             let has_same_store = |held: &Held| {
                 holder.is_none_or(|holder| self.seats.target(node, &held.to, holder).is_ok())

@@ -88,6 +88,7 @@ impl Problems {
         };
         let Occurrences { count, .. } =
             self.counts.lock().insert(problem, next).unwrap_or_default();
+
         let entity = self.entity;
         let unavailable = EventKind::EntityUnavailable;
         match problem {

@@ -116,6 +116,7 @@ impl Queue {
                     send(held, message)
                 }
             };
+
             self.is_out_of_credit = result == Err(CallError::Full);
             match result {
                 Err(CallError::Full) => return Sent::Blocked(CREDIT_DELAY),
@@ -150,6 +151,7 @@ impl Queue {
                 }
                 self.items.push_back(held);
             }
+
             // Calls with different deadlines would otherwise cause a sweep each.
             self.sweep_at = self.sweep_at.map(|at| at.max(now + CREDIT_DELAY));
         }

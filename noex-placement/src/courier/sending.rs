@@ -27,6 +27,7 @@ impl Courier {
         if to.slot >= SLOTS {
             return Err(CallError::NoProcess);
         }
+
         let name = self.name_of(to);
         let is_accepted = message.flow.is_accepted;
         message.flow.can_wait &= !is_accepted;
@@ -45,6 +46,7 @@ impl Courier {
                     sent => return sent,
                 }
             }
+
             let held = Held::own(Arc::clone(to), Mail::new(message, Instant::now()));
             match self.hold_in(node, route, held) {
                 Ok(()) => Ok(None),
@@ -118,12 +120,14 @@ impl Courier {
         if to.slot & !FORWARDED >= SLOTS {
             return node.fail_calls(message.calls(), &CallError::NoProcess);
         }
+
         node.confirm_handles(from, &message.replies);
         let mail = Mail::new(message, Instant::now());
         if to.slot & FORWARDED != 0 {
             let to = self.id(to.slot & !FORWARDED, to.key.clone());
             return self.seats.accept_forwarded(self, node, Held::new(to, mail));
         }
+
         let mut held = Held::new(Arc::clone(to), mail);
         if self.is_clear(to.slot) && !node.is_draining() {
             match self
@@ -136,6 +140,7 @@ impl Courier {
                 Err(Refused::NotHere(refused)) => held = refused,
             }
         }
+
         let receive = |route: &mut ItemRoute| self.receive_in(node, route, from, held);
         if let Err(refused) = self.with_route(to.slot, self.name_of(to), receive) {
             let (held, error) = refused.into_failure();
@@ -203,6 +208,7 @@ impl Courier {
             }
             Some(_) | None => {}
         }
+
         if let Err(error) = self.admit(&mut held, route.queues.get(&to.key)) {
             return Err((held.mail, error));
         }
@@ -232,6 +238,7 @@ impl Courier {
                 Refused::Failed(..) => return Err(refused),
             }
         };
+
         route.begin_returning(from);
         self.send_mail(node, from, held, Way::Return);
         Ok(())

@@ -221,11 +221,13 @@ impl Courier {
             routes.push((name.into(), ItemRoute::default()));
             routes.len() - 1
         });
+
         let (_, route) = &mut routes[index];
         let result = work(route);
         if route.is_unused() {
             routes.swap_remove(index);
         }
+
         let is_used = !routes.is_empty();
         if shard.is_used.load(Ordering::Relaxed) != is_used {
             shard.is_used.store(is_used, Ordering::Release);

@@ -107,6 +107,7 @@ impl Courier {
                 self.handle_event(&node, event);
                 consume_budget().await;
             }
+
             let mut due = mem::take(&mut self.work.lock().due);
             let began = now();
             if retries_now || next.is_some_and(|at| at <= began) {
@@ -114,6 +115,7 @@ impl Courier {
                 due.extend(expired.map(|(item, _)| item));
                 next = later.values().copied().min();
             }
+
             for item in due {
                 match self.visit(&node, &item) {
                     Some(at) => {
@@ -132,6 +134,7 @@ impl Courier {
             if later.is_empty() {
                 next = None;
             }
+
             let mut until = next;
             if self.send_chunks(&node) {
                 let retry_at = now() + CREDIT_DELAY;

@@ -117,6 +117,7 @@ impl<P> AlarmPacer<P> {
         if self.room() < LOADING_MAX - self.loading.len() {
             self.look_at_loaded(&look, now);
         }
+
         let mut started = 0;
         let mut refused = Vec::new();
         // Each refusal stops an idle entity, so their number follows that of the starts.
@@ -143,6 +144,7 @@ impl<P> AlarmPacer<P> {
         for alarm in refused.into_iter().rev() {
             self.waiting.push_front(alarm);
         }
+
         self.pause = if started == 0 {
             PAUSE_MAX.min(self.pause * 3 / 2)
         } else {

@@ -51,12 +51,14 @@ impl<'a> Entities<'a> {
                 Err(error) => return Err(Box::new(Refused::Failed(held, error))),
             }
         }
+
         if away.queue.refuses(&held) {
             return Err(Box::new(Refused::Failed(held, CallError::Full)));
         }
         if let Err(error) = self.courier.admit(&mut held, Some(&away.queue)) {
             return Err(Box::new(Refused::Failed(held, error)));
         }
+
         away.queue.push(held);
         self.visit_soon(slot.number);
         Ok(())
@@ -70,6 +72,7 @@ impl<'a> Entities<'a> {
         if !is_opening {
             self.take_back_queues(slot, later, now);
         }
+
         let number = slot.number;
         let is_open = slot.is_open();
         for (key, away) in &mut slot.away {
@@ -80,6 +83,7 @@ impl<'a> Entities<'a> {
                 .queue
                 .sweep(self.node, now, &CallError::NoHost, &mut later.failed);
             later.retry_at(sweep_at);
+
             let Some(node) = away.node else { continue };
             if is_open && !away.stays {
                 // The messages wait until the key has arrived.
@@ -99,6 +103,7 @@ impl<'a> Entities<'a> {
             } else {
                 AfterEncoding::SendTo(node)
             };
+
             let key = Key {
                 slot: number,
                 key: key.clone(),
@@ -270,6 +275,7 @@ impl<'a> Entities<'a> {
                 }
             };
         }
+
         // If this node stops too, the next holder or a caretaker may take the state.
         if self.common.must_go() || self.pass_slot_on(leave.key.slot, &leave.refused_by) {
             return Err(StateRefused);
@@ -291,6 +297,7 @@ impl<'a> Entities<'a> {
         let Some(own_host) = self.common.host() else {
             return true;
         };
+
         for host in registry.members(&local_name(&self.common.host_name)) {
             let to = host.creation();
             if except.contains(&to) {

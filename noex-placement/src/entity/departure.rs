@@ -102,11 +102,13 @@ impl Departure {
         if leaving == Leaving::Ending && !self.must_go {
             return requests;
         }
+
         let since = *self.since.get_or_insert(now);
         let stop_at = match stopping {
             Some(stopping) => stopping.min(since) + ENTITY_BACKLOG_MAX,
             None => since + ENTITY_BACKLOG_MAX,
         };
+
         for urgency in [Urgency::InOrder, Urgency::Now, Urgency::EvenInInit] {
             let at = match urgency {
                 _ if urgency <= self.urgency => continue,

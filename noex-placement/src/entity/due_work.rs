@@ -166,6 +166,7 @@ impl StartedEntity {
                 WorkStatus::Done => Progress::Done,
             };
         }
+
         let ended = pin!(self.process.ended()).poll(&mut Context::from_waker(Waker::noop()));
         let Poll::Ready(reason) = ended else {
             return Progress::Loaded;

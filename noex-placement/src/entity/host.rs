@@ -161,10 +161,12 @@ fn start_slots<E: Entity>(
     } else {
         None
     };
+
     table::<E>(node)?.set_shared(shared.into_inner());
     if E::protocol() == type_name::<E>() {
         warn_if_renamed(node, E::protocol());
     }
+
     let table = TableRef::of::<E>(node);
     let mut slots = Slots::new(table.clone(), host, limit);
     if let Some(store) = store
@@ -180,6 +182,7 @@ fn start_slots<E: Entity>(
             has_history: has_history::<E>() || !E::JOB_FUNCTIONS.is_empty(),
         });
     }
+
     if const { !E::JOB_FUNCTIONS.is_empty() } {
         let queues = run_queues(node.clone(), host, E::protocol(), E::JOB_FUNCTIONS);
         // The task ends with the host.

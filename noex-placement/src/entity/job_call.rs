@@ -74,6 +74,7 @@ pub const fn job_function<C: JobCall>() -> JobFunction {
         !matches!(options.attempts, Some(0)),
         "a job needs at least one attempt"
     );
+
     JobFunction {
         owner: C::Owner::protocol,
         options,

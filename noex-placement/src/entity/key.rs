@@ -101,6 +101,7 @@ fn settle<K: Wire + Eq>(key: &K, compact: Compact) -> Result<(EncodedKey, u16), 
         static CACHE: Box<[RefCell<Option<Settled>>]> =
             (0..CACHE_SIZE).map(|_| RefCell::new(None)).collect();
     }
+
     let index = cache_index(&compact.bytes.0);
     // The cache is skipped while the thread exits, or if the code of the key itself uses it.
     let cached = CACHE.try_with(|cache| {
@@ -116,6 +117,7 @@ fn settle<K: Wire + Eq>(key: &K, compact: Compact) -> Result<(EncodedKey, u16), 
     if let Ok(Some((other, slot))) = cached {
         return Ok((other.unwrap_or(compact.bytes), slot));
     }
+
     let (bytes, copy) = compact.settle(key)?;
     let slot = slot_of(&bytes.0);
     let _skipped = CACHE.try_with(|cache| {

@@ -78,6 +78,7 @@ impl<'a> Entities<'a> {
         {
             return later.retry_at(Some(now + RETRY_DELAY));
         }
+
         let leaving = if self.common.is_movable() {
             Leaving::Moving
         } else {
@@ -85,6 +86,7 @@ impl<'a> Entities<'a> {
         };
         self.ask_to_stop(slot, later, leaving, now);
         self.report_staying(slot, later, heir, now);
+
         for (key, waiting) in &mut slot.waiting {
             match waiting.step {
                 Step::Ready(at) if at > now => later.retry_at(Some(at)),
@@ -194,10 +196,12 @@ impl<'a> Entities<'a> {
         if slot.processes.count() == 0 {
             return;
         }
+
         let stopping = *self.common.stopping.lock();
         let requests = slot.departure.poll(leaving, stopping, now);
         later.retry_at(requests.next_at);
         let Some(urgency) = requests.due else { return };
+
         let reason = match leaving {
             Leaving::Moving => ExitReason::Moved,
             Leaving::Ending => ExitReason::Shutdown,
@@ -212,6 +216,7 @@ impl<'a> Entities<'a> {
                 Urgency::Now | Urgency::EvenInInit => self.node.post_urgent(pid, request),
             };
         }
+
         if self.common.is_durable() && leaving == Leaving::Moving && urgency >= Urgency::Now {
             let item = slot_name(&self.common.host_name, slot.number);
             // The other keys of the slot must not wait for these handlers.
@@ -265,6 +270,7 @@ impl<'a> Entities<'a> {
                 state = None;
             }
         }
+
         let leaves = self.locked(key.slot, |slot, later| {
             let Some(waiting) = slot.waiting.get_mut(&key.key) else {
                 return false;
@@ -278,6 +284,7 @@ impl<'a> Entities<'a> {
             self.stay(slot, &key.key, later);
             false
         });
+
         if leaves {
             let leave = Leave {
                 key,

@@ -51,6 +51,7 @@ impl<E: Entity> NewEntity<E> {
             host,
             init_timeout,
         } = self;
+
         let location = match guard.entry() {
             Some(Entry { slot, .. }) if is_durable::<E>() => Some(StateLocation {
                 item: slot_name(&host_name(E::protocol()), slot),
@@ -60,6 +61,7 @@ impl<E: Entity> NewEntity<E> {
             }),
             Some(_) | None => None,
         };
+
         let args = move || {
             let invalid = |error| ExitReason::error(format_args!("invalid key {key:?}: {error}"));
             Ok(E::init_args(
@@ -67,6 +69,7 @@ impl<E: Entity> NewEntity<E> {
                 E::Shared::clone(&shared),
             ))
         };
+
         if const { is_durable::<E>() } {
             let location = location.expect("a durable entity has a location");
             start_durable(process, location, args, init_timeout, guard);
@@ -118,6 +121,7 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
             return;
         };
         self.entry = None;
+
         let node = ending.process().node();
         let table = Table::<E>::of(node).expect("the table that created this guard still exists");
         let entities = table.entities(node);
@@ -126,6 +130,7 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
             Some(reason) if Blame::of(reason) == Blame::Eviction => Cause::Killed,
             Some(_) | None => ending.cause,
         };
+
         let mut slot = table.seats.slots[usize::from(entry.slot)].lock();
         let (key, was_current) = slot.processes.running.remove(entry.number);
         let mut dropped = Vec::new();
@@ -141,6 +146,7 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
                 let is_urgent = slot.departure.urgency >= Urgency::Now;
                 cause == Cause::Itself && !is_urgent && ending.has_work_before_stop()
             };
+
             if restarts
                 && entities
                     .start(&mut *slot, &key, &mut ending.state)
@@ -161,6 +167,7 @@ impl<E: Entity> ExitHook<E> for EntryGuard<E> {
                     entities.keep_waiting(&mut *slot, &key, mailbox, mail, ending.state.take());
             }
         }
+
         entities.common.running.fetch_sub(1, Ordering::SeqCst);
         Entities::unlock(slot);
         entities.report_end(&key, ending.cause, ending.reason, dropped);
@@ -199,6 +206,7 @@ impl Entities<'_> {
             slot.failures.remove(key);
             return Vec::new();
         }
+
         let to = self.courier.id(slot.number, key.clone());
         let mail = mail
             .into_iter()
@@ -210,6 +218,7 @@ impl Entities<'_> {
         } else {
             queue.prepend(mail);
         }
+
         let at = match mailbox {
             Mailbox::Delayed(at) | Mailbox::CastsWait(at) if slot.is_open() => at,
             Mailbox::Passed | Mailbox::Delayed(_) | Mailbox::CastsWait(_) | Mailbox::Dropped => {
@@ -252,6 +261,7 @@ impl Entities<'_> {
                 "entity failed: dropping its {state}; its other messages wait for its next start"
             );
         }
+
         let error = CallError::Exited(exit.cloned().unwrap_or(ExitReason::Killed));
         for held in dropped {
             self.courier.fail(self.node, held, &error);

@@ -197,6 +197,7 @@ impl dyn AnyTable + '_ {
                 left.extend(away.queue.take());
             }
         }
+
         let entity = self.common().name;
         let count = states.len();
         if count > 0 {
@@ -205,6 +206,7 @@ impl dyn AnyTable + '_ {
                 "states dropped: no node that stays has taken them"
             );
         }
+
         if self.common().running() == 0 {
             self.drop_shared();
         }

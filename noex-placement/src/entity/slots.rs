@@ -163,10 +163,12 @@ async fn ask_and_open(table: TableRef, asking: Arc<Mutex<Asking>>) {
             }
             std::mem::take(&mut asking.next).into_iter().collect()
         };
+
         let mut residents = BTreeMap::<u16, Vec<(EncodedKey, Creation)>>::new();
         for (Key { slot, key }, node) in ask(entities.courier, entities.node, &slots).await {
             residents.entry(slot).or_default().push((key, node));
         }
+
         let asking = asking.lock();
         for number in slots {
             // A slot that was lost and claimed again in the meantime waits for the next round.
@@ -306,6 +308,7 @@ impl Servers for Slots {
                 pids.extend(entities.stop(slot, &|| last_request(node)));
                 consume_budget().await;
             }
+
             let ended = async || {
                 // A durable entity may still have to send its last replies and casts.
                 for pid in &pids {
@@ -348,6 +351,7 @@ impl Servers for Slots {
         } else {
             "new"
         };
+
         match change {
             Change::Claimed => report!(
                 target: LOG, info, self.table.node, EventKind::ChildrenClaimed, entity, slots,
@@ -373,6 +377,7 @@ impl Servers for Slots {
         if is_news {
             self.is_reported = true;
         }
+
         Box::pin(async move {
             let entities = table.entities();
             for number in 0..SLOTS {
@@ -384,6 +389,7 @@ impl Servers for Slots {
                     sleep(LEFT_INTERVAL).await;
                 }
             }
+
             if is_news {
                 let entity = entities.common.name;
                 tracing::info!(

@@ -108,6 +108,7 @@ impl<'a> Entities<'a> {
                 .queue
                 .sweep(self.node, now, &error, &mut later.failed);
             later.retry_at(sweep_at);
+
             self.repeat_accepted(slot.number, key, waiting);
             match waiting.step {
                 Step::Ready(at) if at > now && !waiting.is_empty() => later.retry_at(Some(at)),
@@ -115,6 +116,7 @@ impl<'a> Entities<'a> {
                 Step::Ready(_) | Step::NoRoom | Step::Asked(_) | Step::Arriving { .. } => {}
             }
         }
+
         // Only durable entities are stopped to make room.
         let mut can_free = self.common.is_durable();
         for key in ready {
@@ -230,6 +232,7 @@ impl<'a> Entities<'a> {
             }
             return self.deliver(pid, held);
         }
+
         if slot.away.contains_key(key) && slot.is_open() {
             return self.accept_for_away(slot, held);
         }
@@ -237,6 +240,7 @@ impl<'a> Entities<'a> {
             let step = waiting.step;
             return self.queue_for_waiting(slot, step, held);
         }
+
         match self.start_new(slot, key) {
             Ok(pid) => self.deliver(pid, held),
             Err(CallError::TooManyEntities) => self.queue_for_waiting(slot, Step::NoRoom, held),
@@ -255,6 +259,7 @@ impl<'a> Entities<'a> {
         if waits_for_an_end && !self.may_wait_for_an_end(&held) {
             return Err(Box::new(Refused::Failed(held, CallError::TooManyEntities)));
         }
+
         let queue = slot.waiting.get(&held.to.key).map(|waiting| &waiting.queue);
         if let Err(error) = self.courier.admit(&mut held, queue) {
             return Err(Box::new(Refused::Failed(held, error)));
@@ -265,6 +270,7 @@ impl<'a> Entities<'a> {
             held.baggage_size = 0;
             held.charge(&self.common.limited_bytes);
         }
+
         let is_open = slot.is_open();
         let waiting = slot
             .waiting

@@ -205,11 +205,13 @@ impl<E: Entity> Processes for Typed<E> {
         let table = Table::<E>::of(node).ok()?;
         let shared = table.shared()?;
         let host = table.seats.common.host()?;
+
         let process = create(node, host, key.clone());
         let pid = process.process().pid();
         let number = self
             .running
             .insert(key.clone(), Arc::clone(process.process()));
+
         let new = NewEntity::<E> {
             process,
             guard: EntryGuard::new(slot, number),

@@ -60,6 +60,7 @@ pub(super) fn start_with_wake_up<E: Entity>(
         // It is loading, or ending. The next scan finds it again.
         return Attempt::NotNeeded;
     }
+
     let started = match entities.start_on_first_use(&mut *slot, key) {
         Ok(()) => {
             let process = slot
@@ -73,6 +74,7 @@ pub(super) fn start_with_wake_up<E: Entity>(
         Err(found) => Err(found),
     };
     Entities::unlock(slot);
+
     match started {
         Ok(process) => Attempt::Started(StartedEntity {
             key: id.key,

@@ -68,6 +68,7 @@ impl DistributedSupervisor {
         if !self.placement.is_offered(&item, attempt) {
             return;
         }
+
         match (step, self.registry.claim_history(&item)) {
             (Progress::Sent(state_size), Some(history)) => {
                 let content = Content::Offer {
@@ -104,6 +105,7 @@ impl DistributedSupervisor {
         if state.len() != offer.state_size {
             return self.refuse(item, offer, cx);
         }
+
         let decoded = if state.is_empty() {
             Decoded::nothing()
         } else {
@@ -121,6 +123,7 @@ impl DistributedSupervisor {
             self.send(offer.from, Content::StateRefused(Arc::clone(&item)), cx);
             return self.refuse(item, offer, cx);
         }
+
         self.servers.expect_mail();
         if self
             .registry

@@ -117,6 +117,7 @@ impl Hosts {
             let items = BTreeSet::new();
             return vec![Input::HostItems { node, items }];
         }
+
         let mut inputs = Vec::new();
         if let Some(own_store) = &self.own_store {
             for (item, format) in own_store.formats() {
@@ -128,6 +129,7 @@ impl Hosts {
                 }
             }
         }
+
         // Without a list, the placement assumes that the host can run all items.
         if let Runnable::Listed(items) = items {
             inputs.push(Input::HostItems {

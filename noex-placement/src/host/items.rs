@@ -81,6 +81,7 @@ impl DistributedSupervisor {
             ItemEvent::CaughtUp => Input::CaughtUp,
             _ => return,
         };
+
         self.handle(input, cx);
     }
 
@@ -125,6 +126,7 @@ impl DistributedSupervisor {
         if let Some(holder) = &mut holder {
             holder.is_finished &= self.servers.can_finish(&item);
         }
+
         let mut was_lost = false;
         if holder.is_none()
             && let Some(previous) = self.placement.holder(&item)
@@ -135,6 +137,7 @@ impl DistributedSupervisor {
                 self.servers.holder_crashed(&item);
             }
         }
+
         Input::HolderChanged {
             item,
             holder,
@@ -161,6 +164,7 @@ impl DistributedSupervisor {
         let child = self.child_id(item);
         let restart_at = self.placement.restart_at(item);
         let restart_in = restart_at.map(|at| at.saturating_duration_since(now()));
+
         match (cause, restart_in) {
             (Cause::NotStarted(error), _) => {
                 let restart_in = restart_in.map(|time| format!("{time:?}"));

@@ -235,10 +235,13 @@ impl DistributedSupervisor {
                 }
             }
         }
+
+        // Claiming passes inputs to the placement, which can cause more outputs.
         if !claims.is_empty() {
             self.claim(claims, cx);
             return self.perform(cx);
         }
+
         let timeout = self.placement.poll_timeout();
         if self.placement.next_work().is_some() {
             self.timer.set(timeout);
@@ -309,6 +312,7 @@ impl GenServer for DistributedSupervisor {
         let registry = Registry::of(cx.node());
         let registry = registry.ok_or_else(|| ExitReason::error("the node has no registry"))?;
         cx.trap_exit(true);
+
         let servers = servers(cx.node(), cx.pid())?;
         if servers.has_history()
             && let Some(store) = servers.store().cloned()
@@ -319,6 +323,7 @@ impl GenServer for DistributedSupervisor {
                 .await
                 .map_err(ExitReason::error)?;
         }
+
         let me = cx.node().creation();
         let seed = Seed::of_node(cx.node().id());
         let items = servers.items();
@@ -338,11 +343,13 @@ impl GenServer for DistributedSupervisor {
             name,
             registry,
         };
+
         let prefix = format!("{}/", supervisor.name);
         for (item, holder) in supervisor.registry.watch_items_of(&prefix, cx.pid()) {
             let input = supervisor.holder_changed(item, Some(holder), cx);
             supervisor.placement.handle_input(input, now());
         }
+
         let group = local_name(&supervisor.name);
         let registry = Arc::clone(&supervisor.registry);
         let hosts = registry.monitor_group(&group, cx.pid());
@@ -350,6 +357,7 @@ impl GenServer for DistributedSupervisor {
             supervisor.host_joined(host, cx);
         }
         supervisor.compare_at_start(cx).await?;
+
         // Join the group of hosts only if this supervisor has children, because the children are
         // distributed among the members of that group.
         if has_items {
@@ -359,12 +367,14 @@ impl GenServer for DistributedSupervisor {
         if has_items && supervisor.servers.store().is_some() {
             supervisor.check_store_later(cx);
         }
+
         if settings.rebalances {
             // Wait until the other nodes know of this host. A rolling deployment may stop the next
             // node as soon as this one has started, and that node must know that it can hand over
             // its children here.
             let _unconfirmed = timeout(ANNOUNCE_TIMEOUT, registry.announce_entries()).await;
         }
+
         supervisor.perform(cx);
         Ok(supervisor)
     }

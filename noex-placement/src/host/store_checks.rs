@@ -92,6 +92,7 @@ impl DistributedSupervisor {
             .conflicts()
             .check_host(&self.name)
             .map_err(ExitReason::error)?;
+
         let is_member = |node: &Creation| self.placement.is_host(*node);
         // Repeat the messages that may have been lost.
         for node in self.hosts.nodes().filter(is_member) {
@@ -99,6 +100,7 @@ impl DistributedSupervisor {
                 self.send(node, Content::Introduce, cx);
             }
         }
+
         if let Some(lease) = store
             .leases()
             .overdue_lease()
@@ -109,6 +111,7 @@ impl DistributedSupervisor {
                 self.send(node, Content::LeaseOverdue(lease), cx);
             }
         }
+
         let group = local_name(&self.name);
         match (self.role, store.leases().is_cut_off()) {
             (Role::Active, true) => {
@@ -143,6 +146,7 @@ impl DistributedSupervisor {
         let pid = cx.pid();
         let store = self.servers.store().cloned();
         let items = self.servers.items();
+
         let checks = self.durable_store().map(|store| {
             let states = self.servers.states().into();
             let added = store
@@ -152,6 +156,7 @@ impl DistributedSupervisor {
             let comparisons: Vec<_> = self.hosts.nodes().map(compare).collect();
             (added, comparisons)
         });
+
         async move {
             let Some(store) = store else {
                 return Ok(());
@@ -162,6 +167,7 @@ impl DistributedSupervisor {
                     compared.await.map_err(ExitReason::error)?;
                 }
             }
+
             store.conflicts().join_rivals(&node, &items).await;
             store
                 .conflicts()

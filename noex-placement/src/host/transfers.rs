@@ -80,6 +80,7 @@ impl Transfers {
             .retain(|_, window| Arc::strong_count(window) > 1);
         let window = self.windows.entry(to);
         let window = Arc::clone(window.or_insert_with(|| Arc::new(Semaphore::new(IN_FLIGHT_MAX))));
+
         let own = node.clone();
         let name = Arc::clone(&item);
         let mut task = Tasks::default();
@@ -142,6 +143,7 @@ async fn send_chunks(
             offset,
             bytes: state.slice_ref(bytes),
         };
+
         let make = |reply| DistributedSupervisorCall::State(chunk, reply);
         let reply = DistributedSupervisor::call(to, make)
             .timeout(Duration::MAX)

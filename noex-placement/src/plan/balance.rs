@@ -37,6 +37,7 @@ impl Placement {
         if !self.free.is_empty() {
             return;
         }
+
         let mut loads = self.loads();
         let share = self.items.len() / self.hosts.len();
         let room = share.saturating_sub(loads.of(self.me) + self.pulled.len());
@@ -47,6 +48,7 @@ impl Placement {
         let Some(seed) = self.hosts.get(&self.me).map(|host| host.seed) else {
             return;
         };
+
         let mut candidates: BTreeMap<Creation, BTreeSet<(u64, ItemId)>> = BTreeMap::new();
         for (id, item) in &self.items {
             if let Some(holder) = item.holder
@@ -58,6 +60,7 @@ impl Placement {
                 items.insert((item.seed.weight(seed), Arc::clone(id)));
             }
         }
+
         let mut requests: BTreeMap<Creation, Vec<ItemId>> = BTreeMap::new();
         for _ in 0..room {
             let fullest = candidates
@@ -73,6 +76,7 @@ impl Placement {
                 requests.entry(*node).or_default().push(item);
             }
         }
+
         for (from, items) in requests {
             self.outputs.push_back(Output::Pull { items, from });
         }
@@ -95,16 +99,19 @@ impl Placement {
         if self.is_stopping || host.trusted_at.is_some_and(|at| now < at) {
             return;
         }
+
         let share = self.items.len() / self.hosts.len();
         let spare = self
             .loads_after_handovers()
             .of(self.me)
             .saturating_sub(share);
+
         let is_running = |item: &&ItemId| matches!(self.state(item), Some(State::Running { .. }));
         let can_move = |item: &&ItemId| {
             host.can_run(item) && !pinned.contains(*item) && !host.refused.contains(*item)
         };
         let count = items.iter().filter(is_running).count().min(spare);
+
         let others = self
             .items
             .iter()

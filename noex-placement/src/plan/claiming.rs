@@ -82,6 +82,7 @@ impl Placement {
         let Some(known) = self.items.get_mut(&item) else {
             return;
         };
+
         let before = std::mem::replace(&mut known.holder, holder);
         if let Some(holder) = holder {
             // A new claim of this host is not marked as finished before it is granted.
@@ -96,6 +97,7 @@ impl Placement {
             }
             return;
         }
+
         let was_draining = before.is_some_and(|before| before.is_draining);
         let free_at = if was_lost && !was_draining {
             now
@@ -152,10 +154,12 @@ impl Placement {
             View::CatchingUp => return,
             View::Current => {}
         }
+
         let begin = self.waits_until();
         if now < begin {
             return self.look_for_free_items(begin);
         }
+
         let loads = self.loads();
         let mut hosts: Vec<Candidate<'_>> = self
             .hosts
@@ -169,6 +173,7 @@ impl Placement {
         let mut order = Vec::with_capacity(hosts.len());
         let share = self.items.len().div_ceil(self.hosts.len());
         let full = share + share / 4;
+
         let mut claimed = Vec::new();
         let mut next: Option<Instant> = None;
         // The first host in an item's order may claim it at once; the others wait for their turn.
@@ -184,6 +189,7 @@ impl Placement {
             if item.state != State::Elsewhere {
                 continue;
             }
+
             order.clear();
             let mut own = None;
             for (index, candidate) in hosts.iter().enumerate() {
@@ -202,6 +208,7 @@ impl Placement {
             let Some(own) = own else {
                 continue;
             };
+
             let first = order.iter().min().expect("this host is in the order");
             hosts[first.index].load += 1;
             let place = order.iter().filter(|key| **key < own).count();
@@ -210,6 +217,7 @@ impl Placement {
                 0 => *since,
                 _ => turns_begin.max(*since) + delay,
             };
+
             if due <= now {
                 claimed.push(Arc::clone(id));
             } else {
@@ -220,6 +228,7 @@ impl Placement {
                 }
             }
         }
+
         if let Some(next) = next {
             self.look_for_free_items(next);
         }

@@ -147,6 +147,7 @@ impl Placement {
             .hosts
             .iter()
             .filter(|(node, host)| **node != self.me && host.can_run(item));
+
         let order = |(node, host): &(&Creation, &Host)| {
             let drawbacks = (
                 host.refused.contains(item),
@@ -160,6 +161,7 @@ impl Placement {
                 **node,
             )
         };
+
         others.min_by_key(order).map(|(node, _)| *node)
     }
 

@@ -99,6 +99,7 @@ impl Placement {
         let with_item = |id: ItemId| (Arc::clone(&id), Item::new(&id));
         let items: BTreeMap<ItemId, Item> = items.into_iter().map(with_item).collect();
         let host = Host::new(seed);
+
         Self {
             me,
             settings,

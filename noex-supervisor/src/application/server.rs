@@ -106,6 +106,7 @@ impl ApplicationServer {
         let Some(mut application) = self.application.take() else {
             return;
         };
+
         let mut task = Task::spawn_unlinked(async move {
             hook(&mut **application).await;
             application

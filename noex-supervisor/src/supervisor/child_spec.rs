@@ -138,6 +138,7 @@ impl ChildSpec {
                 Err(error) => Box::pin(ready(Err(FailedStart::Other(error)))),
             }
         };
+
         Self {
             movable: const { &Movable::of::<S>() }.as_ref(),
             ..Self::with_start(id.into(), begin)

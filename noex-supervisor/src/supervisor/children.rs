@@ -177,6 +177,7 @@ impl Children {
         let Some(child) = self.by_index.get_mut(&index) else {
             return;
         };
+
         let last_pid = match state {
             ChildState::Running(pid) => Some(pid),
             ChildState::Restarting | ChildState::Standby => child.last_pid,
@@ -186,12 +187,14 @@ impl Children {
             child.last_pid.map(|pid| self.by_pid.remove(&pid));
             last_pid.map(|pid| self.by_pid.insert(pid, index));
         }
+
         self.active -= usize::from(child.state.pid().is_some());
         self.active += usize::from(state.pid().is_some());
         if child.spec.is_significant {
             self.significant -= usize::from(child.state != ChildState::Stopped);
             self.significant += usize::from(state != ChildState::Stopped);
         }
+
         child.last_pid = last_pid;
         child.state = state;
     }

@@ -98,6 +98,7 @@ impl Machine {
             if self.in_flight.is_some() {
                 return None;
             }
+
             let Some(step) = self.steps.pop_front() else {
                 if self.finish() {
                     continue;
@@ -216,6 +217,7 @@ impl Machine {
         let Some(Step::Start(id)) = self.in_flight.take() else {
             return;
         };
+
         match &self.work {
             Work::Starting | Work::Restarting(_) if matches!(&error, StartError::Init(reason) if is_name_lost(reason)) =>
             {
@@ -268,6 +270,7 @@ impl Machine {
         if self.in_flight == Some(Step::Stop(Arc::clone(&id))) {
             return;
         }
+
         if !child.spec.restart.applies_to(reason) {
             let is_significant = child.spec.is_significant;
             self.child_finished(&id);
@@ -275,6 +278,7 @@ impl Machine {
             self.is_done |= is_significant && auto_shutdown.is_due(self.children.significant());
             return;
         }
+
         // Neither counts as a restart. A failed message has a delay of its own.
         if is_name_lost(reason) || Blame::of(reason) == Blame::Message {
             return self.name_lost(id, now);

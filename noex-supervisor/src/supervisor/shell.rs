@@ -92,6 +92,7 @@ impl Shell {
                 Outcome::default()
             }
         };
+
         match outcome.end {
             None => Flow::Continue,
             Some(ExitReason::Shutdown) => {
@@ -175,7 +176,9 @@ impl Shell {
             };
             self.machine.handle_input(input, now());
         }
+
         self.timer.set(self.machine.poll_timeout());
+        // Dropping an entry aborts its task, which ends the reservation of the name.
         let stands_by = |child: &str| self.machine.state(child) == Some(ChildState::Standby);
         self.standbys.retain(|child, _| stands_by(child));
         outcome
@@ -188,6 +191,7 @@ impl Shell {
             node,
             mut released,
         } = taken;
+
         if holder.creation() == node {
             report!(
                 warn, EventKind::ProgrammingError, supervisor = %self.pid, %child, %name, %holder,
@@ -202,6 +206,7 @@ impl Shell {
                 holder_node, "child stands by: its name is held"
             );
         }
+
         let node = self.node.clone();
         let supervisor = self.pid;
         let posted = NameReleased(Arc::clone(&child));
@@ -229,6 +234,7 @@ impl Shell {
             .spec
             .start(supervisor);
         let next = self.machine.work.after_failed_start();
+
         async move {
             match start.await {
                 Ok(pid) => {
