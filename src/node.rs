@@ -230,8 +230,12 @@ impl Node {
     #[cfg(feature = "observe")]
     pub async fn observer(&self) -> Observer {
         let start = || start_observer(self);
-        let observer = self.0.observer.get_or_try_init(start).await;
-        observer.expect("the node has no other observer").clone()
+        self.0
+            .observer
+            .get_or_try_init(start)
+            .await
+            .expect("the node has no other observer")
+            .clone()
     }
 
     /// Opens the [store](crate::store) for the durable servers of this node, and creates its file
@@ -382,8 +386,9 @@ pub(crate) fn start_servers(node: &LocalNode) -> Compiled<'_, Arc<Registry>> {
     Box::pin(async move {
         let registry = Registry::start(node).await;
         route_children(node);
-        let spawner = Spawner::start(node).await;
-        spawner.expect("a new node has no other spawner");
+        Spawner::start(node)
+            .await
+            .expect("a new node has no other spawner");
         registry.expect("a new node has no other registry")
     })
 }

@@ -120,8 +120,8 @@ where
     })
     .await;
 
-    let results = calls.into_iter();
-    results
+    calls
+        .into_iter()
         .filter_map(|(to, _, result)| Some((to, result?)))
         .collect()
 }

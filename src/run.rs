@@ -248,13 +248,15 @@ async fn start_node() -> Result<Node, Infallible> {
 async fn start_services(node: &Node) -> Result<(), String> {
     let variable = |name| setting::variable(name).map_err(|error| error.to_string());
     if let Some(address) = variable("NOEX_HTTP")? {
-        let served = serve_http(node, &address).await;
-        served.map_err(|error| format!("NOEX_HTTP `{}`: {error}", address.escape_debug()))?;
+        serve_http(node, &address)
+            .await
+            .map_err(|error| format!("NOEX_HTTP `{}`: {error}", address.escape_debug()))?;
     }
     if let Some(url) = variable("NOEX_STORE")? {
         // The URL is not logged, because it can contain a password.
-        let opened = open_store(node, &url).await;
-        opened.map_err(|error| format!("NOEX_STORE: {error}"))?;
+        open_store(node, &url)
+            .await
+            .map_err(|error| format!("NOEX_STORE: {error}"))?;
     }
     Ok(())
 }
@@ -278,8 +280,9 @@ async fn serve_http(node: &Node, address: &str) -> Result<(), Box<dyn std::error
     match setting::variable("NOEX_HTTP_TOKEN")? {
         None => observer.listen(address)?,
         Some(token) => {
-            let token = token.parse();
-            let token = token.map_err(|error| format!("NOEX_HTTP_TOKEN {error}"))?;
+            let token = token
+                .parse()
+                .map_err(|error| format!("NOEX_HTTP_TOKEN {error}"))?;
             observer.listen_with_token(address, token)?
         }
     };

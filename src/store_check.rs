@@ -89,8 +89,10 @@ impl DurableType {
     /// Returns a catalog of all durable servers of this program.
     #[must_use]
     pub fn catalog() -> Catalog {
-        let all = inventory::iter::<Self>.into_iter();
-        all.map(|durable_type| (durable_type.entry)()).collect()
+        inventory::iter::<Self>
+            .into_iter()
+            .map(|durable_type| (durable_type.entry)())
+            .collect()
     }
 }
 
@@ -164,10 +166,13 @@ fn is_requested() -> Result<bool, String> {
 }
 
 fn run() -> Result<Verdict, String> {
-    let url = variable("NOEX_STORE").map_err(|error| error.to_string())?;
-    let url = url.ok_or("set NOEX_STORE to the store of the running program")?;
-    let runtime = Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
+    let url = variable("NOEX_STORE")
+        .map_err(|error| error.to_string())?
+        .ok_or("set NOEX_STORE to the store of the running program")?;
+    let runtime = Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| format!("cannot start the runtime: {error}"))?;
     let checked = runtime.block_on(Box::pin(async { check_all(&*open(&url).await?).await }));
     // The URL is not printed, because it can contain a password.
     checked.map_err(|error| format!("NOEX_STORE: {error}"))

@@ -136,8 +136,10 @@ fn may_mark(meta: &Meta) -> bool {
 
 fn first_condition(Function { attrs, signature }: Function<'_>) -> Option<TokenStream> {
     let inputs = signature.inputs.iter_mut().flat_map(attributes_of);
-    let mut attrs = attrs.iter_mut().chain(inputs);
-    let (condition, _metas) = attrs.find_map(|attr| parts(&attr.meta))?;
+    let (condition, _metas) = attrs
+        .iter_mut()
+        .chain(inputs)
+        .find_map(|attr| parts(&attr.meta))?;
     Some(condition)
 }
 

@@ -62,11 +62,13 @@ impl CratePath {
         let Some(path) = &self.0 else {
             return quote_spanned! { span=> ::noex };
         };
-        let tokens = path.to_token_stream().into_iter().map(|mut token| {
-            token.set_span(token.span().located_at(span));
-            token
-        });
-        tokens.collect()
+        path.to_token_stream()
+            .into_iter()
+            .map(|mut token| {
+                token.set_span(token.span().located_at(span));
+                token
+            })
+            .collect()
     }
 }
 

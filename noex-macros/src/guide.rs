@@ -57,8 +57,10 @@ fn module_of(file: &str) -> Option<String> {
 
 fn for_rustdoc(page: &str) -> String {
     // rustdoc does not copy images.
-    let lines = page.split_inclusive('\n');
-    let page: String = lines.filter(|line| !line.starts_with("<img ")).collect();
+    let page: String = page
+        .split_inclusive('\n')
+        .filter(|line| !line.starts_with("<img "))
+        .collect();
     let mut parts: Vec<String> = page.split(FENCE).map(String::from).collect();
     for prose in parts.iter_mut().step_by(2) {
         *prose = replace_links(prose);

@@ -33,8 +33,11 @@ pub async fn stop_child_with(
     let in_time = match shutdown {
         Shutdown::After(limit) => {
             request();
-            let outcome = timeout(limit, &mut ended).await;
-            outcome.inspect_err(|_| log_overdue(node, child)).is_ok()
+            let in_time = timeout(limit, &mut ended).await.is_ok();
+            if !in_time {
+                log_overdue(node, child);
+            }
+            in_time
         }
         Shutdown::Unlimited => {
             request();

@@ -73,10 +73,13 @@ fn shorten(backtrace: &str) -> String {
         ];
         frames.iter().any(|frame| line.contains(frame))
     };
-    let lines = backtrace.lines();
-    let lines = lines.skip_while(|line| !line.contains("__rust_end_short_backtrace"));
-    let lines = lines.skip(1).skip_while(is_location);
-    let lines: Vec<&str> = lines.take_while(|line| !is_runtime(line)).collect();
+    let lines: Vec<&str> = backtrace
+        .lines()
+        .skip_while(|line| !line.contains("__rust_end_short_backtrace"))
+        .skip(1)
+        .skip_while(is_location)
+        .take_while(|line| !is_runtime(line))
+        .collect();
     match lines.is_empty() {
         true => backtrace.to_owned(),
         false => lines.join("\n"),

@@ -77,8 +77,9 @@ fn parse_filter(text: &str) -> Option<Targets> {
         let is_warning = word.eq_ignore_ascii_case("warning");
         if is_warning { "warn" } else { word }
     }
-    let directives = text.split([',', ';', '\n']).map(clean);
-    let directives = directives
+    let directives = text
+        .split([',', ';', '\n'])
+        .map(clean)
         .filter(|directive| !directive.is_empty())
         .map(|directive| {
             // In `info shop=debug`, the comma is missing.

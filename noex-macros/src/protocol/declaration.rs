@@ -93,15 +93,15 @@ impl Declaration {
 
     /// Returns the messages of one kind.
     pub(super) fn handlers(&self, kind: Kind) -> impl Iterator<Item = &Handler> {
-        let handlers = self.handlers.iter();
-        handlers.filter(move |handler| handler.kind == kind)
+        self.handlers
+            .iter()
+            .filter(move |handler| handler.kind == kind)
     }
 
     /// Returns the name of a generated type: `StoreCall`, `StoreCast` or `StoreRef`. Its span is
     /// that of the trait's name, with the hygiene of the macro call.
     pub(super) fn named(&self, suffix: &str) -> Ident {
-        let span = self.name.span();
-        let span = span.resolved_at(proc_macro2::Span::call_site());
+        let span = self.name.span().resolved_at(proc_macro2::Span::call_site());
         format_ident!("{}{suffix}", self.name, span = span)
     }
 }
@@ -213,12 +213,15 @@ fn check_form(method: &TraitItemFn) -> syn::Result<()> {
 
 /// Returns the first `Self` in the types of the signature.
 fn self_in_types(signature: &Signature) -> Option<Ident> {
-    let typed = signature.inputs.iter().filter_map(|input| match input {
-        FnArg::Typed(input) => Some(input.ty.to_token_stream()),
-        FnArg::Receiver(_) => None,
-    });
-    let types = typed.chain([signature.output.to_token_stream()]);
-    types.into_iter().find_map(find_self)
+    signature
+        .inputs
+        .iter()
+        .filter_map(|input| match input {
+            FnArg::Typed(input) => Some(input.ty.to_token_stream()),
+            FnArg::Receiver(_) => None,
+        })
+        .chain([signature.output.to_token_stream()])
+        .find_map(find_self)
 }
 
 fn find_self(tokens: TokenStream) -> Option<Ident> {

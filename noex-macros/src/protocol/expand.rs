@@ -24,8 +24,10 @@ pub(crate) fn expand(arguments: TokenStream, item: &TokenStream) -> TokenStream 
     };
     let (declaration, errors) = Declaration::read(arguments, &item);
     let is_sound = errors.is_none();
-    let errors = misused.into_iter().chain(errors);
-    let errors = errors.map(Error::into_compile_error);
+    let errors = misused
+        .into_iter()
+        .chain(errors)
+        .map(Error::into_compile_error);
     let messages = messages::expand(&declaration);
     let reference = reference::expand(&declaration);
     let carrier = carrier::expand(&declaration, &item);

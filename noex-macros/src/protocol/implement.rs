@@ -156,13 +156,15 @@ impl Parts {
             |Pair { message, handler }| {
                 let names = names(message);
                 let reply = local("reply");
-                let inputs = handler.caller_inputs().zip(&names);
-                let inputs = inputs.map(|(input, name)| {
-                    let ty = &input.ty;
-                    let name = with_span(name, input.ty.span());
-                    quote_spanned! { ty.span()=> __noex::__private::same::<_, #ty>(#name) }
-                });
-                let inputs: Vec<_> = inputs.collect();
+                let inputs: Vec<_> = handler
+                    .caller_inputs()
+                    .zip(&names)
+                    .map(|(input, name)| {
+                        let ty = &input.ty;
+                        let name = with_span(name, input.ty.span());
+                        quote_spanned! { ty.span()=> __noex::__private::same::<_, #ty>(#name) }
+                    })
+                    .collect();
                 let replies = handler.outcome.reply().map(|ty| {
                     let reply = with_span(&reply, ty.span());
                     quote_spanned! { ty.span()=> __noex::__private::same_reply::<_, #ty>(#reply) }
@@ -188,8 +190,7 @@ impl Parts {
         let arms = casts.map(|Pair { message, handler }| {
             let names = names(message);
             let reply = local("reply");
-            let inputs = handler.caller_inputs().zip(&names);
-            let inputs = inputs.map(|(input, name)| {
+            let inputs = handler.caller_inputs().zip(&names).map(|(input, name)| {
                 let ty = &input.ty;
                 quote_spanned! { ty.span()=> __noex::__private::convert_back::<_, #ty>(#name) }
             });
@@ -219,8 +220,9 @@ fn with_span(name: &Ident, span: Span) -> Ident {
 
 fn names(message: &Handler) -> Vec<Ident> {
     let count = message.caller_inputs().count();
-    let names = (0..count).map(|index| format_ident!("input_{index}", span = Span::mixed_site()));
-    names.collect()
+    (0..count)
+        .map(|index| format_ident!("input_{index}", span = Span::mixed_site()))
+        .collect()
 }
 
 const fn marker(kind: Kind) -> &'static str {
@@ -232,8 +234,8 @@ const fn marker(kind: Kind) -> &'static str {
 
 /// Returns the signature of the handler that a message needs, for error messages.
 fn signature(message: &Handler) -> String {
-    let inputs = message.caller_inputs();
-    let inputs: String = inputs
+    let inputs: String = message
+        .caller_inputs()
         .map(|input| format!(", {}: {}", input.name, type_source(&input.ty)))
         .collect();
     let reply = match message.outcome.reply() {

@@ -84,10 +84,16 @@ impl Server {
 
         let functions = || functions(block);
         let init = match functions().find(|function| function.sig.ident == "init") {
-            Some(init) => Init::read(init, &ty).map_err(|error| errors.push(error)),
+            Some(init) => match Init::read(init, &ty) {
+                Ok(init) => Some(init),
+                Err(error) => {
+                    errors.push(error);
+                    None
+                }
+            },
             None => {
                 errors.push(Error::new_spanned(&block.self_ty, NO_INIT));
-                Err(())
+                None
             }
         };
 
@@ -102,7 +108,7 @@ impl Server {
         jobs::check_then(&jobs, &handlers, &mut errors);
 
         match (init, combine(errors)) {
-            (Ok(init), None) => Ok(Self {
+            (Some(init), None) => Ok(Self {
                 generics: own_generics(block, &ty)?,
                 ty,
                 name,
@@ -125,7 +131,7 @@ impl Server {
                 has_continues: has_continues(block),
             }),
             (_, Some(errors)) => Err(errors),
-            (Err(()), None) => unreachable!("an invalid `init` adds an error"),
+            (None, None) => unreachable!("an invalid `init` adds an error"),
         }
     }
 
@@ -179,15 +185,21 @@ impl Server {
 
 /// Returns the functions of the block that `cfg` has not removed.
 pub(crate) fn functions(block: &ItemImpl) -> impl Iterator<Item = &ImplItemFn> {
-    let functions = block.items.iter().filter_map(as_function);
-    functions.filter(|function| !is_removed(&function.attrs))
+    block
+        .items
+        .iter()
+        .filter_map(as_function)
+        .filter(|function| !is_removed(&function.attrs))
 }
 
 /// Returns `true` if the block has a `#[continue_]` handler, even one that `cfg` has removed.
 fn has_continues(block: &ItemImpl) -> bool {
-    let functions = block.items.iter().filter_map(as_function);
-    let mut attrs = functions.flat_map(|function| &function.attrs);
-    attrs.any(|attr| Kind::of(attr) == Some(Kind::Continue))
+    block
+        .items
+        .iter()
+        .filter_map(as_function)
+        .flat_map(|function| &function.attrs)
+        .any(|attr| Kind::of(attr) == Some(Kind::Continue))
 }
 
 const fn as_function(item: &ImplItem) -> Option<&ImplItemFn> {

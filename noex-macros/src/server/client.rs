@@ -84,17 +84,13 @@ fn method(server: &Server, handler: &Handler) -> TokenStream {
                     move |#handle| #message,
                 )
             };
-            match handler
-                .outcome
-                .reply()
-                .filter(|_| server.local && !is_deferred)
-            {
-                Some(reply) => quote! {
+            match handler.outcome.reply() {
+                Some(reply) if server.local && !is_deferred => quote! {
                     #head -> __noex::gen_server::LocalCall<#ty, #reply, &Self, #make> {
                         ::core::convert::From::from(#call)
                     }
                 },
-                None => {
+                Some(_) | None => {
                     quote! { #head -> __noex::gen_server::Call<#ty, #reply, &Self, #make> { #call } }
                 }
             }

@@ -57,8 +57,9 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
 pub(crate) fn stub(block: &ItemImpl) -> TokenStream {
     let ty = &block.self_ty;
     let (parameters, _, clause) = block.generics.split_for_impl();
-    let init = functions(block).find(|function| function.sig.ident == "init");
-    let init = init.and_then(|function| Init::read(function, ty).ok());
+    let init = functions(block)
+        .find(|function| function.sig.ident == "init")
+        .and_then(|function| Init::read(function, ty).ok());
     let arguments = match init {
         Some(init) => init.arguments(),
         None => quote! { () },
@@ -136,16 +137,17 @@ fn init(server: &Server) -> TokenStream {
 /// Generates the request to run the `#[continue_]` handler without parameters, if there is one.
 fn first_continuation(server: &Server) -> TokenStream {
     let cx = local("cx");
-    let handlers = server.handlers(Kind::Continue);
-    let handlers = handlers.filter(|handler| handler.inputs.is_empty());
-    let continues = handlers.map(|handler| {
-        let variant = &handler.variant;
-        let enumeration = server.messages(Kind::Continue);
-        let (_, types, _) = server.generics.split_for_impl();
-        let types = types.as_turbofish();
-        quote! { #cx.continue_with(#enumeration #types::#variant); }
-    });
-    continues.collect()
+    server
+        .handlers(Kind::Continue)
+        .filter(|handler| handler.inputs.is_empty())
+        .map(|handler| {
+            let variant = &handler.variant;
+            let enumeration = server.messages(Kind::Continue);
+            let (_, types, _) = server.generics.split_for_impl();
+            let types = types.as_turbofish();
+            quote! { #cx.continue_with(#enumeration #types::#variant); }
+        })
+        .collect()
 }
 
 /// Generates the items for a state that can move. If the state can't be encoded, the compiler
@@ -330,8 +332,9 @@ fn handle_info(server: &Server) -> TokenStream {
             arm(handler, "info_as")
         }
     });
-    let others = handlers().filter(|handler| is_named_info(handler));
-    let others = others.map(|handler| arm(handler, "any_info_as"));
+    let others = handlers()
+        .filter(|handler| is_named_info(handler))
+        .map(|handler| arm(handler, "any_info_as"));
 
     quote! {
         async fn handle_info(
@@ -347,8 +350,7 @@ fn handle_info(server: &Server) -> TokenStream {
 }
 
 fn is_named_info(handler: &Handler) -> bool {
-    let ty = super::owned_type::last_segment(&handler.inputs[0].ty);
-    ty.is_some_and(|(name, _)| name == "Info")
+    super::owned_type::last_segment(&handler.inputs[0].ty).is_some_and(|(name, _)| name == "Info")
 }
 
 fn handle_continue(server: &Server) -> TokenStream {

@@ -69,8 +69,9 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
 pub(crate) fn key_codec(server: &Server) -> TokenStream {
     let codec = quote! { __noex::__private::KeyCodec };
     let key = quote! { <Self as __noex::entity::Entity>::Key };
-    let entity = server.entity.iter().filter(|_| expand(server).is_ok());
-    entity
-        .map(|_| quote! { const KEY_CODEC: #codec = #codec::of::<#key>(); })
-        .collect()
+    if server.entity.is_some() && expand(server).is_ok() {
+        quote! { const KEY_CODEC: #codec = #codec::of::<#key>(); }
+    } else {
+        TokenStream::new()
+    }
 }

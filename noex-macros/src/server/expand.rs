@@ -32,9 +32,10 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
             let entity = entity::expand(&server).unwrap_or_else(Error::into_compile_error);
             // Each protocol has a macro of the same name, which generates `impl Accepts` for this
             // server.
-            let protocols = server.implements.iter();
-            let carriers =
-                protocols.map(|path| quote! { #path! { {__noex} {#path} {#arguments} {#item} } });
+            let carriers = server
+                .implements
+                .iter()
+                .map(|path| quote! { #path! { {__noex} {#path} {#arguments} {#item} } });
             let flow = flow::checks(&server);
             let registration = registration::expand(&server);
             let history = history::expand(&server);

@@ -28,12 +28,16 @@ pub(crate) fn split(second: &Type, pair: &TokenStream) -> TokenStream {
 pub(crate) fn checks(server: &Server) -> TokenStream {
     let hint = "a call needs a reply: return `((), Flow)`, in which `()` is the reply, or make \
                 this a #[cast]";
-    let handlers = server.handlers.iter();
-    let checks = handlers.filter_map(|handler| match &handler.outcome {
-        Outcome::Reply(reply) if may_be_flow(reply, &server.generics) => Some(refuse(reply, hint)),
-        _ => None,
-    });
-    checks.collect()
+    server
+        .handlers
+        .iter()
+        .filter_map(|handler| match &handler.outcome {
+            Outcome::Reply(reply) if may_be_flow(reply, &server.generics) => {
+                Some(refuse(reply, hint))
+            }
+            _ => None,
+        })
+        .collect()
 }
 
 /// Generates an item that fails to compile with `hint` if `ty` is `noex::Flow`.

@@ -53,8 +53,10 @@ impl Kind {
             ("continue_", Self::Continue),
             ("terminate", Self::Terminate),
         ];
-        let named = kinds.into_iter().find(|(marker, _)| name == marker);
-        named.map(|(_, kind)| kind)
+        kinds
+            .into_iter()
+            .find(|(marker, _)| name == marker)
+            .map(|(_, kind)| kind)
     }
 }
 
@@ -132,8 +134,11 @@ impl Handler {
     /// Returns the names of the message's fields, in order. Calls have a field for the reply
     /// handle.
     pub(crate) fn fields(&self) -> Vec<Ident> {
-        let inputs = self.inputs.iter().map(|input| input.name.clone());
-        inputs.chain(self.added_reply_field()).collect()
+        self.inputs
+            .iter()
+            .map(|input| input.name.clone())
+            .chain(self.added_reply_field())
+            .collect()
     }
 
     /// Returns the inputs that the caller provides: all except the reply handle.
@@ -144,8 +149,9 @@ impl Handler {
                 None
             }
         };
-        let inputs = self.inputs.iter();
-        inputs.filter(move |input| Some(&input.name) != taken)
+        self.inputs
+            .iter()
+            .filter(move |input| Some(&input.name) != taken)
     }
 
     /// Generates the message from the `given` inputs and the reply handle. With patterns instead of

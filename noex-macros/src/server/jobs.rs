@@ -125,8 +125,10 @@ impl JobFunction {
 
     fn then<'a>(&self, handlers: &'a [Handler]) -> Option<&'a Handler> {
         let name = self.options.then.as_ref()?;
-        let mut casts = handlers.iter().filter(|handler| handler.kind == Kind::Cast);
-        casts.find(|cast| cast.name == *name && cast.inputs.len() == 2)
+        handlers
+            .iter()
+            .filter(|handler| handler.kind == Kind::Cast)
+            .find(|cast| cast.name == *name && cast.inputs.len() == 2)
     }
 
     /// Returns the name of the enum for its arguments.

@@ -168,11 +168,11 @@ fn unused_variant(server: &Server, is_serializable: bool) -> TokenStream {
 /// Generates calls that do nothing. They make the compiler report each type that can't be sent, at
 /// the first place where it is written. Also reports a name that two messages have.
 pub(crate) fn checks(handlers: &[Handler], generics: &Generics) -> TokenStream {
-    let mut known = BTreeSet::new();
     let sent = |handler: &&Handler| matches!(handler.kind, Kind::Call | Kind::Cast);
     let checks = handlers.iter().filter(sent).flat_map(|handler| {
-        let inputs = handler.caller_inputs();
-        let inputs = inputs.map(|input| (input.ty.span(), input.ty.to_token_stream()));
+        let inputs = handler
+            .caller_inputs()
+            .map(|input| (input.ty.span(), input.ty.to_token_stream()));
         let reply = handler.outcome.reply().map(|ty| match handler.outcome {
             Outcome::Reply(_) => (ty.span(), unless_flow(ty, generics)),
             _ => (ty.span(), ty.to_token_stream()),
@@ -184,10 +184,16 @@ pub(crate) fn checks(handlers: &[Handler], generics: &Generics) -> TokenStream {
         let handlers = handlers.iter().filter(|handler| handler.kind == kind);
         check_distinct(handlers.map(|handler| handler.serde.names(&handler.variant))).err()
     });
-    checks
-        .filter(|check| known.insert(check.to_string()))
-        .chain(duplicates.map(Error::into_compile_error))
-        .collect()
+
+    let mut known = BTreeSet::new();
+    let mut tokens = TokenStream::new();
+    for check in checks {
+        if known.insert(check.to_string()) {
+            tokens.extend(check);
+        }
+    }
+    tokens.extend(duplicates.map(Error::into_compile_error));
+    tokens
 }
 
 /// Generates the serde derives, which produce the functions that [`impl_serde`] calls.
@@ -202,9 +208,11 @@ pub(crate) fn derives<'a>(
     handlers: impl Iterator<Item = &'a Handler>,
     generics: &Generics,
 ) -> TokenStream {
-    let types = handlers.flat_map(Handler::caller_inputs);
-    let types = types.map(|input| input.ty.to_token_stream().to_string());
-    let types: Vec<_> = types.filter(|ty| can_be_bounded(ty, generics)).collect();
+    let types: Vec<_> = handlers
+        .flat_map(Handler::caller_inputs)
+        .map(|input| input.ty.to_token_stream().to_string())
+        .filter(|ty| can_be_bounded(ty, generics))
+        .collect();
     let bounds = |name: &str| -> String {
         // The compiler rejects an unmet bound that has no generic parameter, so add a lifetime.
         let bound = |ty| format!("for<'__a> {ty}: __noex::__private::serde::{name},");

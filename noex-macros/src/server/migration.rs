@@ -93,8 +93,9 @@ impl Migration {
             return Err(Error::new_spanned(marker, hint));
         }
 
-        let parsed = marker.parse_args_with(direction_and_format);
-        let (direction, number) = parsed.map_err(|_other| Error::new_spanned(marker, USAGE))?;
+        let (direction, number) = marker
+            .parse_args_with(direction_and_format)
+            .map_err(|_other| Error::new_spanned(marker, USAGE))?;
         if let Some(keyword) = &signature.asyncness {
             let hint = "a migration can't be async, because it runs while a state is decoded or \
                         encoded: remove `async`, and do other work in a #[continue_] handler";
@@ -223,8 +224,10 @@ pub(super) const fn is_owned(ty: &Type) -> bool {
 /// Returns `true` for a `Result` or an `Option`. The wrapper would be stored as a part of the state.
 fn is_wrapped(ty: &Type) -> bool {
     let Type::Path(path) = ty else { return false };
-    let last = path.path.segments.last();
-    last.is_some_and(|segment| segment.ident == "Result" || segment.ident == "Option")
+    path.path
+        .segments
+        .last()
+        .is_some_and(|segment| segment.ident == "Result" || segment.ident == "Option")
 }
 
 #[cfg(test)]

@@ -40,10 +40,13 @@ pub(crate) fn check(ty: &Type, usage: Usage) -> syn::Result<()> {
         Type::Tuple(tuple) => tuple.elems.iter().try_for_each(|elem| check(elem, usage)),
         Type::Path(path) => {
             let arguments = path.path.segments.iter().map(|segment| &segment.arguments);
-            let mut types = arguments.clone().flat_map(types_of);
-            types.try_for_each(|ty| check(ty, usage))?;
-            let mut lifetimes = arguments.flat_map(lifetimes_of);
-            lifetimes.try_for_each(|lifetime| check_lifetime(lifetime, usage))
+            arguments
+                .clone()
+                .flat_map(types_of)
+                .try_for_each(|ty| check(ty, usage))?;
+            arguments
+                .flat_map(lifetimes_of)
+                .try_for_each(|lifetime| check_lifetime(lifetime, usage))
         }
         Type::TraitObject(object) => object.bounds.iter().try_for_each(|bound| match bound {
             TypeParamBound::Lifetime(lifetime) => check_lifetime(lifetime, usage),
@@ -70,8 +73,10 @@ fn check_reference(reference: &TypeReference, usage: Usage) -> syn::Result<()> {
 }
 
 fn is_static(reference: &TypeReference) -> bool {
-    let lifetime = reference.lifetime.as_ref();
-    lifetime.is_some_and(|lifetime| lifetime.ident == "static")
+    reference
+        .lifetime
+        .as_ref()
+        .is_some_and(|lifetime| lifetime.ident == "static")
 }
 
 fn check_lifetime(lifetime: &Lifetime, usage: Usage) -> syn::Result<()> {
@@ -105,22 +110,26 @@ fn lifetimes_of(arguments: &PathArguments) -> Vec<&Lifetime> {
     let PathArguments::AngleBracketed(list) = arguments else {
         return Vec::new();
     };
-    let lifetimes = list.args.iter().filter_map(|argument| match argument {
-        GenericArgument::Lifetime(lifetime) => Some(lifetime),
-        _ => None,
-    });
-    lifetimes.collect()
+    list.args
+        .iter()
+        .filter_map(|argument| match argument {
+            GenericArgument::Lifetime(lifetime) => Some(lifetime),
+            _ => None,
+        })
+        .collect()
 }
 
 fn types_of(arguments: &PathArguments) -> Vec<&Type> {
     let PathArguments::AngleBracketed(list) = arguments else {
         return Vec::new();
     };
-    let types = list.args.iter().filter_map(|argument| match argument {
-        GenericArgument::Type(ty) => Some(ty),
-        _ => None,
-    });
-    types.collect()
+    list.args
+        .iter()
+        .filter_map(|argument| match argument {
+            GenericArgument::Type(ty) => Some(ty),
+            _ => None,
+        })
+        .collect()
 }
 
 /// Returns the last segment of a type's path, and the types in its angle brackets.

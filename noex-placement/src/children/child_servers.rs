@@ -457,8 +457,9 @@ impl Servers for Children {
 
         if self.node.is_draining() {
             let has_unstored_state = |item: &&ItemId| {
-                let movable = self.specs[*item].movable();
-                movable.is_some_and(|movable| movable.format.is_none())
+                self.specs[*item]
+                    .movable()
+                    .is_some_and(|movable| movable.format.is_none())
             };
             let dropped = self.items_by_pid.values().filter(has_unstored_state);
             report_dropped(&self.node, dropped.count());
@@ -487,8 +488,11 @@ impl Servers for Children {
     }
 
     fn log(&self, change: Change, items: &[ItemId]) {
-        let specs = items.iter().filter_map(|item| self.specs.get(item));
-        let ids: Vec<&str> = specs.map(PlacedSpec::id).collect();
+        let ids: Vec<&str> = items
+            .iter()
+            .filter_map(|item| self.specs.get(item))
+            .map(PlacedSpec::id)
+            .collect();
         let supervisor = &self.supervisor;
         let count = ids.len();
         let children = first_ids(&ids);
@@ -543,8 +547,9 @@ impl Servers for Children {
     }
 
     fn can_finish(&self, item: &str) -> bool {
-        let spec = self.specs.get(item);
-        spec.is_some_and(|spec| !spec.is_restarted(&ExitReason::Normal))
+        self.specs
+            .get(item)
+            .is_some_and(|spec| !spec.is_restarted(&ExitReason::Normal))
     }
 
     fn handle_info(&mut self, info: Info) {

@@ -144,8 +144,10 @@ pub(super) async fn fetch(node: &LocalNode, child: Key) -> Option<Bytes> {
         let Some(keeper) = kept.keeper(node, &child).await else {
             return kept.take(&child);
         };
-        let answer = courier.request(node, keeper, Request::Take(child.clone()));
-        if let Some(Answer::Taken(parcel)) = answer.await {
+        if let Some(Answer::Taken(parcel)) = courier
+            .request(node, keeper, Request::Take(child.clone()))
+            .await
+        {
             return Some(parcel);
         }
     }

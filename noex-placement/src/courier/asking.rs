@@ -54,8 +54,10 @@ async fn ask_peer(
     match courier.contact(&node, peer).await {
         Contact::Open | Contact::Closed => {
             // If the session is lost, the next round finds out whether the node can be reached.
-            let answer = courier.request(&node, peer, Request::Residents(slots));
-            answer.await.or(Some(Answer::No))
+            courier
+                .request(&node, peer, Request::Residents(slots))
+                .await
+                .or(Some(Answer::No))
         }
         Contact::Unknown | Contact::Greeting => None,
     }

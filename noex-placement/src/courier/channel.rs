@@ -176,16 +176,19 @@ impl Channels {
     }
 
     pub(super) fn peers_with_data(&self) -> Vec<Creation> {
-        let peers = self
-            .peers
+        self.peers
             .iter()
-            .filter(|(_, channel)| channel.has_had_data);
-        peers.map(|(peer, _)| *peer).collect()
+            .filter(|(_, channel)| channel.has_had_data)
+            .map(|(peer, _)| *peer)
+            .collect()
     }
 
     pub(super) fn current_peers(&self) -> Vec<Creation> {
-        let peers = self.peers.iter().filter(|(_, channel)| channel.is_current);
-        peers.map(|(peer, _)| *peer).collect()
+        self.peers
+            .iter()
+            .filter(|(_, channel)| channel.is_current)
+            .map(|(peer, _)| *peer)
+            .collect()
     }
 }
 

@@ -84,8 +84,10 @@ impl Courier {
     }
 
     pub(crate) fn encode_all(&self, node: &LocalNode, items: VecDeque<Held>) -> VecDeque<Held> {
-        let items = items.into_iter();
-        items.filter_map(|held| self.encode(node, held)).collect()
+        items
+            .into_iter()
+            .filter_map(|held| self.encode(node, held))
+            .collect()
     }
 
     fn flush(&self, node: &LocalNode, item: &Key, route: &mut ItemRoute, flush: &mut Flush) {

@@ -178,8 +178,9 @@ impl ItemRoute {
 
     /// Returns `true` if a former holder has not answered its `Sync`.
     pub(super) fn is_waiting_for_other(&self, holder: Creation) -> bool {
-        let mut syncs = self.syncs.iter();
-        syncs.any(|(node, sync)| *node != holder && *sync == Sync::Sent)
+        self.syncs
+            .iter()
+            .any(|(node, sync)| *node != holder && *sync == Sync::Sent)
     }
 
     /// Returns `true` if messages wait, or may still come back.

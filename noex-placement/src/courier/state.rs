@@ -215,12 +215,14 @@ impl Courier {
     ) -> T {
         let shard = &self.shards[usize::from(slot)];
         let mut routes = shard.routes.lock();
-        let found = routes.iter().position(|(known, _)| *known.0 == *name);
-        let index = found.unwrap_or_else(|| {
-            routes.reserve_exact(1);
-            routes.push((name.into(), ItemRoute::default()));
-            routes.len() - 1
-        });
+        let index = match routes.iter().position(|(known, _)| *known.0 == *name) {
+            Some(index) => index,
+            None => {
+                routes.reserve_exact(1);
+                routes.push((name.into(), ItemRoute::default()));
+                routes.len() - 1
+            }
+        };
 
         let (_, route) = &mut routes[index];
         let result = work(route);

@@ -347,10 +347,9 @@ impl<'a> Entities<'a> {
     pub(super) fn evict(self, slot: &mut Slot, key: &EncodedKey, winner: Pid) {
         if let Some(pid) = slot.processes.evict(key) {
             self.courier.count(self.node, Problem::Conflict);
-            let sent = self
-                .node
-                .exit(self.node.pid(), pid, ExitReason::NameConflict(winner));
-            sent.expect("signals within a node can't fail");
+            self.node
+                .exit(self.node.pid(), pid, ExitReason::NameConflict(winner))
+                .expect("signals within a node can't fail");
         }
     }
 

@@ -99,8 +99,11 @@ impl Slot {
 
     /// Returns the nodes of the residents to which messages were forwarded.
     fn forwarded_to(&self) -> BTreeSet<Creation> {
-        let used = self.away.values().filter(|away| away.is_used);
-        used.filter_map(|away| away.node).collect()
+        self.away
+            .values()
+            .filter(|away| away.is_used)
+            .filter_map(|away| away.node)
+            .collect()
     }
 
     /// Returns the keys that are in use, on this node, `me`, and on others.

@@ -16,9 +16,8 @@ pub(crate) fn slot_name(host_name: &str, slot: u16) -> ItemId {
 
 /// The inverse of [`slot_name`].
 pub(crate) fn slot_of(item: &str) -> u16 {
-    let number = item
-        .rsplit('/')
+    item.rsplit('/')
         .next()
-        .and_then(|digits| digits.parse().ok());
-    number.expect("the host only runs its own items")
+        .and_then(|digits| digits.parse().ok())
+        .expect("the host only runs its own items")
 }

@@ -63,6 +63,7 @@ fn other_path(node: &LocalNode, path: &str) -> Option<String> {
 
 /// Returns the parts of a type's name, such as `Room<` and `Item>` for `shop::Room<shop::Item>`.
 fn without_modules(path: &str) -> Vec<&str> {
-    let parts = path.split_inclusive(['<', '(', '[', ',', '&']);
-    parts.filter_map(|part| part.rsplit("::").next()).collect()
+    path.split_inclusive(['<', '(', '[', ',', '&'])
+        .filter_map(|part| part.rsplit("::").next())
+        .collect()
 }

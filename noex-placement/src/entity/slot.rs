@@ -249,8 +249,10 @@ impl Slot {
 
     /// Returns the keys that are on this node.
     pub(super) fn keys(&self) -> impl Iterator<Item = EncodedKey> {
-        let running = self.running().into_iter().map(|(key, _)| key);
-        running.chain(self.waiting.keys().cloned())
+        self.running()
+            .into_iter()
+            .map(|(key, _)| key)
+            .chain(self.waiting.keys().cloned())
     }
 
     pub(super) fn has_keys(&self) -> bool {

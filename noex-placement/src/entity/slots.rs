@@ -189,9 +189,10 @@ impl Servers for Slots {
     fn items(&self) -> Vec<ItemId> {
         let host_name = &self.table.entities().common.host_name;
         let placed = self.table.node.extension::<PlacedSlots>();
-        let slots =
-            (0..SLOTS).filter(|slot| placed.as_ref().is_none_or(|placed| placed.0.contains(slot)));
-        slots.map(|slot| slot_name(host_name, slot)).collect()
+        (0..SLOTS)
+            .filter(|slot| placed.as_ref().is_none_or(|placed| placed.0.contains(slot)))
+            .map(|slot| slot_name(host_name, slot))
+            .collect()
     }
 
     fn has_fixed_items(&self) -> bool {

@@ -151,13 +151,12 @@ impl Hosts {
         let is_able = |node: &Creation| {
             self.format_on(*node, item) >= Some(format) && !self.has_other_store(*node)
         };
-        let able = self
-            .stores
+        self.stores
             .keys()
             .copied()
             .filter(is_able)
-            .filter(is_member);
-        able.max_by_key(|node| FixedState::default().hash_one((item, node)))
+            .filter(is_member)
+            .max_by_key(|node| FixedState::default().hash_one((item, node)))
     }
 
     /// Returns the hosts to ask about an overdue lease, so that successive turns ask all members.
@@ -167,8 +166,11 @@ impl Hosts {
         is_member: impl Fn(&Creation) -> bool + Clone,
     ) -> impl Iterator<Item = Creation> {
         let first = turn * ASKED_HOSTS % self.pids.len().max(1);
-        let members = self.nodes().filter(is_member);
-        members.cycle().skip(first).take(ASKED_HOSTS)
+        self.nodes()
+            .filter(is_member)
+            .cycle()
+            .skip(first)
+            .take(ASKED_HOSTS)
     }
 
     fn format_on(&self, node: Creation, item: &str) -> Option<u32> {

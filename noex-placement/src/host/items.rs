@@ -146,13 +146,14 @@ impl DistributedSupervisor {
     }
 
     pub(super) fn infos(&self, cx: &Context<Self>) -> Vec<DistributedChildInfo> {
-        let children = self.placement.holders();
-        let children = children.map(|(item, holder)| DistributedChildInfo {
-            id: self.child_id(item).into(),
-            node: holder.and_then(|holder| cx.node().node_of(holder.node)),
-            pid: self.registry.whereis(item),
-        });
-        children.collect()
+        self.placement
+            .holders()
+            .map(|(item, holder)| DistributedChildInfo {
+                id: self.child_id(item).into(),
+                node: holder.and_then(|holder| cx.node().node_of(holder.node)),
+                pid: self.registry.whereis(item),
+            })
+            .collect()
     }
 
     pub(super) fn child_id<'a>(&self, item: &'a str) -> &'a str {
@@ -162,8 +163,10 @@ impl DistributedSupervisor {
     fn log_end(&self, item: &str, cause: Cause, cx: &Context<Self>) {
         let supervisor = &self.name;
         let child = self.child_id(item);
-        let restart_at = self.placement.restart_at(item);
-        let restart_in = restart_at.map(|at| at.saturating_duration_since(now()));
+        let restart_in = self
+            .placement
+            .restart_at(item)
+            .map(|at| at.saturating_duration_since(now()));
 
         match (cause, restart_in) {
             (Cause::NotStarted(error), _) => {

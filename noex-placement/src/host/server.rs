@@ -309,8 +309,8 @@ impl GenServer for DistributedSupervisor {
             settings,
             servers,
         } = args;
-        let registry = Registry::of(cx.node());
-        let registry = registry.ok_or_else(|| ExitReason::error("the node has no registry"))?;
+        let registry =
+            Registry::of(cx.node()).ok_or_else(|| ExitReason::error("the node has no registry"))?;
         cx.trap_exit(true);
 
         let servers = servers(cx.node(), cx.pid())?;
@@ -361,8 +361,7 @@ impl GenServer for DistributedSupervisor {
         // Join the group of hosts only if this supervisor has children, because the children are
         // distributed among the members of that group.
         if has_items {
-            let joined = registry.join(&group, cx.pid());
-            joined.map_err(ExitReason::error)?;
+            registry.join(&group, cx.pid()).map_err(ExitReason::error)?;
         }
         if has_items && supervisor.servers.store().is_some() {
             supervisor.check_store_later(cx);

@@ -68,8 +68,10 @@ async fn take_turns(node: &LocalNode) {
 /// Returns `true` if all hosts have finished in time.
 async fn hand_over(node: &LocalNode, limit: Duration) -> bool {
     let hosts = DistributedSupervisor::all(node).into_values();
-    let calls = DistributedSupervisor::call_many(hosts, DistributedSupervisorCall::HandOver);
-    let failures = calls.timeout(limit).await.failures;
+    let failures = DistributedSupervisor::call_many(hosts, DistributedSupervisorCall::HandOver)
+        .timeout(limit)
+        .await
+        .failures;
     for (_, error) in &failures {
         report!(
             target: LOG, warn, EventKind::UncleanStop, node = %node.id(), %error,

@@ -40,8 +40,9 @@ impl Placement {
 
         let mut loads = self.loads();
         let share = self.items.len() / self.hosts.len();
-        let room = share.saturating_sub(loads.of(self.me) + self.pulled.len());
-        let room = room.min(PULL_MAX.saturating_sub(self.pulled.len()));
+        let room = share
+            .saturating_sub(loads.of(self.me) + self.pulled.len())
+            .min(PULL_MAX.saturating_sub(self.pulled.len()));
         if room == 0 {
             return;
         }

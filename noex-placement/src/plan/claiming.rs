@@ -92,7 +92,8 @@ impl Placement {
             if self.free.remove(&item).is_some() {
                 self.last_claimed = now;
             }
-            if !std::mem::replace(&mut self.has_begun, true) {
+            if !self.has_begun {
+                self.has_begun = true;
                 self.look_for_free_items(now);
             }
             return;

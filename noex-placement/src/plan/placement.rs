@@ -210,14 +210,18 @@ impl Placement {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let times = [self.next_work(), self.balance_at];
-        times.into_iter().flatten().min()
+        [self.next_work(), self.balance_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Returns the next time-out other than the periodic check of the balance.
     pub(crate) fn next_work(&self) -> Option<Instant> {
-        let times = [self.claims_at, self.batch_at, self.schedule.next()];
-        times.into_iter().flatten().min()
+        [self.claims_at, self.batch_at, self.schedule.next()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// If the server of an item has ended, returns when it is restarted.

@@ -85,8 +85,9 @@ impl ApplicationServer {
         server: &ServerRef<Self>,
         shutdown_timeout: Duration,
     ) -> Result<(), CallError> {
-        let call = server.call(|reply| ApplicationCall::PrepareStop(shutdown_timeout, reply));
-        call.await
+        server
+            .call(|reply| ApplicationCall::PrepareStop(shutdown_timeout, reply))
+            .await
     }
 
     async fn run_prep_stop(&mut self) {
@@ -139,8 +140,10 @@ impl GenServer for ApplicationServer {
     async fn init(args: ApplicationArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         cx.trap_exit(true);
         let mut application = Contained::new(args.0);
-        let supervisor = application.start().await;
-        let supervisor = supervisor.map_err(|error| ExitReason::with_causes(&*error))?;
+        let supervisor = application
+            .start()
+            .await
+            .map_err(|error| ExitReason::with_causes(&*error))?;
         let root = supervisor.start_link().await.map_err(|error| match error {
             StartError::Init(reason) => reason,
             other => ExitReason::error(other),

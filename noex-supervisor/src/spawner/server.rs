@@ -100,12 +100,13 @@ impl Spawner {
         };
         let protocol = S::protocol().to_owned();
         let args = encode_args(&args).map_err(StartError::Node)?;
-        let call = Self::call(SpawnerOf { node, creation }, |reply| SpawnerCall::Start {
+        let started = Self::call(SpawnerOf { node, creation }, |reply| SpawnerCall::Start {
             protocol,
             args,
             reply,
-        });
-        let started = call.timeout(REPLY_TIMEOUT).await;
+        })
+        .timeout(REPLY_TIMEOUT)
+        .await;
         Ok(ServerRef::from_pid(started.map_err(StartError::Node)??))
     }
 }

@@ -308,8 +308,8 @@ fn spawn_task(
         }
     };
     let pid = Task::spawn_child(&node, parent, None, gated).pid();
-    let registered = item.register(&node, pid);
-    registered.map_err(|error| StartError::Init(ExitReason::error(error)))?;
+    item.register(&node, pid)
+        .map_err(|error| StartError::Init(ExitReason::error(error)))?;
     if let Some(claim) = claim {
         claim.bind(pid);
     }

@@ -184,8 +184,12 @@ impl Children {
             ChildState::Stopped => None,
         };
         if child.last_pid != last_pid {
-            child.last_pid.map(|pid| self.by_pid.remove(&pid));
-            last_pid.map(|pid| self.by_pid.insert(pid, index));
+            if let Some(pid) = child.last_pid {
+                self.by_pid.remove(&pid);
+            }
+            if let Some(pid) = last_pid {
+                self.by_pid.insert(pid, index);
+            }
         }
 
         self.active -= usize::from(child.state.pid().is_some());

@@ -188,8 +188,7 @@ pub trait DynamicSupervisorClient: Dest<DynamicSupervisor> + Sync {
     /// # Errors
     /// [`CallError`] if the supervisor did not reply.
     fn which_children(&self) -> impl Future<Output = Result<Vec<ChildInfo>, CallError>> + Send {
-        let call = DynamicSupervisor::call(self, DynamicSupervisorCall::WhichChildren);
-        call.timeout(TIMEOUT)
+        DynamicSupervisor::call(self, DynamicSupervisorCall::WhichChildren).timeout(TIMEOUT)
     }
 
     /// Returns the number of children, by state and kind.
@@ -197,8 +196,7 @@ pub trait DynamicSupervisorClient: Dest<DynamicSupervisor> + Sync {
     /// # Errors
     /// [`CallError`] if the supervisor did not reply.
     fn count_children(&self) -> impl Future<Output = Result<ChildCounts, CallError>> + Send {
-        let call = DynamicSupervisor::call(self, DynamicSupervisorCall::CountChildren);
-        call.timeout(TIMEOUT)
+        DynamicSupervisor::call(self, DynamicSupervisorCall::CountChildren).timeout(TIMEOUT)
     }
 
     /// Starts a child. Several children can have the same id in their specification.

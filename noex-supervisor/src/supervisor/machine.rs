@@ -148,8 +148,10 @@ impl Machine {
         if let Some(at) = self.schedule.get(id) {
             return AfterExit::RestartedAfter(at.saturating_duration_since(now));
         }
-        let starts = self.steps.iter();
-        let starts = starts.filter(|step| matches!(step, Step::Start(_)));
+        let starts = self
+            .steps
+            .iter()
+            .filter(|step| matches!(step, Step::Start(_)));
         AfterExit::Restarted {
             others: starts.count().saturating_sub(1),
         }
@@ -327,8 +329,9 @@ impl Machine {
     }
 
     fn is_temporary(&self, id: &str) -> bool {
-        let child = self.children.find(id);
-        child.is_some_and(|child| child.spec.restart == Restart::Temporary)
+        self.children
+            .find(id)
+            .is_some_and(|child| child.spec.restart == Restart::Temporary)
     }
 
     /// Schedules a restart for later. This is needed if a restart delay applies, if the previous
@@ -372,8 +375,11 @@ impl Machine {
 
     /// Stops all children, and then ends the supervisor.
     fn end(&mut self, reason: ExitReason) {
-        let running = self.children.iter().rev();
-        let running = running.filter(|child| child.state.pid().is_some());
+        let running = self
+            .children
+            .iter()
+            .rev()
+            .filter(|child| child.state.pid().is_some());
         self.steps = match self.rules.kind {
             SupervisorKind::Static => running
                 .map(|child| Step::Stop(Arc::clone(&child.spec.id)))
@@ -399,8 +405,11 @@ impl Machine {
     }
 
     fn stop_all_output(&self) -> Output {
-        let running = self.children.iter().rev();
-        let running = running.filter_map(|child| Some((child.state.pid()?, child.spec.shutdown)));
+        let running = self
+            .children
+            .iter()
+            .rev()
+            .filter_map(|child| Some((child.state.pid()?, child.spec.shutdown)));
         Output::StopAll(running.collect())
     }
 

@@ -117,8 +117,7 @@ impl PartitionSupervisor {
     /// it is the same on every node and in every version of the program.
     #[must_use]
     pub fn of<K: Serialize + ?Sized>(&self, key: &K) -> Partition {
-        let encoded = rmp_serde::to_vec_named(key);
-        let name = encoded.map(|bytes| {
+        let name = rmp_serde::to_vec_named(key).map(|bytes| {
             let number = hash(&bytes) % self.partitions.len() as u64;
             Arc::clone(&self.partitions[number as usize])
         });
@@ -149,8 +148,9 @@ impl PartitionSupervisor {
 
     /// Returns all partitions, ordered by number.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = Partition> {
-        let all = self.partitions.iter();
-        all.map(|name| Partition(Ok(Arc::clone(name))))
+        self.partitions
+            .iter()
+            .map(|name| Partition(Ok(Arc::clone(name))))
     }
 }
 

@@ -267,8 +267,7 @@ pub trait SupervisorClient: Dest<Supervisor> + Sync {
     /// # Errors
     /// [`CallError`] if the supervisor did not reply.
     fn which_children(&self) -> impl Future<Output = Result<Vec<ChildInfo>, CallError>> + Send {
-        let call = Supervisor::call(self, SupervisorCall::WhichChildren);
-        call.timeout(TIMEOUT)
+        Supervisor::call(self, SupervisorCall::WhichChildren).timeout(TIMEOUT)
     }
 
     /// Returns the number of children, by state and kind.
@@ -276,8 +275,7 @@ pub trait SupervisorClient: Dest<Supervisor> + Sync {
     /// # Errors
     /// [`CallError`] if the supervisor did not reply.
     fn count_children(&self) -> impl Future<Output = Result<ChildCounts, CallError>> + Send {
-        let call = Supervisor::call(self, SupervisorCall::CountChildren);
-        call.timeout(TIMEOUT)
+        Supervisor::call(self, SupervisorCall::CountChildren).timeout(TIMEOUT)
     }
 
     /// Adds a child after the others and starts it.

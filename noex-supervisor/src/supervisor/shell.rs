@@ -67,8 +67,10 @@ impl Shell {
     }
 
     pub(super) async fn request(&mut self, input: Input) -> Answer {
-        let answer = self.handle(input).await.answer;
-        answer.expect("the machine answers requests while it is idle")
+        self.handle(input)
+            .await
+            .answer
+            .expect("the machine answers requests while it is idle")
     }
 
     pub(super) async fn handle_info(&mut self, info: Info) -> Flow {
@@ -118,8 +120,10 @@ impl Shell {
     }
 
     fn handle_exit(&mut self, pid: Pid, reason: ExitReason) {
-        let child = self.children().find_running(pid);
-        let child = child.map(|child| Arc::clone(&child.spec.id));
+        let child = self
+            .children()
+            .find_running(pid)
+            .map(|child| Arc::clone(&child.spec.id));
         let now = now();
         let exited = reason.clone();
         self.machine
