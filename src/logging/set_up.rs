@@ -77,6 +77,7 @@ fn parse_filter(text: &str) -> Option<Targets> {
         let is_warning = word.eq_ignore_ascii_case("warning");
         if is_warning { "warn" } else { word }
     }
+
     let directives = text
         .split([',', ';', '\n'])
         .map(clean)
@@ -92,6 +93,7 @@ fn parse_filter(text: &str) -> Option<Targets> {
                 None => level(directive).to_owned(),
             })
         });
+
     match directives.collect::<Option<Vec<_>>>()?.as_slice() {
         [] => Some(default_filter()),
         directives => directives.join(",").parse().ok(),

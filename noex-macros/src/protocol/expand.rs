@@ -28,6 +28,7 @@ pub(crate) fn expand(arguments: TokenStream, item: &TokenStream) -> TokenStream 
         .into_iter()
         .chain(errors)
         .map(Error::into_compile_error);
+
     let messages = messages::expand(&declaration);
     let reference = reference::expand(&declaration);
     let carrier = carrier::expand(&declaration, &item);

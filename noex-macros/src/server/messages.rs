@@ -220,6 +220,7 @@ pub(crate) fn derives<'a>(
     };
     let serialize = bounds("Serialize");
     let deserialize = bounds("Deserialize<'de>");
+
     quote! {
         #[derive(__noex::__private::serde::Serialize, __noex::__private::serde::Deserialize)]
         #[serde(
