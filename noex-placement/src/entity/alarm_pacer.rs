@@ -144,6 +144,10 @@ impl<P> AlarmPacer<P> {
         for alarm in refused.into_iter().rev() {
             self.waiting.push_front(alarm);
         }
+        debug_assert!(
+            self.loading.len() + self.loaded.len() <= self.share,
+            "entities with unfinished alarms stay within their share of the limit"
+        );
 
         self.pause = if started == 0 {
             PAUSE_MAX.min(self.pause * 3 / 2)

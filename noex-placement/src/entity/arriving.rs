@@ -37,6 +37,11 @@ impl<'a> Entities<'a> {
         slot: &mut Slot,
         mut held: Held,
     ) -> Result<(), Box<Refused>> {
+        debug_assert!(
+            slot.is_open(),
+            "only an open slot accepts messages for keys on other nodes"
+        );
+
         let away = slot.away.get_mut(&held.to.key).expect("the key is away");
         if let Some(node) = away.node
             && away.stays

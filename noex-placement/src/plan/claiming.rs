@@ -172,6 +172,10 @@ impl Placement {
             })
             .collect();
         let mut order = Vec::with_capacity(hosts.len());
+        debug_assert!(
+            self.hosts.contains_key(&self.me),
+            "a host never removes itself"
+        );
         let share = self.items.len().div_ceil(self.hosts.len());
         let full = share + share / 4;
 
