@@ -89,8 +89,10 @@ impl DurableType {
     /// Returns a catalog of all durable servers of this program.
     #[must_use]
     pub fn catalog() -> Catalog {
-        let all = inventory::iter::<Self>.into_iter();
-        all.map(|durable_type| (durable_type.entry)()).collect()
+        inventory::iter::<Self>
+            .into_iter()
+            .map(|durable_type| (durable_type.entry)())
+            .collect()
     }
 }
 
@@ -164,10 +166,13 @@ fn is_requested() -> Result<bool, String> {
 }
 
 fn run() -> Result<Verdict, String> {
-    let url = variable("NOEX_STORE").map_err(|error| error.to_string())?;
-    let url = url.ok_or("set NOEX_STORE to the store of the running program")?;
-    let runtime = Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
+    let url = variable("NOEX_STORE")
+        .map_err(|error| error.to_string())?
+        .ok_or("set NOEX_STORE to the store of the running program")?;
+    let runtime = Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| format!("cannot start the runtime: {error}"))?;
     let checked = runtime.block_on(Box::pin(async { check_all(&*open(&url).await?).await }));
     // The URL is not printed, because it can contain a password.
     checked.map_err(|error| format!("NOEX_STORE: {error}"))
@@ -178,6 +183,7 @@ async fn check_all(rows: &dyn Rows) -> Result<Verdict, StoreError> {
     let mut types = Vec::from_iter(types.map(|durable_type| durable_type.state_type));
     types.sort_by_key(|state_type| (state_type.kind(), state_type.name()));
     types.dedup_by_key(|state_type| (state_type.kind(), state_type.name()));
+
     let mut verdict = Verdict::Passed;
     for state_type in &types {
         let kind = state_type.kind();
@@ -186,6 +192,7 @@ async fn check_all(rows: &dyn Rows) -> Result<Verdict, StoreError> {
         print(&mut stdout(), &format!("{kind} ({name}): {report}"));
         verdict = verdict.max(Verdict::of(&report));
     }
+
     for kind in rows.kinds_with_states().await? {
         // The state of a queue of jobs has no contents.
         let is_queue = job_function_of(&kind).is_some();
@@ -199,6 +206,7 @@ async fn check_all(rows: &dyn Rows) -> Result<Verdict, StoreError> {
             verdict = verdict.max(Verdict::Doubtful);
         }
     }
+
     Ok(verdict.max(check_jobs(rows).await?))
 }
 
@@ -207,6 +215,7 @@ async fn check_jobs(rows: &dyn Rows) -> Result<Verdict, StoreError> {
     let types = inventory::iter::<JobsOfType>.into_iter();
     let mut functions = Vec::from_iter(types.flat_map(|jobs| jobs.0));
     functions.sort_by_key(|function| kind_of(function));
+
     let mut known = BTreeSet::new();
     let mut verdict = Verdict::Passed;
     for function in functions {
@@ -218,6 +227,7 @@ async fn check_jobs(rows: &dyn Rows) -> Result<Verdict, StoreError> {
         }
         known.insert(kind);
     }
+
     for backlog in rows.auxiliary().backlog(NextAttempt::LATEST.time()).await? {
         if job_function_of(&backlog.kind).is_some() && !known.contains(&*backlog.kind) {
             let line = format!(

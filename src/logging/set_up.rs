@@ -21,6 +21,7 @@ pub(crate) fn init() {
         .unwrap_or_else(default_filter)
         .with_target(panic_hook::TARGET, Level::ERROR)
         .with_target(TraceParent::TARGET, Level::ERROR);
+
     let set = tracing_subscriber::registry()
         .with(filter)
         .with(layer())
@@ -32,6 +33,7 @@ pub(crate) fn init() {
             return;
         }
     }
+
     if !is_valid {
         report!(
             warn,
@@ -40,6 +42,7 @@ pub(crate) fn init() {
             "RUST_LOG is not a filter such as `info,noex_cluster=debug`: using `info`"
         );
     }
+
     let format = variable("NOEX_LOG").map(|format| format.to_lowercase());
     if let Some(value) = format
         && value != "json"
@@ -74,8 +77,10 @@ fn parse_filter(text: &str) -> Option<Targets> {
         let is_warning = word.eq_ignore_ascii_case("warning");
         if is_warning { "warn" } else { word }
     }
-    let directives = text.split([',', ';', '\n']).map(clean);
-    let directives = directives
+
+    let directives = text
+        .split([',', ';', '\n'])
+        .map(clean)
         .filter(|directive| !directive.is_empty())
         .map(|directive| {
             // In `info shop=debug`, the comma is missing.
@@ -88,6 +93,7 @@ fn parse_filter(text: &str) -> Option<Targets> {
                 None => level(directive).to_owned(),
             })
         });
+
     match directives.collect::<Option<Vec<_>>>()?.as_slice() {
         [] => Some(default_filter()),
         directives => directives.join(",").parse().ok(),

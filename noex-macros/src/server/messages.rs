@@ -53,6 +53,7 @@ fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
     let variants = server
         .handlers(kind)
         .map(|handler| variant(handler, server.local));
+
     let is_serializable = !server.local && kind != Kind::Continue;
     let unused = if server.has_types() {
         unused_variant(server, is_serializable)
@@ -70,6 +71,7 @@ fn message_enum(server: &Server, kind: Kind, doc: &str) -> TokenStream {
         _ if server.local => Some(impl_local_serde(generics, &name)),
         _ => Some(impl_serde(generics, &name)),
     };
+
     // `non_exhaustive` is written as a raw identifier, so that serde does not recognise it.
     // Otherwise the code that serde derives for a `remote` enum would need `Debug`.
     quote! {
@@ -103,6 +105,7 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
     } else {
         TokenStream::new()
     };
+
     let mut fields: Vec<TokenStream> = inputs
         .iter()
         .map(|input| {
@@ -125,6 +128,7 @@ pub(crate) fn variant(handler: &Handler, local: bool) -> TokenStream {
         let name = name(&field);
         fields.push(quote! { #[doc = "Answers the call."] #handle #name __noex::ReplyTo<#reply> });
     }
+
     let fields = match shape {
         Shape::Unit => TokenStream::new(),
         Shape::OfReply => quote! { (#(#fields),*) },
@@ -164,11 +168,11 @@ fn unused_variant(server: &Server, is_serializable: bool) -> TokenStream {
 /// Generates calls that do nothing. They make the compiler report each type that can't be sent, at
 /// the first place where it is written. Also reports a name that two messages have.
 pub(crate) fn checks(handlers: &[Handler], generics: &Generics) -> TokenStream {
-    let mut known = BTreeSet::new();
     let sent = |handler: &&Handler| matches!(handler.kind, Kind::Call | Kind::Cast);
     let checks = handlers.iter().filter(sent).flat_map(|handler| {
-        let inputs = handler.caller_inputs();
-        let inputs = inputs.map(|input| (input.ty.span(), input.ty.to_token_stream()));
+        let inputs = handler
+            .caller_inputs()
+            .map(|input| (input.ty.span(), input.ty.to_token_stream()));
         let reply = handler.outcome.reply().map(|ty| match handler.outcome {
             Outcome::Reply(_) => (ty.span(), unless_flow(ty, generics)),
             _ => (ty.span(), ty.to_token_stream()),
@@ -180,10 +184,16 @@ pub(crate) fn checks(handlers: &[Handler], generics: &Generics) -> TokenStream {
         let handlers = handlers.iter().filter(|handler| handler.kind == kind);
         check_distinct(handlers.map(|handler| handler.serde.names(&handler.variant))).err()
     });
-    checks
-        .filter(|check| known.insert(check.to_string()))
-        .chain(duplicates.map(Error::into_compile_error))
-        .collect()
+
+    let mut known = BTreeSet::new();
+    let mut tokens = TokenStream::new();
+    for check in checks {
+        if known.insert(check.to_string()) {
+            tokens.extend(check);
+        }
+    }
+    tokens.extend(duplicates.map(Error::into_compile_error));
+    tokens
 }
 
 /// Generates the serde derives, which produce the functions that [`impl_serde`] calls.
@@ -198,9 +208,11 @@ pub(crate) fn derives<'a>(
     handlers: impl Iterator<Item = &'a Handler>,
     generics: &Generics,
 ) -> TokenStream {
-    let types = handlers.flat_map(Handler::caller_inputs);
-    let types = types.map(|input| input.ty.to_token_stream().to_string());
-    let types: Vec<_> = types.filter(|ty| can_be_bounded(ty, generics)).collect();
+    let types: Vec<_> = handlers
+        .flat_map(Handler::caller_inputs)
+        .map(|input| input.ty.to_token_stream().to_string())
+        .filter(|ty| can_be_bounded(ty, generics))
+        .collect();
     let bounds = |name: &str| -> String {
         // The compiler rejects an unmet bound that has no generic parameter, so add a lifetime.
         let bound = |ty| format!("for<'__a> {ty}: __noex::__private::serde::{name},");
@@ -208,6 +220,7 @@ pub(crate) fn derives<'a>(
     };
     let serialize = bounds("Serialize");
     let deserialize = bounds("Deserialize<'de>");
+
     quote! {
         #[derive(__noex::__private::serde::Serialize, __noex::__private::serde::Deserialize)]
         #[serde(
@@ -260,6 +273,7 @@ fn serde_traits(
     let (_, types, clause) = generics.split_for_impl();
     let parameters: Vec<_> = generics.params.iter().collect();
     let allow_attribute = Server::allow_attribute();
+
     quote! {
         #[automatically_derived]
         #allow_attribute

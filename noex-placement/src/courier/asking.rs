@@ -23,6 +23,7 @@ pub(crate) async fn ask(
             (peer, task::spawn(node, ask_peer(courier, own, peer, slots)))
         };
         let asked: Vec<_> = node.peers().iter().map(|peer| ask(peer.creation)).collect();
+
         let mut residents = Vec::new();
         let mut is_complete = true;
         for (peer, answer) in asked {
@@ -36,6 +37,7 @@ pub(crate) async fn ask(
                 None => node.node_of(peer).is_some(),
             };
         }
+
         if is_complete {
             return residents;
         }
@@ -52,8 +54,10 @@ async fn ask_peer(
     match courier.contact(&node, peer).await {
         Contact::Open | Contact::Closed => {
             // If the session is lost, the next round finds out whether the node can be reached.
-            let answer = courier.request(&node, peer, Request::Residents(slots));
-            answer.await.or(Some(Answer::No))
+            courier
+                .request(&node, peer, Request::Residents(slots))
+                .await
+                .or(Some(Answer::No))
         }
         Contact::Unknown | Contact::Greeting => None,
     }

@@ -117,6 +117,7 @@ impl<P> AlarmPacer<P> {
         if self.room() < LOADING_MAX - self.loading.len() {
             self.look_at_loaded(&look, now);
         }
+
         let mut started = 0;
         let mut refused = Vec::new();
         // Each refusal stops an idle entity, so their number follows that of the starts.
@@ -143,6 +144,11 @@ impl<P> AlarmPacer<P> {
         for alarm in refused.into_iter().rev() {
             self.waiting.push_front(alarm);
         }
+        debug_assert!(
+            self.loading.len() + self.loaded.len() <= self.share,
+            "entities with unfinished alarms stay within their share of the limit"
+        );
+
         self.pause = if started == 0 {
             PAUSE_MAX.min(self.pause * 3 / 2)
         } else {

@@ -99,8 +99,11 @@ impl Slot {
 
     /// Returns the nodes of the residents to which messages were forwarded.
     fn forwarded_to(&self) -> BTreeSet<Creation> {
-        let used = self.away.values().filter(|away| away.is_used);
-        used.filter_map(|away| away.node).collect()
+        self.away
+            .values()
+            .filter(|away| away.is_used)
+            .filter_map(|away| away.node)
+            .collect()
     }
 
     /// Returns the keys that are in use, on this node, `me`, and on others.
@@ -197,6 +200,7 @@ impl dyn AnyTable + '_ {
                 left.extend(away.queue.take());
             }
         }
+
         let entity = self.common().name;
         let count = states.len();
         if count > 0 {
@@ -205,6 +209,7 @@ impl dyn AnyTable + '_ {
                 "states dropped: no node that stays has taken them"
             );
         }
+
         if self.common().running() == 0 {
             self.drop_shared();
         }

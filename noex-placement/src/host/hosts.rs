@@ -117,6 +117,7 @@ impl Hosts {
             let items = BTreeSet::new();
             return vec![Input::HostItems { node, items }];
         }
+
         let mut inputs = Vec::new();
         if let Some(own_store) = &self.own_store {
             for (item, format) in own_store.formats() {
@@ -128,6 +129,7 @@ impl Hosts {
                 }
             }
         }
+
         // Without a list, the placement assumes that the host can run all items.
         if let Runnable::Listed(items) = items {
             inputs.push(Input::HostItems {
@@ -149,13 +151,12 @@ impl Hosts {
         let is_able = |node: &Creation| {
             self.format_on(*node, item) >= Some(format) && !self.has_other_store(*node)
         };
-        let able = self
-            .stores
+        self.stores
             .keys()
             .copied()
             .filter(is_able)
-            .filter(is_member);
-        able.max_by_key(|node| FixedState::default().hash_one((item, node)))
+            .filter(is_member)
+            .max_by_key(|node| FixedState::default().hash_one((item, node)))
     }
 
     /// Returns the hosts to ask about an overdue lease, so that successive turns ask all members.
@@ -165,8 +166,11 @@ impl Hosts {
         is_member: impl Fn(&Creation) -> bool + Clone,
     ) -> impl Iterator<Item = Creation> {
         let first = turn * ASKED_HOSTS % self.pids.len().max(1);
-        let members = self.nodes().filter(is_member);
-        members.cycle().skip(first).take(ASKED_HOSTS)
+        self.nodes()
+            .filter(is_member)
+            .cycle()
+            .skip(first)
+            .take(ASKED_HOSTS)
     }
 
     fn format_on(&self, node: Creation, item: &str) -> Option<u32> {

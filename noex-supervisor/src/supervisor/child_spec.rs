@@ -138,6 +138,7 @@ impl ChildSpec {
                 Err(error) => Box::pin(ready(Err(FailedStart::Other(error)))),
             }
         };
+
         Self {
             movable: const { &Movable::of::<S>() }.as_ref(),
             ..Self::with_start(id.into(), begin)
@@ -307,8 +308,8 @@ fn spawn_task(
         }
     };
     let pid = Task::spawn_child(&node, parent, None, gated).pid();
-    let registered = item.register(&node, pid);
-    registered.map_err(|error| StartError::Init(ExitReason::error(error)))?;
+    item.register(&node, pid)
+        .map_err(|error| StartError::Init(ExitReason::error(error)))?;
     if let Some(claim) = claim {
         claim.bind(pid);
     }

@@ -98,6 +98,7 @@ impl Machine {
             if self.in_flight.is_some() {
                 return None;
             }
+
             let Some(step) = self.steps.pop_front() else {
                 if self.finish() {
                     continue;
@@ -147,8 +148,10 @@ impl Machine {
         if let Some(at) = self.schedule.get(id) {
             return AfterExit::RestartedAfter(at.saturating_duration_since(now));
         }
-        let starts = self.steps.iter();
-        let starts = starts.filter(|step| matches!(step, Step::Start(_)));
+        let starts = self
+            .steps
+            .iter()
+            .filter(|step| matches!(step, Step::Start(_)));
         AfterExit::Restarted {
             others: starts.count().saturating_sub(1),
         }
@@ -216,6 +219,7 @@ impl Machine {
         let Some(Step::Start(id)) = self.in_flight.take() else {
             return;
         };
+
         match &self.work {
             Work::Starting | Work::Restarting(_) if matches!(&error, StartError::Init(reason) if is_name_lost(reason)) =>
             {
@@ -268,6 +272,7 @@ impl Machine {
         if self.in_flight == Some(Step::Stop(Arc::clone(&id))) {
             return;
         }
+
         if !child.spec.restart.applies_to(reason) {
             let is_significant = child.spec.is_significant;
             self.child_finished(&id);
@@ -275,6 +280,7 @@ impl Machine {
             self.is_done |= is_significant && auto_shutdown.is_due(self.children.significant());
             return;
         }
+
         // Neither counts as a restart. A failed message has a delay of its own.
         if is_name_lost(reason) || Blame::of(reason) == Blame::Message {
             return self.name_lost(id, now);
@@ -323,8 +329,9 @@ impl Machine {
     }
 
     fn is_temporary(&self, id: &str) -> bool {
-        let child = self.children.find(id);
-        child.is_some_and(|child| child.spec.restart == Restart::Temporary)
+        self.children
+            .find(id)
+            .is_some_and(|child| child.spec.restart == Restart::Temporary)
     }
 
     /// Schedules a restart for later. This is needed if a restart delay applies, if the previous
@@ -368,8 +375,11 @@ impl Machine {
 
     /// Stops all children, and then ends the supervisor.
     fn end(&mut self, reason: ExitReason) {
-        let running = self.children.iter().rev();
-        let running = running.filter(|child| child.state.pid().is_some());
+        let running = self
+            .children
+            .iter()
+            .rev()
+            .filter(|child| child.state.pid().is_some());
         self.steps = match self.rules.kind {
             SupervisorKind::Static => running
                 .map(|child| Step::Stop(Arc::clone(&child.spec.id)))
@@ -395,8 +405,11 @@ impl Machine {
     }
 
     fn stop_all_output(&self) -> Output {
-        let running = self.children.iter().rev();
-        let running = running.filter_map(|child| Some((child.state.pid()?, child.spec.shutdown)));
+        let running = self
+            .children
+            .iter()
+            .rev()
+            .filter_map(|child| Some((child.state.pid()?, child.spec.shutdown)));
         Output::StopAll(running.collect())
     }
 
