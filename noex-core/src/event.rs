@@ -305,6 +305,7 @@ impl LocalNode {
         let Some(kept) = log.kept.get() else {
             return;
         };
+
         let time = SystemTime::UNIX_EPOCH + self.wall_clock();
         let is_burst = |events: &VecDeque<KeptEvent>| {
             events.len() == KEPT_MAX
@@ -315,9 +316,11 @@ impl LocalNode {
         if kept.lock().get(&kind).is_some_and(is_burst) {
             return;
         }
+
         let (mut text, field_starts) = line.text();
         text.truncate(text.floor_char_boundary(TEXT_SIZE_MAX));
         text.shrink_to(TEXT_SIZE_MAX);
+
         let mut kept = kept.lock();
         let events = kept.entry(kind).or_default();
         if events.len() == KEPT_MAX {

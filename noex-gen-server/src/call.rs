@@ -169,6 +169,7 @@ where
         let caller = cx.waker();
         exchange.options.begin()?;
         let make = self.make.take().expect("the request is not built yet");
+
         if let Some(process) = self.to.as_local() {
             return push(exchange, process, make, caller);
         }
@@ -278,10 +279,12 @@ where
                 }
                 continue;
             };
+
             if self.make.is_some() {
                 self.send(cx)?;
                 continue;
             }
+
             let sent = match (self.to.route(), self.exchange.unqueued.take()) {
                 (Ok(address), None) => {
                     let sent = handover.send_again(channel, &address, &self.exchange.options);

@@ -99,6 +99,7 @@ where
             });
             self.calls = calls.collect();
         }
+
         let mut is_waiting = false;
         for (_, state) in &mut self.calls {
             let State::Waiting(call) = state else {
@@ -112,6 +113,7 @@ where
         if is_waiting {
             return Poll::Pending;
         }
+
         let mut outcome = CallManyOutcome {
             replies: Vec::new(),
             failures: Vec::new(),

@@ -269,6 +269,7 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
                     self.to.route()
                 }
             };
+
             self.wait = match address {
                 Ok(Address::Local(process)) => return self.poll_push(process, cx),
                 Ok(Address::Remote { node, target }) => self.send(&node, &target)?,
@@ -297,6 +298,7 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
             Mode::Direct => process.mailbox().poll_push(request, cx),
             Mode::HeldCast | Mode::HeldCastWait => process.mailbox().push_accepted(request),
         };
+
         let (request, outcome) = match pushed {
             Ok(()) => return Poll::Ready(Ok(())),
             Err(PushError::Closed(request)) if self.has_next_process() => {
@@ -366,6 +368,7 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
         encoded.flow.order = self.to.order();
         encoded.trace = TraceContext::current();
         codec::encode_into(&mut encoded, node, target.creation(), message)?;
+
         // A message that contains reply handles can't be retried, because the handles fail when the
         // first attempt fails.
         let can_retry = encoded.replies.is_empty();
@@ -373,6 +376,7 @@ impl<S: GenServer, D: Dest<S>> CastWait<S, D> {
             self.is_for_table = true;
             encoded.flow.is_accepted = self.mode == Mode::HeldCast || !can_retry;
         }
+
         let is_up = || node.node_of(target.creation()).is_some();
         match node.send_or_wait(target, encoded) {
             Ok(None) => Ok(Wait::Nothing),

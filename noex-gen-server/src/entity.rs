@@ -57,6 +57,7 @@ pub fn start<S: GenServer, O: ExitHook<S>>(
             if O::IDLE_TIMEOUT.is_some() {
                 server.cx.set_idle_timeout(O::IDLE_TIMEOUT);
             }
+
             let state = match state.and_then(|state| state.into_value(&server.cx)) {
                 Some(state) => Ok(server.resume(state)),
                 None if answer_absent(server.cx.process()) => Err(NotStarted::NOT_NEEDED),
@@ -67,6 +68,7 @@ pub fn start<S: GenServer, O: ExitHook<S>>(
                     watch(&process, &server.hook, Phase::Init, Some(limit), init).await
                 }
             };
+
             match state {
                 Ok(state) => Ok(run_loop(server, state)),
                 Err(not_started) => Err(server.give_up(not_started)),

@@ -116,6 +116,7 @@ impl<R: Wire> HandoverRetry<R> {
         let now = Instant::now();
         options.reduce_timeout(now - self.began);
         self.began = now;
+
         self.cause = match error {
             CallError::NoConnection { .. } if options.timeout() <= HELD_MARGIN => {
                 return Err(error);
@@ -124,11 +125,13 @@ impl<R: Wire> HandoverRetry<R> {
             CallError::NoProcess => CallError::Draining,
             cause => cause,
         };
+
         if let Some(held) = self.held.take()
             && let Some(message) = held.message.get()
         {
             self.record_sent(&held.node, &held.to, message);
         }
+
         let node = match &self.sent {
             Some(sent) => sent.node.clone(),
             None => LocalNode::current().ok_or(CallError::NoNode)?,
@@ -155,10 +158,13 @@ impl<R: Wire> HandoverRetry<R> {
         let Some(waiting) = &mut self.waiting else {
             return Poll::Ready(Ok(None));
         };
+        // The call was not executed, so at its deadline it fails with what it was waiting for,
+        // instead of `Timeout`.
         if Pin::new(&mut waiting.reply).poll(cx).is_ready() {
             return Poll::Ready(Err(self.cause.clone()));
         }
         ready!(waiting.holder_change.as_mut().poll(cx));
+
         let now = Instant::now();
         options.reduce_timeout(now - self.began);
         self.began = now;
@@ -166,6 +172,7 @@ impl<R: Wire> HandoverRetry<R> {
             // A time-out can be noticed late.
             return Poll::Ready(Err(self.cause.clone()));
         }
+
         let channel = self.waiting.take().map(|waiting| ReplyChannel {
             reply: waiting.reply,
             reply_to: waiting.reply_to,
@@ -194,6 +201,7 @@ impl<R: Wire> HandoverRetry<R> {
             Address::Unplaced(entity) => entity.target(),
         };
         sent.to = target.clone();
+
         // Reply handles are not part of the payload, so the stored payload can be sent with a new
         // handle.
         let (_place, replies) = codec::encode(&sent.node, target.creation(), &reply_to)?;

@@ -50,6 +50,7 @@ pub(crate) fn serve<S: GenServer>(
         names,
         ready,
     } = start_args;
+
     let args = Contained::new(args);
     Accepted::<S>::register_all();
     let mut server = ServerLoop::new(receiver, ());
@@ -59,9 +60,11 @@ pub(crate) fn serve<S: GenServer>(
     if let Some(seat) = seat {
         seat.occupy(&server.cx);
     }
+
     // Register the names outside of the future, which would otherwise need space for the
     // registration error.
     let ready = register(names, &server.cx, ready);
+
     async move {
         let ready = ready.ok_or(ExitReason::Normal)?;
         let state = if let Some(state) = server.resume_from_seat() {
@@ -77,6 +80,7 @@ pub(crate) fn serve<S: GenServer>(
                 return Err(reason);
             }
         };
+
         ready.send(Ok(()));
         Ok(run_loop(server, state))
     }
@@ -161,17 +165,20 @@ impl<S: GenServer, O: ExitHook<S>> ServerLoop<S, O> {
         {
             return self.fail(state, reason);
         }
+
         let is_asked = self.cx.is_asked_to_stop();
         if is_asked && const { S::STATE_CODEC.is_some() && !is_durable::<S>() } {
             self.end(Cause::Asked, Some(&reason), Some(State::new(state)));
             return reason;
         }
+
         if let Err(panic) = catch(|| drop(state.into_inner())) {
             return self.give_up(ExitReason::Panic(panic).into());
         }
         if const { is_durable::<S>() } {
             self.cx.keeper().dropped_state();
         }
+
         let cause = if is_asked {
             Cause::Asked
         } else {
@@ -271,6 +278,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
                 consume_budget().await;
                 poll_fn(|waker| server.poll_room(waker)).await;
             }
+
             // The handler is awaited after the `match`. Awaiting it in the arms would keep the
             // message in this future for as long as the handler runs.
             let handler = if continues && let Some(value) = server.cx.next_continuation() {
@@ -316,6 +324,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
                     },
                 }
             };
+
             let flow = match handler.await {
                 Ok(flow) if const { !is_durable::<S>() } => flow,
                 Ok(flow) => match server.cx.save(&state, flow) {
@@ -324,12 +333,14 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook<S>>(
                 },
                 Err(panic) => return server.fail(state, ExitReason::Panic(panic)),
             };
+
             server.cx.set_deadline(Deadline::NONE);
             if let Flow::Stop(reason) = flow {
                 // Boxed, because each idle server would otherwise have room for it.
                 break Box::new(reason);
             }
         };
+
         // Keep the reply handles that the last handler has dropped without a reply until
         // `terminate` has run. Their calls then fail with the exit reason of the server.
         let _unanswered = DroppedReplies::take();
@@ -486,11 +497,13 @@ fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
         }
         return handle_other_protocol(inbound, cx.pid()).map_or(Action::Nothing, Action::Stop);
     };
+
     if inbound.is_call()
         && let Some(why) = inbound.skip_reason(Instant::now())
     {
         return skip(inbound, why, cx);
     }
+
     let from = inbound.from();
     let trace = inbound.trace();
     let decoded = if inbound.is_call() {
@@ -508,6 +521,7 @@ fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
             Some(trace) => Action::Traced(Traced::queued(Work::Cast(cast), trace)),
         })
     };
+
     decoded.unwrap_or_else(|error| {
         report_undecodable(cx.pid(), from, &error);
         Action::Nothing
@@ -534,16 +548,19 @@ fn decode_wrapped<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action
             return Action::Nothing;
         }
     };
+
     let unwrap = |call: Inbound| call.unwrapped(envelope.protocol, envelope.size());
     let id = match envelope.id {
         Some(id) if is_durable::<S>() => id,
         Some(_) | None => return decode(unwrap(inbound), cx),
     };
+
     // A server that has fallen behind could not catch up if each skipped call needed a lookup.
     if let Some(why) = inbound.skip_reason(Instant::now()) {
         cx.keeper().change(Change::ReadOnly);
         return skip(inbound, why, cx);
     }
+
     let action = match cx.keeper().admit(inbound, &id) {
         Some(call) => decode(unwrap(call), cx),
         None => Action::Nothing,

@@ -220,6 +220,7 @@ impl<S: GenServer> StartOptions<S> {
         if linked {
             spawn_options.link = spawn_options.link.or_else(current_pid);
         }
+
         // The starter polls `ready` next. If an `init` that does not wait woke the running starter,
         // tokio would also wake another thread.
         let (ready, reply_to, _guard) = ReplyFuture::new(&node, timeout, Waker::noop());
@@ -230,6 +231,7 @@ impl<S: GenServer> StartOptions<S> {
             names,
             ready: reply_to,
         };
+
         spawn_options.process_type = process_type::<S>();
         let process = if const { is_durable::<S>() } {
             node.spawn_with_init(spawn_options, |receiver| serve_named(receiver, start_args))
@@ -283,6 +285,7 @@ impl<S: GenServer> Future for Start<S> {
         if let Some(options) = this.options.take() {
             this.starting = Some(options.spawn()?);
         }
+
         if let Some(starting) = &mut this.starting {
             let outcome = ready!(starting.poll_ready(cx));
             let process = Arc::clone(&starting.process);
@@ -296,6 +299,7 @@ impl<S: GenServer> Future for Start<S> {
                 }
             }
         }
+
         // Wait until the process and its names are gone, because the starter may try again
         // immediately.
         if let Some((_, ended)) = &mut this.failed {

@@ -60,6 +60,7 @@ pub(crate) async fn watch<S: GenServer, T>(
             Poll::Ready(Err(panic)) => return Poll::Ready(Err(ExitReason::Panic(panic).into())),
             Poll::Pending => {}
         }
+
         if hook.interrupts(phase) {
             return Poll::Ready(Err(NotStarted::new(Cause::Asked, ExitReason::Moved)));
         }

@@ -83,6 +83,7 @@ impl<S: GenServer, D: Dest<S>> Stop<S, D> {
         if let Some(process) = self.to.as_local() {
             return self.ask_process(process, caller);
         }
+
         let reason = self.reason.clone();
         let timeout = self.timeout;
         let address = self.to.resolve()?;
@@ -90,6 +91,7 @@ impl<S: GenServer, D: Dest<S>> Stop<S, D> {
         if is_name && matches!(self.to.route(), Ok(Address::Unplaced(_))) {
             return Ok(Waiting::Behind(Box::pin(sleep(BEHIND_DELAY))));
         }
+
         match (address, self.to.as_entity()) {
             (Address::Local(process), Some(_)) if process.is_current() => {
                 Err(CallError::CallingSelf)

@@ -214,6 +214,7 @@ impl Deadlines {
             if closing && earliest == NEVER {
                 return;
             }
+
             if began {
                 quiet = 0;
             }
@@ -229,12 +230,14 @@ impl Deadlines {
             if let Some(check) = watcher.check(self.id, began) {
                 next = Some(next.map_or(check, |next| next.min(check)));
             }
+
             // Set `asleep` one tick before the sweep stops ticking, so that all new calls see the
             // flag by then and wake the sweep.
             let asleep = quiet >= QUIET_TICKS;
             self.asleep.store(asleep, Ordering::SeqCst);
             let armed = next.map_or(NEVER, |next| self.nanos(next));
             self.armed.store(armed, Ordering::SeqCst);
+
             let notified = match next {
                 None => {
                     self.rearm.notified().await;
@@ -247,6 +250,7 @@ impl Deadlines {
                     () = self.rearm.notified() => true,
                 },
             };
+
             quiet = match next {
                 Some(next) if !notified && next >= tick => quiet.saturating_add(1),
                 Some(_) if !notified => quiet,
@@ -271,6 +275,7 @@ impl Deadlines {
             }
             let known = &mut known[index];
             index += 1;
+
             let touched = self.bit == SHARED_BIT || chunk.was_touched(self.bit);
             if touched {
                 known.touched = Some(now);
@@ -278,6 +283,9 @@ impl Deadlines {
             if everything || known.touched.is_some() || known.earliest <= now {
                 known.earliest = self.sweep_cells(cells, now);
             }
+
+            // A pass can miss a call that another thread is just writing, so the chunk counts as
+            // touched for a whole tick.
             known.touched = known.touched.filter(|at| now < at + nanos_of(TICK));
             began |= touched && (self.bit != SHARED_BIT || known.earliest < NEVER);
             earliest = earliest.min(known.earliest);

@@ -106,6 +106,7 @@ impl Inbound {
             }))
         };
         node.confirm_handles(from, &message.replies);
+
         let mut inbound = Box::new(Self {
             from: message.from,
             protocol: message.protocol,

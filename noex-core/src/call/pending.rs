@@ -56,6 +56,7 @@ impl PendingCalls {
             generation,
         });
         let call = call_ref(index, generation);
+
         // Keep the lock, so that no answer arrives before the handle is marked as exported.
         let wanted = table.entries[index].replier.export(node, call);
         let given_up = if wanted {
@@ -63,6 +64,7 @@ impl PendingCalls {
         } else {
             Some(table.entries.remove(index))
         };
+
         drop(table);
         drop(given_up);
         call

@@ -169,6 +169,7 @@ impl<'de> Outline<'de> {
         else {
             return Err(malformed());
         };
+
         let mut entries = Vec::new();
         for _ in 0..len {
             let Token::Text(name) = input.token()? else {
@@ -179,11 +180,13 @@ impl<'de> Outline<'de> {
                 value: input,
                 field: None,
             });
+
             let mut left = 1_u64;
             while left > 0 {
                 left = (left - 1).saturating_add(input.token()?.children());
             }
         }
+
         Ok(Self {
             name,
             entries,
@@ -202,12 +205,14 @@ impl<'de> Outline<'de> {
         let free: Vec<Name> = free
             .filter(|field| *field != HANDLE && !is_sent(field))
             .collect();
+
         for entry in &mut self.entries {
             entry.field = match field_named(fields, entry.name) {
                 None => field_spelled_like(&free, &String::from_utf8_lossy(entry.name))?,
                 field => field,
             };
         }
+
         let Some(&handle) = fields.iter().skip_while(|field| **field != HANDLE).nth(1) else {
             return Ok(());
         };

@@ -271,6 +271,7 @@ impl Encoder {
         let start = self.out.position();
         self.header(BYTES, len)?;
         let content = self.out.position();
+
         let mut others = Vec::new();
         // Nothing leaves this loop early, so that it becomes a plain copy for a `Vec<u8>`.
         let bytes = items.enumerate().map(|(index, item)| {
@@ -285,6 +286,7 @@ impl Encoder {
             self.doubts.get_mut().lists += 1;
             return Ok(());
         }
+
         let bytes = self.out.since(content).to_vec();
         self.out.truncate(start);
         let mut list = self.open(false, bytes.len())?;

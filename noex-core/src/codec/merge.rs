@@ -112,6 +112,7 @@ impl<'s> Merge<'s> {
                 added.extend([key.bytes, value.bytes]);
             }
         }
+
         self.bytes
             .extend(map_header(earlier.len() + added.len() / 2));
         for (Entry { key, value }, partner) in earlier.iter().zip(partners) {
@@ -121,6 +122,7 @@ impl<'s> Merge<'s> {
                 self.bytes.extend(value.bytes);
                 continue;
             }
+
             let step = match key.leaf() {
                 Some(Token::Text(name)) => format!(".{}", String::from_utf8_lossy(name)),
                 _ => "[]".to_owned(),

@@ -40,6 +40,7 @@ impl Search {
                 partners[index] = Some(index);
             }
         }
+
         if partners.contains(&None) {
             self.match_by(earlier, loaded, &mut partners, |item| {
                 item.sorted(Lists::Unordered)
@@ -51,6 +52,7 @@ impl Search {
             });
             self.match_by(earlier, loaded, &mut partners, |_| ());
         }
+
         let rest = without_partner(&partners, loaded.len());
         for (partner, index) in partners
             .iter_mut()
@@ -76,6 +78,7 @@ impl Search {
                 .or_default()
                 .push_back(index);
         }
+
         for (item, partner) in earlier.iter().zip(partners) {
             if partner.is_some() {
                 continue;
@@ -83,11 +86,13 @@ impl Search {
             let Some(free) = free.get_mut(&key(item)) else {
                 continue;
             };
+
             for (position, other) in free.iter().map(|index| &loaded[*index]).enumerate() {
                 if fits(item, other) {
                     *partner = free.remove(position);
                     break;
                 }
+
                 let size = item.bytes.len() + other.bytes.len();
                 self.budget.set(self.budget.get().saturating_sub(size));
                 if self.budget.get() == 0 {

@@ -51,6 +51,7 @@ pub(super) fn to(mut input: Reader<'_>, target: Option<Position>, keys: Keys<'_>
         if token == Token::Mark {
             continue;
         }
+
         if token.children() > 0 {
             levels.push(Level {
                 header: token,
@@ -64,6 +65,7 @@ pub(super) fn to(mut input: Reader<'_>, target: Option<Position>, keys: Keys<'_>
             });
             continue;
         }
+
         let mut complete = token;
         while let Some(level) = levels.last_mut() {
             level.done += 1;
@@ -78,6 +80,7 @@ pub(super) fn to(mut input: Reader<'_>, target: Option<Position>, keys: Keys<'_>
             break;
         }
     }
+
     let mut steps: Vec<String> = levels.iter().map_while(Level::step).collect();
     if steps.len() > 2 * STEPS_SHOWN {
         steps.drain(STEPS_SHOWN..steps.len() - STEPS_SHOWN);

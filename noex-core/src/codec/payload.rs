@@ -154,10 +154,12 @@ fn write_erased(
         written
     });
     encoder.out.finish(payload);
+
     if let Err(error) = written.unwrap_or_else(|panic| Err(Error::new(panic))) {
         let cause = error.describe_encoding(payload.reader());
         return Err(Refusal::Unwritable(cause.into()));
     }
+
     let Some(copy) = copy else {
         return Ok(());
     };
@@ -167,6 +169,7 @@ fn write_erased(
     if Lead::of(payload, &encoder, copy).is_some_and(Lead::has_passed) {
         return Ok(());
     }
+
     trial::settle(payload, &encoder, write, before_repeat, copy)
 }
 

@@ -50,6 +50,7 @@ pub fn preserve(earlier: &Bytes, loaded: &[u8], reload: Reload<'_>) -> Preserved
     else {
         return unchanged(false);
     };
+
     let pair = Pair {
         earlier_bytes: earlier,
         loaded_bytes: loaded,
@@ -61,6 +62,7 @@ pub fn preserve(earlier: &Bytes, loaded: &[u8], reload: Reload<'_>) -> Preserved
     let plain = pair.merge(&Rules::default());
     let is_exact = !plain.has_unknown && !plain.has_converted;
     let Merge { bytes, dropped, .. } = pair.improve(plain);
+
     let shown = |path: String| match path.strip_prefix('.') {
         Some(path) => path.to_owned(),
         None if path.is_empty() => "the whole state".to_owned(),
@@ -89,11 +91,13 @@ impl Pair<'_> {
         if best.new.is_empty() && best.dropped.is_empty() {
             return best;
         }
+
         let has_new = !best.new.is_empty();
         if has_new && (self.reload)(&best.bytes).is_none() {
             rules = self.rules_with_aliases();
             best = self.merge(&rules);
         }
+
         if !self.comes_back(&best.bytes) {
             let with_replaced = self.rules_with_replaced(&rules, &best);
             let other = self.merge(&with_replaced);
@@ -107,6 +111,7 @@ impl Pair<'_> {
         if !best.has_unknown {
             return best;
         }
+
         // After a field was renamed by mistake, an `alias` only helps if the bytes lack the new name.
         rules.skips_empty = true;
         let lean = self.merge(&rules);

@@ -94,6 +94,7 @@ impl<'de> Sites<'de> {
         let between = |start: Reader<'_>, rest: Reader<'_>| {
             &bytes[bytes.len() - start.len()..bytes.len() - rest.len()]
         };
+
         let mut input = Reader::new(bytes);
         let mut fields = Vec::new();
         let mut sites = BTreeMap::new();
@@ -105,6 +106,7 @@ impl<'de> Sites<'de> {
             let Ok(token) = input.token() else {
                 break;
             };
+
             let field = field_of(token, &mut fields);
             let (kind, bytes, (address, rest)) = match token {
                 Token::Bytes(content) if content.len() == 16 => {
@@ -117,6 +119,7 @@ impl<'de> Sites<'de> {
                 }
                 _ => continue,
             };
+
             let site = Site {
                 kind,
                 field,
@@ -127,6 +130,7 @@ impl<'de> Sites<'de> {
             };
             sites.insert(start.position(), site);
         }
+
         Self { bytes, sites }
     }
 
@@ -137,6 +141,7 @@ impl<'de> Sites<'de> {
         let input = Reader::new(self.bytes);
         let mut best_loss = self.loss(written(&mut Decoder::new(input), copy).as_ref());
         let mut best_switches = None;
+
         // The readings that are next to the most successful ones come first.
         let mut queue = BinaryHeap::from([((Reverse(0), None), Reverse((0, 0)), BTreeSet::new())]);
         let mut known = BTreeSet::from([BTreeSet::new()]);
@@ -147,21 +152,25 @@ impl<'de> Sites<'de> {
             let Some((.., switches)) = queue.pop() else {
                 break;
             };
+
             let reading = self.reading(switches.clone());
             let again = written(&mut Decoder::repairing(input, &reading), copy);
             let loss = self.loss(again.as_ref());
             let success = (Reverse(loss), reading.progress());
+
             for switch in reading.next_switches() {
                 let mut next = switches.clone();
                 if next.insert(switch) && known.insert(next.clone()) {
                     queue.push((success, Reverse((next.len(), known.len())), next));
                 }
             }
+
             if loss < best_loss && again.is_some_and(|again| reading.comes_back_in(&again)) {
                 best_loss = loss;
                 best_switches = Some(switches);
             }
         }
+
         best_switches.map(|switches| self.reading(switches))
     }
 

@@ -253,6 +253,7 @@ fn scalar(first: u8, rest: &[u8]) -> Option<(Token<'_>, &[u8])> {
             (Token::$variant(<$number>::from_be_bytes(*bytes)), rest)
         }};
     }
+
     Some(match first {
         0x00..=0x7f => (Token::U8(first), rest),
         NIL => (Token::Nil, rest),

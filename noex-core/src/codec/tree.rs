@@ -118,6 +118,7 @@ impl<'a> Tree<'a> {
         while reader.eat(MARK) {}
         let token = reader.token().ok()?;
         *input = &start[start.len() - reader.len()..];
+
         let mut next = || {
             if depth < DEPTH_MAX {
                 Self::read(input, depth + 1)
@@ -138,6 +139,7 @@ impl<'a> Tree<'a> {
             }
             leaf => Shape::Leaf(leaf),
         };
+
         let bytes = &start[..start.len() - input.len()];
         Some(Self { bytes, shape })
     }

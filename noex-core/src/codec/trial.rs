@@ -161,6 +161,7 @@ fn choose(
 ) -> Result<(), Refusal> {
     // Only this form shows all differences. A type that can't be written in it has no choice.
     let exact = write_as(Form::Exact, write).map_err(|_cause| Refusal::Unknown)?;
+
     let tries_lists = doubts.lists > 0 && payload.size() <= LISTS_SIZE_MAX;
     let mut tried = Vec::new();
     for form in [
@@ -189,6 +190,7 @@ fn choose(
             }),
         }
     }
+
     // What every form loses is meant to change, like a field with `skip_deserializing`.
     let losses = tried.iter().filter_map(|attempt| match attempt.outcome {
         Outcome::Lost(count) => Some((count, &attempt.payload)),
@@ -217,6 +219,7 @@ fn try_out(candidate: &Payload, compact: &Payload, exact: &Written, copy: Copier
             }
         };
     };
+
     let (_, shared) = candidate.parts();
     match make_copy(copy, &mut decoder, shared, &mut inspect) {
         Ok(()) => outcome,
@@ -258,11 +261,13 @@ fn refuse(payload: &mut Payload, tried: &[Attempt], write: Write<'_>) -> Refusal
         let cause = write_with(encoder, write).err();
         return Refusal::Unwritable(cause.as_deref().unwrap_or("the value changes").into());
     }
+
     for attempt in tried {
         if let Outcome::Confused(cause) = &attempt.outcome {
             return Refusal::Unwritable(cause.as_str().into());
         }
     }
+
     let failure = |wanted: Form| {
         tried.iter().find_map(|attempt| match &attempt.outcome {
             Outcome::Failed { cause, is_certain } if attempt.form == wanted => {
@@ -274,6 +279,7 @@ fn refuse(payload: &mut Payload, tried: &[Attempt], write: Write<'_>) -> Refusal
     let Some((_, compact_cause, true)) = failure(Form::Compact) else {
         return Refusal::Unknown;
     };
+
     // If the causes differ, the compact form has a problem of its own, which hides the real one.
     let without_path = |cause: &str| cause.rsplit("`: ").next().map(str::to_owned);
     match failure(Form::ExactOptions) {

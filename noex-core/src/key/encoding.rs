@@ -126,10 +126,12 @@ where
         let Some(first) = copy(&tree) else {
             continue;
         };
+
         let is_equal = |tree: &Tree| copy(tree).is_some();
         change_each(&mut tree, is_zero_or_nan, normalize, &is_equal);
         let mut sorted = tree.clone();
         change_each(&mut sorted, Tree::may_be_unordered, Tree::sort, &is_equal);
+
         // An order that each copy repeats stays as it is, because the key may be in use with it.
         let bytes_of_copy = || Compact::of_scalar(&copy(&tree)).ok();
         let is_random = || {
@@ -143,6 +145,7 @@ where
         };
         return Ok((within_limit(chosen.encode(form))?, first));
     }
+
     let tree = record(key, Form::Readable)?;
     let copy = decode_value::<K>(&tree.encode(Form::Readable).0);
     Err(explain(

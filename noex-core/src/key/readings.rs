@@ -17,6 +17,7 @@ pub(super) fn readings(typed: &Tree, written: &Tree) -> Vec<Tree> {
         let numbers = bytes.iter().map(|byte| Tree::Integer((*byte).into()));
         return vec![Tree::Group(Group::List, numbers.collect())];
     }
+
     let (Tree::Group(group, types), values) = (typed, written.children()) else {
         return vec![written.clone()];
     };

@@ -189,6 +189,7 @@ impl Serialize for InForm<'_> {
             Tree::Bytes(bytes) => return serializer.serialize_bytes(bytes),
             Tree::Group(group, children) => (group, children),
         };
+
         let of = |tree| InForm {
             tree,
             form: self.form,
@@ -201,6 +202,7 @@ impl Serialize for InForm<'_> {
             [key, value] => Some((of(key), of(value))),
             _other => None,
         });
+
         match (group, &children[..], self.form) {
             (Group::Struct, _, Form::Compact) => {
                 serializer.collect_seq(fields.map(|(_name, value)| value))
@@ -257,6 +259,7 @@ impl fmt::Display for Tree {
             Self::Bytes(bytes) => return show_bytes(bytes, f),
             Self::Group(group, children) => (group, &children[..]),
         };
+
         match (group, children) {
             // This is how a variant with fields is encoded.
             (Group::Map, [entry])

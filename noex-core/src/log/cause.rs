@@ -45,6 +45,7 @@ impl Cause {
         if is_partition || !line.site.is_folded || is_always_logged(line.kind()) {
             return None;
         }
+
         let key = fields.iter().find(|(name, _)| *name == "key");
         let key = key.map_or("", |(_, key)| key);
         let mut subject = DefaultHasher::new();
@@ -61,6 +62,7 @@ impl Cause {
                 (name, value).hash(&mut subject);
             }
         }
+
         Some(Self {
             site: std::ptr::from_ref(line.site).addr(),
             subject: Some(subject.finish()),

@@ -63,6 +63,7 @@ impl Line {
                 values.push(value.clipped());
             }
         }
+
         Self {
             site,
             message: clip(text_of(message)),

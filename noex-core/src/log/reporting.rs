@@ -45,15 +45,18 @@ pub fn report(
     if node.test_control().is_killed() {
         return;
     }
+
     node.record_event(&line);
     let Some(cause) = Cause::of(&line) else {
         return line.write();
     };
+
     let mut repeats = node.event_log().repeats.lock();
     let first = repeats.add(cause, line, node.uptime());
     let needs_task = first.is_none() && !std::mem::replace(&mut repeats.has_task, true);
     // A subscriber can run any code, so the lock must be free.
     drop(repeats);
+
     if let Some(line) = first {
         line.write();
     }

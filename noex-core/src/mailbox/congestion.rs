@@ -57,6 +57,7 @@ impl Congestion {
                 ..Self::default()
             };
         }
+
         let seen = (self.seen - handled) as usize;
         let items = batch.queue();
         let is_stop = |item: &Incoming<M>| matches!(item, Incoming::Info(info) if matches!(**info, Info::Stop(_)));
@@ -65,6 +66,7 @@ impl Congestion {
         if items.get(seen).is_some_and(is_stop) {
             return true;
         }
+
         let mut unseen = items.split_off(seen);
         let mut free = Vec::new();
         let mut is_mixed = false;
@@ -78,11 +80,13 @@ impl Congestion {
                 free.push(item);
             }
         }
+
         if is_mixed {
             // A node became congested during the scan, so `free` may contain items from it. Make
             // the next scan start from the beginning.
             self.seen = 0;
         }
+
         let is_ready = !free.is_empty() || !unseen.is_empty();
         items.append(&mut unseen);
         while let Some(item) = free.pop() {

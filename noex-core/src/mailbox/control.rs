@@ -144,6 +144,7 @@ impl Control {
         } else {
             Some(reason.clone())
         };
+
         let extras = match self.extras.as_deref() {
             Some(extras) if extras.dropped > 0 || extras.skipped != SkippedCalls::default() => {
                 Some(Box::new(MailboxExtras {
@@ -154,6 +155,7 @@ impl Control {
             }
             Some(_) | None => None,
         };
+
         if exit.is_none() && extras.is_none() {
             return None;
         }

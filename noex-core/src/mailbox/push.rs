@@ -138,6 +138,7 @@ impl<M> Mailbox<M> {
         {
             Arc::clone(account).set_capacity(self.capacity);
         }
+
         let state = self.state.lock();
         if state.sealed {
             return Err(PushError::Closed(message));
@@ -150,6 +151,7 @@ impl<M> Mailbox<M> {
         if !message.is_accepted() && !self.has_room_for(&state, size) {
             return Err(PushError::Full(message));
         }
+
         self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
         self.enqueue(state, Incoming::Encoded(message));
         Ok(())

@@ -27,6 +27,7 @@ impl<M> Mailbox<M> {
             self.sleep(state, batch, cx);
             return Poll::Pending;
         }
+
         // Swap instead of assigning: `place` is `None`, but an assignment would still check for a
         // value to drop.
         std::mem::swap(place, &mut state.first);
@@ -39,6 +40,7 @@ impl<M> Mailbox<M> {
         state.received += 1 + batch.len() as u64;
         self.taken
             .store(saturating_u32(batch.len()), Ordering::Relaxed);
+
         if state.has_waiting_senders() {
             // Wake the waiting senders here, because `update_batch_len` checks for them without the
             // lock and can miss one.

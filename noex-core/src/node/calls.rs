@@ -40,6 +40,7 @@ impl LocalNode {
         if message.remaining.is_some() {
             message.trace = TraceContext::current();
         }
+
         let calls = message.calls();
         let sent = match self.keyed_table_of(target) {
             Some((table, id)) => table.send(self, id, message),
@@ -108,10 +109,12 @@ impl LocalNode {
             }
             Some(_) | None => None,
         };
+
         let others = message.replies[usize::from(own.is_some())..].to_vec();
         for call in &others {
             self.watch_handle(*call, to);
         }
+
         let waiting = self.route_message(target, message).inspect_err(|_| {
             for call in &others {
                 self.inner().forwarded.lock().remove(*call);
@@ -120,6 +123,8 @@ impl LocalNode {
                 pending.redirect(own.call, to, me);
             }
         })?;
+
+        // The callers' nodes must know where the handles are, to fail the calls if `to` is lost.
         for ReplyAddress { node, call } in others {
             self.notify(Target::Node(node), Signal::CallMoved { call, to });
         }

@@ -224,6 +224,7 @@ impl LocalNode {
             }
             Some(_) | None => ExitReason::NoProcess,
         };
+
         let pid = missing_pid(to);
         self.notify(
             from,
@@ -288,6 +289,7 @@ impl LocalNode {
             .relations()
             .lock()
             .handle_exit(from, reason.clone(), linked);
+
         match effect {
             ExitEffect::None => {}
             // A server that has lost its name to a replacement must stop before it handles its
@@ -339,6 +341,7 @@ async fn report_dropped_casts(node: WeakNode) {
             };
             let key = key.map(|key| format!("{key:?}"));
             let node = own.node_of(from);
+
             report!(
                 warn,
                 own,
@@ -352,6 +355,8 @@ async fn report_dropped_casts(node: WeakNode) {
                  slower than its senders"
             );
         }
+
+        // The task must not keep the node alive while it sleeps.
         drop(own);
         tokio::time::sleep(REPORT_INTERVAL).await;
     }

@@ -135,11 +135,13 @@ impl LocalNode {
     ) -> Self {
         install_hook();
         let runtime = Handle::current();
+
         let deadlines = Arc::new(Deadlines::new());
         let timers = Arc::new(Timers::new());
         let ticking = Arc::clone(&timers);
         let ticking = async move { ticking.run().await };
         let timers_task = task::spawn_controlled(&runtime, test_control.clone(), Box::pin(ticking));
+
         let node = Self(Arc::new(Inner {
             id,
             creation,
@@ -170,10 +172,12 @@ impl LocalNode {
             timers,
             timers_task: timers_task.abort_handle(),
         }));
+
         let sweep = Arc::clone(&node.0.deadlines);
         let weak = node.downgrade();
         // The task ends by itself, after the node is dropped and its last call is over.
         drop(node.spawn_task(Box::pin(async move { sweep.run(weak).await })));
+
         runtimes::add(&node);
         node
     }

@@ -177,6 +177,7 @@ impl LocalNode {
     pub(super) fn notify_exit(&self, process: &dyn AnyProcess, reason: &ExitReason) {
         let pid = process.pid();
         let notifications = process.relations().lock().end();
+
         for (watcher, monitor) in notifications.watchers {
             self.notify(
                 watcher,
@@ -187,6 +188,7 @@ impl LocalNode {
                 },
             );
         }
+
         for other in notifications.links {
             let signal = Signal::Exit {
                 from: pid,
@@ -195,6 +197,7 @@ impl LocalNode {
             };
             self.notify(other, signal);
         }
+
         for (monitor, target) in notifications.monitoring {
             self.send_demonitor(pid, monitor, target);
         }

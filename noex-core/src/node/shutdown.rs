@@ -74,6 +74,7 @@ impl LocalNode {
         let deadline = Instant::now() + total;
         let mut left = self.roots();
         left.retain(|pid| Some(*pid) != kept);
+
         let mut killed = Vec::new();
         while Instant::now() < deadline
             && let Some(pid) = left.pop()
@@ -91,6 +92,7 @@ impl LocalNode {
                 killed.push((pid, ended));
             }
         }
+
         if !left.is_empty() {
             let processes = left.len();
             report!(
@@ -107,6 +109,7 @@ impl LocalNode {
             self.kill(pid);
         }
         let count = killed.len();
+
         // All killed processes share one deadline, so that the waits for blocked processes don't
         // add up.
         let deadline = Instant::now() + Self::KILL_TIMEOUT;

@@ -130,6 +130,7 @@ impl<M: Send + 'static> Receiver<M> {
         mut wanted: impl FnMut(&Incoming<M>) -> bool,
     ) -> Incoming<M> {
         poll_fn(|cx| self.inbox.poll_time_slice(&self.process, cx)).await;
+
         let mut seen = 0;
         poll_fn(|cx| {
             let coop = ready!(poll_proceed(cx));
@@ -138,6 +139,7 @@ impl<M: Send + 'static> Receiver<M> {
             while let Some(request) = ready!(poll_control(&self.process, &self.inbox.batch, cx)) {
                 drop(request);
             }
+
             let mailbox = self.process.mailbox();
             let batch = &mut self.inbox.batch;
             loop {
@@ -150,6 +152,7 @@ impl<M: Send + 'static> Receiver<M> {
                     trace(&self.process, &found);
                     return Poll::Ready(found);
                 }
+
                 seen = batch.len();
                 ready!(mailbox.poll_more(batch, cx));
             }
@@ -270,6 +273,7 @@ impl<M: Send + 'static> Inbox<M> {
             *place = self.batch.pop_front();
             mailbox.update_batch_len(self.batch.len());
         }
+
         if matches!(place, Some(Incoming::Message(_))) {
             return Poll::Ready(());
         }
@@ -279,6 +283,7 @@ impl<M: Send + 'static> Inbox<M> {
             *place = self.batch.pop_front();
             mailbox.update_batch_len(self.batch.len());
         }
+
         if let Some(taken) = place {
             mailbox.release(taken);
         }
@@ -330,6 +335,7 @@ fn poll_control<M: Send + 'static>(
         cx.waker().wake_by_ref();
         return Poll::Pending;
     }
+
     if flags & MARKED != 0 {
         mailbox.clear_mark();
         // Publish the exact mailbox length for the slow-handler check. The length is normally
@@ -341,6 +347,7 @@ fn poll_control<M: Send + 'static>(
         mailbox.clear_unanswered();
         fail_all(take_unanswered());
     }
+
     if flags & URGENT != 0
         && let Some(urgent) = mailbox.take_urgent()
     {
@@ -350,6 +357,7 @@ fn poll_control<M: Send + 'static>(
         // `resume` wakes the task.
         return Poll::Pending;
     }
+
     if flags & LEASED != 0 {
         ready!(process.node().poll_lease(process.pid(), cx));
         // Check the flags again: if the process was replaced during a pause, it was asked to exit

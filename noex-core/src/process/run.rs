@@ -82,6 +82,7 @@ where
         let Some(process) = this.process.take() else {
             return Poll::Ready(());
         };
+
         let mut flags = process.control_flags();
         if flags & UNBOUND != 0
             && let Some(waker) = waker
@@ -89,6 +90,7 @@ where
             process.bind_task(waker);
             flags = process.control_flags();
         }
+
         if flags & EXIT != 0
             && let Some(reason) = process.take_exit()
         {
@@ -102,11 +104,13 @@ where
             *this.process = Some(process);
             return Poll::Pending;
         }
+
         let mut scope = Scope::Process(process);
         let (polled, unanswered) = scope.run(|| catch(|| poll(this.body.as_mut())));
         let Scope::Process(process) = scope else {
             return Poll::Ready(());
         };
+
         match polled.unwrap_or_else(|panic| Poll::Ready(ExitReason::Panic(panic))) {
             Poll::Pending => {
                 *this.process = Some(process);

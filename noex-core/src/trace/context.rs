@@ -89,6 +89,7 @@ impl TraceContext {
             };
             values.push(String::from_utf8_lossy(value.as_ref()).into_owned());
         }
+
         let parent: Option<TraceParent> = parents.first().and_then(|text| text.parse().ok());
         if parent.is_none() {
             states.clear();

@@ -107,12 +107,14 @@ impl Scope {
             let span = new_span(&trace, outer, handler, None);
             return Self { trace, span };
         };
+
         let name = handler.map(exported_name);
         let span = new_span(&trace, outer, handler, name.as_deref());
         let is_root = trace.parent().is_none();
         if !is_root && !propagator.set_parent(&span, &trace) {
             return Self { trace, span };
         }
+
         let trace = match propagator.context_of(&span) {
             Some(of_span) => trace.moved_to(&of_span),
             None if is_root => trace.with_parent(TraceParent::random()),

@@ -117,6 +117,7 @@ fn perform<B: BlockingServer>(
             Err(reason) => Flow::Stop(reason),
         };
     };
+
     match job {
         Job::Call(call, deadline) => {
             cx.set_deadline(deadline);

@@ -47,6 +47,7 @@ impl Notes {
             (Some(caller), Some(reached)) => caller.last_id_of(reached),
             (None, _) | (_, None) => None,
         };
+
         let node = match error {
             // An earlier attempt may have been refused by another node.
             CallError::NoConnection { sent: false } => to.node.or(reached),
@@ -54,6 +55,7 @@ impl Notes {
             CallError::Timeout | CallError::DeadlineInherited if is_here => to.node.or(reached),
             _ => reached.or(to.node),
         };
+
         CallFailure(Box::new(Facts {
             error,
             message: self.message.or(unsent).unwrap_or("unknown"),

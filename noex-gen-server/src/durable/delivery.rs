@@ -466,6 +466,7 @@ impl Target {
         let invalid_message = |cause: String| {
             Change::Invalid(format!("a message for {kind} can't be stored: {cause}"))
         };
+
         match self {
             Self::Server(destination) => sink.change(match (destination, encoded) {
                 (Ok(destination), Ok(cast)) => Change::Message(destination, cast, digest),

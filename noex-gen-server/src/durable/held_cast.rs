@@ -26,6 +26,7 @@ pub(crate) fn hold_cast<S: GenServer>(
         Ok(to) => to,
         Err(error) => return Err(CastError::of(message, error)),
     };
+
     let held = Instant::now();
     let mut unsent = None;
     if let Some(node) = LocalNode::current()
@@ -34,6 +35,7 @@ pub(crate) fn hold_cast<S: GenServer>(
         unsent = Some(installed.held_casts.subscribe());
         installed.plain_casts.check::<S>(&node, &*to, &message);
     }
+
     effects::hold_cast(Box::pin(carrying(async move {
         let _unsent = unsent;
         // Count the time-out of a plain cast from when it was held. Otherwise the waits of many

@@ -47,6 +47,7 @@ pub(crate) fn serve_named<S: GenServer>(
     Accepted::<S>::register_all();
     let server = ServerLoop::new(receiver, ());
     versions::Catalog::note::<S>(server.cx.node());
+
     let mut host = None;
     if let Some(seat) = seat {
         host = server.cx.parent();
@@ -54,6 +55,7 @@ pub(crate) fn serve_named<S: GenServer>(
     }
     let location = locate(&names, host);
     let registration = register(&server.cx, location.as_ref(), names);
+
     Box::pin(async move {
         let started: Result<Running, ExitReason> = match (registration.await, location) {
             (Registration::Refused(error, name), _) => {
@@ -79,6 +81,7 @@ pub(crate) fn serve_named<S: GenServer>(
                 start(server, location, Ok(args.into_inner()), None).await
             }
         };
+
         match &started {
             Ok(_) => ready.send(Ok(())),
             Err(reason) => {
@@ -130,6 +133,7 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
 ) -> Result<Running, ExitReason> {
     let process = Arc::clone(server.cx.process());
     let effects = Effects::new(Arc::clone(&process), UNCONFIRMED);
+
     let first_state = async {
         let args = Contained::new(args?);
         let opening = open(&server.cx, location, &effects);
@@ -153,6 +157,7 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
                 return Err(not_started);
             }
         };
+
         // The state from `init` is stored too, because `init` may return a different state next
         // time.
         match server.cx.save(&state, Flow::Continue)? {
@@ -160,10 +165,12 @@ pub(crate) async fn start<S: GenServer, O: ExitHook<S>>(
             Flow::Stop(reason) => Err(NotStarted::from(reason)),
         }
     };
+
     let state = match effects.holding(Box::pin(first_state)).await {
         Ok(state) => state,
         Err(not_started) => return Err(server.give_up(not_started)),
     };
+
     // The process has its keeper until it ends, so that it is still terminated if its node may no
     // longer run it.
     let keeper = Arc::clone(server.cx.keeper());

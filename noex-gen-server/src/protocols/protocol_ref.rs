@@ -152,6 +152,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
                 Err(error) => return Err(CastError::of(message, error)),
             },
         };
+
         if effects::are_held() {
             return Arc::clone(target).hold_cast(message);
         }

@@ -141,6 +141,7 @@ impl<M: GenStateMachine> StateMachine<M> {
                 Output::Enter { from } => {
                     let enter = Event::Enter { from: from.clone() };
                     let transition = running.run(self.data.handle_event(state, enter, cx)).await;
+
                     let deadline = cx.stored_deadline();
                     let trace = running.trace();
                     let with_deadline = |event| EventWithDeadline::new(event, deadline, None);
@@ -162,6 +163,7 @@ impl<M: GenStateMachine> StateMachine<M> {
                         let event = event.into_inner();
                         let transition =
                             running.run(self.data.handle_event(state, event, cx)).await;
+
                         let now_in = running.trace();
                         let with_deadline =
                             |event| EventWithDeadline::new(event, deadline, now_in.clone());
@@ -176,10 +178,12 @@ impl<M: GenStateMachine> StateMachine<M> {
                 Output::Stop(reason) => return Flow::Stop(reason),
             };
             self.machine.handle_input(done, Instant::now().into_std());
+
             // Yield: a machine that always inserts events, or repeats an enter event, would block
             // other tasks, and could not be killed.
             consume_budget().await;
         }
+
         self.arm(cx);
         Flow::Continue
     }

@@ -67,6 +67,7 @@ impl Running {
             }
             _ => (trace.cloned(), Step::Continue, "postponed"),
         };
+
         let handler = Handler {
             step,
             protocol: Some(M::protocol()),

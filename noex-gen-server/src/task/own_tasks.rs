@@ -61,6 +61,7 @@ impl<S: GenServer> Context<S> {
                 work.await;
             }
         };
+
         // The link only makes the server the parent, so that the task pauses with it.
         let options = SpawnOptions::default().link(server);
         let task = node.spawn::<(), _, _>(options, |mut mailbox| async move {
@@ -72,6 +73,7 @@ impl<S: GenServer> Context<S> {
         });
         node.unlink(task.pid(), server);
         self.pending_work().tasks.add(node, task.pid());
+
         let begin = move || {
             // This only fails if the task has been ended.
             let _ended: Result<(), ()> = go.send(());

@@ -167,12 +167,14 @@ impl<T: Send + 'static> TaskRef<T> {
         let mut options = SpawnOptions::default();
         let Links { parent, caller } = links;
         options.link = parent.or(caller);
+
         let process = node.spawn::<(), _, _>(options, |mailbox| async move {
             // Wait until `go` is dropped. The task must not end before its links and monitors
             // exist, because they report its end.
             let _opened: Result<(), _> = gate.await;
             compute(mailbox, future, tx).await
         });
+
         let pid = process.pid();
         if let (Some(_), Some(caller)) = (parent, caller) {
             // If the caller has already ended, this ends the task as well.
@@ -180,6 +182,7 @@ impl<T: Send + 'static> TaskRef<T> {
         }
         let ended = Some(node.ended(pid));
         drop(go);
+
         Self {
             node: node.clone(),
             pid,

@@ -52,6 +52,7 @@ pub fn load<S: GenServer>(stored: &EncodedState) -> Result<Loaded<S>, CallError>
     let state = Contained::new(decode_known::<S>(stored.format, &stored.data)?);
     let own = S::encode(&state)?;
     let written = choose_format::<S>(&state, own.clone());
+
     let reader = |format| upgrade::<S>(format).map(|(format, _)| format);
     let is_same_type =
         stored.format <= written.format && reader(stored.format) == reader(written.format);
@@ -74,6 +75,7 @@ pub fn load<S: GenServer>(stored: &EncodedState) -> Result<Loaded<S>, CallError>
         let is_exact = row == written;
         (row, dropped, is_exact)
     };
+
     Ok(Loaded {
         state: state.into_inner(),
         row,
@@ -109,12 +111,14 @@ fn across_types<S: GenServer>(
         };
         return Ok((row, dropped));
     };
+
     let as_old = |data: &[u8]| on_trial(|| (upgrade.reload)(data));
     let known = as_old(&stored.data)?;
     let dropped = preserve(&stored.data, &known, &|data| as_old(data).ok()).dropped;
     if dropped.is_empty() {
         return Ok((written.clone(), dropped));
     }
+
     // The migration has not seen these values, and the new format has no place for them.
     let format = written.format;
     let name = format!("noex.format_{}", stored.format);
@@ -124,10 +128,12 @@ fn across_types<S: GenServer>(
     if let Some(data) = with_old.filter(is_ignored) {
         return Ok((EncodedState { format, data }, dropped));
     }
+
     let again = on_trial(|| S::encode(&*decode::<S>(stored.format, &stored.data)?))?;
     if is_same(&again, own) {
         return Ok((stored.clone(), dropped));
     }
+
     let dropped = dropped[..dropped.len().min(PATHS_SHOWN_MAX)].join("`, `");
     let cause = format!("its migration would drop `{dropped}`: add this to the old type");
     Err(CallError::Codec(cause.into()))

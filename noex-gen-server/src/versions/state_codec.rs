@@ -90,6 +90,7 @@ impl<S: Wire> StateCodec<S> {
                 first.format < self.format,
                 "a migration must name an older format: raise the format number of the server"
             );
+
             let mut others = later;
             while let [other, tail @ ..] = others {
                 match (&first.direction, &other.direction) {
@@ -107,6 +108,7 @@ impl<S: Wire> StateCodec<S> {
             }
             rest = later;
         }
+
         Self {
             migrations,
             has_migrations: N > 0,

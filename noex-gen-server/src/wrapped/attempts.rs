@@ -191,6 +191,7 @@ where
                     None
                 }
             };
+
             if let Some(error) = error {
                 self.exchange.reply = None;
                 self.exchange.waiting = None;
@@ -211,6 +212,7 @@ where
             Address::Remote { node, target } => (CallEdge::remote(), node, target),
             Address::Unplaced(entity) => (CallEdge::remote(), entity.node.clone(), entity.target()),
         };
+
         let mut message = Encoded::empty(PROTOCOL, Some(self.exchange.options.timeout()));
         if let Some(make) = self.make.take() {
             let exchange = &mut self.exchange;
@@ -228,6 +230,7 @@ where
             self.exchange.reply = Some(reply);
             codec::encode_into(&mut message, &node, target.creation(), &handle)?;
         }
+
         let envelope = Envelope {
             protocol: protocol_of::<S>(),
             if_exists: self.if_exists,
@@ -236,6 +239,7 @@ where
         message.payload = progress.wrap(envelope);
         message.flow.can_wait = true;
         message.flow.order = self.to.order();
+
         let node = progress.node.insert(node);
         self.exchange.waiting = node.send_or_wait(&target, message)?;
         Ok(())

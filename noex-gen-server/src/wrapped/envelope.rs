@@ -107,6 +107,7 @@ impl Envelope {
             if_exists: flags & IF_EXISTS != 0,
             id: None,
         };
+
         if flags & (GIVEN | ONCE) != 0 {
             let (hash, mut rest) = bytes.split_first_chunk()?;
             let number = rest.try_get_u64().ok()?;

@@ -93,6 +93,7 @@ impl Repeats {
         if !error.is_not_executed() {
             self.uncertain = Some(error.clone());
         }
+
         let is_repeated = match self.cause_of(&error, outside) {
             // Like any call to an entity, it only follows a move.
             _ if !self.has_id => is_move(&error),
@@ -112,6 +113,7 @@ impl Repeats {
                 (Some(_), error) => error.forwarded(),
             });
         }
+
         // The first repeat follows at once, because the next process often exists already.
         let next = (2 * self.pause).clamp(PAUSE_MIN, PAUSE_MAX);
         let after = mem::replace(&mut self.pause, next);

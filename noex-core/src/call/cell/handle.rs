@@ -91,6 +91,7 @@ impl LocalReplier {
         let cell = ManuallyDrop::new(self).0;
         // SAFETY: this side has the handle, and the body belongs to it until `ANSWERED` is set.
         unsafe { cell.write_body(value) };
+
         let (mut word, caller) = cell.settle();
         while word & CALLER_DONE == 0 {
             let answered = word | ANSWERED | kind;
@@ -106,12 +107,14 @@ impl LocalReplier {
                 Err(now) => word = now,
             }
         }
+
         // SAFETY: the caller is done, so the body still belongs to the handle. It was written
         // above.
         let unwanted = unsafe { cell.read_body::<T>() };
         if cell.word.fetch_or(ANSWERED, Ordering::AcqRel) & PINNED == 0 {
             cell.recycle();
         }
+        // Drop the value last, because its destructor can panic or start other calls.
         drop(unwanted);
     }
 }

@@ -87,6 +87,7 @@ impl<R> ReplyReceiver<R> {
             if word & ANSWERED != 0 {
                 return Some(self.take(cell, word, holder));
             }
+
             let exported = cell.exported(word);
             let ok = Ordering::AcqRel;
             let err = Ordering::Acquire;
@@ -128,6 +129,7 @@ impl<R> ReplyReceiver<R> {
                 _reply => Outcome::Reply(cell.read_body()),
             }
         };
+
         let over = expired_outcome(cell);
         // If `expire` has pinned the cell, it recycles the cell itself.
         let is_held =
@@ -135,6 +137,7 @@ impl<R> ReplyReceiver<R> {
         if !is_held {
             cell.recycle();
         }
+
         match outcome {
             // Servers drop the handle of an expired call, which fails the call. Report the expiry
             // instead of that error.

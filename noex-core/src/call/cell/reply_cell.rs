@@ -244,6 +244,7 @@ impl ReplyCell {
         if !is_busy {
             return false;
         }
+
         self.waker_id.set(&caller);
         // SAFETY: `WAKER_LOCKED` was set while `SETTLED` was not, so the waker belongs to the
         // caller.
@@ -253,6 +254,7 @@ impl ReplyCell {
             drop(former);
             return true;
         }
+
         // SAFETY: `SETTLED` was set while the waker was locked, so the waker still belongs to the
         // caller.
         let missed = unsafe { self.swap_caller(None) };

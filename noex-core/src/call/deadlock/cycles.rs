@@ -67,6 +67,7 @@ impl<C: Copy + Ord> Walk<C> {
         if self.seen.contains_key(&at) {
             return;
         }
+
         loop {
             let walked = self.seen.entry(at).or_insert(0);
             if let Some(edge) = graph.get(&at).and_then(|edges| edges.get(*walked)) {

@@ -106,9 +106,11 @@ impl<C: Copy + Ord> Probes<C> {
         for (number, known) in std::mem::take(&mut self.known) {
             earlier.insert(known.wait.call, (number, known));
         }
+
         if earlier.is_empty() || self.visits.len() >= VISITS_MAX {
             self.visits.clear();
         }
+
         self.numbers_by_caller.clear();
         for wait in reachable(waits, called) {
             let (number, known) = match earlier.remove(&wait.call) {
@@ -124,6 +126,7 @@ impl<C: Copy + Ord> Probes<C> {
                     (self.last_number, known)
                 }
             };
+
             self.known.insert(number, known);
             let numbers = self.numbers_by_caller.entry(wait.caller).or_default();
             numbers.push(number);

@@ -25,6 +25,7 @@ pub(super) fn waits_of(node: &LocalNode, owner: u32) -> Vec<Wait<WaitingCall>> {
     if calls.is_empty() {
         return waits;
     }
+
     let encoded = node.outbound_calls().by_cell();
     let fails_all = node.deadlock_reports().fails_calls();
     for call in calls {
@@ -37,6 +38,7 @@ pub(super) fn waits_of(node: &LocalNode, owner: u32) -> Vec<Wait<WaitingCall>> {
             None if call.edge.is_edge() => Some(Callee::Process(call.edge.callee())),
             None => None,
         };
+
         // Check the generation again: if the call has ended in the meantime, the values read above may
         // belong to another call.
         if let Some(callee) = callee

@@ -111,6 +111,8 @@ impl Check<'_> {
     fn run_probes(&self, probes: &mut Probes<WaitingCall>, now: std::time::Instant) {
         let inbound = self.node.inbound_calls();
         let is_remote = |wait: &Wait<_>| matches!(wait.callee, Callee::Remote(..));
+        // A call only sends a probe if another node waits for its caller. Otherwise each slow call
+        // would cause traffic.
         let called = if self.waits.iter().any(is_remote) {
             inbound.receivers_of_others(self.node.creation())
         } else {
@@ -118,6 +120,7 @@ impl Check<'_> {
         };
         probes.handle_waits(&self.waits, called, now);
         probes.handle_timeout(now);
+
         for (from, probe) in self.node.deadlock_reports().probes.take() {
             match probe {
                 Probe::Search { call, path } => {
@@ -128,6 +131,7 @@ impl Check<'_> {
                 Probe::Confirm { cycle, chain } => self.confirm(probes, cycle, chain),
             }
         }
+
         while let Some(output) = probes.poll_output() {
             match output {
                 Output::Forward { to, call, path } => {
@@ -150,9 +154,12 @@ impl Check<'_> {
             if hop.node != self.node.creation() {
                 return Probe::Confirm { cycle, chain }.send(self.node, hop.node);
             }
+            // The same call must still wait, or calls that never waited at the same time could form
+            // a cycle.
             let Some(wait) = probes.find(hop) else {
                 return;
             };
+
             if chain.len() == cycle.len() {
                 if probes.handle_confirmed(hop) {
                     self.report(chain);
@@ -162,6 +169,7 @@ impl Check<'_> {
                 }
                 return;
             }
+
             match self.describe(wait.caller) {
                 Some(process) => chain.push(process),
                 None => return,

@@ -152,9 +152,11 @@ impl<S: HasLog> Log<S> {
             let Some(&(last, _)) = page.entries.last() else {
                 break;
             };
+
             for (number, data) in &page.entries {
                 entries.push(decode::<S>(source, *number, data)?);
             }
+
             let is_at_end = match from {
                 LogPosition::After(_) => last + 1 >= page.next,
                 LogPosition::Before(_) => last <= page.first,

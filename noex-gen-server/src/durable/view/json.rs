@@ -64,6 +64,7 @@ fn scan(json: &[u8]) -> Result<(Vec<u8>, Vec<usize>), String> {
     let mut open = Vec::new();
     let mut is_in_string = false;
     let mut is_escaped = false;
+
     for (at, &byte) in json.iter().enumerate() {
         sorted.push(byte);
         match byte {
@@ -95,6 +96,7 @@ fn scan(json: &[u8]) -> Result<(Vec<u8>, Vec<usize>), String> {
             _ => {}
         }
     }
+
     Ok((sorted, nuls))
 }
 
