@@ -406,8 +406,8 @@ impl Effects {
     }
 
     fn poll_cast(&self, cast: &mut Cast, cx: &mut Context<'_>) -> Poll<()> {
-        let polled = self.as_process(&CallError::ReplyDropped, || cast.as_mut().poll(cx));
-        polled.unwrap_or(Poll::Ready(()))
+        self.as_process(&CallError::ReplyDropped, || cast.as_mut().poll(cx))
+            .unwrap_or(Poll::Ready(()))
     }
 
     /// Runs `work` with the process as the sender. If `work` drops a reply handle, its call fails

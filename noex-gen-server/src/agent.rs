@@ -174,8 +174,9 @@ impl<T: Send + 'static, R: Send + 'static, D: Dest<Agent<T>>> Future for AgentCa
     type Output = Result<R, CallError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
-        let polled = Pin::new(&mut self.call).poll(cx);
-        polled.map(|outcome| outcome.map(|NodeLocal(reply)| reply))
+        Pin::new(&mut self.call)
+            .poll(cx)
+            .map(|outcome| outcome.map(|NodeLocal(reply)| reply))
     }
 }
 

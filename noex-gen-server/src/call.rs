@@ -287,11 +287,14 @@ where
 
             let sent = match (self.to.route(), self.exchange.unqueued.take()) {
                 (Ok(address), None) => {
-                    let sent = handover.send_again(channel, &address, &self.exchange.options);
-                    sent.map(|(reply, waiting)| {
-                        self.exchange.reply = Some(reply);
-                        self.exchange.waiting = waiting;
-                    })
+                    match handover.send_again(channel, &address, &self.exchange.options) {
+                        Ok((reply, waiting)) => {
+                            self.exchange.reply = Some(reply);
+                            self.exchange.waiting = waiting;
+                            Ok(())
+                        }
+                        Err(error) => Err(error),
+                    }
                 }
                 (Ok(address), Some(unqueued)) => self.send_unqueued(address, *unqueued, cx),
                 (Err(error), unqueued) => {

@@ -93,11 +93,13 @@ where
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         if let Some((to, make)) = self.unsent.take() {
             let options = self.options;
-            let calls = to.into_iter().map(|to| {
-                let call = S::call(to.clone(), make.clone()).options(options);
-                (to, State::Waiting(call))
-            });
-            self.calls = calls.collect();
+            self.calls = to
+                .into_iter()
+                .map(|to| {
+                    let call = S::call(to.clone(), make.clone()).options(options);
+                    (to, State::Waiting(call))
+                })
+                .collect();
         }
 
         let mut is_waiting = false;

@@ -63,13 +63,13 @@ pub(crate) fn send_to<S: GenServer, D: Dest<S>>(
             (outcome, _) => outcome,
         },
         Ok(Address::Unplaced(entity)) if entity.is_host => {
-            let held = entity.hold_cast::<S>(message, false);
-            held.map_err(|(message, error)| {
-                if error == CallError::Full {
-                    S::COUNT_REFUSED_CAST();
-                }
-                CastError::of(message, error)
-            })
+            let Err((message, error)) = entity.hold_cast::<S>(message, false) else {
+                return Ok(());
+            };
+            if error == CallError::Full {
+                S::COUNT_REFUSED_CAST();
+            }
+            Err(CastError::of(message, error))
         }
         // Encode the cast now, while its sender can still be told if that fails.
         Ok(Address::Unplaced(entity)) => {

@@ -147,8 +147,9 @@ impl<S: GenServer> Context<S> {
     }
 
     pub(crate) fn is_asked_to_stop(&self) -> bool {
-        let pending_work = self.pending_work.get();
-        pending_work.is_some_and(|work| work.is_asked_to_stop())
+        self.pending_work
+            .get()
+            .is_some_and(|work| work.is_asked_to_stop())
     }
 
     pub(crate) fn seat(&self) -> Option<Seat> {
@@ -161,11 +162,10 @@ impl<S: GenServer> Context<S> {
     }
 
     pub(crate) fn next_continuation(&self) -> Option<Box<dyn Any + Send>> {
-        let pending_work = self
-            .pending_work
+        self.pending_work
             .get()
-            .filter(|pending_work| pending_work.is_pending())?;
-        pending_work.next_continuation()
+            .filter(|pending_work| pending_work.is_pending())?
+            .next_continuation()
     }
 
     /// Returns the deadline in a form that can be stored, or passed to another thread.

@@ -284,8 +284,11 @@ impl<S: GenServer> Dest<S> for (&str, &NodeId) {
         if id == node.id() {
             return name.resolve();
         }
-        let peer = node.peers().into_iter().find(|peer| peer.id == *id);
-        let peer = peer.ok_or(CallError::NoConnection { sent: false })?;
+        let peer = node
+            .peers()
+            .into_iter()
+            .find(|peer| peer.id == *id)
+            .ok_or(CallError::NoConnection { sent: false })?;
         let target = Target::Named {
             node: peer.creation,
             name: name.into(),

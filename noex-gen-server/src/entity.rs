@@ -129,8 +129,9 @@ pub async fn locate(
     stop: Option<ExitReason>,
     timeout: Duration,
 ) -> Result<Pid, CallError> {
-    let call = AnyEntity::call(id, |reply| Locate { stop, reply });
-    call.timeout(timeout).await
+    AnyEntity::call(id, |reply| Locate { stop, reply })
+        .timeout(timeout)
+        .await
 }
 
 /// A call that asks an entity for its pid, and can also stop it. The message loop answers it

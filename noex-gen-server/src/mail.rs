@@ -71,11 +71,13 @@ impl<S: GenServer> AnyRequest for Option<Contained<Request<S>>> {
         if let Some(guard) = request.guard() {
             guard.note_receiver(&process);
         }
-        let pushed = process.mailbox().push_accepted(request.into_inner());
-        pushed.map_err(|(PushError::Full(request) | PushError::Closed(request))| {
-            *self = Some(Contained::new(request));
-            CallError::NoProcess
-        })
+        match process.mailbox().push_accepted(request.into_inner()) {
+            Ok(()) => Ok(()),
+            Err(PushError::Full(request) | PushError::Closed(request)) => {
+                *self = Some(Contained::new(request));
+                Err(CallError::NoProcess)
+            }
+        }
     }
 
     fn as_any(&mut self) -> &mut dyn Any {
@@ -190,8 +192,10 @@ impl Mail {
     #[expect(clippy::result_large_err, reason = "the error contains the message")]
     pub fn deliver(mut self, node: &LocalNode, pid: Pid) -> Result<(), (Self, CallError)> {
         if let Some(unencoded) = &mut self.request {
-            let pushed = unencoded.request.push(node, pid);
-            return pushed.map_err(|error| (self, error));
+            return unencoded
+                .request
+                .push(node, pid)
+                .map_err(|error| (self, error));
         }
         let refused = |message: Box<Encoded>, error| (Self::new(*message, Instant::now()), error);
         node.try_deliver(pid, self.into_message())
@@ -286,8 +290,10 @@ impl Mail {
     /// Returns the number of bytes that its baggage and `tracestate` count for in addition.
     #[must_use]
     pub fn baggage_size(&self) -> usize {
-        let trace = self.message.trace.as_ref();
-        trace.map_or(0, TraceContext::counted_size)
+        self.message
+            .trace
+            .as_ref()
+            .map_or(0, TraceContext::counted_size)
     }
 
     fn remaining(&self) -> Option<Duration> {

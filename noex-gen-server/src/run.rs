@@ -522,10 +522,13 @@ fn decode<S: GenServer>(inbound: Inbound, cx: &mut Context<S>) -> Action<S> {
         })
     };
 
-    decoded.unwrap_or_else(|error| {
-        report_undecodable(cx.pid(), from, &error);
-        Action::Nothing
-    })
+    match decoded {
+        Ok(action) => action,
+        Err(error) => {
+            report_undecodable(cx.pid(), from, &error);
+            Action::Nothing
+        }
+    }
 }
 
 /// Drops an encoded call, because its caller has stopped waiting.

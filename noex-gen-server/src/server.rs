@@ -438,12 +438,13 @@ pub trait GenServer: Sized + Send + 'static {
         to: impl IntoIterator<Item = D>,
         make: impl Fn() -> Self::Cast,
     ) -> Vec<(D, CastError<Self::Cast>)> {
-        let sent = to.into_iter().map(|to| {
-            let result = Self::cast(&to, make());
-            (to, result)
-        });
-        sent.filter_map(|(to, result)| Some((to, result.err()?)))
-            .collect()
+        let mut failures = Vec::new();
+        for to in to {
+            if let Err(error) = Self::cast(&to, make()) {
+                failures.push((to, error));
+            }
+        }
+        failures
     }
 
     /// Asks the server to stop once it has handled the messages that were sent to it before, and

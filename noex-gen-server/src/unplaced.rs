@@ -66,8 +66,10 @@ impl Unplaced {
         let encoded = EncodedLater::default();
         let size = size_of::<Request<S>>();
         let mail = Mail::of_request(call, size, Some(timeout), Some(Arc::clone(&encoded)));
-        let held = self.table.hold(&self.node, &self.id, mail);
-        held.map(|()| encoded).map_err(|(_call, error)| error)
+        self.table
+            .hold(&self.node, &self.id, mail)
+            .map(|()| encoded)
+            .map_err(|(_call, error)| error)
     }
 
     /// Queues a cast, or returns it with the cause. No limit refuses a cast that `is_accepted`.
@@ -84,13 +86,14 @@ impl Unplaced {
         if is_accepted {
             mail.accept();
         }
-        let held = self.table.hold(&self.node, &self.id, mail);
-        held.map_err(|(mail, error)| {
-            let request = mail
-                .into_request::<S>()
-                .expect("the table returns the same cast");
-            (into_cast(request), error)
-        })
+        self.table
+            .hold(&self.node, &self.id, mail)
+            .map_err(|(mail, error)| {
+                let request = mail
+                    .into_request::<S>()
+                    .expect("the table returns the same cast");
+                (into_cast(request), error)
+            })
     }
 }
 

@@ -28,9 +28,11 @@ impl LocalNode {
         };
         let mut callees = BTreeSet::new();
         pool::for_each(|_chunk, cells| {
-            let waiting = cells.iter().filter(|cell| cell.waiting().is_some());
-            let edges = waiting.map(|cell| cell.edge().get());
-            let own = edges.filter(|edge| edge.is_edge() && edge.caller() == caller);
+            let own = cells
+                .iter()
+                .filter(|cell| cell.waiting().is_some())
+                .map(|cell| cell.edge().get())
+                .filter(|edge| edge.is_edge() && edge.caller() == caller);
             callees.extend(own.map(|edge| edge.callee()));
         });
         let is_callee = |pid: &Pid| address(*pid).is_some_and(|callee| callees.contains(&callee));

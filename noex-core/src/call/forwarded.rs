@@ -31,7 +31,9 @@ impl ForwardedHandles {
     /// Forgets the calls of the node `lost`. Removes and returns the handles that were sent there.
     pub(crate) fn disconnect(&mut self, lost: Creation) -> Vec<ReplyAddress> {
         self.0.retain(|call, _| call.node != lost);
-        let sent = self.0.extract_if(.., |_, to| *to == lost);
-        sent.map(|(call, _)| call).collect()
+        self.0
+            .extract_if(.., |_, to| *to == lost)
+            .map(|(call, _)| call)
+            .collect()
     }
 }

@@ -70,9 +70,9 @@ impl InboundCall {
 
 impl Drop for InboundCall {
     fn drop(&mut self) {
-        self.take_replies()
-            .map(Unanswered::Remote)
-            .for_each(fail_unanswered);
+        for remote in self.take_replies() {
+            fail_unanswered(Unanswered::Remote(remote));
+        }
     }
 }
 
@@ -195,8 +195,9 @@ impl Inbound {
         } else {
             error.clone().forwarded()
         };
-        call.take_replies()
-            .for_each(|remote| remote.fail(error.clone()));
+        for remote in call.take_replies() {
+            remote.fail(error.clone());
+        }
     }
 
     /// Answers a call without decoding it. If effects are held, so is the answer.
@@ -245,8 +246,9 @@ impl Inbound {
     #[doc(hidden)]
     #[must_use]
     pub fn into_encoded(self) -> Encoded {
-        let remaining = self.deadline();
-        let remaining = remaining.map(|at| at.saturating_duration_since(Instant::now()));
+        let remaining = self
+            .deadline()
+            .map(|at| at.saturating_duration_since(Instant::now()));
         let mut replies = Vec::new();
         let mut trace = None;
         if let Some(mut call) = self.call {
@@ -466,8 +468,11 @@ impl InboundCalls {
 
     /// Returns the addresses of the processes that have calls from other nodes than `own`.
     pub(super) fn receivers_of_others(&self, own: Creation) -> BTreeSet<usize> {
-        let calls = self.open.iter().filter(|open| open.key().node != own);
-        calls.filter_map(|open| *open.value()).collect()
+        self.open
+            .iter()
+            .filter(|open| open.key().node != own)
+            .filter_map(|open| *open.value())
+            .collect()
     }
 
     pub(crate) fn len(&self) -> usize {

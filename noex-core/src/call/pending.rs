@@ -109,8 +109,9 @@ impl PendingCalls {
     /// Returns the calls whose reply handle may have been lost together with the node `lost`.
     pub(crate) fn depending_on(&self, lost: Creation) -> Vec<CallRef> {
         let table = self.0.lock();
-        let entries = table.entries.iter();
-        entries
+        table
+            .entries
+            .iter()
             .filter(|(_, entry)| entry.handle_owner.depends_on(lost))
             .map(|(index, entry)| call_ref(index, entry.generation))
             .collect()
@@ -127,8 +128,9 @@ impl PendingCalls {
     /// Returns the nodes that have the reply handles.
     pub(crate) fn holders(&self) -> BTreeSet<Creation> {
         let table = self.0.lock();
-        let entries = table.entries.iter();
-        entries
+        table
+            .entries
+            .iter()
             .map(|(_, entry)| entry.handle_owner.holder())
             .collect()
     }
@@ -137,11 +139,10 @@ impl PendingCalls {
     /// `caller`.
     pub(super) fn holders_for(&self, caller: usize) -> BTreeSet<Creation> {
         let table = self.0.lock();
-        let entries = table
+        table
             .entries
             .iter()
-            .filter(|(_, entry)| entry.replier.caller() == caller);
-        entries
+            .filter(|(_, entry)| entry.replier.caller() == caller)
             .map(|(_, entry)| entry.handle_owner.holder())
             .collect()
     }

@@ -78,8 +78,10 @@ impl ReplyHandleOwner {
             self.early.push((from, step));
         }
         loop {
-            let mut early = self.early.iter();
-            let next = early.position(|(from, step)| self.counts(*from, step))?;
+            let next = self
+                .early
+                .iter()
+                .position(|(from, step)| self.counts(*from, step))?;
             let (_from, step) = self.early.remove(next);
             match step {
                 Step::Moved(to) => self.pass_on(to),

@@ -79,7 +79,8 @@ impl<'de> Arguments<'de> {
             likely => likely,
         };
         let mut rest = *input;
-        if let (Some(&likely), Some(name)) = (likely, rest.short_text())
+        if let Some(&likely) = likely
+            && let Some(name) = rest.short_text()
             && are_equal(likely.as_bytes(), name)
         {
             *input = rest;
@@ -152,8 +153,9 @@ pub(super) fn drop_all(message: Reader<'_>) -> Result<Reader<'_>, Error> {
 pub(super) fn drop_all_but_handle(message: Reader<'_>) -> Result<[Reader<'_>; 2], Error> {
     let mut outline = Outline::read(message)?;
     let is_named = |entry: &Entry<'_>| entry.name == b"reply";
-    let index = outline.only_handle();
-    let index = index.or_else(|| outline.entries.iter().position(is_named));
+    let index = outline
+        .only_handle()
+        .or_else(|| outline.entries.iter().position(is_named));
     let handle = &mut outline.entries[index.ok_or_else(no_handle)?];
     handle.field = Some(HANDLE);
     let handle = handle.value;
@@ -201,8 +203,9 @@ impl<'de> Outline<'de> {
                 .iter()
                 .any(|entry| entry.name == field.as_bytes())
         };
-        let free = fields.iter().copied();
-        let free: Vec<Name> = free
+        let free: Vec<Name> = fields
+            .iter()
+            .copied()
             .filter(|field| *field != HANDLE && !is_sent(field))
             .collect();
 

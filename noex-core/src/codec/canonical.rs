@@ -124,8 +124,11 @@ fn end_variant(out: &mut Vec<u8>, start: usize, inner: usize, content: Content) 
 impl Parts<'_> {
     /// Where the next part of a sorted collection begins.
     fn next_start(&self) -> usize {
-        let last = self.ends.as_ref().and_then(|ends| ends.last());
-        last.copied().unwrap_or(self.start + 1)
+        self.ends
+            .as_ref()
+            .and_then(|ends| ends.last())
+            .copied()
+            .unwrap_or(self.start + 1)
     }
 
     /// Ends a part with `value`.

@@ -579,7 +579,11 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         let has_fields = self.open_variant()?;
         self.guess_name(variants);
         let read = visitor.visit_enum(Variant {
-            message: (name == MESSAGE).then_some(self.input),
+            message: if name == MESSAGE {
+                Some(self.input)
+            } else {
+                None
+            },
             decoder: &mut *self,
             has_fields,
         });
@@ -704,7 +708,11 @@ impl<'de> Variant<'_, 'de> {
     #[inline]
     fn message_with_entries(&mut self) -> Option<Reader<'de>> {
         let message = self.message?;
-        (self.has_fields && self.decoder.input.is_at_map()).then_some(message)
+        if self.has_fields && self.decoder.input.is_at_map() {
+            Some(message)
+        } else {
+            None
+        }
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
@@ -716,7 +724,7 @@ impl<'de> Variant<'_, 'de> {
         let next = { self.decoder.input }.peek().unwrap_or(NIL);
         Ok(Some(Arguments::new(
             message,
-            self.has_fields.then_some(next),
+            if self.has_fields { Some(next) } else { None },
             fields,
         )))
     }

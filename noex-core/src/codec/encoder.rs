@@ -93,8 +93,11 @@ impl Encoder {
     pub(super) fn lead_size(&self) -> Option<usize> {
         let (position, open) = self.last_bytes;
         let doubts = self.doubts();
-        (open == doubts.open && doubts.are_all_counted() && !doubts.may_hide_scope)
-            .then_some(position)
+        if open == doubts.open && doubts.are_all_counted() && !doubts.may_hide_scope {
+            Some(position)
+        } else {
+            None
+        }
     }
 
     #[inline]
@@ -170,7 +173,7 @@ impl Encoder {
             "serde can't read a 128-bit number within `flatten`, `tag` or `untagged`",
         )?;
         self.add_doubt();
-        let small = small.filter(|_| self.form.is_marked());
+        let small = if self.form.is_marked() { small } else { None };
         match small.map(|number| (u64::try_from(number), i64::try_from(number))) {
             Some((Ok(unsigned), _)) => self.serialize_u64(unsigned),
             Some((_, Ok(signed))) => self.serialize_i64(signed),
@@ -237,7 +240,9 @@ impl Encoder {
         self.out.truncate(start);
         self.add_fragile("this `Some` would come back as `None`")?;
         self.doubts.get_mut().hides_some = true;
-        (0..marks).try_for_each(|_| self.out.put_array([MARK]))?;
+        for _ in 0..marks {
+            self.out.put_array([MARK])?;
+        }
         self.out.put_array([NIL])
     }
 
@@ -507,7 +512,11 @@ impl<'a> Serializer for &'a mut Encoder {
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Written {
         let items = items.into_iter();
         let (len, len_max) = items.size_hint();
-        let len = (len_max == Some(len)).then_some(len);
+        let len = if len_max == Some(len) {
+            Some(len)
+        } else {
+            None
+        };
         let mut items = items.peekable();
         // These are the iterators that `rmp-serde` takes for those of a slice or a `Vec`.
         if const {

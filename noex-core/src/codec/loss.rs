@@ -43,10 +43,11 @@ fn compare(original: Reader<'_>, copy: Reader<'_>) -> (usize, usize) {
 
 /// Leaves out the sizes of maps, so that a field that only the copy has does not count as a loss.
 fn sorted_hashes(input: Reader<'_>) -> Vec<u64> {
-    let tokens = input
+    let mut hashes: Vec<u64> = input
         .tokens()
-        .filter(|token| !matches!(token, Token::Map(1..)));
-    let mut hashes: Vec<u64> = tokens.map(hash).collect();
+        .filter(|token| !matches!(token, Token::Map(1..)))
+        .map(hash)
+        .collect();
     hashes.sort_unstable();
     hashes
 }

@@ -47,8 +47,9 @@ impl Search {
             });
             let names = shared_names(earlier.iter().chain(loaded));
             self.match_by(earlier, loaded, &mut partners, |item| {
-                let shared = plain_fields(item).filter(|(name, _)| names.contains(name));
-                shared.collect::<BTreeSet<_>>()
+                plain_fields(item)
+                    .filter(|(name, _)| names.contains(name))
+                    .collect::<BTreeSet<_>>()
             });
             self.match_by(earlier, loaded, &mut partners, |_| ());
         }
@@ -127,16 +128,18 @@ pub(super) fn fits<'a>(earlier: &Tree<'a>, loaded: &Tree<'a>) -> bool {
         (Shape::Map(earlier), Shape::Map(loaded)) if loaded.len() <= SCANNED_MAX => {
             earlier.iter().all(|entry| {
                 let key = key_of(entry);
-                let partner = loaded.iter().find(|other| key_of(other) == key);
-                partner.is_none_or(|other| fits(&entry.value, &other.value))
+                loaded
+                    .iter()
+                    .find(|other| key_of(other) == key)
+                    .is_none_or(|other| fits(&entry.value, &other.value))
             })
         }
-        (Shape::Map(earlier), Shape::Map(loaded)) => {
-            let mut pairs = earlier.iter().zip(partners_by_key(earlier, loaded));
-            pairs.all(|(entry, partner)| {
+        (Shape::Map(earlier), Shape::Map(loaded)) => earlier
+            .iter()
+            .zip(partners_by_key(earlier, loaded))
+            .all(|(entry, partner)| {
                 partner.is_none_or(|index| fits(&entry.value, &loaded[index].value))
-            })
-        }
+            }),
         (Shape::List(items), Shape::List(others)) => {
             items.iter().zip(others).all(|(one, two)| fits(one, two))
                 || earlier.equals(loaded, Lists::Unordered)
@@ -155,12 +158,14 @@ fn key_of<'a>(entry: &Entry<'a>) -> Cow<'a, [u8]> {
 
 /// Returns the names of the [plain fields](plain_fields) that all of the `items` have.
 fn shared_names<'t, 'a: 't>(items: impl Iterator<Item = &'t Tree<'a>>) -> BTreeSet<&'a [u8]> {
-    let names = items.map(|item| {
-        plain_fields(item)
-            .map(|(name, _)| name)
-            .collect::<BTreeSet<_>>()
-    });
-    names.reduce(|all, own| &all & &own).unwrap_or_default()
+    items
+        .map(|item| {
+            plain_fields(item)
+                .map(|(name, _)| name)
+                .collect::<BTreeSet<_>>()
+        })
+        .reduce(|all, own| &all & &own)
+        .unwrap_or_default()
 }
 
 /// Returns the encoded names and values of the fields that are neither lists nor maps.
@@ -169,6 +174,8 @@ fn plain_fields<'a>(item: &Tree<'a>) -> impl Iterator<Item = (&'a [u8], &'a [u8]
         Shape::Map(entries) => &entries[..],
         Shape::Leaf(_) | Shape::List(_) => &[],
     };
-    let plain = entries.iter().filter(|entry| entry.value.leaf().is_some());
-    plain.map(|entry| (entry.key.bytes, entry.value.bytes))
+    entries
+        .iter()
+        .filter(|entry| entry.value.leaf().is_some())
+        .map(|entry| (entry.key.bytes, entry.value.bytes))
 }

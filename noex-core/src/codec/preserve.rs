@@ -135,8 +135,10 @@ impl Pair<'_> {
     /// Returns `true` if a load of these bytes results in the loaded state.
     fn comes_back(&self, bytes: &[u8]) -> bool {
         let again = (self.reload)(bytes);
-        let again = again.as_deref().and_then(Tree::parse);
-        again.is_some_and(|tree| tree.equals(&self.loaded, Lists::Unordered))
+        again
+            .as_deref()
+            .and_then(Tree::parse)
+            .is_some_and(|tree| tree.equals(&self.loaded, Lists::Unordered))
     }
 
     /// Adds one new field after the other. The type refuses one that it has read under another name.

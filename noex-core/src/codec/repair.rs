@@ -79,8 +79,8 @@ pub(super) struct Reading<'de> {
 /// Returns `true` unless a byte string of `input` has become something else in the decoded value.
 pub(super) fn keeps_bytes(input: Reader<'_>, decoded: Write<'_>) -> bool {
     let count = |input: Reader<'_>| {
-        let tokens = input.tokens();
-        tokens
+        input
+            .tokens()
             .filter(|token| matches!(token, Token::Bytes(_)))
             .count()
     };
@@ -254,8 +254,7 @@ impl<'de> Reading<'de> {
         let fields = reached
             .iter()
             .rev()
-            .map(|site| (site.kind, Some(site.field)));
-        let fields = fields
+            .map(|site| (site.kind, Some(site.field)))
             .filter(|switch| seen.insert(*switch))
             .take(FIELDS_MAX);
         kinds.into_iter().chain(fields).collect()

@@ -214,8 +214,10 @@ impl<'de> Reader<'de> {
 
     #[inline]
     fn fixed<const N: usize>(&mut self) -> Result<[u8; N], Error> {
-        let bytes = self.take(N)?.first_chunk();
-        bytes.copied().ok_or_else(Error::truncated)
+        self.take(N)?
+            .first_chunk()
+            .copied()
+            .ok_or_else(Error::truncated)
     }
 
     #[inline]
@@ -223,8 +225,7 @@ impl<'de> Reader<'de> {
         if self.input.len() < len {
             self.skip_empty_parts();
         }
-        let taken = self.input.split_off(..len);
-        taken.ok_or_else(Error::truncated)
+        self.input.split_off(..len).ok_or_else(Error::truncated)
     }
 
     #[cold]

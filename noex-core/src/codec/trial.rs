@@ -85,8 +85,8 @@ pub(super) fn make_copy(
     parts: &[Bytes],
     inspect: Inspect<'_>,
 ) -> Result<(), Error> {
-    let copied = on_trial(parts, || discarding(|| catch(|| copy(decoder, inspect))));
-    copied.unwrap_or_else(|panic| Err(Error::foreign(panic)))
+    on_trial(parts, || discarding(|| catch(|| copy(decoder, inspect))))
+        .unwrap_or_else(|panic| Err(Error::foreign(panic)))
 }
 
 /// Keeps the compact form, which `encoder` has written to `payload`, if the value comes back from

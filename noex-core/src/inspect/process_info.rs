@@ -395,8 +395,10 @@ pub(crate) struct Origin {
 
 impl Origin {
     pub(crate) fn new(node: &LocalNode, options: &SpawnOptions) -> Self {
-        let parent = options.link.or_else(current_pid);
-        let parent = parent.filter(|pid| pid.creation() == node.creation());
+        let parent = options
+            .link
+            .or_else(current_pid)
+            .filter(|pid| pid.creation() == node.creation());
         Self {
             process_type: options.process_type,
             parent: parent.map_or(0, Pid::serial) << 1 | u64::from(options.link.is_some()),

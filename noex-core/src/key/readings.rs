@@ -12,15 +12,18 @@ const READINGS_MAX: usize = 256;
 /// Returns the trees that give names to the values in `written`. `typed` is a key of the right
 /// type, which supplies the names. Readings with earlier fields come first.
 pub(super) fn readings(typed: &Tree, written: &Tree) -> Vec<Tree> {
-    if let (Tree::Text(_), Tree::Bytes(bytes)) = (typed, written) {
+    if let Tree::Text(_) = typed
+        && let Tree::Bytes(bytes) = written
+    {
         // A `String` in an untagged enum has taken a byte string. It can't take a list.
         let numbers = bytes.iter().map(|byte| Tree::Integer((*byte).into()));
         return vec![Tree::Group(Group::List, numbers.collect())];
     }
 
-    let (Tree::Group(group, types), values) = (typed, written.children()) else {
+    let Tree::Group(group, types) = typed else {
         return vec![written.clone()];
     };
+    let values = written.children();
     match (group, &types[..], written) {
         (Group::Some | Group::Newtype(_) | Group::Field(_), [inner], _) => readings(inner, written),
         (Group::Variant(_), [inner], Tree::Group(Group::Map, _))
@@ -83,6 +86,9 @@ fn prepend(firsts: &[Tree], rests: &[Vec<Tree>]) -> Vec<Vec<Tree>> {
 }
 
 fn groups(group: Group, lists: Vec<Vec<Tree>>) -> Vec<Tree> {
-    let lists = lists.into_iter().take(READINGS_MAX);
-    lists.map(|children| Tree::Group(group, children)).collect()
+    lists
+        .into_iter()
+        .take(READINGS_MAX)
+        .map(|children| Tree::Group(group, children))
+        .collect()
 }

@@ -71,8 +71,10 @@ impl Recorder {
 
     fn finish(mut self, recorded: Result<(), Error>) -> Result<Tree, CallError> {
         if let Err(error) = recorded {
-            let steps = self.open.iter().map(|(group, done)| group.step(done.len()));
-            let path: String = steps
+            let path: String = self
+                .open
+                .iter()
+                .map(|(group, done)| group.step(done.len()))
                 .filter(|step| !step.is_empty())
                 .take(STEPS_SHOWN)
                 .collect();

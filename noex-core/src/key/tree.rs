@@ -124,11 +124,13 @@ impl Tree {
             (Self::Group(group, own), Self::Group(same, others))
                 if group == same && own.len() == others.len() =>
             {
-                let mut pairs = own.iter().zip(others).enumerate();
-                pairs.find_map(|(index, (own, other))| {
-                    let (path, parts) = own.difference(other)?;
-                    Some((group.step(index) + &path, parts))
-                })
+                own.iter()
+                    .zip(others)
+                    .enumerate()
+                    .find_map(|(index, (own, other))| {
+                        let (path, parts) = own.difference(other)?;
+                        Some((group.step(index) + &path, parts))
+                    })
             }
             (Self::Group(field @ Group::Field(_), _), _) => Some((field.step(0), [self, other])),
             _ => Some((String::new(), [self, other])),

@@ -120,8 +120,11 @@ impl Line {
 
     /// Returns the names and the texts of the fields that have a value.
     pub(super) fn fields(&self) -> impl Iterator<Item = (&'static str, String)> {
-        let fields = self.site.names.iter().zip(&self.values);
-        fields.filter_map(|(name, value)| Some((*name, value.text()?)))
+        self.site
+            .names
+            .iter()
+            .zip(&self.values)
+            .filter_map(|(name, value)| Some((*name, value.text()?)))
     }
 
     /// Returns the text of the [`Event`](crate::Event), and where each field starts in it.

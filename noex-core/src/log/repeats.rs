@@ -82,8 +82,12 @@ impl Repeats {
         if self.recent.contains_key(&cause) {
             return cause;
         }
-        let of_site = self.recent.keys().filter(|known| known.site == cause.site);
-        let mut subjects: Vec<_> = of_site.map(|known| known.subject).collect();
+        let mut subjects: Vec<_> = self
+            .recent
+            .keys()
+            .filter(|known| known.site == cause.site)
+            .map(|known| known.subject)
+            .collect();
         let texts = subjects
             .iter()
             .filter(|subject| **subject == cause.subject)

@@ -57,7 +57,10 @@ impl LocalNode {
                 }
             },
         };
-        sent.inspect_err(|error| self.fail_calls(calls, error))
+        if let Err(error) = &sent {
+            self.fail_calls(calls, error);
+        }
+        sent
     }
 
     /// Sends the node `to` a cancellation for each of these calls that a caller on this node has
@@ -115,14 +118,18 @@ impl LocalNode {
             self.watch_handle(*call, to);
         }
 
-        let waiting = self.route_message(target, message).inspect_err(|_| {
-            for call in &others {
-                self.inner().forwarded.lock().remove(*call);
+        let waiting = match self.route_message(target, message) {
+            Ok(waiting) => waiting,
+            Err(error) => {
+                for call in &others {
+                    self.inner().forwarded.lock().remove(*call);
+                }
+                if let Some(own) = own {
+                    pending.redirect(own.call, to, me);
+                }
+                return Err(error);
             }
-            if let Some(own) = own {
-                pending.redirect(own.call, to, me);
-            }
-        })?;
+        };
 
         // The callers' nodes must know where the handles are, to fail the calls if `to` is lost.
         for ReplyAddress { node, call } in others {

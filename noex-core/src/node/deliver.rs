@@ -261,8 +261,10 @@ impl LocalNode {
             return true;
         }
         let count = || {
-            let processes = self.processes().into_iter();
-            let processes = processes.filter_map(|pid| self.process(pid));
+            let processes = self
+                .processes()
+                .into_iter()
+                .filter_map(|pid| self.process(pid));
             let held = |process: Arc<dyn AnyProcess>| process.relations().lock().count_from(peer);
             processes.map(held).sum()
         };

@@ -142,9 +142,11 @@ impl LocalNode {
     /// Returns the tables of all entity types that this node hosts or has called.
     #[doc(hidden)]
     pub fn entity_tables(&self) -> impl Iterator<Item = &dyn EntityTable> {
-        let entries = self.inner().keyed_tables.entries();
-        let entries = entries.filter(|entry| entry.protocol != KeyedId::UNLISTED_PROTOCOL);
-        entries.map(|entry| &*entry.table)
+        self.inner()
+            .keyed_tables
+            .entries()
+            .filter(|entry| entry.protocol != KeyedId::UNLISTED_PROTOCOL)
+            .map(|entry| &*entry.table)
     }
 
     /// Returns all tables, including that of [`KeyedId::UNLISTED_PROTOCOL`].
@@ -184,8 +186,11 @@ impl LocalNode {
         let Target::Keyed { node, id } = target else {
             return None;
         };
-        let mut entries = self.inner().keyed_tables.entries();
-        let entry = entries.find(|entry| entry.protocol == id.protocol)?;
+        let entry = self
+            .inner()
+            .keyed_tables
+            .entries()
+            .find(|entry| entry.protocol == id.protocol)?;
         if *node == self.creation() {
             Some((&*entry.table, id))
         } else {

@@ -69,8 +69,10 @@ impl LocalNode {
     /// Returns all local names, sorted.
     #[must_use]
     pub fn names(&self) -> Vec<(Arc<str>, Pid)> {
-        let names = self.inner().names.iter();
-        let mut names: Vec<_> = names
+        let mut names: Vec<_> = self
+            .inner()
+            .names
+            .iter()
             .map(|entry| (Arc::clone(entry.key()), *entry))
             .collect();
         names.sort();

@@ -55,8 +55,11 @@ impl Observers {
     /// Returns the nodes of the monitored processes.
     pub(super) fn nodes(&self) -> BTreeSet<Creation> {
         let waiting = self.waiting.lock();
-        let targets = waiting.values().map(|(target, _)| target);
-        targets.map(Target::creation).collect()
+        waiting
+            .values()
+            .map(|(target, _)| target)
+            .map(Target::creation)
+            .collect()
     }
 
     /// Ends the monitors on processes of the node `lost`.

@@ -129,8 +129,11 @@ impl PeerTable {
             .superseded
             .iter()
             .map(|peer| (&peer.id, &peer.creation));
-        let mut runs = self.last.iter().chain(superseded);
-        let (id, _) = runs.find(|(_, run)| **run == creation)?;
+        let (id, _) = self
+            .last
+            .iter()
+            .chain(superseded)
+            .find(|(_, run)| **run == creation)?;
         Some(id.clone())
     }
 

@@ -36,8 +36,10 @@ pub(super) fn remove(runtime: &Handle, node: Creation) {
 pub(crate) fn node_of_runtime() -> Option<LocalNode> {
     let runtime = Handle::try_current().ok()?.id();
     let started = STARTED.read();
-    let nodes = started.iter().filter(|started| started.runtime == runtime);
-    let mut nodes = nodes.filter_map(|started| started.node.upgrade());
+    let mut nodes = started
+        .iter()
+        .filter(|started| started.runtime == runtime)
+        .filter_map(|started| started.node.upgrade());
     let found = (nodes.next(), nodes.next());
     // Release the lock first: dropping the last handle to a node calls `remove`, which takes the
     // lock.

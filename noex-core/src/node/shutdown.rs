@@ -142,8 +142,9 @@ impl LocalNode {
 
     fn roots(&self) -> Vec<Pid> {
         let me = current_pid();
-        let roots = self.processes().into_iter().filter(|pid| Some(*pid) != me);
-        roots
+        self.processes()
+            .into_iter()
+            .filter(|pid| Some(*pid) != me)
             .filter(|pid| self.process(*pid).is_some_and(|process| process.is_root()))
             .collect()
     }

@@ -109,8 +109,9 @@ fn warn_of_abort() {
 
 fn replace_location(location: Option<Arc<str>>) -> Option<Arc<str>> {
     // Access fails while the thread exits. No process reads the location then.
-    let replaced = LOCATION.try_with(|slot| slot.replace(location));
-    replaced.unwrap_or_default()
+    LOCATION
+        .try_with(|slot| slot.replace(location))
+        .unwrap_or_default()
 }
 
 #[cold]

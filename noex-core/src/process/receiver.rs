@@ -144,7 +144,9 @@ impl<M: Send + 'static> Receiver<M> {
             let batch = &mut self.inbox.batch;
             loop {
                 let found = batch.iter().skip(seen).position(&mut wanted);
-                if let Some(found) = found.and_then(|found| batch.remove(seen + found)) {
+                if let Some(index) = found
+                    && let Some(found) = batch.remove(seen + index)
+                {
                     coop.made_progress();
                     mailbox.update_batch_len(batch.len());
                     mailbox.release(&found);

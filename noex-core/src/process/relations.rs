@@ -112,8 +112,10 @@ impl Relations {
     }
 
     fn remove_link(&mut self, other: Pid) -> bool {
-        let inner = self.inner.as_mut();
-        inner.is_some_and(|inner| inner.links.remove(&other))
+        let Some(inner) = &mut self.inner else {
+            return false;
+        };
+        inner.links.remove(&other)
     }
 
     pub(crate) fn add_watcher(&mut self, watcher: Pid, monitor: MonitorRef) -> Result<(), Ended> {
@@ -240,8 +242,12 @@ impl Relations {
         let inner = self.inner.iter();
         inner.flat_map(|inner| {
             let watchers = inner.watchers.iter().map(|(watcher, _)| watcher);
-            let others = inner.links.iter().chain(inner.monitoring.values());
-            others.chain(watchers).map(|pid| pid.creation())
+            inner
+                .links
+                .iter()
+                .chain(inner.monitoring.values())
+                .chain(watchers)
+                .map(|pid| pid.creation())
         })
     }
 
@@ -252,8 +258,12 @@ impl Relations {
             return 0;
         };
         let watchers = inner.watchers.iter().map(|(watcher, _)| watcher);
-        let pids = inner.links.iter().chain(watchers);
-        pids.filter(|pid| pid.creation() == node).count()
+        inner
+            .links
+            .iter()
+            .chain(watchers)
+            .filter(|pid| pid.creation() == node)
+            .count()
     }
 
     pub(crate) fn snapshot(&self) -> RelationsSnapshot {

@@ -184,43 +184,47 @@ pub(super) fn time_slice_began(now: Duration) -> Duration {
 pub fn current_pid() -> Option<Pid> {
     // Access fails while the thread exits. This function can still be called then, by the
     // destructors of reply handles and futures.
-    let pid = CURRENT.try_with(|current| match &current.borrow().scope {
-        Scope::Process(process) => Some(process.pid()),
-        Scope::Node(_) | Scope::None => None,
-    });
-    pid.unwrap_or_default()
+    CURRENT
+        .try_with(|current| match &current.borrow().scope {
+            Scope::Process(process) => Some(process.pid()),
+            Scope::Node(_) | Scope::None => None,
+        })
+        .unwrap_or_default()
 }
 
 /// Returns the type of the server that the running code belongs to, if any.
 #[must_use]
 pub fn current_server() -> Option<&'static str> {
-    let server = CURRENT.try_with(|current| match &current.borrow().scope {
-        Scope::Process(process) => process.origin().process_type().server_type(),
-        Scope::Node(_) | Scope::None => None,
-    });
-    server.unwrap_or_default()
+    CURRENT
+        .try_with(|current| match &current.borrow().scope {
+            Scope::Process(process) => process.origin().process_type().server_type(),
+            Scope::Node(_) | Scope::None => None,
+        })
+        .unwrap_or_default()
 }
 
 /// Returns the key of the process that the running code belongs to, if any.
 #[doc(hidden)]
 #[must_use]
 pub fn current_key() -> Option<EncodedKey> {
-    let key = CURRENT.try_with(|current| match &current.borrow().scope {
-        Scope::Process(process) => process.key().cloned(),
-        Scope::Node(_) | Scope::None => None,
-    });
-    key.unwrap_or_default()
+    CURRENT
+        .try_with(|current| match &current.borrow().scope {
+            Scope::Process(process) => process.key().cloned(),
+            Scope::Node(_) | Scope::None => None,
+        })
+        .unwrap_or_default()
 }
 
 /// Returns the address of the current process, or 0 if there is none. This is cheaper than getting
 /// its pid.
 #[inline]
 pub(crate) fn current_process_addr() -> usize {
-    let address = CURRENT.try_with(|current| match &current.borrow().scope {
-        Scope::Process(process) => Arc::as_ptr(process).cast::<()>().addr(),
-        Scope::Node(_) | Scope::None => 0,
-    });
-    address.unwrap_or_default()
+    CURRENT
+        .try_with(|current| match &current.borrow().scope {
+            Scope::Process(process) => Arc::as_ptr(process).cast::<()>().addr(),
+            Scope::Node(_) | Scope::None => 0,
+        })
+        .unwrap_or_default()
 }
 
 /// Whether the running code belongs to `process`.

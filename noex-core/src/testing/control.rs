@@ -213,13 +213,15 @@ impl TestControl {
 
     /// Returns a future that only runs while the node runs.
     pub(crate) fn wrap<F>(self, future: F) -> Controlled<F> {
-        let task = self.is_simulated().then(|| {
-            Box::new(SimulatedTask {
+        let task = if self.is_simulated() {
+            Some(Box::new(SimulatedTask {
                 is_after_kill: self.is_killed(),
                 control: self,
                 number: None,
-            })
-        });
+            }))
+        } else {
+            None
+        };
         Controlled {
             task,
             future: Some(future),
@@ -277,8 +279,11 @@ impl TestControl {
     /// Drops the future of a killed node. Its destructors run on that node, so what they send goes
     /// to connections that no longer carry anything, and what they report is not logged.
     fn drop_killed<F>(&self, mut future: Pin<&mut Option<F>>) {
-        let weak = self.0.as_ref().and_then(|shared| shared.node.get());
-        let node = weak.and_then(WeakNode::upgrade);
+        let node = self
+            .0
+            .as_ref()
+            .and_then(|shared| shared.node.get())
+            .and_then(WeakNode::upgrade);
         let _inside = node.as_ref().map(LocalNode::enter);
         future.set(None);
     }

@@ -54,9 +54,14 @@ impl<T> TimerQueue<T> {
             .range(every)
             .map(|((_, timer), _)| *timer)
             .collect();
-        let gone = gone.into_iter();
-        gone.filter_map(|timer| self.remove(owner, timer).map(|(_, value)| value))
-            .collect()
+
+        let mut values = Vec::new();
+        for timer in gone {
+            if let Some((_, value)) = self.remove(owner, timer) {
+                values.push(value);
+            }
+        }
+        values
     }
 
     /// Removes and returns the earliest timer that is due. If several have the same time, the

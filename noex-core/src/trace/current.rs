@@ -106,14 +106,16 @@ impl Drop for LeftSpans {
 
 fn replace(entered: Entered) -> Entered {
     // Access fails while the thread exits.
-    let before = ENTERED.try_with(|current| current.replace(entered));
-    before.unwrap_or_default()
+    ENTERED
+        .try_with(|current| current.replace(entered))
+        .unwrap_or_default()
 }
 
 #[inline(never)]
 fn find() -> Option<TraceContext> {
-    let entered = ENTERED.try_with(|current| current.borrow().clone());
-    let entered = entered.unwrap_or_default();
+    let entered = ENTERED
+        .try_with(|current| current.borrow().clone())
+        .unwrap_or_default();
     let trace = match PARENT.try_with(|parent| *parent) {
         Ok(parent) if Some(parent) != entered.parent => {
             Some(TraceContext::of_parent(parent, entered.trace))

@@ -110,8 +110,11 @@ pub(super) fn is_enabled() -> bool {
 }
 
 fn all() -> impl Iterator<Item = &'static Counters> {
-    let entries = TABLE.iter().chain([&OTHER]);
-    entries.filter_map(OnceLock::get).map(Box::as_ref)
+    TABLE
+        .iter()
+        .chain([&OTHER])
+        .filter_map(OnceLock::get)
+        .map(Box::as_ref)
 }
 
 #[derive(Debug, Default)]

@@ -40,7 +40,8 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let call = &mut self.get_mut().0;
-        let polled = Pin::new(&mut *call).poll(cx);
-        polled.map_err(|error| call.explain(error))
+        Pin::new(&mut *call)
+            .poll(cx)
+            .map_err(|error| call.explain(error))
     }
 }

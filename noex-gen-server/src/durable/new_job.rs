@@ -78,8 +78,8 @@ impl NewJob<'_> {
     pub fn start(self, function: &JobOptions, arguments: impl Wire) -> JobId {
         let name = function.name;
         let digest = digest_of(&arguments);
-        let encoded = encode_stored(arguments, TraceContext::current().as_ref());
-        let encoded = encoded.map_err(|cause| format!("the job `{name}` can't be stored: {cause}"));
+        let encoded = encode_stored(arguments, TraceContext::current().as_ref())
+            .map_err(|cause| format!("the job `{name}` can't be stored: {cause}"));
         self.0.add_job(function, encoded, digest)
     }
 }

@@ -117,8 +117,8 @@ pub fn encode_stored<C: Wire>(cast: C, trace: Option<&TraceContext>) -> Result<B
 /// The cause, if the data is not a `C`.
 pub fn decode_stored<C: Wire>(data: &[u8]) -> Result<(C, Option<TraceContext>), String> {
     let data = stored_cast_of(data);
-    let decoded = catch(|| decode_state::<StoredCast<C>>(&data));
-    let decoded = decoded.map_err(|panic| format!("its decoder {panic}"))?;
+    let decoded = catch(|| decode_state::<StoredCast<C>>(&data))
+        .map_err(|panic| format!("its decoder {panic}"))?;
     let StoredCast {
         cast,
         trace,

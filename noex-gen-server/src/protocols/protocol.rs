@@ -180,8 +180,10 @@ impl<S: GenServer> Decoder<S> {
         if number == own {
             return Some(Self::Own);
         }
-        let accepted = S::protocols().iter().find(|other| other.number == number);
-        accepted.map(Self::Accepted)
+        S::protocols()
+            .iter()
+            .find(|other| other.number == number)
+            .map(Self::Accepted)
     }
 
     pub(crate) fn call(self, inbound: Inbound) -> Result<S::Call, CallError> {

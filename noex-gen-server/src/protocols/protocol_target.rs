@@ -87,9 +87,11 @@ pub(super) fn register<P: Protocol + ?Sized, S: Accepts<P>>() {
         return;
     }
     let mut protocols = PROTOCOLS.write();
-    let before = protocols.remove(&TypeId::of::<P>());
-    let before = before.and_then(|finders| finders.downcast::<Finders<P>>().ok());
-    let mut finders = before.map(Arc::unwrap_or_clone).unwrap_or_default();
+    let mut finders = protocols
+        .remove(&TypeId::of::<P>())
+        .and_then(|finders| finders.downcast::<Finders<P>>().ok())
+        .map(Arc::unwrap_or_clone)
+        .unwrap_or_default();
     if !is_registered(&finders) {
         finders.push((server, find_as::<P, S>));
     }

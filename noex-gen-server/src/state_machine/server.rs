@@ -155,7 +155,9 @@ impl<M: GenStateMachine> StateMachine<M> {
                     trace,
                 }) => {
                     let skip_reason = cx.restore_deadline(deadline);
-                    if let (Some(reason), Event::Call(_)) = (skip_reason, &*event) {
+                    if let Some(reason) = skip_reason
+                        && let Event::Call(_) = &*event
+                    {
                         cx.count_skipped(reason);
                         Input::Handled(Step::new(Next::Keep))
                     } else {

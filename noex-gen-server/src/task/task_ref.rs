@@ -176,7 +176,9 @@ impl<T: Send + 'static> TaskRef<T> {
         });
 
         let pid = process.pid();
-        if let (Some(_), Some(caller)) = (parent, caller) {
+        if parent.is_some()
+            && let Some(caller) = caller
+        {
             // If the caller has already ended, this ends the task as well.
             node.link(pid, caller);
         }

@@ -237,23 +237,29 @@ pub(super) fn upgrade<S: GenServer>(format: u32) -> Option<(u32, &'static Upgrad
     if const { !has_migrations::<S>() } {
         return None;
     }
-    let all = S::STATE_CODEC?.all_migrations().iter();
-    let fitting = all.filter_map(|migration| match &migration.direction {
-        Direction::From(upgrade) if migration.format >= format => Some((migration.format, upgrade)),
-        Direction::From(_) | Direction::To(_) => None,
-    });
-    fitting.min_by_key(|(format, _)| *format)
+    S::STATE_CODEC?
+        .all_migrations()
+        .iter()
+        .filter_map(|migration| match &migration.direction {
+            Direction::From(upgrade) if migration.format >= format => {
+                Some((migration.format, upgrade))
+            }
+            Direction::From(_) | Direction::To(_) => None,
+        })
+        .min_by_key(|(format, _)| *format)
 }
 
 pub(super) fn downgrade<S: GenServer>() -> Option<(u32, &'static Downgrade<S>)> {
     if const { !has_migrations::<S>() } {
         return None;
     }
-    let mut all = S::STATE_CODEC?.all_migrations().iter();
-    all.find_map(|migration| match &migration.direction {
-        Direction::To(downgrade) => Some((migration.format, downgrade)),
-        Direction::From(_) => None,
-    })
+    S::STATE_CODEC?
+        .all_migrations()
+        .iter()
+        .find_map(|migration| match &migration.direction {
+            Direction::To(downgrade) => Some((migration.format, downgrade)),
+            Direction::From(_) => None,
+        })
 }
 
 fn codec<S: GenServer>() -> Result<StateCodec<S>, CallError> {

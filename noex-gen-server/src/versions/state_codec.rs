@@ -113,8 +113,8 @@ impl<S: Wire> StateCodec<S> {
             migrations,
             has_migrations: N > 0,
             as_slice: |all| {
-                let all = all.downcast_ref::<[Migration<S>; N]>();
-                all.expect("the array is set together with this function")
+                all.downcast_ref::<[Migration<S>; N]>()
+                    .expect("the array is set together with this function")
             },
             ..self
         }

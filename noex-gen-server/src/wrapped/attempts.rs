@@ -220,8 +220,10 @@ where
             let (call, _guard) = exchange.open::<S, _>(edge, &node, make, S::call_name, caller)?;
             codec::encode_into(&mut message, &node, target.creation(), &call)?;
             let id = require_own_handle(&message).and_then(|()| self.id_of(&call, &node));
-            let id = id.inspect_err(|error| node.fail_calls(message.calls(), error))?;
-            progress.request = Some((id, message.payload.clone()));
+            if let Err(error) = &id {
+                node.fail_calls(message.calls(), error);
+            }
+            progress.request = Some((id?, message.payload.clone()));
         } else if edge.is_self_call() {
             return Err(CallError::CallingSelf);
         } else {

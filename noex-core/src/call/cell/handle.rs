@@ -95,9 +95,12 @@ impl LocalReplier {
         let (mut word, caller) = cell.settle();
         while word & CALLER_DONE == 0 {
             let answered = word | ANSWERED | kind;
-            let ok = Ordering::AcqRel;
-            let err = Ordering::Acquire;
-            match cell.word.compare_exchange_weak(word, answered, ok, err) {
+            match cell.word.compare_exchange_weak(
+                word,
+                answered,
+                Ordering::AcqRel,
+                Ordering::Acquire,
+            ) {
                 Ok(_) => {
                     if let Some(caller) = caller {
                         caller.wake();

@@ -89,12 +89,12 @@ impl<R> ReplyReceiver<R> {
             }
 
             let exported = cell.exported(word);
-            let ok = Ordering::AcqRel;
-            let err = Ordering::Acquire;
-            match cell
-                .word
-                .compare_exchange_weak(word, word | CALLER_DONE, ok, err)
-            {
+            match cell.word.compare_exchange_weak(
+                word,
+                word | CALLER_DONE,
+                Ordering::AcqRel,
+                Ordering::Acquire,
+            ) {
                 Ok(_) => {
                     self.cell = None;
                     if let Some((node, call)) = exported.as_deref() {

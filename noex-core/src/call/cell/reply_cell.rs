@@ -149,7 +149,11 @@ impl ReplyCell {
     pub(in crate::call) fn waiting(&self) -> Option<Generation> {
         let word = self.word.load(Ordering::Acquire);
         let open = word & (IN_USE | SETTLED) == IN_USE;
-        open.then_some(Generation(word >> GENERATION))
+        if open {
+            Some(Generation(word >> GENERATION))
+        } else {
+            None
+        }
     }
 
     /// Time-out of the current call. May belong to a later call if the cell was reused.
@@ -173,7 +177,10 @@ impl ReplyCell {
             Ordering::Relaxed,
             Ordering::Relaxed,
         );
-        started.map_or_else(Expiry::from_bits, |_not_started| expiry)
+        match started {
+            Ok(_not_started) => expiry,
+            Err(bits) => Expiry::from_bits(bits),
+        }
     }
 
     /// Fails a call that is part of a deadlock, unless its wait is already over.
@@ -195,9 +202,12 @@ impl ReplyCell {
             }
             let held = if word & WAKER_LOCKED == 0 { PINNED } else { 0 };
             let expired = word | SETTLED | EXPIRED | held;
-            let ok = Ordering::AcqRel;
-            let err = Ordering::Acquire;
-            match self.word.compare_exchange_weak(word, expired, ok, err) {
+            match self.word.compare_exchange_weak(
+                word,
+                expired,
+                Ordering::AcqRel,
+                Ordering::Acquire,
+            ) {
                 // The caller is replacing its waker right now. It will see `SETTLED` and poll
                 // again, so it needs no wake-up.
                 Ok(_) if held == 0 => return true,
@@ -223,23 +233,30 @@ impl ReplyCell {
     /// caller is replacing it.
     pub(super) fn settle(&self) -> (u64, Option<Waker>) {
         let before = self.word.fetch_or(SETTLED, Ordering::AcqRel);
-        let first = before & (SETTLED | WAKER_LOCKED) == 0;
-        // SAFETY: `SETTLED` was set here while neither it nor `WAKER_LOCKED` was set. The cell is
-        // not recycled before this side is done with it.
-        let caller = first.then(|| unsafe { self.swap_caller(None) });
-        (before | SETTLED, caller.flatten())
+        let is_first = before & (SETTLED | WAKER_LOCKED) == 0;
+        let caller = if is_first {
+            // SAFETY: `SETTLED` was set here while neither it nor `WAKER_LOCKED` was set. The cell
+            // is not recycled before this side is done with it.
+            unsafe { self.swap_caller(None) }
+        } else {
+            None
+        };
+        (before | SETTLED, caller)
     }
 
     /// Replaces the caller's waker. Called by the caller. Returns `false` if the state of the cell
     /// is no longer `word`, which the caller has read before. In this case, the caller must poll
     /// again.
     pub(super) fn change_caller(&self, word: u64, caller: Waker) -> bool {
-        let ok = Ordering::AcqRel;
-        let err = Ordering::Relaxed;
         let is_busy = word & SETTLED == 0
             && self
                 .word
-                .compare_exchange(word, word | WAKER_LOCKED, ok, err)
+                .compare_exchange(
+                    word,
+                    word | WAKER_LOCKED,
+                    Ordering::AcqRel,
+                    Ordering::Relaxed,
+                )
                 .is_ok();
         if !is_busy {
             return false;

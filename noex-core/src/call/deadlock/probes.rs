@@ -128,8 +128,10 @@ impl<C: Copy + Ord> Probes<C> {
             };
 
             self.known.insert(number, known);
-            let numbers = self.numbers_by_caller.entry(wait.caller).or_default();
-            numbers.push(number);
+            self.numbers_by_caller
+                .entry(wait.caller)
+                .or_default()
+                .push(number);
         }
     }
 

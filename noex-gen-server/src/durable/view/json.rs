@@ -25,8 +25,8 @@ impl View {
     /// # Errors
     /// Why the view is bad.
     pub fn of(view: &impl Serialize) -> Result<Self, String> {
-        let json = serde_json::to_string(view);
-        let mut json = json.map_err(|error| format!("its view is not JSON: {error}"))?;
+        let mut json = serde_json::to_string(view)
+            .map_err(|error| format!("its view is not JSON: {error}"))?;
         if json.len() > BYTES_MAX {
             let size = json.len();
             return Err(format!(
