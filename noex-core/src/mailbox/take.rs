@@ -22,6 +22,7 @@ impl<M> Mailbox<M> {
         batch: &mut Batch<M>,
         cx: &Context<'_>,
     ) -> Poll<()> {
+        debug_assert!(batch.is_empty(), "earlier messages are received first");
         let mut state = self.state.lock();
         if state.first.is_none() {
             self.sleep(state, batch, cx);

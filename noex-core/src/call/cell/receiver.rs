@@ -115,6 +115,7 @@ impl<R> ReplyReceiver<R> {
         word: u64,
         holder: &mut Option<Creation>,
     ) -> Outcome<R> {
+        debug_assert!(word & ANSWERED != 0, "the body belongs to the caller");
         self.cell = None;
         // SAFETY: after `ANSWERED` is set, the body belongs to the caller, which takes it once. The
         // flags tell its type: only the handle that was created with this caller writes an `R`.

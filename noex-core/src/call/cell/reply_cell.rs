@@ -219,6 +219,7 @@ impl ReplyCell {
         // not recycled while `PINNED` is set.
         let caller = unsafe { self.swap_caller(None) };
         let before = self.word.fetch_and(!PINNED, Ordering::AcqRel);
+        debug_assert!(before & PINNED != 0, "a pinned cell is not recycled");
         if before & ANSWERED != 0 && before & CALLER_DONE != 0 {
             self.recycle();
         }
@@ -267,6 +268,10 @@ impl ReplyCell {
         // caller.
         let former = unsafe { self.swap_caller(Some(caller)) };
         let before = self.word.fetch_and(!WAKER_LOCKED, Ordering::AcqRel);
+        debug_assert!(
+            before & WAKER_LOCKED != 0,
+            "only the caller unlocks its waker"
+        );
         if before & SETTLED == 0 {
             drop(former);
             return true;
