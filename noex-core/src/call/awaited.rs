@@ -26,6 +26,7 @@ impl LocalNode {
         let Some(caller) = address(pid) else {
             return Awaited::default();
         };
+
         let mut callees = BTreeSet::new();
         pool::for_each(|_chunk, cells| {
             let own = cells
@@ -35,6 +36,7 @@ impl LocalNode {
                 .filter(|edge| edge.is_edge() && edge.caller() == caller);
             callees.extend(own.map(|edge| edge.callee()));
         });
+
         let is_callee = |pid: &Pid| address(*pid).is_some_and(|callee| callees.contains(&callee));
         let processes = self.processes().into_iter().filter(is_callee);
         let mut nodes = self.outbound_calls().holders_for(caller);

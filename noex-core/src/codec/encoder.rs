@@ -517,6 +517,7 @@ impl<'a> Serializer for &'a mut Encoder {
         } else {
             None
         };
+
         let mut items = items.peekable();
         // These are the iterators that `rmp-serde` takes for those of a slice or a `Vec`.
         if const {
@@ -528,6 +529,7 @@ impl<'a> Serializer for &'a mut Encoder {
         {
             return self.byte_list(items, len);
         }
+
         let mut list = self.serialize_seq(len)?;
         for item in items {
             list.element(&item)?;

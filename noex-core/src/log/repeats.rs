@@ -82,6 +82,7 @@ impl Repeats {
         if self.recent.contains_key(&cause) {
             return cause;
         }
+
         let mut subjects: Vec<_> = self
             .recent
             .keys()
@@ -93,6 +94,7 @@ impl Repeats {
             .filter(|subject| **subject == cause.subject)
             .count();
         subjects.dedup();
+
         let (subject, text) = match texts {
             0 if subjects.len() >= SUBJECTS_MAX => (None, None),
             TEXTS_MAX.. => (cause.subject, None),

@@ -260,6 +260,7 @@ impl LocalNode {
         if peer == self.creation() {
             return true;
         }
+
         let count = || {
             let processes = self
                 .processes()

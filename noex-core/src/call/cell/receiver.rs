@@ -54,6 +54,7 @@ impl<R> ReplyReceiver<R> {
         let Some(cell) = self.cell else {
             return Poll::Ready(Outcome::Failed(CallError::ReplyDropped));
         };
+
         let word = cell.word.load(Ordering::Acquire);
         if word & (ANSWERED | ENCODED | FAILED | PINNED) == ANSWERED {
             self.cell = None;
@@ -71,6 +72,7 @@ impl<R> ReplyReceiver<R> {
             let answered = self.cancel(holder);
             return Poll::Ready(answered.unwrap_or(over));
         }
+
         if !cell.waker_id.is(caller) {
             replace_waker(cell, word, caller);
         }

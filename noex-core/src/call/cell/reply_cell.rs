@@ -215,6 +215,7 @@ impl ReplyCell {
                 Err(now) => word = now,
             }
         }
+
         // SAFETY: `SETTLED` was set here while neither it nor `WAKER_LOCKED` was set. The cell is
         // not recycled while `PINNED` is set.
         let caller = unsafe { self.swap_caller(None) };

@@ -43,6 +43,7 @@ impl DeadlockWatcher {
         if began || !node.deadlock_reports().probes.is_empty() {
             self.detector.handle_calls(now);
         }
+
         if self.detector.poll_timeout().is_some_and(|at| at <= now) {
             let check = Check {
                 node: &node,
@@ -61,6 +62,7 @@ impl DeadlockWatcher {
                 self.detector.handle_calls(now);
             }
         }
+
         self.detector.poll_timeout().map(Instant::from_std)
     }
 }
