@@ -93,12 +93,15 @@ where
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         if let Some((to, make)) = self.unsent.take() {
             let options = self.options;
-            let calls = to.into_iter().map(|to| {
-                let call = S::call(to.clone(), make.clone()).options(options);
-                (to, State::Waiting(call))
-            });
-            self.calls = calls.collect();
+            self.calls = to
+                .into_iter()
+                .map(|to| {
+                    let call = S::call(to.clone(), make.clone()).options(options);
+                    (to, State::Waiting(call))
+                })
+                .collect();
         }
+
         let mut is_waiting = false;
         for (_, state) in &mut self.calls {
             let State::Waiting(call) = state else {
@@ -112,6 +115,7 @@ where
         if is_waiting {
             return Poll::Pending;
         }
+
         let mut outcome = CallManyOutcome {
             replies: Vec::new(),
             failures: Vec::new(),

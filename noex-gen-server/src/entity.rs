@@ -57,6 +57,7 @@ pub fn start<S: GenServer, O: ExitHook<S>>(
             if O::IDLE_TIMEOUT.is_some() {
                 server.cx.set_idle_timeout(O::IDLE_TIMEOUT);
             }
+
             let state = match state.and_then(|state| state.into_value(&server.cx)) {
                 Some(state) => Ok(server.resume(state)),
                 None if answer_absent(server.cx.process()) => Err(NotStarted::NOT_NEEDED),
@@ -67,6 +68,7 @@ pub fn start<S: GenServer, O: ExitHook<S>>(
                     watch(&process, &server.hook, Phase::Init, Some(limit), init).await
                 }
             };
+
             match state {
                 Ok(state) => Ok(run_loop(server, state)),
                 Err(not_started) => Err(server.give_up(not_started)),
@@ -127,8 +129,9 @@ pub async fn locate(
     stop: Option<ExitReason>,
     timeout: Duration,
 ) -> Result<Pid, CallError> {
-    let call = AnyEntity::call(id, |reply| Locate { stop, reply });
-    call.timeout(timeout).await
+    AnyEntity::call(id, |reply| Locate { stop, reply })
+        .timeout(timeout)
+        .await
 }
 
 /// A call that asks an entity for its pid, and can also stop it. The message loop answers it

@@ -224,6 +224,7 @@ impl LocalNode {
             }
             Some(_) | None => ExitReason::NoProcess,
         };
+
         let pid = missing_pid(to);
         self.notify(
             from,
@@ -259,9 +260,12 @@ impl LocalNode {
         if peer == self.creation() {
             return true;
         }
+
         let count = || {
-            let processes = self.processes().into_iter();
-            let processes = processes.filter_map(|pid| self.process(pid));
+            let processes = self
+                .processes()
+                .into_iter()
+                .filter_map(|pid| self.process(pid));
             let held = |process: Arc<dyn AnyProcess>| process.relations().lock().count_from(peer);
             processes.map(held).sum()
         };
@@ -288,6 +292,7 @@ impl LocalNode {
             .relations()
             .lock()
             .handle_exit(from, reason.clone(), linked);
+
         match effect {
             ExitEffect::None => {}
             // A server that has lost its name to a replacement must stop before it handles its
@@ -339,6 +344,7 @@ async fn report_dropped_casts(node: WeakNode) {
             };
             let key = key.map(|key| format!("{key:?}"));
             let node = own.node_of(from);
+
             report!(
                 warn,
                 own,
@@ -352,6 +358,8 @@ async fn report_dropped_casts(node: WeakNode) {
                  slower than its senders"
             );
         }
+
+        // The task must not keep the node alive while it sleeps.
         drop(own);
         tokio::time::sleep(REPORT_INTERVAL).await;
     }

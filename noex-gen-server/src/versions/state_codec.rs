@@ -90,6 +90,7 @@ impl<S: Wire> StateCodec<S> {
                 first.format < self.format,
                 "a migration must name an older format: raise the format number of the server"
             );
+
             let mut others = later;
             while let [other, tail @ ..] = others {
                 match (&first.direction, &other.direction) {
@@ -107,12 +108,13 @@ impl<S: Wire> StateCodec<S> {
             }
             rest = later;
         }
+
         Self {
             migrations,
             has_migrations: N > 0,
             as_slice: |all| {
-                let all = all.downcast_ref::<[Migration<S>; N]>();
-                all.expect("the array is set together with this function")
+                all.downcast_ref::<[Migration<S>; N]>()
+                    .expect("the array is set together with this function")
             },
             ..self
         }
