@@ -64,8 +64,11 @@ impl Driver {
     /// machine which nodes went down while the process was not running, which nodes are up (`up`),
     /// and which of those are neighbours.
     pub(crate) fn initial_inputs(&self, node: &LocalNode, up: &[Creation]) -> Vec<Input> {
-        let gone = self.replica.nodes().filter(|node| !up.contains(node));
-        let gone = gone.map(|node| Input::NodeDown { node });
+        let gone = self
+            .replica
+            .nodes()
+            .filter(|node| !up.contains(node))
+            .map(|node| Input::NodeDown { node });
         let up = up.iter().map(|node| Input::NodeUp { node: *node });
         gone.chain(up).chain([neighbours_of(node)]).collect()
     }
@@ -324,6 +327,7 @@ fn send(node: &LocalNode, to: Creation, message: Message, clocks: Clocks) {
         message,
         clocks: Some(clocks),
     };
+
     // Send at once. This code can run within a handler of a durable server, where a cast would
     // otherwise be held back until the server's state is stored.
     #[expect(clippy::result_large_err, reason = "the error contains the message")]

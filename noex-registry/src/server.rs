@@ -92,6 +92,7 @@ impl RegistryServer {
         if let Info::Node(event) = &info {
             self.registry.handle_peer(node, event);
         }
+
         let input = match info {
             Info::Node(PeerEvent::Up(peer)) => Input::NodeUp {
                 node: peer.creation,
@@ -122,6 +123,7 @@ impl RegistryServer {
                 return;
             }
         };
+
         self.registry.handle(node, input);
     }
 }

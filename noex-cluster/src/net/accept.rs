@@ -66,6 +66,7 @@ impl Acceptor {
             }
         };
         drop(permit);
+
         match outcome {
             Ok(Ok((stream, accepted))) => {
                 self.handshake_limiter.succeeded(address.ip());
@@ -98,9 +99,11 @@ impl Acceptor {
             }
             first => first?,
         };
+
         if self.handshake_limiter.is_replayed(&first.message) {
             return Err(HandshakeError::Replayed.into());
         }
+
         let Identity {
             static_key,
             cluster_name,
@@ -112,6 +115,7 @@ impl Acceptor {
             Accepting::read_first(&keys, static_key, cluster_name, &hello, &first)?;
         self.handshake_limiter.remember(&first.message);
         stream.write(&second).await?;
+
         let third = stream.read_third().await?;
         Ok((stream, accepting.read_third(&third)?))
     }
@@ -139,6 +143,7 @@ impl Acceptor {
                  before you remove the previous one"
             );
         }
+
         let origin = Origin {
             node: peer.node.clone(),
             address,
@@ -154,12 +159,14 @@ impl Acceptor {
                 uptime: peer.uptime,
             },
         };
+
         let frame_size_max = match peer.purpose {
             Purpose::Session => CONTROL_FRAME_SIZE_MAX,
             Purpose::Lane { .. } => self.frame_size_max,
         };
         let frames = FrameReader::new(frame_size_max, self.identity.ends(peer.creation));
         let mut stream = stream.secure(channel, frames, origin);
+
         let (verdict, answer) = oneshot::channel();
         self.report(match peer.purpose {
             Purpose::Session => DriverEvent::Asked { greeting, verdict },
@@ -171,6 +178,7 @@ impl Acceptor {
         })
         .await;
         let verdict = answer.await.unwrap_or(Verdict::Refused(Refusal::Stopping));
+
         // Reserve a slot in the driver's queue before the verdict is sent. The peer may react to
         // the verdict at once, and the driver needs the stream by then, so handing it over must not
         // wait for a full queue.
@@ -178,6 +186,7 @@ impl Acceptor {
             return Ok(());
         };
         self.write_verdict(&mut stream, &verdict).await?;
+
         let Verdict::Accepted { session } = verdict else {
             return Ok(());
         };
@@ -223,6 +232,7 @@ impl Acceptor {
         if !self.unauthenticated.is_due(network) {
             return;
         }
+
         match error {
             HandshakeError::WrongSecret
             | HandshakeError::UnsupportedVersion { .. }
@@ -240,6 +250,7 @@ impl Acceptor {
             | HandshakeError::Incompatible { .. }
             | HandshakeError::TooOld => {}
         }
+
         match error {
             HandshakeError::WrongSecret => report!(
                 warn, self.identity.local, EventKind::WrongSecret, %address,
@@ -286,12 +297,14 @@ pub(super) async fn listen(listener: TcpListener, acceptor: Arc<Acceptor>) {
                 continue;
             }
         };
+
         // A dialler takes a close for a refusal of its secret. So if this node exits or drops the
         // connection before it has read the first message, the connection must be reset instead.
         if let Err(error) = SockRef::from(&stream).set_linger(Some(Duration::ZERO)) {
             tracing::debug!(%address, %error, "connection failed before its handshake");
             continue;
         }
+
         let permit = acceptor.handshake_limiter.admit(address.ip());
         // Dropping the handle does not stop the task. It ends by itself in bounded time, or with
         // its runtime.

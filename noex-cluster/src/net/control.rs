@@ -193,6 +193,7 @@ async fn read_all(
                 return Ok(());
             }
         }
+
         if !reader.fill().await? || events.send(DriverEvent::Heard { session }).await.is_err() {
             return Ok(());
         }

@@ -102,6 +102,7 @@ impl Dialer {
             DialFailure::NoAnswer => "no answer: the host is down, or a firewall drops the packets",
             DialFailure::Reset | DialFailure::Lost | DialFailure::Declined(_) => return,
         };
+
         let own = &self.identity.local;
         let outage = self.seed_outages.lock().handle_failure(address, now());
         if outage == Outage::New {
@@ -113,6 +114,7 @@ impl Dialer {
         if !self.unreachable.is_due(Endpoint::Address(address)) {
             return;
         }
+
         if own.peers().is_empty() {
             report!(
                 warn, own, EventKind::SeedUnreachable, %address, cause,
@@ -141,6 +143,7 @@ impl Dialer {
         let answered = self.first_answer(&addresses).await?;
         let greeting = greeting_of(&answered.dialled);
         self.seed_outages.lock().handle_success(answered.address);
+
         let (proceed, may_proceed) = oneshot::channel();
         self.report(DriverEvent::Identified {
             dial,
@@ -151,6 +154,7 @@ impl Dialer {
         if may_proceed.await.is_err() {
             return Ok(None);
         }
+
         let address = answered.address;
         let rest = async {
             let (control, session) = self.ask(answered, CONTROL_FRAME_SIZE_MAX).await?;
@@ -161,6 +165,7 @@ impl Dialer {
             Ok(opened) => opened?,
             Err(_elapsed) => return Err(DialFailure::NoAnswer),
         };
+
         let control = Box::new(control);
         let lane = Box::new(lane);
         Ok(Some(DriverEvent::Dialled {
@@ -188,12 +193,14 @@ impl Dialer {
     /// Dials the addresses, and returns the first connection that answers. If all fail, `NoAnswer`
     /// is preferred over other failures, because it is the most likely to be temporary.
     async fn first_answer(&self, addresses: &[SocketAddr]) -> Result<Answered, DialFailure> {
-        let addresses = addresses.iter().copied().take(ADDRESSES_MAX);
-        let answers = addresses.map(|address| self.answer(address, Purpose::Session));
+        let answers = addresses
+            .iter()
+            .copied()
+            .take(ADDRESSES_MAX)
+            .map(|address| self.answer(address, Purpose::Session));
         first_success(answers).await.map_err(|mut failures| {
             failures.sort_by_key(|failure| !matches!(failure, DialFailure::NoAnswer));
-            let most_hopeful = failures.into_iter().next();
-            most_hopeful.unwrap_or(DialFailure::NoAnswer)
+            failures.into_iter().next().unwrap_or(DialFailure::NoAnswer)
         })
     }
 
@@ -217,6 +224,7 @@ impl Dialer {
                 Err(_elapsed) => return Err(DialFailure::NoAnswer),
             }
         }
+
         if is_refused && self.warnings.is_due(address) {
             report!(
                 warn, self.identity.local, EventKind::WrongSecret, %address,
@@ -239,6 +247,7 @@ impl Dialer {
         let (_, newest) = ours;
         let mut version = self.key_memory.handshake(address, ours);
         let mut answered = self.answer_to(address, purpose, key, version).await;
+
         if let Err(StreamError::Handshake(HandshakeError::Downgraded)) = answered
             && version < newest
         {
@@ -246,12 +255,14 @@ impl Dialer {
             version = newest;
             answered = self.answer_to(address, purpose, key, version).await;
         }
+
         if let Err(StreamError::Handshake(HandshakeError::UnsupportedVersion { theirs, .. })) =
             answered
         {
             version = SupportedVersions::common_handshake(ours, theirs)?;
             answered = self.answer_to(address, purpose, key, version).await;
         }
+
         if answered.is_ok() {
             self.key_memory.handshake_worked(address, version, ours);
         }
@@ -273,10 +284,12 @@ impl Dialer {
         } = &*self.identity;
         let hello = self.identity.hello(purpose);
         let (dialling, first) = Dialling::start(version, key, static_key, cluster_name, &hello)?;
+
         let mut stream =
             PlainStream::new(refuse_self_connection(TcpStream::connect(address).await?)?)?;
         stream.write(&first).await?;
         let second = stream.read_second(versions.handshakes).await?;
+
         let dialled = match dialling.read_second(&second) {
             Ok(dialled) => dialled,
             Err(InvalidSecondMessage { error, third }) => {
@@ -314,6 +327,7 @@ impl Dialer {
             versions: dialled.peer.versions,
             warnings: Arc::clone(&self.broken),
         };
+
         let verdict = async {
             stream.write(&dialled.third).await?;
             let mut stream = stream.secure(dialled.channel, frames, origin);
@@ -323,6 +337,7 @@ impl Dialer {
             let verdict = stream.reader.next().await?;
             Ok::<_, StreamError>((stream, verdict))
         };
+
         match verdict.await {
             Ok((stream, Frame::Verdict(Verdict::Accepted { session }))) => Ok((stream, session)),
             Ok((_, Frame::Verdict(Verdict::Refused(refusal)))) => {
@@ -382,6 +397,7 @@ impl Dialer {
             | StreamError::Flow(_)
             | StreamError::Overflow => {}
         }
+
         if !self.warnings.is_due(address) {
             return DialFailure::Reset;
         }

@@ -92,6 +92,7 @@ impl Driver {
             if self.view.status() == Status::Stopped {
                 return;
             }
+
             let due = self.machine.poll_timeout();
             let far = now() + Duration::from_hours(1);
             tokio::select! {
@@ -120,6 +121,7 @@ impl Driver {
                 () = sleep_until(due.unwrap_or(far).into()) => {}
                 () = sleep_until(self.idleness.timeout().into()) => self.check_idle_sessions(),
             }
+
             self.handle_ready_events();
             if due.is_some_and(|due| due <= now()) {
                 self.read_sockets().await;
@@ -138,6 +140,7 @@ impl Driver {
             tracing::debug!(%node, "runtime shut down: closing all sessions");
             return false;
         }
+
         let waited = self.watchdog.timeout();
         report!(
             warn, self.node, EventKind::RuntimeBlocked, %node, ?waited,
@@ -145,6 +148,7 @@ impl Driver {
              may declare this one down; move blocking code to a `BlockingServer` or \
              `spawn_blocking`"
         );
+
         while self.is_staying {
             tokio::select! {
                 biased;
@@ -311,6 +315,7 @@ impl Driver {
         counts
             .members
             .store(self.machine.member_count(), Ordering::Relaxed);
+
         while let Some(output) = self.machine.poll_output() {
             match output {
                 Output::Resolve { seed } => self.resolve(seed),
@@ -414,6 +419,7 @@ impl Driver {
         let Some((greeting, verdict)) = self.asking.remove(&session) else {
             return;
         };
+
         let answer = match answer {
             Ok(()) => {
                 let events = self.dialer.events.clone();
@@ -432,6 +438,7 @@ impl Driver {
                 Verdict::Refused(refusal)
             }
         };
+
         // This fails if the peer has disconnected. An accepted session is then closed when the
         // time-out for its lane expires.
         let _gone = verdict.send(answer);
@@ -459,8 +466,10 @@ impl Driver {
         greeting: &Greeting,
         verdict: oneshot::Sender<Verdict>,
     ) {
-        let waiting = self.sessions.get(&session);
-        let waiting = waiting.filter(|streams| streams.control.is_some() && streams.awaits_lane());
+        let waiting = self
+            .sessions
+            .get(&session)
+            .filter(|streams| streams.control.is_some() && streams.awaits_lane());
         let answer = match waiting {
             Some(streams) if streams.greeting.is_of(greeting) => {
                 Verdict::Accepted { session: session.0 }
@@ -551,8 +560,12 @@ impl Driver {
 
     /// Returns the statistics that `peer` sent in the handshake of its session.
     fn handshake_stats(&self, peer: Creation) -> NodeStats {
-        let mut greetings = self.sessions.values().map(|streams| &streams.greeting);
-        match greetings.find(|greeting| greeting.peer.creation == peer) {
+        match self
+            .sessions
+            .values()
+            .map(|streams| &streams.greeting)
+            .find(|greeting| greeting.peer.creation == peer)
+        {
             Some(greeting) => greeting.stats,
             None => NodeStats::default(),
         }
@@ -565,8 +578,10 @@ impl Driver {
     /// takes time if there are many processes.
     pub(super) fn check_idle_sessions(&mut self) {
         let uses = |streams: &Session| Some(streams.lane.as_ref()?.1.uses());
-        let sessions = self.sessions.iter();
-        let sessions = sessions.filter_map(|(session, streams)| Some((*session, uses(streams)?)));
+        let sessions = self
+            .sessions
+            .iter()
+            .filter_map(|(session, streams)| Some((*session, uses(streams)?)));
         let mut idle = self.idleness.check(sessions, now());
         idle.retain(|session| self.machine.is_unneeded(*session));
         if idle.is_empty() {
@@ -625,8 +640,7 @@ pub(super) async fn settled(router: &ClusterRouter, deadline: Option<Instant>) {
     let Some(deadline) = deadline else {
         return pending().await;
     };
-    let settled = timeout_at(deadline.into(), router.settled());
-    if settled.await.is_err() {
+    if timeout_at(deadline.into(), router.settled()).await.is_err() {
         tracing::debug!("leaving the cluster: dropping signals that still wait for a session");
     }
 }

@@ -134,6 +134,7 @@ fn run(parts: ThreadParts, commands: Commands) {
         node: parts.node.clone(),
         view: Arc::clone(&parts.view),
     };
+
     let runtime = match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -143,6 +144,7 @@ fn run(parts: ThreadParts, commands: Commands) {
             );
         }
     };
+
     runtime.block_on(async move {
         let listener = parts.listener.try_clone().and_then(TcpListener::from_std);
         match listener {
@@ -180,6 +182,7 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
     let (events_tx, events) = mpsc::channel(EVENTS_MAX);
     let rules = rules_of(&config);
     let detection = rules.detection_time();
+
     let dialer = Arc::new(Dialer {
         identity: Arc::clone(&identity),
         events: events_tx.clone(),
@@ -201,6 +204,7 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
         handshake_timeout: HANDSHAKE_TIMEOUT,
         frame_size_max: frame_size_max(config.message_size_max),
     });
+
     let own = OwnIdentity {
         peer: identity.peer(),
         key: identity.static_key.public(),
@@ -214,8 +218,10 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
     );
     let now = tokio::time::Instant::now().into_std();
     let machine = Machine::new(own, rules, sources.names(), rand::random(), now);
+
     // The listener runs as long as the runtime.
     drop(spawn_on(&Handle::current(), listen(listener, acceptor)));
+
     let driver = Driver {
         machine,
         peers: PeerReporter::new(node.clone(), Arc::clone(&view)),

@@ -84,8 +84,10 @@ pub(crate) struct Fetch {
 impl State {
     /// Returns the last key of this part.
     pub(crate) fn last(&self) -> Option<Key> {
-        let last = self.entries.last().map(Entry::key);
-        last.or_else(|| self.after.clone())
+        self.entries
+            .last()
+            .map(Entry::key)
+            .or_else(|| self.after.clone())
     }
 }
 

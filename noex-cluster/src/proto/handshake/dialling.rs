@@ -100,6 +100,7 @@ impl Dialling {
             .map_err(|_details_help_forgers| HandshakeError::BadMessage)?;
         let peer = Hello::decode(&payload)?;
         let agreed = self.hello.agree(&peer, self.handshake);
+
         let peer_key = noise::peer_key(&self.state)?;
         let message = noise::write(&mut self.state, &self.hello.encode())?;
         let third = to_wire(&[], &message);
@@ -110,6 +111,7 @@ impl Dialling {
                 return Err(InvalidSecondMessage { error, third });
             }
         };
+
         let channel = Channel::new(self.state, Side::Dialler);
         Ok(Dialled {
             third,

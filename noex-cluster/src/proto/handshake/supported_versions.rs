@@ -76,6 +76,7 @@ impl SupportedVersions {
             capabilities: u64::MAX,
             unknown_frame_kind: Some(u8::MAX),
         };
+
         match next {
             NextVersion::Compatible => compatible,
             NextVersion::Demanding => Self {
