@@ -64,9 +64,14 @@ impl Line {
             }
         }
 
+        // The last line of a program that can't start may have such statements too.
+        let mut message = text_of(message);
+        if kind != EventKind::ProgramFailed {
+            message = clip(message);
+        }
         Self {
             site,
-            message: clip(text_of(message)),
+            message,
             kind,
             values,
             repeated: None,
