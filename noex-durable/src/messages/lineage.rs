@@ -73,6 +73,11 @@ impl Lineage {
         ])
     }
 
+    /// Returns `true` if the running handler is that of a row with a seed.
+    pub(crate) const fn has_parent(&self) -> bool {
+        self.parent.is_some()
+    }
+
     fn next(&mut self, parts: &[&[u8]]) -> Option<Seed> {
         let parent = self.parent?;
         let content = Seed::hash(parts);

@@ -401,6 +401,13 @@ impl Keeper for Record {
         }
     }
 
+    fn uses_digests(&self) -> bool {
+        self.state
+            .lock()
+            .existing_post()
+            .is_some_and(|post| post.lineage.has_parent())
+    }
+
     fn add_job(
         &self,
         function: &JobOptions,

@@ -451,7 +451,10 @@ impl<'a, S: GenServer> Delivery<'a, S> {
             // Its trace would never end.
             Target::Series { .. } => None,
         };
-        let digest = digest_of(&cast);
+        let digest = match self.sink {
+            Sink::Commit(keeper) if keeper.uses_digests() => digest_of(&cast),
+            Sink::Commit(_) | Sink::Caller(_) => CastDigest::default(),
+        };
         let mut encoded = encode_cast::<S>(cast, trace.as_ref());
         if self.if_exists {
             encoded = encoded.and_then(encode_if_exists);

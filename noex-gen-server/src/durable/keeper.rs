@@ -59,6 +59,10 @@ pub trait Keeper: Send + Sync {
     /// Adds a change to the next commit.
     fn change(&self, change: Change<'_>);
 
+    /// Returns `true` if the ids of what the running handler stores depend on their [`CastDigest`].
+    /// Otherwise digests are ignored.
+    fn uses_digests(&self) -> bool;
+
     /// Adds a job with these encoded arguments to the next commit, or fails that commit with a cause.
     fn add_job(
         &self,

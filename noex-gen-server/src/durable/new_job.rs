@@ -4,7 +4,7 @@ use std::fmt;
 
 use noex_core::{TraceContext, Wire};
 
-use super::cast_digest::digest_of;
+use super::cast_digest::{CastDigest, digest_of};
 use super::stored_cast::encode_stored;
 use super::{Change, JobId, JobOptions, Keeper};
 use crate::{Context, GenServer};
@@ -77,7 +77,11 @@ impl NewJob<'_> {
     /// Adds the job to the commit of the running handler.
     pub fn start(self, function: &JobOptions, arguments: impl Wire) -> JobId {
         let name = function.name;
-        let digest = digest_of(&arguments);
+        let digest = if self.0.uses_digests() {
+            digest_of(&arguments)
+        } else {
+            CastDigest::default()
+        };
         let encoded = encode_stored(arguments, TraceContext::current().as_ref())
             .map_err(|cause| format!("the job `{name}` can't be stored: {cause}"));
         self.0.add_job(function, encoded, digest)
