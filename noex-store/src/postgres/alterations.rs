@@ -57,16 +57,18 @@ pub(super) async fn check(connection: &Connection, namespace: &str) -> Result<()
 /// Plain SQL has no `RAISE`, so the condition reads a setting that does not exist.
 pub(super) fn extend_guard(guard: &str, statement: &Statement<'_>) -> String {
     let mut oids = Vec::new();
-    for table in CHANGED_BY_CTID {
-        let has = |command| {
-            statement
-                .text
-                .contains(&format!("{command} {{schema}}.{table}"))
-        };
-        if has("DELETE FROM") || has("UPDATE") {
+    for (at, placeholder) in statement.text.match_indices("{schema}.") {
+        let before = &statement.text[..at];
+        let after = &statement.text[at + placeholder.len()..];
+        if (before.ends_with("DELETE FROM ") || before.ends_with("UPDATE "))
+            && let Some(table) = CHANGED_BY_CTID
+                .iter()
+                .find(|table| after.starts_with(**table))
+        {
             oids.push(format!("$noex${{schema}}.{table}$noex$::regclass"));
         }
     }
+
     if oids.is_empty() {
         return guard.into();
     }

@@ -25,7 +25,7 @@ WITH expected (name, primary_key, indexes, columns) AS (VALUES
     FROM tables CROSS JOIN unnest(columns) definition
         LEFT JOIN pg_attribute ON attrelid = tables.oid AND attname = split_part(definition, ' ', 1)
 ), indexes AS (
-    SELECT indrelid, indisunique AND indimmediate AND indpred IS NULL AS is_key, (
+    SELECT indrelid, indisunique, indisunique AND indimmediate AND indpred IS NULL AS is_key, (
         SELECT string_agg(attname, ', ' ORDER BY place)
         FROM unnest(indkey) WITH ORDINALITY keys (number, place), pg_attribute
         WHERE attrelid = indrelid AND attnum = number AND place <= indnkeyatts
@@ -74,6 +74,16 @@ FROM tables WHERE primary_key IS NOT NULL
 UNION ALL SELECT name || ' needs an index on (' || wanted || ')', false
 FROM tables, unnest(tables.indexes) wanted
 WHERE NOT EXISTS (SELECT FROM indexes WHERE indrelid = oid AND keys = wanted AND NOT is_key)
+
+-- These refuse commits. For views, that is their purpose.
+UNION ALL SELECT name || ' has a unique index on (' || coalesce(keys, 'an expression') || ')', false
+FROM tables JOIN indexes ON indrelid = oid
+WHERE indisunique AND keys IS DISTINCT FROM primary_key AND name NOT IN ('noex_store', 'noex_view')
+
+UNION ALL SELECT name || '.' || attname || ' needs a default', false
+FROM tables JOIN pg_attribute ON attrelid = tables.oid
+WHERE attnum > 0 AND attnotnull AND NOT atthasdef AND attidentity = '' AND name <> 'noex_store'
+    AND name || '.' || attname NOT IN (SELECT name FROM columns)
 
 -- These can change, keep or drop a row. The two bits mean BEFORE and FOR EACH ROW.
 UNION ALL SELECT name || ' has the trigger ' || tgname, false
