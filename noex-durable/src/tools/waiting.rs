@@ -81,7 +81,8 @@ impl Store {
     /// empty list is the end.
     ///
     /// Unless the filter has a receiver or only selects parked messages, this and the other methods
-    /// with a filter may read all messages of its kind. They keep one page in memory.
+    /// with a filter may read all messages of its kind. They keep one page in memory, and
+    /// a change can also keep the ids of the rows that it has selected.
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] if the store does not answer; [`StoreError::Codec`] if a key of the
