@@ -143,7 +143,7 @@ impl LocalNode {
             return table.deliver(self, from, id, message);
         }
         if matches!(to, Target::Keyed { id, .. } if id.slot == KeyedId::TABLE_SLOT) {
-            // This node has no such table. Release 0.1.1 takes other errors for a node of 0.1.0.
+            // This node has no such table.
             return self.fail_calls(message.calls(), &CallError::NoHost);
         }
         let inbound = Inbound::new(self, from, process, message, None, Instant::now);

@@ -97,6 +97,8 @@ async fn a_start_warns_of_the_other_alterations_that_matter() {
     let alterations = "
         ALTER TABLE noex_log DROP CONSTRAINT noex_log_pkey;
         DROP INDEX noex_message_due;
+        CREATE UNIQUE INDEX ON noex_trim (first);
+        ALTER TABLE noex_log ADD author text NOT NULL;
         CREATE TRIGGER edit BEFORE INSERT ON noex_view FOR EACH ROW EXECUTE FUNCTION pass();
         CREATE RULE keep AS ON DELETE TO noex_receipt DO INSTEAD NOTHING;
         CREATE TABLE own (kind text, key bytea, FOREIGN KEY (kind, key) REFERENCES noex_view);
@@ -106,6 +108,8 @@ async fn a_start_warns_of_the_other_alterations_that_matter() {
     for cause in [
         "noex_log needs a unique index on (kind, key, number)",
         "noex_message needs an index on (slot, kind, due, key, number)",
+        "noex_trim has a unique index on (first)",
+        "noex_log.author needs a default",
         "noex_view has the trigger edit",
         "noex_receipt has the rule keep",
         "noex_view is in the foreign key own_kind_key_fkey",
