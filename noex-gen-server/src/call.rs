@@ -169,6 +169,7 @@ where
         let caller = cx.waker();
         exchange.options.begin()?;
         let make = self.make.take().expect("the request is not built yet");
+
         if let Some(process) = self.to.as_local() {
             return push(exchange, process, make, caller);
         }
@@ -278,17 +279,22 @@ where
                 }
                 continue;
             };
+
             if self.make.is_some() {
                 self.send(cx)?;
                 continue;
             }
+
             let sent = match (self.to.route(), self.exchange.unqueued.take()) {
                 (Ok(address), None) => {
-                    let sent = handover.send_again(channel, &address, &self.exchange.options);
-                    sent.map(|(reply, waiting)| {
-                        self.exchange.reply = Some(reply);
-                        self.exchange.waiting = waiting;
-                    })
+                    match handover.send_again(channel, &address, &self.exchange.options) {
+                        Ok((reply, waiting)) => {
+                            self.exchange.reply = Some(reply);
+                            self.exchange.waiting = waiting;
+                            Ok(())
+                        }
+                        Err(error) => Err(error),
+                    }
                 }
                 (Ok(address), Some(unqueued)) => self.send_unqueued(address, *unqueued, cx),
                 (Err(error), unqueued) => {

@@ -57,8 +57,10 @@ fn module_of(file: &str) -> Option<String> {
 
 fn for_rustdoc(page: &str) -> String {
     // rustdoc does not copy images.
-    let lines = page.split_inclusive('\n');
-    let page: String = lines.filter(|line| !line.starts_with("<img ")).collect();
+    let page: String = page
+        .split_inclusive('\n')
+        .filter(|line| !line.starts_with("<img "))
+        .collect();
     let mut parts: Vec<String> = page.split(FENCE).map(String::from).collect();
     for prose in parts.iter_mut().step_by(2) {
         *prose = replace_links(prose);
@@ -102,6 +104,7 @@ fn link(text: &str, target: &str) -> String {
     if let Some(module) = module_of(file) {
         return format!("[{text}](crate::guide::{module}{anchor})");
     }
+
     let mut path: Vec<&str> = FOLDER.split('/').collect();
     for part in file.split('/') {
         match part {
@@ -111,6 +114,7 @@ fn link(text: &str, target: &str) -> String {
             _ => path.push(part),
         }
     }
+
     let path = format!("`{}`", path.join("/"));
     if text == path {
         return path;

@@ -33,8 +33,11 @@ pub async fn stop_child_with(
     let in_time = match shutdown {
         Shutdown::After(limit) => {
             request();
-            let outcome = timeout(limit, &mut ended).await;
-            outcome.inspect_err(|_| log_overdue(node, child)).is_ok()
+            let in_time = timeout(limit, &mut ended).await.is_ok();
+            if !in_time {
+                log_overdue(node, child);
+            }
+            in_time
         }
         Shutdown::Unlimited => {
             request();
@@ -46,6 +49,7 @@ pub async fn stop_child_with(
     if in_time {
         return;
     }
+
     send_exit(node, parent, child, ExitReason::Killed);
     if timeout(KILL_TIMEOUT, ended).await.is_err() {
         log_still_running(child);
@@ -74,6 +78,7 @@ pub async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(Pid, Sh
         let deadline = limit.and_then(|limit| Instant::now().checked_add(limit));
         waiting.push((deadline, child, ended));
     }
+
     // Wait in the order of the deadlines, so that no child is killed late.
     waiting.sort_by_key(|(deadline, ..)| (deadline.is_none(), *deadline));
     for (deadline, child, mut ended) in waiting {
@@ -87,6 +92,7 @@ pub async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(Pid, Sh
             killed.push((child, ended));
         }
     }
+
     let deadline = Instant::now() + KILL_TIMEOUT;
     for (child, ended) in killed {
         if timeout_at(deadline, ended).await.is_err() {

@@ -26,13 +26,17 @@ impl LocalNode {
         let Some(caller) = address(pid) else {
             return Awaited::default();
         };
+
         let mut callees = BTreeSet::new();
         pool::for_each(|_chunk, cells| {
-            let waiting = cells.iter().filter(|cell| cell.waiting().is_some());
-            let edges = waiting.map(|cell| cell.edge().get());
-            let own = edges.filter(|edge| edge.is_edge() && edge.caller() == caller);
+            let own = cells
+                .iter()
+                .filter(|cell| cell.waiting().is_some())
+                .map(|cell| cell.edge().get())
+                .filter(|edge| edge.is_edge() && edge.caller() == caller);
             callees.extend(own.map(|edge| edge.callee()));
         });
+
         let is_callee = |pid: &Pid| address(*pid).is_some_and(|callee| callees.contains(&callee));
         let processes = self.processes().into_iter().filter(is_callee);
         let mut nodes = self.outbound_calls().holders_for(caller);

@@ -124,11 +124,13 @@ impl Tree {
             (Self::Group(group, own), Self::Group(same, others))
                 if group == same && own.len() == others.len() =>
             {
-                let mut pairs = own.iter().zip(others).enumerate();
-                pairs.find_map(|(index, (own, other))| {
-                    let (path, parts) = own.difference(other)?;
-                    Some((group.step(index) + &path, parts))
-                })
+                own.iter()
+                    .zip(others)
+                    .enumerate()
+                    .find_map(|(index, (own, other))| {
+                        let (path, parts) = own.difference(other)?;
+                        Some((group.step(index) + &path, parts))
+                    })
             }
             (Self::Group(field @ Group::Field(_), _), _) => Some((field.step(0), [self, other])),
             _ => Some((String::new(), [self, other])),
@@ -189,6 +191,7 @@ impl Serialize for InForm<'_> {
             Tree::Bytes(bytes) => return serializer.serialize_bytes(bytes),
             Tree::Group(group, children) => (group, children),
         };
+
         let of = |tree| InForm {
             tree,
             form: self.form,
@@ -201,6 +204,7 @@ impl Serialize for InForm<'_> {
             [key, value] => Some((of(key), of(value))),
             _other => None,
         });
+
         match (group, &children[..], self.form) {
             (Group::Struct, _, Form::Compact) => {
                 serializer.collect_seq(fields.map(|(_name, value)| value))
@@ -257,6 +261,7 @@ impl fmt::Display for Tree {
             Self::Bytes(bytes) => return show_bytes(bytes, f),
             Self::Group(group, children) => (group, &children[..]),
         };
+
         match (group, children) {
             // This is how a variant with fields is encoded.
             (Group::Map, [entry])

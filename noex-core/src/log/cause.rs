@@ -45,6 +45,7 @@ impl Cause {
         if is_partition || !line.site.is_folded || is_always_logged(line.kind()) {
             return None;
         }
+
         let key = fields.iter().find(|(name, _)| *name == "key");
         let key = key.map_or("", |(_, key)| key);
         let mut subject = DefaultHasher::new();
@@ -61,6 +62,7 @@ impl Cause {
                 (name, value).hash(&mut subject);
             }
         }
+
         Some(Self {
             site: std::ptr::from_ref(line.site).addr(),
             subject: Some(subject.finish()),
@@ -120,6 +122,6 @@ fn hash_without_details(text: &str, key: &str, hasher: &mut DefaultHasher) {
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
-    let words = text.split(|letter: char| !letter.is_alphanumeric());
-    words.filter(|word| !word.is_empty())
+    text.split(|letter: char| !letter.is_alphanumeric())
+        .filter(|word| !word.is_empty())
 }

@@ -31,6 +31,7 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
     for handler in &server.handlers {
         reserved_names::check_for_entity(&handler.name)?;
     }
+
     let ty = &server.ty;
     let client = server.client();
     let key = &key.ty;
@@ -42,6 +43,7 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
     let idle_timeout = server.idle_timeout.iter();
     let job_functions = jobs::functions_of_entity(server);
     let allow_attribute = Server::allow_attribute();
+
     Ok(quote! {
         #[automatically_derived]
         #allow_attribute
@@ -67,8 +69,9 @@ pub(crate) fn expand(server: &Server) -> syn::Result<TokenStream> {
 pub(crate) fn key_codec(server: &Server) -> TokenStream {
     let codec = quote! { __noex::__private::KeyCodec };
     let key = quote! { <Self as __noex::entity::Entity>::Key };
-    let entity = server.entity.iter().filter(|_| expand(server).is_ok());
-    entity
-        .map(|_| quote! { const KEY_CODEC: #codec = #codec::of::<#key>(); })
-        .collect()
+    if server.entity.is_some() && expand(server).is_ok() {
+        quote! { const KEY_CODEC: #codec = #codec::of::<#key>(); }
+    } else {
+        TokenStream::new()
+    }
 }

@@ -53,8 +53,10 @@ impl Kind {
             ("continue_", Self::Continue),
             ("terminate", Self::Terminate),
         ];
-        let named = kinds.into_iter().find(|(marker, _)| name == marker);
-        named.map(|(_, kind)| kind)
+        kinds
+            .into_iter()
+            .find(|(marker, _)| name == marker)
+            .map(|(_, kind)| kind)
     }
 }
 
@@ -82,6 +84,7 @@ impl Handler {
                         belong in `#[noex::server(…)]`";
             return Err(Error::new_spanned(&marker.meta, hint));
         }
+
         let inputs = Inputs::read(signature)?;
         check_receiver(&inputs, signature, kind)?;
         if let Kind::Call | Kind::Cast = kind {
@@ -89,6 +92,7 @@ impl Handler {
         }
         let usage = if local { Usage::Local } else { Usage::Message };
         check_inputs(&inputs, signature, kind, usage)?;
+
         let outcome = Outcome::read(&inputs, signature, kind, server)?;
         let mut named = inputs.named;
         let serde = read_serde(attrs, &mut named, kind, server)?;
@@ -99,6 +103,7 @@ impl Handler {
                 input.ty = replace_self_type(&input.ty, server)?;
             }
         }
+
         let docs = attrs.iter().filter(|attr| attr.path().is_ident("doc"));
         Ok(Some(Self {
             kind,
@@ -129,8 +134,11 @@ impl Handler {
     /// Returns the names of the message's fields, in order. Calls have a field for the reply
     /// handle.
     pub(crate) fn fields(&self) -> Vec<Ident> {
-        let inputs = self.inputs.iter().map(|input| input.name.clone());
-        inputs.chain(self.added_reply_field()).collect()
+        self.inputs
+            .iter()
+            .map(|input| input.name.clone())
+            .chain(self.added_reply_field())
+            .collect()
     }
 
     /// Returns the inputs that the caller provides: all except the reply handle.
@@ -141,8 +149,9 @@ impl Handler {
                 None
             }
         };
-        let inputs = self.inputs.iter();
-        inputs.filter(move |input| Some(&input.name) != taken)
+        self.inputs
+            .iter()
+            .filter(move |input| Some(&input.name) != taken)
     }
 
     /// Generates the message from the `given` inputs and the reply handle. With patterns instead of
@@ -249,6 +258,7 @@ fn check_inputs(
             for input in named {
                 check_field(input, usage)?;
             }
+
             let mut replies = named
                 .iter()
                 .filter(|input| reply_to_argument(&input.ty).is_some());
@@ -368,6 +378,7 @@ impl<'a> Inputs<'a> {
             let hint = "a server can't call unsafe functions: remove `unsafe`";
             return Err(Error::new_spanned(token, hint));
         }
+
         let mut inputs = Self {
             receiver: signature.receiver(),
             named: Vec::new(),
@@ -386,6 +397,7 @@ impl<'a> Inputs<'a> {
                 inputs.takes_context = true;
                 continue;
             }
+
             let (name, pattern) = match name_of(&input.pat) {
                 Some(name) => (name, None),
                 None => (format_ident!("_pattern"), Some((*input.pat).clone())),

@@ -92,13 +92,16 @@ impl Migration {
                         move this attribute to a new function, which can call this one";
             return Err(Error::new_spanned(marker, hint));
         }
-        let parsed = marker.parse_args_with(direction_and_format);
-        let (direction, number) = parsed.map_err(|_other| Error::new_spanned(marker, USAGE))?;
+
+        let (direction, number) = marker
+            .parse_args_with(direction_and_format)
+            .map_err(|_other| Error::new_spanned(marker, USAGE))?;
         if let Some(keyword) = &signature.asyncness {
             let hint = "a migration can't be async, because it runs while a state is decoded or \
                         encoded: remove `async`, and do other work in a #[continue_] handler";
             return Err(Error::new(keyword.span, hint));
         }
+
         let (old, hint) = match direction {
             Direction::From => (parameter_of_upgrade(signature), FROM_SIGNATURE),
             Direction::To => (result_of_downgrade(signature), TO_SIGNATURE),
@@ -107,6 +110,7 @@ impl Migration {
             Some(old) if is_owned(old) && signature.generics.params.is_empty() => Ok(old.clone()),
             Some(_) | None => Err(Error::new_spanned(signature, hint)),
         };
+
         Ok(Self {
             direction,
             format: number.base10_parse()?,
@@ -126,6 +130,7 @@ impl Migration {
             // `StateCodec::migrations` checks other expressions.
             Some(_) => None,
         };
+
         let mut same = earlier
             .iter()
             .filter(|other| other.direction == self.direction);
@@ -219,8 +224,10 @@ pub(super) const fn is_owned(ty: &Type) -> bool {
 /// Returns `true` for a `Result` or an `Option`. The wrapper would be stored as a part of the state.
 fn is_wrapped(ty: &Type) -> bool {
     let Type::Path(path) = ty else { return false };
-    let last = path.path.segments.last();
-    last.is_some_and(|segment| segment.ident == "Result" || segment.ident == "Option")
+    path.path
+        .segments
+        .last()
+        .is_some_and(|segment| segment.ident == "Result" || segment.ident == "Option")
 }
 
 #[cfg(test)]

@@ -176,16 +176,19 @@ impl Channels {
     }
 
     pub(super) fn peers_with_data(&self) -> Vec<Creation> {
-        let peers = self
-            .peers
+        self.peers
             .iter()
-            .filter(|(_, channel)| channel.has_had_data);
-        peers.map(|(peer, _)| *peer).collect()
+            .filter(|(_, channel)| channel.has_had_data)
+            .map(|(peer, _)| *peer)
+            .collect()
     }
 
     pub(super) fn current_peers(&self) -> Vec<Creation> {
-        let peers = self.peers.iter().filter(|(_, channel)| channel.is_current);
-        peers.map(|(peer, _)| *peer).collect()
+        self.peers
+            .iter()
+            .filter(|(_, channel)| channel.is_current)
+            .map(|(peer, _)| *peer)
+            .collect()
     }
 }
 
@@ -233,6 +236,7 @@ impl Channel {
             return messages;
         };
         received.extend_from_slice(chunk.get(1..).unwrap_or_default());
+
         while let Some(size) = received.first_chunk::<SIZE_BYTES>() {
             let size = u32::from_be_bytes(*size) as usize;
             if size > CONTROL_SIZE_MAX {
@@ -245,6 +249,7 @@ impl Channel {
             let with_size = received.split_to(SIZE_BYTES + size).freeze();
             messages.push(with_size.slice(SIZE_BYTES..));
         }
+
         if received.is_empty() {
             // This frees the memory of a large message.
             *received = BytesMut::new();

@@ -67,8 +67,10 @@ impl Shell {
     }
 
     pub(super) async fn request(&mut self, input: Input) -> Answer {
-        let answer = self.handle(input).await.answer;
-        answer.expect("the machine answers requests while it is idle")
+        self.handle(input)
+            .await
+            .answer
+            .expect("the machine answers requests while it is idle")
     }
 
     pub(super) async fn handle_info(&mut self, info: Info) -> Flow {
@@ -92,6 +94,7 @@ impl Shell {
                 Outcome::default()
             }
         };
+
         match outcome.end {
             None => Flow::Continue,
             Some(ExitReason::Shutdown) => {
@@ -117,8 +120,10 @@ impl Shell {
     }
 
     fn handle_exit(&mut self, pid: Pid, reason: ExitReason) {
-        let child = self.children().find_running(pid);
-        let child = child.map(|child| Arc::clone(&child.spec.id));
+        let child = self
+            .children()
+            .find_running(pid)
+            .map(|child| Arc::clone(&child.spec.id));
         let now = now();
         let exited = reason.clone();
         self.machine
@@ -175,7 +180,9 @@ impl Shell {
             };
             self.machine.handle_input(input, now());
         }
+
         self.timer.set(self.machine.poll_timeout());
+        // Dropping an entry aborts its task, which ends the reservation of the name.
         let stands_by = |child: &str| self.machine.state(child) == Some(ChildState::Standby);
         self.standbys.retain(|child, _| stands_by(child));
         outcome
@@ -188,6 +195,7 @@ impl Shell {
             node,
             mut released,
         } = taken;
+
         if holder.creation() == node {
             report!(
                 warn, EventKind::ProgrammingError, supervisor = %self.pid, %child, %name, %holder,
@@ -202,6 +210,7 @@ impl Shell {
                 holder_node, "child stands by: its name is held"
             );
         }
+
         let node = self.node.clone();
         let supervisor = self.pid;
         let posted = NameReleased(Arc::clone(&child));
@@ -229,6 +238,7 @@ impl Shell {
             .spec
             .start(supervisor);
         let next = self.machine.work.after_failed_start();
+
         async move {
             match start.await {
                 Ok(pid) => {

@@ -119,8 +119,9 @@ impl Segment {
     }
 
     fn take_chunk(&mut self) -> Bytes {
-        let whole = self.payload.pop_front_if(|part| part.len() <= CHUNK_SIZE);
-        whole.unwrap_or_else(|| self.payload[0].split_to(CHUNK_SIZE))
+        self.payload
+            .pop_front_if(|part| part.len() <= CHUNK_SIZE)
+            .unwrap_or_else(|| self.payload[0].split_to(CHUNK_SIZE))
     }
 }
 
@@ -210,9 +211,11 @@ impl Scheduler {
         let last = self.streams.get_mut(&stream).and_then(VecDeque::back_mut);
         let segment = last.filter(fits).unwrap_or(&mut new);
         append(segment, &mut self.load, to, signal, self.ends, now)?;
+
         if matches!(signal, Signal::Message(_)) && order != Order::Confirmation {
             segment.epoch.get_or_insert_with(|| Arc::clone(&self.epoch));
         }
+
         if order == Order::Confirmation {
             self.confirmations
                 .push_back((std::mem::take(&mut self.epoch), new));
@@ -253,6 +256,16 @@ impl Scheduler {
 
     /// Appends the frames for the next write to `out`.
     pub(crate) fn take(&mut self, out: &mut Batch) {
+        debug_assert_eq!(
+            self.streams.len(),
+            self.turns.len() + self.postponed.len(),
+            "each stream has one turn, or is postponed"
+        );
+        debug_assert!(
+            self.postponed.is_empty() || self.unfinished > 0,
+            "a postponed stream waits for an unfinished transfer"
+        );
+
         if self.ready.frames.len() >= READY_SIZE_MAX {
             // The senders will probably fill the next buffer too.
             let next = BytesMut::with_capacity(2 * CHUNK_SIZE);
@@ -287,11 +300,14 @@ impl Scheduler {
     }
 
     fn take_turn(&mut self, stream: Stream, sent: u64, out: &mut Batch) {
-        let segments = self.streams.remove(&stream);
-        let mut segments = segments.expect("each turn has a stream");
+        let mut segments = self
+            .streams
+            .remove(&stream)
+            .expect("each turn has a stream");
         let segment = &mut segments[0];
         segment.sender = None;
         let size = segment.turn_size();
+
         if segment.payload.is_empty() {
             out.append(&mut segment.frames);
         } else if !self.put_chunk(segment, out) {
@@ -299,10 +315,12 @@ impl Scheduler {
             self.streams.insert(stream, segments);
             return;
         }
+
         self.clock += size.div_ceil(self.turns.len() as u64 + 1);
         if let Some(written) = segments.pop_front_if(|segment| segment.payload.is_empty()) {
             self.load.subtract(written.load);
         }
+
         if let Some(next) = segments.front() {
             // Move a stream that has fallen behind up to the clock. Otherwise it would get several
             // turns in a row and delay the other streams.
@@ -333,6 +351,7 @@ impl Scheduler {
                 segment.frames.split().freeze(),
             )
         };
+
         let rest = segment.payload_size();
         let chunk = Chunk {
             transfer,
@@ -341,6 +360,7 @@ impl Scheduler {
         };
         put_chunk_head(&chunk, &mut out.tail).expect("a chunk is small");
         out.put_shared(chunk.bytes);
+
         if rest == 0 {
             self.unfinished -= size;
             // The transfer is finished, so give the postponed streams the next turns, in the order
@@ -368,6 +388,7 @@ fn append(
         }
         _ => encode_head(to, signal, ends, &mut segment.frames)?,
     }
+
     let size = segment.frames.len() - before + message_size(signal);
     let (copied, shared) = payload_of(signal);
     segment.frames.extend_from_slice(copied);
@@ -378,6 +399,7 @@ fn append(
             segment.frames.extend_from_slice(part);
         }
     }
+
     segment.load.add(signal, size);
     load.add(signal, size);
     if let Signal::Message(message) = signal
@@ -404,7 +426,9 @@ fn append_traced_head(
     let size = message.trace.as_ref().map_or(0, TraceContext::counted_size);
     if load.baggage + size > BAGGAGE_QUEUED_MAX {
         let mut bare = Encoded::clone(message);
-        bare.trace.iter_mut().for_each(TraceContext::remove_baggage);
+        if let Some(trace) = &mut bare.trace {
+            trace.remove_baggage();
+        }
         return encode_head(to, &Signal::Message(bare), ends, &mut segment.frames);
     }
     encode_head(to, signal, ends, &mut segment.frames)?;

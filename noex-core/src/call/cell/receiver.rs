@@ -54,6 +54,7 @@ impl<R> ReplyReceiver<R> {
         let Some(cell) = self.cell else {
             return Poll::Ready(Outcome::Failed(CallError::ReplyDropped));
         };
+
         let word = cell.word.load(Ordering::Acquire);
         if word & (ANSWERED | ENCODED | FAILED | PINNED) == ANSWERED {
             self.cell = None;
@@ -71,6 +72,7 @@ impl<R> ReplyReceiver<R> {
             let answered = self.cancel(holder);
             return Poll::Ready(answered.unwrap_or(over));
         }
+
         if !cell.waker_id.is(caller) {
             replace_waker(cell, word, caller);
         }
@@ -87,13 +89,14 @@ impl<R> ReplyReceiver<R> {
             if word & ANSWERED != 0 {
                 return Some(self.take(cell, word, holder));
             }
+
             let exported = cell.exported(word);
-            let ok = Ordering::AcqRel;
-            let err = Ordering::Acquire;
-            match cell
-                .word
-                .compare_exchange_weak(word, word | CALLER_DONE, ok, err)
-            {
+            match cell.word.compare_exchange_weak(
+                word,
+                word | CALLER_DONE,
+                Ordering::AcqRel,
+                Ordering::Acquire,
+            ) {
                 Ok(_) => {
                     self.cell = None;
                     if let Some((node, call)) = exported.as_deref() {
@@ -114,6 +117,7 @@ impl<R> ReplyReceiver<R> {
         word: u64,
         holder: &mut Option<Creation>,
     ) -> Outcome<R> {
+        debug_assert!(word & ANSWERED != 0, "the body belongs to the caller");
         self.cell = None;
         // SAFETY: after `ANSWERED` is set, the body belongs to the caller, which takes it once. The
         // flags tell its type: only the handle that was created with this caller writes an `R`.
@@ -128,6 +132,7 @@ impl<R> ReplyReceiver<R> {
                 _reply => Outcome::Reply(cell.read_body()),
             }
         };
+
         let over = expired_outcome(cell);
         // If `expire` has pinned the cell, it recycles the cell itself.
         let is_held =
@@ -135,6 +140,7 @@ impl<R> ReplyReceiver<R> {
         if !is_held {
             cell.recycle();
         }
+
         match outcome {
             // Servers drop the handle of an expired call, which fails the call. Report the expiry
             // instead of that error.

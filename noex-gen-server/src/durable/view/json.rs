@@ -25,8 +25,8 @@ impl View {
     /// # Errors
     /// Why the view is bad.
     pub fn of(view: &impl Serialize) -> Result<Self, String> {
-        let json = serde_json::to_string(view);
-        let mut json = json.map_err(|error| format!("its view is not JSON: {error}"))?;
+        let mut json = serde_json::to_string(view)
+            .map_err(|error| format!("its view is not JSON: {error}"))?;
         if json.len() > BYTES_MAX {
             let size = json.len();
             return Err(format!(
@@ -64,6 +64,7 @@ fn scan(json: &[u8]) -> Result<(Vec<u8>, Vec<usize>), String> {
     let mut open = Vec::new();
     let mut is_in_string = false;
     let mut is_escaped = false;
+
     for (at, &byte) in json.iter().enumerate() {
         sorted.push(byte);
         match byte {
@@ -95,6 +96,7 @@ fn scan(json: &[u8]) -> Result<(Vec<u8>, Vec<usize>), String> {
             _ => {}
         }
     }
+
     Ok((sorted, nuls))
 }
 

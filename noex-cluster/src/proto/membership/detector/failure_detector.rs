@@ -140,8 +140,9 @@ impl FailureDetector {
         tables: &Tables,
         cx: &mut Context,
     ) -> Option<Request> {
-        let peer = self.indirect_pings.requested(from, about, tables, cx);
-        peer.map(Request::Probe)
+        self.indirect_pings
+            .requested(from, about, tables, cx)
+            .map(Request::Probe)
     }
 
     /// Handles a member's answer to a ping or to a probing dial.
@@ -196,6 +197,7 @@ impl FailureDetector {
         vote.age = vote.age.min(cx.rules.detection_time());
         let suspect = vote.suspect.creation;
         let is_silent = vote.cause == Cause::Silent;
+
         if is_silent && tables.sessions.is_heard_lately(slot, cx) {
             if self.confirm_alive(slot, suspect, tables, cx) {
                 cx.gossip(Update::Heard(vote.suspect), None);
@@ -204,18 +206,21 @@ impl FailureDetector {
             }
             return None;
         }
+
         let is_outdated = is_silent && self.objections.is_alive(suspect, cx.now);
         // Votes against its own subjects tell this node that it is not deaf after all.
         let is_ignored = is_silent && self.deafness.is_deaf(cx) && !self.watches.contains(slot);
         if is_outdated || is_ignored || !self.count(slot, vote, tables, cx) {
             return None;
         }
+
         let suspicion = self.suspicions.get_mut(suspect)?;
         if suspicion.relayed < RELAYS_MAX && cx.rules.fault != InjectedFault::RelayNothing {
             suspicion.relayed += 1;
             suspicion.sent += 1;
             self.objections.forward(vote, Some(from), cx);
         }
+
         let silence = self.watches.silence(slot, tables, cx);
         if self.watches.has_voted(slot) {
             self.send_own_vote(slot, tables, cx);
@@ -274,12 +279,17 @@ impl FailureDetector {
         cx: &mut Context,
     ) {
         let own = tables.members.own_peer().creation;
-        let present = self.partition_check.present();
-        let mut updates: Vec<Update> = present.map(Update::Present).collect();
+        let mut updates: Vec<Update> = self
+            .partition_check
+            .present()
+            .map(Update::Present)
+            .collect();
         for suspicion in self.suspicions.iter() {
             let is_own_sent = self.watches.is_vote_sent(suspicion.slot);
-            let ballots = suspicion.ballots().iter();
-            let sent = ballots.filter(|ballot| ballot.voter != own || is_own_sent);
+            let sent = suspicion
+                .ballots()
+                .iter()
+                .filter(|ballot| ballot.voter != own || is_own_sent);
             updates.extend(sent.map(|ballot| Update::Vote(suspicion.vote(ballot, cx))));
         }
         self.suspicions.mark_all_sent();
@@ -313,8 +323,9 @@ impl FailureDetector {
         self.review_at = if self.suspicions.has_undecided() {
             Some(cx.now + REVIEW_INTERVAL)
         } else {
-            let oldest = self.suspicions.oldest();
-            oldest.map(|since| since + cx.rules.vote_memory())
+            self.suspicions
+                .oldest()
+                .map(|since| since + cx.rules.vote_memory())
         };
     }
 
@@ -477,6 +488,7 @@ impl FailureDetector {
             },
             cause,
         };
+
         let is_confirmed = self.watches.mark_voted(slot, cx);
         self.count(slot, vote, tables, cx);
         if cause == Cause::Closed
@@ -562,9 +574,11 @@ impl FailureDetector {
 
     /// The number of silent subjects that no other node is known to miss.
     fn missed_alone(&self, tables: &Tables) -> usize {
-        let silent = self.watches.silent();
-        let members = silent.filter_map(|slot| tables.members.get(slot));
-        let members = members.filter(|member| member.is_session_allowed());
+        let members = self
+            .watches
+            .silent()
+            .filter_map(|slot| tables.members.get(slot))
+            .filter(|member| member.is_session_allowed());
         let is_confirmed = |creation| {
             self.suspicions.is_shared(creation) || self.partition_check.is_absent(creation, tables)
         };

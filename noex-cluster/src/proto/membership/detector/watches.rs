@@ -133,10 +133,12 @@ impl Watches {
             watch.due = now + interval;
             return None;
         }
+
         let is_heard = tables.sessions.is_heard_lately(slot, cx);
         watch.report_silence(tables.members.get(slot)?.peer(), is_heard, cx);
         let deadline = watch.deadline(delay, cx);
         watch.due = now + interval / 4;
+
         match watch.phase {
             Phase::Pinging { cause, .. } if now >= deadline => return Some(Action::Vote(cause)),
             Phase::Healthy | Phase::Voted { .. } if now >= deadline => {
@@ -264,8 +266,11 @@ impl Watches {
         if cx.is_leaving() || !cx.is_due(self.due) {
             return Vec::new();
         }
-        let due = self.watches.iter().filter(|(_, watch)| watch.due <= cx.now);
-        due.map(|(slot, _)| *slot).collect()
+        self.watches
+            .iter()
+            .filter(|(_, watch)| watch.due <= cx.now)
+            .map(|(slot, _)| *slot)
+            .collect()
     }
 
     /// How long a member has been silent, or `None` if this node does not monitor it.
@@ -301,11 +306,10 @@ impl Watches {
 
     /// The monitored members that have missed a heartbeat, and were not heard from since.
     pub(super) fn silent(&self) -> impl Iterator<Item = Slot> {
-        let silent = self
-            .watches
+        self.watches
             .iter()
-            .filter(|(_, watch)| watch.is_silence_reported);
-        silent.map(|(slot, _)| *slot)
+            .filter(|(_, watch)| watch.is_silence_reported)
+            .map(|(slot, _)| *slot)
     }
 
     fn phase(&self, slot: Slot) -> Option<Phase> {
@@ -341,12 +345,14 @@ impl Watch {
             is_confirmed: tables.neighbours.slots().all(|other| other == slot),
         };
         self.due = cx.now + interval / 4;
+
         ping(slot, tables, cx);
         let place = tables.members.place(slot)?;
         let about = place.creation;
         for session in helpers(place, tables, cx) {
             cx.send(session, Message::IndirectPing { about });
         }
+
         if tables.sessions.is_open(slot) {
             None
         } else {
@@ -401,7 +407,10 @@ fn helpers(about: RingMember, tables: &Tables, cx: &mut Context) -> Vec<SessionI
     let mut others: Vec<Slot> = tables.neighbours.slots().collect();
     others.shuffle(&mut cx.rng);
     others.retain(|slot| *slot != about.slot && !watchers.contains(slot));
-    let slots = watchers.into_iter().chain(others);
-    let sessions = slots.filter_map(|slot| tables.sessions.id_of(slot));
-    sessions.take(HELPERS).collect()
+    watchers
+        .into_iter()
+        .chain(others)
+        .filter_map(|slot| tables.sessions.id_of(slot))
+        .take(HELPERS)
+        .collect()
 }

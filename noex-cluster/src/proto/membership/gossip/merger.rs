@@ -119,9 +119,11 @@ impl Merger {
 
     /// Takes the members that did not refute a report in time.
     pub(crate) fn take_unrefuted(&mut self, members: &MemberTable, now: Instant) -> Vec<Change> {
-        let due = self.reports.extract_if(.., |_, deadline| *deadline <= now);
-        let slots = due.filter_map(|(creation, _)| members.slot_of_life(creation));
-        slots.map(Change::Down).collect()
+        self.reports
+            .extract_if(.., |_, deadline| *deadline <= now)
+            .filter_map(|(creation, _)| members.slot_of_life(creation))
+            .map(Change::Down)
+            .collect()
     }
 
     /// Drops the report against a member that has raised its incarnation.
@@ -192,6 +194,7 @@ impl Merger {
         let Some((_, member)) = members.by_id(&record.identity.peer.id) else {
             return Some(joined());
         };
+
         let known = member.life();
         let reported = record.life();
         if !member.is_up() {
@@ -201,14 +204,17 @@ impl Merger {
                 None
             };
         }
+
         if !reported.is_later_than(known) {
             cx.send_updates(from?, &[Update::Down(reported)]);
             return None;
         }
+
         let successor = self.successors.get(&known.creation).map(MemberRecord::life);
         if successor.is_some_and(|successor| !reported.is_later_than(successor)) {
             return None;
         }
+
         self.successors.insert(known.creation, record.clone());
         // If the known life is still running, it receives this update, and raises its incarnation
         // above the reported one.
