@@ -12,6 +12,7 @@ use noex_supervisor::ChildSpec;
 use tokio::time::sleep;
 
 use crate::DistributedSupervisor;
+use crate::log_target::CHILDREN;
 
 /// The pause before the supervisor is started again. The one of an earlier host may still be stopping.
 const RESTART_DELAY: Duration = Duration::from_millis(200);
@@ -59,7 +60,7 @@ pub(super) async fn run_queues(
                 failures += 1;
                 if failures == REPORTED_FAILURE {
                     report!(
-                        error, node, EventKind::ChildFailed, kind = owner, %error,
+                        target: CHILDREN, error, node, EventKind::ChildFailed, kind = owner, %error,
                         "job queues failed to start: retrying; this node runs no jobs of this type"
                     );
                 }
