@@ -1,4 +1,4 @@
-//! The part of [`Store::check`](super::Store::check) that decodes auxiliary rows.
+//! The part of [`Store::check`](crate::Store::check) that decodes auxiliary rows.
 
 use noex_gen_server::moving::cause_of;
 use tokio::task::coop::consume_budget;
