@@ -346,11 +346,13 @@ impl Contest {
         if conflicts.is_same(node, self.other)? {
             return Some(());
         }
+
         let sent = self.standing().await.ok()?;
         let contest = Some((self.subject.clone(), sent));
         let Some(other) = conflicts.call(node, self.other, contest).await.ok()? else {
             return Some(());
         };
+
         // If the first state was stored meanwhile, the other node has decided without it.
         let decided = self.decide(&other).await?;
         if decided.has_states == sent.has_states {
@@ -403,6 +405,7 @@ impl Contest {
         if is_new {
             self.report(Some(refusal));
         }
+
         // A server locks its key before it looks for a refusal, so none is missed.
         let keys: BTreeSet<_> = self.states.iter().filter_map(key_of).collect();
         let kinds: BTreeSet<_> = self
@@ -411,6 +414,7 @@ impl Contest {
             .filter(|states| states.name.is_none())
             .map(|states| &states.kind)
             .collect();
+
         let Some(lease) = self.conflicts.leases.lease() else {
             return Vec::new();
         };

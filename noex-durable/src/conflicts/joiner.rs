@@ -157,11 +157,13 @@ impl Joiner {
         if is_served && self.strangers.lock().is_current(&beats) {
             return Ok(());
         }
+
         let (listing, has_ended_nodes) = read_listing(lease, own).await?;
         let rivals = match self.scope {
             JoinScope::All => listing.strangers.keys().copied().collect(),
             JoinScope::SameServers => with_same_hosts(lease, &listing, hosts).await?,
         };
+
         let outputs = {
             let mut strangers = self.strangers.lock();
             strangers.handle_listing(listing);
@@ -171,6 +173,7 @@ impl Joiner {
             strangers.handle_beats(&beats)
         };
         self.served.store(requested, Ordering::Release);
+
         for output in outputs {
             match output {
                 Output::Dial(other) => (self.dial)(&other.id, other.creation),

@@ -62,6 +62,7 @@ impl Conflicts {
             rival: None,
         };
         self.hosts.0.lock().insert(Arc::clone(&name), host);
+
         let conflicts = self.clone();
         let ended = node.ended(pid);
         let (checking, checked) = oneshot::channel::<Infallible>();
@@ -81,6 +82,7 @@ impl Conflicts {
                 _reason = ended => {}
                 never = check => match never {},
             }
+
             conflicts
                 .comparisons
                 .subjects
@@ -89,6 +91,7 @@ impl Conflicts {
             conflicts.hosts.0.lock().retain(|_, host| host.pid != pid);
             conflicts.leave_roster(&name).await;
         }));
+
         async { drop(timeout(START_DELAY_MAX, checked).await) }
     }
 

@@ -196,6 +196,7 @@ impl Rows<'_> {
         if !hosts.is_empty() {
             self.read_nodes().await?;
         }
+
         let mut nodes = BTreeSet::new();
         let mut leases = LeaseStarts::new();
         let mut down = Vec::new();
@@ -210,11 +211,13 @@ impl Rows<'_> {
                 down.push(side_key(*number));
             }
         }
+
         let mut lost = Lost::new();
         if hosts.is_empty() || down.is_empty() {
             self.write(None).await;
             return Ok(lost);
         }
+
         let own = Side { nodes, hosts };
         self.write(Some(&own)).await;
         for stored in self.lease.read_all(down).await? {

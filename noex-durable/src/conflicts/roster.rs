@@ -218,6 +218,7 @@ async fn rival(
             if entry.cluster == own.cluster {
                 continue;
             }
+
             let host = lease.read(host_key(other, name)).await?;
             let theirs = host.as_ref().and_then(value_of::<Vec<States>>);
             if theirs
@@ -231,6 +232,7 @@ async fn rival(
                 is_undecided = true;
             }
         }
+
         if !is_undecided {
             return Ok(None);
         }
@@ -259,6 +261,7 @@ async fn watch(lease: &Lease, own: &Entry) -> Result<Infallible, BackendError> {
         lease.node.sleep_or_rest(WATCH_INTERVAL).await;
         let Some(beats) = lease.beats() else { continue };
         sightings.retain(|other, _| beats.contains_key(other));
+
         for other in beats.into_keys().filter(|other| *other != lease.number) {
             let count = sightings.entry(other).or_insert(0);
             if *count == SIGHTINGS_MAX {

@@ -124,6 +124,7 @@ impl Attempt {
             since: Instant::now(),
             storing: 0,
         };
+
         Self(Arc::new(Shared {
             lease,
             owner_kind: (function.owner)(),
@@ -191,6 +192,7 @@ impl Attempt {
                 self.fail(Failure::from(cause).in_step(&name))
             });
         }
+
         let message = format!("{}.{name}", self.0.function);
         let scope = self.scope(TraceContext::current(), Step::JobStep, &message);
         let id = StepId::of(self.id(), &name);
@@ -198,6 +200,7 @@ impl Attempt {
         self.0.steps.lock().unfinished.insert(name.clone());
         let result = within(scope.clone(), work).await;
         self.0.steps.lock().unfinished.remove(&name);
+
         let value = match result {
             Ok(value) => value,
             Err(failure) => {
@@ -213,6 +216,7 @@ impl Attempt {
                 return Err(failure);
             }
         };
+
         let encoded = encode_state(&value).and_then(|data| check_state::<T>(&data).map(|()| data));
         self.store_step(name, encoded.map_err(|error| cause_of(&error)))
             .await?;
@@ -232,6 +236,7 @@ impl Attempt {
             (function.run)(self.clone()).await
         });
         let mut work = Contained::new(Box::pin(catch_future(work)));
+
         let timeout = function.options.timeout;
         let result = tokio::select! {
             biased;
@@ -243,6 +248,7 @@ impl Attempt {
             () = self.0.lease.overdue(), if function.options.limit.is_some() => None,
         };
         drop(work);
+
         let outcome = self.end(result);
         if let (Some(scope), Outcome::Failed(failure)) = (scope, &outcome) {
             scope.fail(failure);
@@ -309,6 +315,8 @@ impl Attempt {
         });
         let unstorable = |cause: String| Failure::unstorable("its value", &cause).in_step(&name);
         let value = value.map_err(|cause| self.fail(unstorable(cause)))?;
+
+        // The time limit pauses, or an outage of the store would make jobs give up.
         let _storing = Storing::begin(&self.0.clock);
         let (stored, is_stored) = oneshot::channel();
         let _queue_has_ended = self.0.queue.send(Event::Step {

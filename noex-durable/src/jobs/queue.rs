@@ -145,6 +145,7 @@ impl Queue {
     ) -> (Vec<JobId>, Vec<Cancellation>) {
         let is_request = |row: &&Message| !row.id.is_job();
         let requests = Vec::from_iter(rows.iter().filter(is_request).cloned());
+
         let mut due = Vec::new();
         let mut aborted = Vec::new();
         let mut cancellations = Vec::new();
@@ -164,6 +165,7 @@ impl Queue {
                 },
             }
         }
+
         due.sort_by(|one, other| (one.due, &one.id).cmp(&(other.due, &other.id)));
         self.may_have_rest = has_reached_a_limit(&due);
         // No job begins before all requests are known.

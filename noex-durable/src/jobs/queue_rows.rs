@@ -65,6 +65,7 @@ impl QueueRows {
         let (open, stored) = conflicts
             .claim_and_read(pid, &item, receiver.key.clone(), None)
             .await?;
+
         let (outcomes_tx, outcomes) = mpsc::channel(1);
         let rows = Self {
             function,
@@ -113,6 +114,7 @@ impl QueueRows {
         if self.version == Version::NONE {
             return Ok(None);
         }
+
         let start = after.take().unwrap_or_else(|| Stage::Running.start());
         let list = MessageList {
             kind: Arc::clone(&self.key().kind),
@@ -121,6 +123,7 @@ impl QueueRows {
         };
         let lease = self.lease();
         let listed = lease.until_known(|| lease.auxiliary().list_messages(&list));
+
         let mut page = Vec::new();
         for (to, row) in listed.await? {
             let stage = JobLane::parse(&row.id.lane).map(|lane| lane.stage);
@@ -225,6 +228,7 @@ impl QueueRows {
             wake_ups.insert(to.key.clone(), wake_up);
             sent.push((to, row));
         }
+
         let row = Row {
             data: Some(Bytes::from_static(STATE)),
             ..Row::deleted(self.key().clone(), self.version.next())
@@ -233,6 +237,7 @@ impl QueueRows {
         let lease = Arc::clone(self.lease());
         let handle = Arc::clone(&self.handle);
         let version = lease.write(Commit { row, auxiliary }, handle)?;
+
         // If the lease ends, so does the process of this queue.
         let outcome = self.outcomes.recv().await.expect("`self` has the sender");
         if outcome.is_ok() {

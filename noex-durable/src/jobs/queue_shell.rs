@@ -84,6 +84,7 @@ impl JobQueue {
         let (stop, mut is_stopped) = watch::channel(false);
         let own_node = node.clone();
         let own_woken = Arc::clone(&woken);
+
         let run = async move {
             let open = QueueRows::open(
                 &jobs.conflicts,
@@ -97,10 +98,12 @@ impl JobQueue {
                 _stopped = is_stopped.changed() => return Ok(()),
                 rows = open => rows?,
             };
+
             let mut shell = Shell::new(function, number, rows, jobs.quarantine);
             let ended = shell.run(&own_woken, is_stopped).await;
             ended.map_err(ExitReason::error)
         };
+
         let task = task::spawn(node, async move {
             if let Err(reason) = Box::pin(run).await {
                 own_node.end_process(pid, reason);
@@ -163,12 +166,14 @@ impl Shell {
             }
             self.commit().await?;
         }
+
         loop {
             let is_asked = *is_stopped.borrow_and_update();
             if is_asked || self.rows.lease().node.is_draining() {
                 self.stopping.get_or_insert_with(Instant::now);
                 self.queue.handle_stop();
             }
+
             if self.work().await? {
                 if self.rows.take_wake_up() {
                     self.queue.handle_wake_up();
@@ -198,12 +203,14 @@ impl Shell {
                 task.interrupt = None;
             }
         }
+
         self.look_at_running().await;
         self.take_events();
         if self.queue.poll_read(self.rows.now()) {
             self.read().await?;
             self.take_events();
         }
+
         let lease = self.rows.lease();
         // Otherwise another node may run the jobs of this queue.
         if lease.is_valid() {
@@ -218,6 +225,7 @@ impl Shell {
                     .is_some()
             });
         }
+
         self.commit().await
     }
 
@@ -245,6 +253,7 @@ impl Shell {
             self.storing.clear();
             return Ok(false);
         }
+
         let (stored, dropped) = self.rows.commit(changes).await?;
         for change in &dropped {
             self.queue.handle_dropped(change);
@@ -252,6 +261,8 @@ impl Shell {
                 self.interrupt(job.id);
             }
         }
+
+        // A step returns only after its commit, so that a finished one never runs again.
         for (id, step) in self.storing.drain(..) {
             if self
                 .tasks
@@ -261,6 +272,8 @@ impl Shell {
                 let _attempt_has_ended = step.send(());
             }
         }
+
+        // An attempt begins only now that it is stored as running, so that a crash is counted.
         for change in stored {
             if let Effect::Advance(job) = &change.effect {
                 self.permits.remove(&job.id);
@@ -280,6 +293,7 @@ impl Shell {
                 drop(task::spawn(&node, attempt.run(self.function, interrupted)));
             }
         }
+
         // A job that has ended is a suspect until that is stored.
         self.permits.retain(|id, _| self.tasks.contains_key(id));
         Ok(true)

@@ -36,6 +36,7 @@ pub(super) fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
         };
         setback.report(node, what);
     };
+
     match &change.effect {
         Effect::Keep {
             job,
@@ -92,6 +93,7 @@ impl Setback<'_> {
         let trace = trace_of(stored).unwrap_or_default();
         let trace_id = trace.trace_id();
         let baggage = trace.baggage_text();
+
         match what {
             What::Retried { failures } => report!(
                 target: LOG, warn, node, EventKind::JobFailed, kind, %job, %owner, failures, reason,

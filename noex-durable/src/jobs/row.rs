@@ -244,6 +244,7 @@ impl JobRow {
         now: StoredTime,
     ) -> Setback {
         self.error = Some(stored_cause(&failure.cause));
+        // A crash may be a neighbour's fault, so it uses up none of the attempts.
         let failures = self.failures.saturating_sub(self.data.crashes);
         let delay = match failure.next {
             Next::Park => return Setback::Kept(self.parked(&failure.cause)),
@@ -253,6 +254,7 @@ impl JobRow {
                 Duration::from_millis(millis - self.jitter(millis / 4))
             }
         };
+
         if options.attempts.is_some_and(|max| failures >= max) {
             Setback::GaveUp(self)
         } else if options.attempts.is_none() && failures >= FAILURES_MAX {

@@ -59,6 +59,7 @@ impl AuxiliaryReads {
         let new_views = self.new_views.serve(lease, PAGES_MAX, |lease, all| {
             Box::pin(replace_unlocked(lease, all))
         });
+
         tokio::select! {
             biased;
             _lost = receipts => {}
@@ -137,6 +138,7 @@ impl<Q: Send + Sync, A: Send> Questions<Q, A> {
                 self.has_some.notified().await;
                 continue;
             }
+
             let attempt = || async {
                 let all = request(lease, &questions).await;
                 if all.is_ok() || questions.len() == 1 {
@@ -149,6 +151,7 @@ impl<Q: Send + Sync, A: Send> Questions<Q, A> {
                 }
                 Ok(answers)
             };
+
             let answers = lease.until_known(attempt).await.ok()?;
             for (asker, answer) in askers.into_iter().zip(answers) {
                 let _asker_has_ended = asker.send(answer);

@@ -73,6 +73,7 @@ impl Batches<'_> {
             while !lease.with(|state| state.writes.is_due())? {
                 lease.has_writes.notified().await;
             }
+
             let (batch, asks_first) = lease.with(|state| {
                 let batch = state.writes.take_batch(Instant::now().into_std());
                 // A lock that one commit has met probably concerns others too.
@@ -81,6 +82,7 @@ impl Batches<'_> {
             let (first, _) = &batch[0];
             let first = first.row.key.clone();
             let unwritten = self.write(batch, asks_first).await?;
+
             let now = Instant::now().into_std();
             lease.with(|state| {
                 for key in keys_of(&unwritten) {
@@ -104,6 +106,8 @@ impl Batches<'_> {
                 .iter()
                 .map(|(commit, _)| commit.row.key.clone())
                 .collect();
+
+            // PostgreSQL can only name the client that has a lock while a statement waits for it.
             let knocks = knocked.elapsed() >= KNOCK_INTERVAL;
             if knocks {
                 knocked = Instant::now();
@@ -112,6 +116,7 @@ impl Batches<'_> {
             for key in keys_of(&unwritten) {
                 ended.remove(key);
             }
+
             let now = Instant::now().into_std();
             if knocks {
                 self.aside.lock().handle_batch(unwritten, now);
@@ -151,6 +156,7 @@ impl Batches<'_> {
             let keys = self.lease.locked_keys(&commits_of(&batch)).await?;
             locked.extend(batch.extract_if(.., |(commit, _)| keys.contains(&commit.row.key)));
         }
+
         let mut parts = vec![&batch[..]];
         let mut refused = BTreeMap::new();
         let mut waiting = BTreeSet::new();
@@ -171,6 +177,7 @@ impl Batches<'_> {
                 (Err(_), _) => parts.extend(part.chunks(part.len().div_ceil(2))),
             }
         }
+
         let is_refused = |(commit, _): &mut Write| refused.contains_key(&commit.row.key);
         for (commit, waiter) in batch.extract_if(.., is_refused) {
             waiter.writer.refused(&refused[&commit.row.key]);

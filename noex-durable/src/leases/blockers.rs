@@ -29,6 +29,7 @@ pub(super) async fn watch_blockers(lease: &Lease) -> Infallible {
     if backend.lock_timeouts().is_none() {
         return pending().await;
     }
+
     let mut reported = BTreeMap::new();
     loop {
         let before = backend.lock_timeouts();
@@ -37,6 +38,7 @@ pub(super) async fn watch_blockers(lease: &Lease) -> Infallible {
         if backend.lock_timeouts() == before && lease.is_valid() {
             continue;
         }
+
         reported.retain(|_, at: &mut Instant| at.elapsed() < REPORT_INTERVAL);
         let began = Instant::now();
         // The store logs its own outages.

@@ -134,6 +134,7 @@ impl Claim {
                 is_stored: true,
             }));
         }
+
         let mut wanted = lease.with(|state| {
             let claim = state.claims.entry(Arc::clone(item)).or_insert_with(|| {
                 let epoch = watch::Sender::new(Progress::Waiting);
@@ -152,6 +153,7 @@ impl Claim {
             claim.is_releasing = false;
             claim.outcome.subscribe()
         })?;
+
         let (epoch, is_stored) = loop {
             match &*wanted.borrow_and_update() {
                 Progress::Known(outcome) => break (outcome.clone(), true),
@@ -264,6 +266,7 @@ impl Fenced {
                 },
             )));
         };
+
         // The claim is read first: if it is free, the last write of its owner has an outcome.
         let keys = vec![key_claim::row_key(&key), key.clone()];
         let (rows, auxiliary) = lease.read_for_start(keys, start).await?;
@@ -275,12 +278,14 @@ impl Fenced {
             // The fence is checked before each poll of the process.
             yield_now().await;
         }
+
         let mut rows = rows.into_iter();
         let key_claim = rows.next().flatten();
         let stored = rows.next().flatten();
         if key_claim::is_taken(key_claim.as_ref(), &lease) {
             return Ok(Err(Taken::Key(TakenKey { lease, key })));
         }
+
         let entered = lease.with(|state| {
             let claim = state.claims.get_mut(item).expect("the claim is wanted");
             if claim.is_releasing {
@@ -290,6 +295,7 @@ impl Fenced {
             }
         });
         entered.ok_or(BackendError::LeaseLost)?;
+
         let row = stored.map(|stored| stored.row);
         Ok(Ok((open, StoredState { row, auxiliary })))
     }

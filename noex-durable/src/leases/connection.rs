@@ -111,6 +111,7 @@ impl Connection {
             sleep(RETRY_DELAY).await;
         };
         drop(retrying);
+
         if self.is_available() && !std::mem::take(&mut *self.reported.lock()).is_empty() {
             tracing::info!(target: LOG, "store available again");
         }

@@ -148,6 +148,7 @@ impl Lease {
         let backend = Arc::clone(&connection.backend);
         let begin = async move { backend.begin_lease().await };
         let number = connection.on_lease_runtime(node, begin).await;
+
         let state = State {
             claims: BTreeMap::new(),
             released: BTreeMap::new(),
@@ -175,6 +176,7 @@ impl Lease {
             unconfirmed_claims: watch::Sender::new(()),
             progress: watch::Sender::new(Instant::now()),
         };
+
         if lease.is_shared() {
             lease.extend(sent);
         } else {
@@ -590,6 +592,7 @@ impl Lease {
                 self.has_reads.notified().await;
                 continue;
             }
+
             let keys = Vec::from_iter(reads.iter().flat_map(|read| &read.keys).cloned());
             let starts = Vec::from_iter(reads.iter().filter_map(|read| read.start.clone()));
             let batch = || self.read_batch(&keys, &starts);
@@ -597,6 +600,7 @@ impl Lease {
                 .retry(|state| &mut state.read_stall, batch)
                 .await
                 .ok()?;
+
             let mut rows = rows.into_iter();
             let mut started = started.into_iter();
             for read in reads {

@@ -25,6 +25,8 @@ impl Lease {
         if self.with(|state| state.unsettled.contains(key)) != Some(true) {
             return Ok(read);
         }
+
+        // This takes the version of the refused commit, so that no delayed copy of it succeeds.
         let mut row = read
             .row
             .unwrap_or_else(|| Row::deleted(key.clone(), Version::NONE));
@@ -36,6 +38,7 @@ impl Lease {
             return Err(BackendError::BadData(cause.into()));
         }
         self.with(|state| state.unsettled.remove(key));
+
         // The delayed copy may have come first, with its auxiliary rows.
         let row = self.read(key.clone()).await?.map(|stored| stored.row);
         Ok(StoredState {

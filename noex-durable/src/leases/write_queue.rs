@@ -104,6 +104,7 @@ impl<W> WriteQueue<W> {
             Entry::Occupied(mut entry) => {
                 let (queued, _) = entry.get_mut();
                 let Commit { row, auxiliary } = commit;
+                // The new state replaces the queued one, but the messages of both must be stored.
                 if let Some(later) = auxiliary {
                     let all = Arc::make_mut(queued.auxiliary.get_or_insert_default());
                     all.append(&later);
@@ -111,6 +112,7 @@ impl<W> WriteQueue<W> {
                         all.delete_state();
                     }
                 }
+
                 let version = queued.row.version;
                 queued.row = Row { version, ..row };
                 version

@@ -167,6 +167,7 @@ impl Feeds {
         if !self.outputs.is_empty() || self.paused_until.is_some() {
             return self.outputs.pop_front();
         }
+
         let mut reads = Vec::new();
         while reads.len() < self.pages_max
             && let Some(key) = self.pages.pop()
@@ -184,6 +185,7 @@ impl Feeds {
             ends.take(ENDS_PER_PAGE * self.pages_max)
                 .map(LogRead::bounds),
         );
+
         for read in &reads {
             if let Some(feed) = self.feeds.get_mut(&read.key) {
                 feed.begin_read();

@@ -50,6 +50,7 @@ impl News {
         if members.is_empty() {
             return;
         }
+
         let entries = commits.flat_map(|rows| &rows.entries);
         let news = Self {
             store: lease.backend().id(),

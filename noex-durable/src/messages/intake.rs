@@ -173,6 +173,7 @@ impl Intake {
             }
             self.attempt = Attempt::Running(row.clone());
         }
+
         while let Attempt::None = self.attempt {
             let row = self.next_row(now)?;
             // A server that has crashed was no further than one page, which began at any lane.
@@ -193,6 +194,7 @@ impl Intake {
                 }
             }
         }
+
         let row = self.running()?.clone();
         Some(Task::Run(self.as_queued(row)))
     }
@@ -232,6 +234,7 @@ impl Intake {
             }
             Attempt::None | Attempt::Counted(_) | Attempt::Parked => Attempt::None,
         };
+
         let Some(AuxiliaryRows { own, kept, .. }) = rows else {
             return;
         };
@@ -244,6 +247,7 @@ impl Intake {
                 self.changed.insert(id.lane.clone(), version);
             }
         }
+
         let earliest = own.values().flatten().map(|row| row.due.time()).min();
         if let Some(due) = earliest {
             self.dues.push_back(Queued {

@@ -86,6 +86,7 @@ impl Page {
                 is_by_number.then_some(row.id.number),
             )
         });
+
         Self {
             rows: rows.into(),
             begin,

@@ -58,6 +58,7 @@ impl Quarantine {
     ) -> Option<Permit> {
         let now = lease.node.uptime();
         let mut state = self.state_of(lease)?;
+
         let is_ahead = |until: Option<Duration>| until.is_some_and(|until| now < until);
         let has_shared = state.shared > 0 && now < state.shared_until;
         let is_kept_out = match company {
@@ -69,6 +70,7 @@ impl Quarantine {
             state.waiting.insert(key.clone());
             return None;
         }
+
         state.waiting.remove(key);
         let until = match company {
             Company::Any => {

@@ -43,6 +43,7 @@ pub(crate) fn answer_of(id: &RequestId, receipts: &[Receipt], now: StoredTime) -
             None
         };
     };
+
     if last.digest != digest_of(id) {
         return Some(Err(CallError::IdReused));
     }
@@ -72,6 +73,7 @@ impl Handling {
         if self.has_receipt && answer.is_none() {
             return None;
         }
+
         let part = u8::from(self.has_receipt);
         self.has_receipt = true;
         let expires = match self.id.origin {
@@ -87,6 +89,7 @@ impl Handling {
                 is_first: false,
             } => StoredTime::from_millis(deadline).max(now) + RETENTION,
         };
+
         Some(Receipt {
             id: self.id.hash,
             part,

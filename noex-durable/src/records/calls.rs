@@ -97,6 +97,7 @@ impl Calls {
         let Stage::Waiting { call, .. } = *stage else {
             return Poll::Ready(None);
         };
+
         match found {
             Ok(receipts) => {
                 self.put(Stage::Found(receipts));
@@ -209,6 +210,7 @@ pub(crate) fn look_up(
     if known.receipts(&id).is_some() {
         return Box::pin(ready(Ok(known)));
     }
+
     // The read could miss such a receipt, which may be confirmed before its repeat is taken.
     let unconfirmed: BTreeSet<RequestHash> = record.with_collected(|collected| {
         let receipts = collected.queued().flat_map(|rows| &rows.receipts);
@@ -220,6 +222,7 @@ pub(crate) fn look_up(
             calls.push(queued.hash);
         }
     }
+
     let distinct = BTreeSet::from_iter(&calls);
     let questions = distinct.into_iter().map(|id| (record.key().clone(), *id));
     let answers = record.lease().reads.receipts.ask_all(questions.collect());

@@ -53,6 +53,7 @@ async fn open_log_and_view(
     }
     // From here on each commit has auxiliary rows, so that a deletion removes the view.
     record.with_collected(|_| {});
+
     let has_state = matches!(found, Found::State(..));
     let log = async {
         if server.has_log {
@@ -67,6 +68,7 @@ async fn open_log_and_view(
             Found::State(_, None) | Found::NoState => Ok(()),
         }
     };
+
     tokio::try_join!(biased; log, view).map_err(ExitReason::error)?;
     Ok(())
 }
@@ -108,6 +110,7 @@ async fn open_view(
         report_bad_view(record.key(), &cause);
         View::null()
     });
+
     let stored = match known {
         Some(known) => known.view_digest,
         None => reads.view_digests.ask(record.key().clone()).await?,
@@ -129,6 +132,7 @@ async fn open_view(
             }
         }
     }
+
     record.with_collected(|collected| {
         collected.history.digest = digest;
         collected.history.is_excused = is_excused;

@@ -63,6 +63,7 @@ fn register_now(
         // The names are left to the node with the other store.
         return barred();
     }
+
     for name in names {
         if let Some(text) = name.as_key()
             && name.released(node, pid).is_some()
@@ -77,6 +78,7 @@ fn register_now(
             return refused(conflicts, server, error, name);
         }
     }
+
     match refusal {
         Some(Refusal::Disputed | Refusal::Lost) => barred(),
         None => Box::pin(ready(Registration::Done)),

@@ -53,6 +53,7 @@ pub(super) async fn open(
         .conflicts
         .claim_and_read(server.pid(), &location.item, key, start)
         .await?;
+
     let StoredState { row, mut auxiliary } = stored;
     let version = row.as_ref().map_or(Version::NONE, |row| row.version);
     let record = Record::new(
@@ -66,6 +67,7 @@ pub(super) async fn open(
     if records.conflicts.refusal(record.key()).is_some() {
         return Err(Eviction::WrongStore.into());
     }
+
     let row = row.filter(|row| row.data.is_some());
     if let Some(Row { format, .. }) = row
         && format > server_type.format
@@ -80,11 +82,13 @@ pub(super) async fn open(
         }
         return Err(ExitReason::error(reason));
     }
+
     server.attach(Arc::<Record>::clone(&record));
     if let Some(auxiliary) = &mut auxiliary {
         let read = ReadAhead::new(calls, mem::take(&mut auxiliary.receipts));
         record.with_collected(|collected| collected.read_ahead = read);
     }
+
     match location.home {
         Home::Entity(_) => read_first_page(&record, server, row.is_some()).await?,
         // A named server is not started by its messages, and so can't know whether it has some.
@@ -97,6 +101,7 @@ pub(super) async fn open(
         }
         Home::Named => {}
     }
+
     if let Some(row) = row {
         return load(&record, server, row, auxiliary).await;
     }
@@ -146,6 +151,7 @@ async fn read_first_page(
         post.accept_wake_ups();
         return Ok(());
     }
+
     let mut page = post.read_first_page().await.map_err(ExitReason::error)?;
     let was_full = !has_state && has_reached_a_limit(&page);
     if !has_state
@@ -160,6 +166,7 @@ async fn read_first_page(
             post.wake();
         }
     }
+
     post.take_first_page(page);
     if post.is_summoned() && !has_state {
         // `init` runs for a message in the mailbox. It also needs one to get a delay after a
@@ -204,6 +211,7 @@ async fn answer_without_state(
                 }
             }
         };
+
         if record.lease().is_valid() {
             server.answer_first(answer);
         } else {

@@ -215,6 +215,7 @@ impl RecordState {
             let value = snapshot.as_ref().map(|snapshot| snapshot.value);
             collected.complete_history(value, hash != self.last_row.hash());
         }
+
         let mut row = Row::deleted(key.clone(), self.queued.next());
         if let Some(snapshot) = snapshot {
             let EncodedState { format, data } = self.to_store(snapshot)?;
@@ -222,6 +223,7 @@ impl RecordState {
             row.data = Some(data);
             row.due = self.alarm.to_store();
         }
+
         let mut drafted = Drafted {
             hash,
             alarm: row.due,

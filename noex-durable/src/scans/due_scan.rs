@@ -88,6 +88,7 @@ async fn next_messages(leases: &Leases, scan: &mut MessageScan) -> Option<Vec<Du
     if scan.slots.is_empty() {
         return None;
     }
+
     if scan.after.is_some() {
         sleep(PAGE_PAUSE).await;
     }
@@ -98,6 +99,7 @@ async fn next_messages(leases: &Leases, scan: &mut MessageScan) -> Option<Vec<Du
         .await
         .ok()?;
     scan.after = Some(page.last()?.clone());
+
     let lease = leases.lease();
     let mut asleep = Vec::new();
     for message in page {

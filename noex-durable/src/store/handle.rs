@@ -327,6 +327,7 @@ impl Store {
         let Some(data) = stored.row.data else {
             return Ok(None);
         };
+
         match decode(stored.row.format, &data) {
             Ok(state) => Ok(Some(state)),
             Err(cause) => {

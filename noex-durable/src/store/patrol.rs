@@ -72,6 +72,7 @@ impl Patrol<'_> {
             let age_of = |since| now.duration_since(since);
             backlog.oldest.is_some_and(|since| age_of(since) >= age)
         };
+
         let mut found = BTreeSet::new();
         let reported = mem::take(&mut self.backlogs);
         for backlog in self.lease.auxiliary().backlog(now).await? {
@@ -83,12 +84,14 @@ impl Patrol<'_> {
                 found.extend(self.next_receivers(backlog.kind, now).await?);
             }
         }
+
         let mut receivers = found.clone();
         for ((receiver, ..), since) in &self.seen {
             if since.is_some() {
                 receivers.insert(receiver.clone());
             }
         }
+
         let mut seen = BTreeMap::new();
         for receiver in receivers {
             let Some(row) = self.oldest_row(&receiver, now).await? else {
@@ -126,6 +129,7 @@ impl Patrol<'_> {
         if let Some(last) = page.get(RECEIVERS_MAX - 1) {
             self.positions.insert(Arc::clone(&scan.kind), last.clone());
         }
+
         let receivers = page.into_iter().map(|found| Receiver {
             key: Key {
                 kind: Arc::clone(&scan.kind),

@@ -68,6 +68,7 @@ impl Store {
                 return Ok(Vec::new());
             };
             from = Bound::Excluded(last.clone());
+
             let mut views = Vec::new();
             for (key, view) in self.decode_views::<S>(page).await? {
                 match view {
@@ -83,6 +84,7 @@ impl Store {
                     }
                 }
             }
+
             if !views.is_empty() {
                 return Ok(views);
             }
@@ -139,6 +141,7 @@ impl Store {
             }
             views.push((key, Ok(view)));
         }
+
         for keys in inexact.chunks(STATES_MAX) {
             for row in self.rows().read_existing(keys).await? {
                 let view = contained(|| {

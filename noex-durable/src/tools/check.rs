@@ -138,6 +138,7 @@ impl CheckReport {
     fn add(&mut self, row: &Row, outcome: Result<Examined, String>) {
         self.states += 1;
         *self.formats.entry(row.format).or_default() += 1;
+
         match outcome {
             Ok(Examined {
                 dropped,
@@ -206,6 +207,7 @@ impl fmt::Display for CheckReport {
         for (format, count) in &self.formats {
             write!(f, "\n  format {format}: {count}")?;
         }
+
         if self.failed > 0 {
             write!(f, "\n  can't be loaded: {}", self.failed)?;
         }
@@ -221,6 +223,7 @@ impl fmt::Display for CheckReport {
             )?;
         }
         self.fmt_auxiliary(f)?;
+
         if self.named > 0 {
             write!(f, "\n  have a name instead of a key: {}", self.named)?;
         }

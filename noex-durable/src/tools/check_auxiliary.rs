@@ -32,6 +32,7 @@ impl StateType {
                 return Ok(());
             };
             list.after = Some((to.key.key.clone(), last.id.clone()));
+
             for (to, message) in page {
                 report.messages += 1;
                 if let Err(cause) = (self.check_cast)(&message.data) {
@@ -53,6 +54,7 @@ impl StateType {
         let Some(check_entry) = self.check_entry else {
             return Ok(());
         };
+
         // Backwards, so that the check of a log that keeps growing has an end.
         let before = |key, number| LogRead {
             key,
@@ -61,6 +63,7 @@ impl StateType {
         };
         let newest = |row: &Row| before(row.key.clone(), i64::MAX.unsigned_abs());
         let mut left = Vec::from_iter(states.iter().map(newest));
+
         while !left.is_empty() {
             let reads = left.split_off(left.len().saturating_sub(PAGES_MAX));
             let pages = rows.auxiliary().entries(NO_LEASE, &reads).await?;

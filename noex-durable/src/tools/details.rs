@@ -47,6 +47,7 @@ impl Details {
             Some((owner, view)) if owner == key.key => Some(view),
             Some(_) | None => None,
         };
+
         let end = i64::MAX.unsigned_abs();
         let log = [LogRead {
             key: key.clone(),
@@ -54,12 +55,14 @@ impl Details {
             limit: ENTRIES_MAX,
         }];
         let log = tables.entries(NO_LEASE, &log).await?.pop();
+
         let waiting = messages(tables, key, MessageRef::before(key.key.clone())).await?;
         let mut has_more_waiting = false;
         if let Some(last) = waiting.last() {
             let last = MessageRef(key.key.clone(), last.id.clone());
             has_more_waiting = !messages(tables, key, last).await?.is_empty();
         }
+
         Ok(Self {
             view,
             log: log.ok_or_else(|| BackendError::Unavailable("no page of the log".into()))?,

@@ -286,6 +286,7 @@ impl fmt::Display for MessageFilter {
         if let Some(name) = &self.cast {
             write!(f, ", cast {name:?}")?;
         }
+
         if self.is_parked_only {
             f.write_str(", parked")?;
         }

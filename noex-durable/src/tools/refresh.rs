@@ -129,6 +129,7 @@ impl Refresh<'_> {
                 }
                 consume_budget().await;
             }
+
             if !batch.is_empty() {
                 changed.extend(self.replace(batch).await?);
             }
@@ -141,6 +142,7 @@ impl Refresh<'_> {
         let backend = self.store.backend();
         let lease = self.store.leases.lease_number()?;
         let outcomes = replace_all(backend, lease, &batch).await?;
+
         let mut changed = Vec::new();
         for (Replacement { old, auxiliary, .. }, outcome) in batch.into_iter().zip(outcomes) {
             let is_bad = match outcome {
@@ -181,6 +183,7 @@ impl Refresh<'_> {
             self.report.failed += 1;
             return None;
         };
+
         let is_same = examined.is_same_as(&old);
         let is_bad = matches!(examined.view, Some(Err(_)));
         let view = match examined.view {
@@ -193,6 +196,7 @@ impl Refresh<'_> {
             self.report.bad_views += u64::from(is_bad);
             return None;
         }
+
         let new = Row {
             format: examined.written.format,
             data: Some(examined.written.data),

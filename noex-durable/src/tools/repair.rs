@@ -126,6 +126,7 @@ impl Store {
                 "the state of {kind} {key:?} was not repaired: {cause}"
             ))
         };
+
         let Some(old) = self.rows().read_existing(&keys).await?.pop() else {
             return Ok(Repair::Missing);
         };
@@ -136,6 +137,7 @@ impl Store {
         if state_type.examine(&old, &|_| true).is_ok() {
             return Ok(Repair::NotBroken);
         }
+
         let (format, due, data, done) = match repaired(&old).map_err(refusal)? {
             Some(new) => (new.format, old.due, Some(new.data), Repair::Replaced),
             None => (0, None, None, Repair::Deleted),
@@ -162,6 +164,7 @@ impl Store {
                 auxiliary,
             }
         };
+
         let replaced = self
             .backend()
             .replace(self.leases.lease_number()?, [replacement].into());
@@ -172,6 +175,7 @@ impl Store {
         if !refused.is_empty() {
             return Ok(Repair::Conflict);
         }
+
         tracing::info!(target: LOG, kind, key = ?keys[0].key, outcome = ?done, "state repaired");
         Ok(done)
     }

@@ -317,6 +317,7 @@ impl SelectedPages<'_> {
         if self.is_finished {
             return Ok(None);
         }
+
         let Selection { tables, filter, .. } = self.selection;
         if let Some(id) = filter.job {
             let found = find_job(*tables, &filter.kind, id).await?;
@@ -324,6 +325,7 @@ impl SelectedPages<'_> {
             let found = found.filter(|(queue, row)| self.selection.selects(queue, row));
             return Ok(Some(Vec::from_iter(found)));
         }
+
         let list = MessageList {
             kind: Arc::clone(&filter.kind),
             is_parked_only: filter.is_parked_only,
@@ -331,6 +333,7 @@ impl SelectedPages<'_> {
         };
         let stored = tables.list_messages(&list).await?;
         self.is_finished = stored.is_empty();
+
         let mut page = Vec::new();
         for (to, message) in stored {
             let position = MessageRef(to.key.key.clone(), message.id.clone());

@@ -100,12 +100,14 @@ fn load<S: GenServer>(row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> 
     if !is_named {
         key.map_err(|error| cause_of(&error))?;
     }
+
     let stored = EncodedState {
         format: row.format,
         data: row.data.clone().unwrap_or_default(),
     };
     let loaded = versions::load::<S>(&stored).map_err(|error| cause_of(&error))?;
     check_size(&loaded.own)?;
+
     let written = if loaded.is_exact || keeps(&loaded.dropped) {
         loaded.row
     } else {

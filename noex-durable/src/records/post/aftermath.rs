@@ -41,6 +41,7 @@ impl Aftermath {
             let is_stuck = post.is_summoned && !post.intake.has_progressed();
             is_woken = post.intake.has_work() && !is_stuck;
         }
+
         let lease = &open.fenced.claim.lease;
         let has_rows = !failed.is_empty() || counted.is_some();
         if (remains.is_refused || is_woken || has_rows) && !lease.has_ended() {
@@ -95,6 +96,7 @@ impl Aftermath {
             return false;
         }
         row.version = row.version.next();
+
         let cause = self.remains.cause.as_deref().unwrap_or(INTERRUPTED);
         let now = StoredTime::ceil(lease.now());
         let failed = failed.into_iter().map(|row| after_failure(row, cause, now));
@@ -109,6 +111,7 @@ impl Aftermath {
             slot: slot_of(self.home),
             ..AuxiliaryRows::default()
         }));
+
         let Some(is_stored) = lease.write_and_wait(Commit { row, auxiliary }).await else {
             return false;
         };
@@ -116,6 +119,7 @@ impl Aftermath {
             lease.set_unsettled(key);
             return false;
         }
+
         for row in &failed {
             report_failure(&lease.node, key, row);
         }

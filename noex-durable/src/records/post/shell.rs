@@ -93,6 +93,7 @@ impl PostShell<'_> {
         let Self(record) = self;
         let lease = record.lease();
         let now = record.now();
+
         let mut is_unwatched = false;
         let task = self.step(|post| {
             match prompt {
@@ -110,6 +111,7 @@ impl PostShell<'_> {
             }
             task
         });
+
         let row = match task {
             Some(Task::Run(row)) => row,
             Some(Task::Count(row)) => {
@@ -122,11 +124,13 @@ impl PostShell<'_> {
             }
             None => return Prompted::Nothing,
         };
+
         if is_unwatched {
             let limit = record.message_timeout.unwrap_or(Duration::MAX);
             let watchdog = watch(Weak::clone(&record.this), lease.node.clone(), limit);
             drop(task::spawn(&lease.node, watchdog));
         }
+
         let next = match (next_run(&row, now), decode(&row.data)) {
             (Ok(next), Ok(())) => next,
             (_, Err(cause)) | (Err(cause), _) => {
@@ -135,6 +139,7 @@ impl PostShell<'_> {
                 return Prompted::Nothing;
             }
         };
+
         let prompted = if row.id.is_timer() {
             Prompted::Timer
         } else {

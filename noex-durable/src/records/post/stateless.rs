@@ -31,6 +31,7 @@ pub(crate) async fn drop_late_rows(
         row.id.is_timer() || (needs_state(row) && !finds_state)
     };
     let late = Vec::from_iter(page.extract_if(.., is_late));
+
     for row in &late {
         if is_result(row) && !has_if_exists(&row.data) {
             report_dropped_result(record.node(), record.key(), row);
@@ -61,6 +62,7 @@ async fn first_creating_in_store(record: &Record) -> Result<Option<MessageNumber
         let listed = lease.until_known(|| lease.auxiliary().list_messages(&list));
         let own = listed.await?.into_iter().filter(|(to, _)| to.key == *key);
         let rows = Vec::from_iter(own.map(|(_, row)| row));
+
         let Some(last) = rows.last() else {
             return Ok(first);
         };
