@@ -66,8 +66,10 @@ impl Conflicts {
         start: Option<StartRead>,
     ) -> Result<(OpenKey, StoredState), ExitReason> {
         let (open_key, read) = loop {
-            let claim = self.claim(item, Until::Writing).await;
-            let claim = claim.map_err(ExitReason::error)?;
+            let claim = self
+                .claim(item, Until::Writing)
+                .await
+                .map_err(ExitReason::error)?;
             let opened = claim.open(pid, key.clone(), start.clone()).await;
             match opened.map_err(ExitReason::error)? {
                 Ok(opened) => break opened,

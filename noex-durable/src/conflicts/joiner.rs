@@ -300,8 +300,10 @@ async fn with_same_hosts(
     let mut rivals = Vec::new();
     for name in hosts.names() {
         let own = hosts.states(&name).unwrap_or_default();
-        let strangers = listing.strangers.keys();
-        let keys = strangers.map(|other| roster::host_key(*other, &name));
+        let keys = listing
+            .strangers
+            .keys()
+            .map(|other| roster::host_key(*other, &name));
         for host in lease.read_all(keys.collect()).await?.into_iter().flatten() {
             let theirs = roster::value_of::<Vec<States>>(&host).unwrap_or_default();
             if theirs.iter().any(|states| own.contains(states)) {

@@ -331,8 +331,11 @@ pub(super) async fn nodes(
     rows: &[StateInfo],
 ) -> Result<Vec<StoredRow>, BackendError> {
     let size = reserved_key(ROSTER, LeaseId::new(0)).key.0.len();
-    let rows = rows.iter().filter(|row| row.key.0.len() == size);
-    let keys: Vec<_> = rows.map(|row| Key::claim(&row.key.0)).collect();
+    let keys: Vec<_> = rows
+        .iter()
+        .filter(|row| row.key.0.len() == size)
+        .map(|row| Key::claim(&row.key.0))
+        .collect();
     if keys.is_empty() {
         return Ok(Vec::new());
     }

@@ -32,8 +32,10 @@ impl Side {
 
     /// The larger side is better, and then the one with the oldest lease.
     fn rank(&self, leases: &LeaseStarts) -> impl Ord + use<> {
-        let nodes = self.nodes.iter();
-        let ages = nodes.filter_map(|node| Some(Reverse((*leases.get(node)?, *node))));
+        let ages = self
+            .nodes
+            .iter()
+            .filter_map(|node| Some(Reverse((*leases.get(node)?, *node))));
         (ages.clone().count(), ages.max())
     }
 }

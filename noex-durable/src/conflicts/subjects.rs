@@ -149,8 +149,10 @@ impl Subjects {
 
     /// Returns the refusal of the first states that `is_wanted` selects.
     pub(crate) fn refusal(&self, is_wanted: impl Fn(&States) -> bool) -> Option<Refusal> {
-        let found = self.refused.iter().find(|(states, _)| is_wanted(states));
-        found.map(|(_, refusal)| *refusal)
+        self.refused
+            .iter()
+            .find(|(states, _)| is_wanted(states))
+            .map(|(_, refusal)| *refusal)
     }
 
     fn entries(&mut self, subject: &Subject) -> (&mut BTreeMap<Arc<str>, Entry>, Arc<str>) {

@@ -350,7 +350,11 @@ impl Attempt {
         let mut clock = self.0.clock.subscribe();
         loop {
             let Clock { since, storing } = *clock.borrow_and_update();
-            let deadline = since.checked_add(limit).filter(|_| storing == 0);
+            let deadline = if storing == 0 {
+                since.checked_add(limit)
+            } else {
+                None
+            };
             let expired = async {
                 match deadline {
                     Some(deadline) => sleep_until(deadline).await,

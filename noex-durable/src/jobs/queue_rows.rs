@@ -136,7 +136,7 @@ impl QueueRows {
                 page.push(row);
             }
         }
-        Ok(after.as_ref().map(|_| page))
+        Ok(if after.is_some() { Some(page) } else { None })
     }
 
     /// Returns those of the rows that are stored, each with its `due`.

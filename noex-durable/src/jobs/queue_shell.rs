@@ -100,8 +100,10 @@ impl JobQueue {
             };
 
             let mut shell = Shell::new(function, number, rows, jobs.quarantine);
-            let ended = shell.run(&own_woken, is_stopped).await;
-            ended.map_err(ExitReason::error)
+            shell
+                .run(&own_woken, is_stopped)
+                .await
+                .map_err(ExitReason::error)
         };
 
         let task = task::spawn(node, async move {
@@ -220,9 +222,9 @@ impl Shell {
                     Turn::Group(group) => self.quarantine.ask_for_group(lease, key, group),
                     Turn::Alone => self.quarantine.ask(lease, key, Company::None).map(Arc::new),
                 };
-                permit
-                    .map(|permit| self.permits.insert(id, permit))
-                    .is_some()
+                let Some(permit) = permit else { return false };
+                self.permits.insert(id, permit);
+                true
             });
         }
 
@@ -239,8 +241,11 @@ impl Shell {
         let places = cancellations.iter().flat_map(|one| one.places.clone());
         let found = self.rows.look_up(places.collect()).await?;
         for cancellation in cancellations {
-            let row = cancellation.places.iter().find(|id| found.contains_key(id));
-            let row = row.cloned();
+            let row = cancellation
+                .places
+                .iter()
+                .find(|id| found.contains_key(id))
+                .cloned();
             self.queue.handle_found(cancellation, row);
         }
         Ok(())

@@ -192,8 +192,10 @@ async fn replace_unlocked(
         row: replacement.new.clone(),
         auxiliary: replacement.auxiliary.clone(),
     }));
-    let locked = lease.locked_keys(&commits).await;
-    let locked = locked.ok_or(BackendError::LeaseLost)?;
+    let locked = lease
+        .locked_keys(&commits)
+        .await
+        .ok_or(BackendError::LeaseLost)?;
     let is_free = |replacement: &&Replacement| !locked.contains(&replacement.old.key);
     let free = Vec::from_iter(all.iter().filter(is_free).cloned());
     let outcomes = replace_all(lease.backend(), lease.number, &free).await?;

@@ -203,8 +203,10 @@ impl Batches<'_> {
             }
         };
         let began = Instant::now();
-        let refused = lease.retry(|state| &mut state.write_stall, write).await?;
-        let refused = refused.ok_or(BackendError::Locked)?;
+        let refused = lease
+            .retry(|state| &mut state.write_stall, write)
+            .await?
+            .ok_or(BackendError::Locked)?;
         lease.connection.count_commit(rows.len(), began.elapsed());
         Ok(refused)
     }

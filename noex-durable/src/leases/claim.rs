@@ -326,8 +326,10 @@ async fn is_stored(wanted: &mut Wanted, epoch: Version) -> Result<bool, BackendE
             Progress::Known(Ok(stored)) => return Ok(stored == epoch),
             Progress::Waiting | Progress::Writing(_) | Progress::Known(Err(_)) => return Ok(false),
         }
-        let changed = wanted.changed().await;
-        changed.map_err(|_closed| BackendError::LeaseLost)?;
+        wanted
+            .changed()
+            .await
+            .map_err(|_closed| BackendError::LeaseLost)?;
     }
 }
 

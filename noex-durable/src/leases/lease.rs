@@ -346,8 +346,12 @@ impl Lease {
     /// Returns the servers that use the selected keys.
     pub(crate) fn servers(&self, is_selected: impl Fn(&Key) -> bool) -> Vec<Pid> {
         let pids = self.with(|state| {
-            let locked = state.locked.iter().filter(|(key, _)| is_selected(key));
-            locked.map(|(_, key_use)| key_use.pid).collect()
+            state
+                .locked
+                .iter()
+                .filter(|(key, _)| is_selected(key))
+                .map(|(_, key_use)| key_use.pid)
+                .collect()
         });
         pids.unwrap_or_default()
     }
@@ -359,8 +363,11 @@ impl Lease {
             key: EncodedKey::default(),
         };
         let keys = self.with(|state| {
-            let keys = state.locked.range(first..).map(|(key, _)| key);
-            keys.take_while(|key| key.kind.starts_with(prefix))
+            state
+                .locked
+                .range(first..)
+                .map(|(key, _)| key)
+                .take_while(|key| key.kind.starts_with(prefix))
                 .cloned()
                 .collect()
         });
@@ -370,8 +377,12 @@ impl Lease {
     /// Returns the processes that are bound to the claims of the selected items.
     pub(crate) fn fenced(&self, is_selected: impl Fn(&str) -> bool) -> Vec<Pid> {
         let pids = self.with(|state| {
-            let fenced = state.fenced.iter().filter(|(_, item)| is_selected(item));
-            fenced.map(|(pid, _)| *pid).collect()
+            state
+                .fenced
+                .iter()
+                .filter(|(_, item)| is_selected(item))
+                .map(|(pid, _)| *pid)
+                .collect()
         });
         pids.unwrap_or_default()
     }
@@ -426,8 +437,9 @@ impl Lease {
             writer,
             _unconfirmed: unconfirmed.subscribe(),
         };
-        let queued = self.with(|state| (state.writes.push(commit, waiter), state.writes.is_due()));
-        let (version, is_due) = queued.ok_or(BackendError::LeaseLost)?;
+        let (version, is_due) = self
+            .with(|state| (state.writes.push(commit, waiter), state.writes.is_due()))
+            .ok_or(BackendError::LeaseLost)?;
         if is_due {
             self.has_writes.notify_one();
         }
@@ -567,8 +579,9 @@ impl Lease {
         let renew = || async {
             self.wait_for_progress().await;
             let sent = lease_clock(&self.node);
-            let expired = self.with(|state| state.watch.expired(sent.into_std()));
-            let expired = expired.ok_or(BackendError::LeaseLost)?;
+            let expired = self
+                .with(|state| state.watch.expired(sent.into_std()))
+                .ok_or(BackendError::LeaseLost)?;
             let beats = self.connection.backend.renew(self.number, &expired).await?;
             self.extend(sent);
             Ok((sent.into_std(), beats))

@@ -62,8 +62,10 @@ impl Feed {
     /// Takes the next item of a follower, or keeps its `waker`. Also returns whether the follower
     /// needs a page now.
     pub(super) fn take(&mut self, id: FollowerId, waker: &Waker) -> (Option<Item>, bool) {
-        let follower = self.followers.get_mut(&id);
-        let follower = follower.expect("a follower is removed when it is dropped");
+        let follower = self
+            .followers
+            .get_mut(&id)
+            .expect("a follower is removed when it is dropped");
         let item = follower.queue.pop_front();
         match &item {
             Some(Item::Entry(_, data)) => follower.bytes -= data.len(),
@@ -125,8 +127,9 @@ impl Feed {
             .followers
             .values()
             .filter(|follower| follower.needs_page(self.next));
-        let numbers = needy.map(|follower| follower.next);
-        numbers.min_by_key(|next| (*next <= self.sweep, *next))
+        needy
+            .map(|follower| follower.next)
+            .min_by_key(|next| (*next <= self.sweep, *next))
     }
 
     pub(super) fn is_unused(&self) -> bool {

@@ -200,8 +200,10 @@ impl Feeds {
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let joined = self.joined.front().map(|(time, _)| *time);
-        let all = [self.next_poll, self.paused_until, joined];
-        all.into_iter().flatten().min()
+        [self.next_poll, self.paused_until, joined]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Returns `true` if a follower may wait for a read.

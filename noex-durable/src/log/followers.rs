@@ -71,8 +71,8 @@ impl Followers {
     }
 
     pub(super) fn add(&self, key: &Key, after: u64) -> FollowerId {
-        let id = self.with(|feeds| feeds.add(key, after, Instant::now().into_std()));
-        id.unwrap_or_default()
+        self.with(|feeds| feeds.add(key, after, Instant::now().into_std()))
+            .unwrap_or_default()
     }
 
     pub(super) fn remove(&self, key: &Key, id: FollowerId) {
@@ -107,7 +107,9 @@ impl Followers {
         let has_work = is_earlier || (feeds.needs_pages() && !needed_pages);
         let woken = mem::take(&mut feeds.woken);
         drop(guard);
-        woken.into_iter().for_each(Waker::wake);
+        for waker in woken {
+            waker.wake();
+        }
         if has_work {
             self.has_work.notify_one();
         }
@@ -118,7 +120,8 @@ impl Followers {
 impl Drop for Closing<'_> {
     fn drop(&mut self) {
         let feeds = self.0.feeds.lock().take();
-        let wakers = feeds.into_iter().flat_map(Feeds::into_wakers);
-        wakers.for_each(Waker::wake);
+        for waker in feeds.into_iter().flat_map(Feeds::into_wakers) {
+            waker.wake();
+        }
     }
 }

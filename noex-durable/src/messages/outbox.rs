@@ -69,8 +69,10 @@ impl Outbox {
     /// Waits until the message is stored.
     pub(crate) async fn store(&self, to: Receiver, data: Bytes) -> Outcome {
         let (outcome, rx) = oneshot::channel();
-        let queued = self.queue.send(Queued { to, data, outcome }).await;
-        queued.map_err(|_closed| stopped())?;
+        self.queue
+            .send(Queued { to, data, outcome })
+            .await
+            .map_err(|_closed| stopped())?;
         rx.await
             .unwrap_or_else(|_closed| Err(unconfirmed("this node has stopped")))
     }
@@ -101,8 +103,9 @@ async fn write(lease: &Lease, row: Row, batch: &[Queued]) -> Outcome {
     let auxiliary = Some(Arc::new(rows));
     let (tx, mut rx) = mpsc::channel::<Outcome>(1);
     lease.write(Commit { row, auxiliary }, Arc::new(tx))?;
-    let outcome = rx.recv().await;
-    outcome.unwrap_or_else(|| Err(unconfirmed("the lease of this node has ended")))
+    rx.recv()
+        .await
+        .unwrap_or_else(|| Err(unconfirmed("the lease of this node has ended")))
 }
 
 fn unconfirmed(cause: &str) -> StoreError {

@@ -213,8 +213,11 @@ pub(crate) fn look_up(
 
     // The read could miss such a receipt, which may be confirmed before its repeat is taken.
     let unconfirmed: BTreeSet<RequestHash> = record.with_collected(|collected| {
-        let receipts = collected.queued().flat_map(|rows| &rows.receipts);
-        receipts.map(|receipt| receipt.id).collect()
+        collected
+            .queued()
+            .flat_map(|rows| &rows.receipts)
+            .map(|receipt| receipt.id)
+            .collect()
     });
     let mut calls = vec![id];
     for queued in queued_ids() {

@@ -255,8 +255,10 @@ impl Record {
             node.cancel_timer(pid, earlier);
         }
         if let Some(due) = due {
-            let delay = due.to_duration().saturating_sub(self.lease().now());
-            let delay = delay.min(ALARM_CHECK_INTERVAL);
+            let delay = due
+                .to_duration()
+                .saturating_sub(self.lease().now())
+                .min(ALARM_CHECK_INTERVAL);
             let post = || node.post_after(pid, pid, delay, Box::new(AlarmTimer));
             *timer = Some(effects::immediately(post));
         }

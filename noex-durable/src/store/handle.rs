@@ -72,8 +72,10 @@ impl Store {
     /// # Errors
     /// [`StoreError::NoStore`] if there is none.
     pub fn of(node: &impl AsRef<LocalNode>) -> Result<Self, StoreError> {
-        let store = node.as_ref().extension().map(Arc::unwrap_or_clone);
-        store.ok_or(StoreError::NoStore)
+        node.as_ref()
+            .extension()
+            .map(Arc::unwrap_or_clone)
+            .ok_or(StoreError::NoStore)
     }
 
     /// Returns the stored state of the entity with this key, or of the server with this name. An
@@ -98,8 +100,9 @@ impl Store {
                 format!("it {}: {cause}", describe_formats::<S>(format))
             })
         };
-        let key = S::KEY_CODEC.encode(&key);
-        let key = key.map_err(|error| StoreError::Codec(cause_of(&error)))?;
+        let key = S::KEY_CODEC
+            .encode(&key)
+            .map_err(|error| StoreError::Codec(cause_of(&error)))?;
         self.read_with(S::protocol(), key, decode).await
     }
 

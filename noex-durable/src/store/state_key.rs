@@ -18,8 +18,9 @@ pub trait StateKey {
 
 impl<K: Serialize> StateKey for K {
     fn encoded(&self, codec: KeyCodec) -> Result<EncodedKey, StoreError> {
-        let key = codec.encode(self);
-        key.map_err(|error| StoreError::Codec(cause_of(&error)))
+        codec
+            .encode(self)
+            .map_err(|error| StoreError::Codec(cause_of(&error)))
     }
 }
 

@@ -191,8 +191,9 @@ impl MessageFilter {
             return false;
         }
         // This comes last, because it decodes the message.
-        let cast = self.cast.as_ref();
-        cast.is_none_or(|name| has_cast(&message.data, name))
+        self.cast
+            .as_ref()
+            .is_none_or(|name| has_cast(&message.data, name))
     }
 
     const fn matches_status(&self, status: MessageStatus) -> bool {

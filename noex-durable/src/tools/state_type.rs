@@ -89,8 +89,10 @@ impl Examined {
 
 /// Encodes a state as its server would, and makes sure that it loads again.
 pub(super) fn storable(state: &dyn Storable) -> Result<EncodedState, String> {
-    let stored = state.encode().and_then(|own| state.to_store(own));
-    stored.map_err(|error| cause_of(&error))
+    state
+        .encode()
+        .and_then(|own| state.to_store(own))
+        .map_err(|error| cause_of(&error))
 }
 
 fn load<S: GenServer>(row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> {
