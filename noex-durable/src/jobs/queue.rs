@@ -292,6 +292,10 @@ impl Queue {
     pub(super) fn take_changes(&mut self) -> Vec<Change> {
         let mut changes = Vec::new();
         for (old, effect) in mem::take(&mut self.changes) {
+            if let Effect::Begin(job) | Effect::Advance(job) = &effect {
+                debug_assert_eq!(job.stage, Stage::Running, "an attempt is stored as running");
+                debug_assert_eq!(job.due, NextAttempt::RUNNING, "a running row is never due");
+            }
             if let Effect::Keep { job, .. } = &effect
                 && !job.due.is_parked()
             {

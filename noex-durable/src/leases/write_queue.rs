@@ -133,11 +133,18 @@ impl<W> WriteQueue<W> {
     /// Takes the oldest commits, which are open until they are [closed](Self::close). They are
     /// sorted by key, so that transactions can't deadlock.
     pub(crate) fn take_batch(&mut self, now: Instant) -> Vec<(Commit, W)> {
+        debug_assert!(self.open.len() < 2, "at most two batches are open");
+
         let mut batch = Vec::new();
         let mut size = BatchSize::default();
         while size.has_room()
             && let Some(key) = self.order.pop_front()
         {
+            debug_assert!(!self.is_open(&key), "no key is in two open batches");
+            debug_assert!(
+                !self.aside.contains(&key),
+                "later commits wait for one that is set aside"
+            );
             let (commit, writer) = self.rows.remove(&key).expect("each queued key has a row");
             size.add(&commit);
             batch.push((commit, writer));
@@ -169,11 +176,19 @@ impl<W> WriteQueue<W> {
 
     /// Keeps later commits of `key` out of all batches, also after its batch is closed.
     pub(crate) fn set_aside(&mut self, key: Key) {
+        debug_assert!(
+            self.is_open(&key),
+            "a commit is set aside before its batch is closed"
+        );
         self.aside.insert(key);
     }
 
     /// Records that the commit of `key` that was set aside has an outcome. Its batch is closed.
     pub(crate) fn resume(&mut self, key: Key) {
+        debug_assert!(
+            !self.is_open(&key),
+            "no open batch has a key that is resumed"
+        );
         if self.aside.remove(&key) && self.rows.contains_key(&key) {
             self.order.push_back(key);
         }
@@ -181,6 +196,12 @@ impl<W> WriteQueue<W> {
 
     pub(crate) const fn keys_aside(&self) -> &BTreeSet<Key> {
         &self.aside
+    }
+
+    fn is_open(&self, key: &Key) -> bool {
+        self.open
+            .iter()
+            .any(|batch| batch.keys.binary_search(key).is_ok())
     }
 }
 
