@@ -157,11 +157,13 @@ impl Joiner {
         if is_served && self.strangers.lock().is_current(&beats) {
             return Ok(());
         }
+
         let (listing, has_ended_nodes) = read_listing(lease, own).await?;
         let rivals = match self.scope {
             JoinScope::All => listing.strangers.keys().copied().collect(),
             JoinScope::SameServers => with_same_hosts(lease, &listing, hosts).await?,
         };
+
         let outputs = {
             let mut strangers = self.strangers.lock();
             strangers.handle_listing(listing);
@@ -171,6 +173,7 @@ impl Joiner {
             strangers.handle_beats(&beats)
         };
         self.served.store(requested, Ordering::Release);
+
         for output in outputs {
             match output {
                 Output::Dial(other) => (self.dial)(&other.id, other.creation),
@@ -297,8 +300,10 @@ async fn with_same_hosts(
     let mut rivals = Vec::new();
     for name in hosts.names() {
         let own = hosts.states(&name).unwrap_or_default();
-        let strangers = listing.strangers.keys();
-        let keys = strangers.map(|other| roster::host_key(*other, &name));
+        let keys = listing
+            .strangers
+            .keys()
+            .map(|other| roster::host_key(*other, &name));
         for host in lease.read_all(keys.collect()).await?.into_iter().flatten() {
             let theirs = roster::value_of::<Vec<States>>(&host).unwrap_or_default();
             if theirs.iter().any(|states| own.contains(states)) {

@@ -145,6 +145,7 @@ impl Queue {
     ) -> (Vec<JobId>, Vec<Cancellation>) {
         let is_request = |row: &&Message| !row.id.is_job();
         let requests = Vec::from_iter(rows.iter().filter(is_request).cloned());
+
         let mut due = Vec::new();
         let mut aborted = Vec::new();
         let mut cancellations = Vec::new();
@@ -164,6 +165,7 @@ impl Queue {
                 },
             }
         }
+
         due.sort_by(|one, other| (one.due, &one.id).cmp(&(other.due, &other.id)));
         self.may_have_rest = has_reached_a_limit(&due);
         // No job begins before all requests are known.
@@ -290,6 +292,10 @@ impl Queue {
     pub(super) fn take_changes(&mut self) -> Vec<Change> {
         let mut changes = Vec::new();
         for (old, effect) in mem::take(&mut self.changes) {
+            if let Effect::Begin(job) | Effect::Advance(job) = &effect {
+                debug_assert_eq!(job.stage, Stage::Running, "an attempt is stored as running");
+                debug_assert_eq!(job.due, NextAttempt::RUNNING, "a running row is never due");
+            }
             if let Effect::Keep { job, .. } = &effect
                 && !job.due.is_parked()
             {

@@ -148,6 +148,7 @@ impl Lease {
         let backend = Arc::clone(&connection.backend);
         let begin = async move { backend.begin_lease().await };
         let number = connection.on_lease_runtime(node, begin).await;
+
         let state = State {
             claims: BTreeMap::new(),
             released: BTreeMap::new(),
@@ -175,6 +176,7 @@ impl Lease {
             unconfirmed_claims: watch::Sender::new(()),
             progress: watch::Sender::new(Instant::now()),
         };
+
         if lease.is_shared() {
             lease.extend(sent);
         } else {
@@ -344,8 +346,12 @@ impl Lease {
     /// Returns the servers that use the selected keys.
     pub(crate) fn servers(&self, is_selected: impl Fn(&Key) -> bool) -> Vec<Pid> {
         let pids = self.with(|state| {
-            let locked = state.locked.iter().filter(|(key, _)| is_selected(key));
-            locked.map(|(_, key_use)| key_use.pid).collect()
+            state
+                .locked
+                .iter()
+                .filter(|(key, _)| is_selected(key))
+                .map(|(_, key_use)| key_use.pid)
+                .collect()
         });
         pids.unwrap_or_default()
     }
@@ -357,8 +363,11 @@ impl Lease {
             key: EncodedKey::default(),
         };
         let keys = self.with(|state| {
-            let keys = state.locked.range(first..).map(|(key, _)| key);
-            keys.take_while(|key| key.kind.starts_with(prefix))
+            state
+                .locked
+                .range(first..)
+                .map(|(key, _)| key)
+                .take_while(|key| key.kind.starts_with(prefix))
                 .cloned()
                 .collect()
         });
@@ -368,8 +377,12 @@ impl Lease {
     /// Returns the processes that are bound to the claims of the selected items.
     pub(crate) fn fenced(&self, is_selected: impl Fn(&str) -> bool) -> Vec<Pid> {
         let pids = self.with(|state| {
-            let fenced = state.fenced.iter().filter(|(_, item)| is_selected(item));
-            fenced.map(|(pid, _)| *pid).collect()
+            state
+                .fenced
+                .iter()
+                .filter(|(_, item)| is_selected(item))
+                .map(|(pid, _)| *pid)
+                .collect()
         });
         pids.unwrap_or_default()
     }
@@ -424,8 +437,9 @@ impl Lease {
             writer,
             _unconfirmed: unconfirmed.subscribe(),
         };
-        let queued = self.with(|state| (state.writes.push(commit, waiter), state.writes.is_due()));
-        let (version, is_due) = queued.ok_or(BackendError::LeaseLost)?;
+        let (version, is_due) = self
+            .with(|state| (state.writes.push(commit, waiter), state.writes.is_due()))
+            .ok_or(BackendError::LeaseLost)?;
         if is_due {
             self.has_writes.notify_one();
         }
@@ -565,8 +579,9 @@ impl Lease {
         let renew = || async {
             self.wait_for_progress().await;
             let sent = lease_clock(&self.node);
-            let expired = self.with(|state| state.watch.expired(sent.into_std()));
-            let expired = expired.ok_or(BackendError::LeaseLost)?;
+            let expired = self
+                .with(|state| state.watch.expired(sent.into_std()))
+                .ok_or(BackendError::LeaseLost)?;
             let beats = self.connection.backend.renew(self.number, &expired).await?;
             self.extend(sent);
             Ok((sent.into_std(), beats))
@@ -590,6 +605,7 @@ impl Lease {
                 self.has_reads.notified().await;
                 continue;
             }
+
             let keys = Vec::from_iter(reads.iter().flat_map(|read| &read.keys).cloned());
             let starts = Vec::from_iter(reads.iter().filter_map(|read| read.start.clone()));
             let batch = || self.read_batch(&keys, &starts);
@@ -597,6 +613,7 @@ impl Lease {
                 .retry(|state| &mut state.read_stall, batch)
                 .await
                 .ok()?;
+
             let mut rows = rows.into_iter();
             let mut started = started.into_iter();
             for read in reads {

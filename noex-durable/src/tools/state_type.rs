@@ -89,8 +89,10 @@ impl Examined {
 
 /// Encodes a state as its server would, and makes sure that it loads again.
 pub(super) fn storable(state: &dyn Storable) -> Result<EncodedState, String> {
-    let stored = state.encode().and_then(|own| state.to_store(own));
-    stored.map_err(|error| cause_of(&error))
+    state
+        .encode()
+        .and_then(|own| state.to_store(own))
+        .map_err(|error| cause_of(&error))
 }
 
 fn load<S: GenServer>(row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> {
@@ -100,12 +102,14 @@ fn load<S: GenServer>(row: &Row, keeps: &Keeps<'_>) -> Result<Examined, String> 
     if !is_named {
         key.map_err(|error| cause_of(&error))?;
     }
+
     let stored = EncodedState {
         format: row.format,
         data: row.data.clone().unwrap_or_default(),
     };
     let loaded = versions::load::<S>(&stored).map_err(|error| cause_of(&error))?;
     check_size(&loaded.own)?;
+
     let written = if loaded.is_exact || keeps(&loaded.dropped) {
         loaded.row
     } else {
